@@ -1,5 +1,5 @@
 # DistLock needs Go, git and make to be built, tested and tried; everything else is built from pinned modules into
-# bin/, and the control plane is downloaded or built once (test/assets). `make help` lists the targets.
+# bin/, and the control plane is downloaded or built once (internal/testing/assets). `make help` lists the targets.
 
 MODULE  := github.com/distlock-dev/distlock
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
@@ -20,7 +20,7 @@ HELM           := bin/helm
 generated := 'api/*/zz_generated.*.go' config/crd/bases config/rbac/role.yaml config/older/policy/webhook.yaml dist charts/distlock/files charts/distlock/templates/generated
 
 # control_plane is the folder of a control plane of KUBERNETES, such as 1.32; by default the newest.
-control_plane = go run ./test/assets/cmd $(if $(KUBERNETES),-kubernetes $(KUBERNETES))
+control_plane = go run ./hack/assets $(if $(KUBERNETES),-kubernetes $(KUBERNETES))
 
 .DEFAULT_GOAL := help
 
@@ -98,33 +98,33 @@ test: ## Run all tests, those on a real API server included. TEST_ARGS='-run Fau
 compat: ## Run what depends on Kubernetes' version on 1.32, 1.35 and the newest: the policies, and Jobs that take turns. KUBERNETES=1.32 is one.
 	@go build -o bin/hack-test ./hack/test
 	@for version in $(or $(KUBERNETES),1.32 1.35 ""); do \
-		KUBEBUILDER_ASSETS=$$(go run ./test/assets/cmd -kubernetes "$$version") && export KUBEBUILDER_ASSETS && \
-			echo "compat: Kubernetes $${version:-of the newest version}" && bin/hack-test test/policy test/compat || exit 1; \
+		KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes "$$version") && export KUBEBUILDER_ASSETS && \
+			echo "compat: Kubernetes $${version:-of the newest version}" && bin/hack-test test/integration/policy test/integration/jobs || exit 1; \
 	done
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests, with real containers: on kind, or as root on Debian. E2E_ARGS='-run NAME' is some of them.
-	@cd test/e2e && go vet ./... && go test ./guard && go test -count 1 -parallel 8 -timeout 1h -v . $(E2E_ARGS)
+	@cd test/e2e/containers && go vet ./... && go test ./guard && go test -count 1 -parallel 8 -timeout 1h -v . $(E2E_ARGS)
 
 .PHONY: bench
 bench: ## Measure DistLock and what could be used instead; an hour. BENCH_ARGS='-n 20 -only client,handover' is a quick look.
 	@hack/rivals.sh || echo "bench: without what is missing" >&2
-	@cd test/bench && go run . $(BENCH_ARGS)
+	@cd test/performance && go run . $(BENCH_ARGS)
 
 .PHONY: soak
 soak: ## Thirty minutes of killed leaders and failing requests, judged throughout. SOAK_ARGS=-soak.time=2m is shorter.
-	@go test ./test/soak -count 1 -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
+	@go test ./test/chaos/soak -count 1 -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
 
 .PHONY: faults
 faults: ## A minute in which everything fails, and whether what many processes saw of it has an order. FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || echo "faults: without PostgreSQL, so NOTHING is checked" >&2
-	@cd test/linearizability && go test . -count 1 -timeout 0 -v -run Everything $(FAULTS_ARGS)
+	@cd test/chaos/linearizability && go test . -count 1 -timeout 0 -v -run Everything $(FAULTS_ARGS)
 
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint, import directions included.
 	$(ACTIONLINT)
 	$(GOLANGCI_LINT) run --allow-parallel-runners ./...
-	@for module in hack/revisions test/bench test/e2e test/fence test/linearizability; do \
+	@for module in hack/revisions test/performance test/e2e/containers test/e2e/fence test/chaos/linearizability; do \
 		echo "lint: $$module"; \
 		(cd $$module && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...) || exit 1; \
 	done

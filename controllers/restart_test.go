@@ -13,8 +13,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/test/cluster"
-	"github.com/distlock-dev/distlock/test/env"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
 // Which changes of a suspended Job are allowed depends on the version of Kubernetes.

@@ -20,9 +20,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/test/cluster"
-	"github.com/distlock-dev/distlock/test/env"
-	"github.com/distlock-dev/distlock/test/law"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
 // node is the name of the node for which the tests do the kubelet's work. scheduler is the
@@ -47,11 +47,11 @@ var (
 )
 
 // namespace creates a namespace. Until the test ends, every version of an object that is
-// stored there is checked against the rules (package law).
+// stored there is checked against the rules (package invariants).
 func namespace(t *testing.T) string {
 	t.Helper()
 	ns := uncheckedNamespace(t)
-	law.Enforce(t, admin, ns)
+	invariants.Enforce(t, admin, ns)
 	return ns
 }
 

@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/test/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/hack/process"
-	"github.com/distlock-dev/distlock/test/assets"
-	"github.com/distlock-dev/distlock/test/env"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
 var (

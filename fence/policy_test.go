@@ -17,7 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/fence"
-	"github.com/distlock-dev/distlock/test/env"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
 const (

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unpacks what a real node (package test/node) needs, apart from a kubelet, into bin/containers: containerd, runc, network
+# Unpacks what a real node (package test/framework/node) needs, apart from a kubelet, into bin/containers: containerd, runc, network
 # plugins and ip. They come from Debian's packages, but none is installed. Programs that are installed already are used.
 set -euo pipefail
 cd "$(dirname "$0")/.."

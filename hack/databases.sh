@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unpacks a PostgreSQL and a MariaDB server, for test/fence, into bin/databases. They come from Debian's packages, but none
+# Unpacks a PostgreSQL and a MariaDB server, for test/e2e/fence, into bin/databases. They come from Debian's packages, but none
 # is installed. Servers that are installed already are used. It fails if there is no apt, or no such package.
 set -euo pipefail
 cd "$(dirname "$0")/.."

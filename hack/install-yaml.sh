@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 folder=${1:-dist} version=${2:-latest}
-assets=$(go run ./test/assets/cmd)
+assets=$(go run ./hack/assets)
 mkdir -p "$folder"
 trap 'rm -f "$folder"/*.tmp' EXIT
 write() { # FILE FOLDER VERSIONS

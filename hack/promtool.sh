@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Puts promtool into bin/. test/monitoring tests the alerts with it. It comes from Debian's package prometheus, but nothing is
+# Puts promtool into bin/. test/integration/monitoring tests the alerts with it. It comes from Debian's package prometheus, but nothing is
 # installed, and no daemon is started. It fails if there is no apt, or no such package.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/lock"
-	"github.com/distlock-dev/distlock/test/cluster"
 )
 
 // The lease is longer than a restart takes on a busy machine.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distlock-dev/distlock/hack/process"
+	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/lock"
 )
 

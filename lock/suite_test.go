@@ -23,10 +23,10 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
-	"github.com/distlock-dev/distlock/hack/process"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/lock"
-	"github.com/distlock-dev/distlock/test/env"
-	"github.com/distlock-dev/distlock/test/law"
 )
 
 // patience is how long anything may take that a test waits for.
@@ -56,7 +56,7 @@ func TestMain(m *testing.M) {
 func namespace(t *testing.T) string {
 	t.Helper()
 	ns := controlPlane.Namespace(t)
-	law.Enforce(t, admin, ns)
+	invariants.Enforce(t, admin, ns)
 	return ns
 }
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/agent"
-	"github.com/distlock-dev/distlock/test/env"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
 const agentSecret = "a secret of the tests"

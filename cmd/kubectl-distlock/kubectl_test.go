@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distlock-dev/distlock/test/env"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
 const reference = "docs/kubectl.md"

@@ -27,7 +27,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
-	"github.com/distlock-dev/distlock/test/env"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
 // asPluginEnv makes the test's own binary the plugin, for tests that need it as a

@@ -26,8 +26,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/browser"
 	"github.com/distlock-dev/distlock/internal/ui"
-	"github.com/distlock-dev/distlock/test/browser"
 )
 
 // openUI starts kubectl distlock ui, and opens its page. The tests that do so are not parallel: beside

@@ -1,4 +1,4 @@
-# Alerts for the Prometheus operator. `spec` is a Prometheus rules file as it is; test/monitoring runs promtool on it. The
+# Alerts for the Prometheus operator. `spec` is a Prometheus rules file as it is; test/integration/monitoring runs promtool on it. The
 # thresholds are for batch work that runs daily or oftener: change them to fit yours.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

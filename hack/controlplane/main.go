@@ -3,7 +3,7 @@
 //
 // It exists for machines that can reach a Go module proxy and no release
 // downloads: the three share most of their packages, so they compile and link
-// once. Package test/assets builds it, stamps the version, makes the links and puts
+// once. Package internal/testing/assets builds it, stamps the version, makes the links and puts
 // kubectl beside them; the folder serves as KUBEBUILDER_ASSETS.
 package main
 

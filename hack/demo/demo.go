@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/test/assets"
-	"github.com/distlock-dev/distlock/test/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
 // patience is the longest time that the demo waits for anything, apart from the next

@@ -16,8 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/test/env"
-	"github.com/distlock-dev/distlock/test/fleet"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fleet"
 )
 
 // fleetDemo shows the same CronJob in two clusters, which share a lock in a third one.

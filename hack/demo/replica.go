@@ -11,7 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"github.com/distlock-dev/distlock/hack/process"
+	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
 // replica is one process of the controller.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/test/assets"
-	"github.com/distlock-dev/distlock/test/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
 // up starts the supervisor and prints what it says on a pipe: its steps and, at the end,

@@ -15,11 +15,11 @@ import (
 )
 
 // modules has the folders of all modules, the main one first.
-var modules = []string{".", "examples", "test/bench", "test/fence", "test/linearizability"}
+var modules = []string{".", "examples", "test/performance", "test/e2e/fence", "test/chaos/linearizability"}
 
 // racy has the packages in which goroutines of the product share data. They are tested with
 // -race, which makes tests several times as slow.
-var racy = []string{"controllers", "controllers/internal/metrics", "controllers/internal/queue", "lock", "cmd/kubectl-distlock", "fence", "internal/gate", "internal/protocol", "test/podrunner", "hack/process"}
+var racy = []string{"controllers", "controllers/internal/metrics", "controllers/internal/queue", "lock", "cmd/kubectl-distlock", "fence", "internal/gate", "internal/protocol", "internal/testing/podrunner", "internal/testing/process"}
 
 // testPackage is a package with tests.
 type testPackage struct {
@@ -52,7 +52,7 @@ func list(ctx context.Context, wanted []string, binaries string) (all []testPack
 				continue
 			}
 			p := testPackage{name: name, module: module, binary: filepath.Join(binaries, module, path.Base(name)+".test"), compiled: func() error { return nil }}
-			if name == "test/linearizability" {
+			if name == "test/chaos/linearizability" {
 				p.args = []string{"-test.skip=WhileEverythingFails"} // make faults runs this test
 			}
 			all = append(all, p)

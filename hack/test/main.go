@@ -17,12 +17,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/distlock-dev/distlock/hack/caretaker"
-	"github.com/distlock-dev/distlock/hack/process"
-	"github.com/distlock-dev/distlock/hack/temporary"
-	"github.com/distlock-dev/distlock/test/assets"
-	"github.com/distlock-dev/distlock/test/env"
-	"github.com/distlock-dev/distlock/test/faults"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/caretaker"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
 var (

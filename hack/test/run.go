@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distlock-dev/distlock/hack/process"
+	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
 // atOnce returns how many packages run at the same time. With one more, two cores would leave
@@ -29,8 +29,8 @@ func atOnce() int {
 
 // long has the packages that take longest. They begin first.
 var long = []string{
-	"controllers", "lock", "test/fleet", "test/sweep", "test/soak", "test/docs", "test/policy", "cmd/kubectl-distlock", "examples",
-	"test/restart", "test/rbac", "test/upgrade",
+	"controllers", "lock", "test/chaos/fleet", "test/chaos/sweep", "test/chaos/soak", "test/integration/docs", "test/integration/policy", "cmd/kubectl-distlock", "examples",
+	"test/chaos/restart", "test/integration/rbac", "test/e2e/upgrade",
 }
 
 // runAll runs the packages, and prints the result of each when it has ended.

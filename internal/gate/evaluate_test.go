@@ -16,7 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 )
 
-// What the policies make of Jobs, test/policy tests on a real API server.
+// What the policies make of Jobs, test/integration/policy tests on a real API server.
 func TestAJobIsChangedWhereTheConditionsMatch(t *testing.T) {
 	gate := compiled(t, "distlock-gate-jobs")
 	for lock, want := range map[string]bool{"": false, "ledger": true} {

@@ -8,7 +8,7 @@ import (
 )
 
 // The rules that a write can break. The DistLock's schema has the same rules in CEL, and
-// test/transitions checks that both agree.
+// test/integration/crd checks that both agree.
 var (
 	ErrTokenDecreased  = errors.New("status.fencingToken must not decrease: write back the status as it was read")
 	ErrTokenOutOfRange = fmt.Errorf("status.fencingToken must be at most %d", int64(v1alpha1.MaxToken))

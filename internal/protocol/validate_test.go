@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// test/transitions has the table of allowed and forbidden writes, and compares it with the
+// test/integration/crd has the table of allowed and forbidden writes, and compares it with the
 // schema, too. This test compares Validate with the simulated server's judge, on random
 // writes.
 func TestValidateAndTheJudgeAgreeOnAnyWrite(t *testing.T) {

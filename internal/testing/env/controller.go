@@ -1,0 +1,94 @@
+package env
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/temporary"
+)
+
+// RunController runs the controller as a pod in its own namespace, from the template in its
+// Deployment. So if somebody deletes the namespace, the controller ends, and the deletion
+// waits for this. RunController returns when the pod is stored. If the controller runs
+// since an earlier test, it does nothing. The Env must have the option Pods.
+func (e *Env) RunController(t *testing.T) {
+	t.Helper()
+	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	if err != nil {
+		t.Fatal(err)
+	}
+	manifest, err := os.ReadFile(filepath.Join(Root(t), "config", "manager", "manager.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	deployment := &appsv1.Deployment{}
+	if err := yaml.UnmarshalStrict(manifest, deployment); err != nil {
+		t.Fatal(err)
+	}
+	template := deployment.Spec.Template
+	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+	pod.Namespace, pod.Name = deployment.Namespace, deployment.Name
+	c := &pod.Spec.Containers[0]
+	c.Command = []string{BuildController(t)}
+	c.Args = []string{"--leader-elect", "--health-probe-bind-address=0"} // other processes on this machine may use the same port
+	c.Env = []corev1.EnvVar{{Name: "KUBECONFIG", Value: kubeconfig}}
+	if err := e.client.Create(t.Context(), pod); client.IgnoreAlreadyExists(err) != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if log, err := os.ReadFile(e.Pods.LogFile(pod, c.Name)); t.Failed() {
+			t.Logf("the controller's log (error %v):\n%s", err, log)
+		}
+	})
+}
+
+// ControllerProgram is a variable with the path of the controller's program, if it has been
+// built already. `make test` sets it.
+const ControllerProgram = "DISTLOCK_TEST_CONTROLLER"
+
+// BuildController does the same for a test.
+func BuildController(t *testing.T) string {
+	t.Helper()
+	program, err := BuiltController()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return program
+}
+
+// controllerFolder is kept, since a folder that nobody refers to any more is free for others to remove.
+var controllerFolder *temporary.Folder //nolint:unused // it is only kept
+
+// BuiltController builds the controller's program once, and returns its path.
+var BuiltController = sync.OnceValues(func() (string, error) {
+	if program := os.Getenv(ControllerProgram); program != "" {
+		return program, nil
+	}
+	folder, err := temporary.New("distlock-controller-") // this folder is removed when the process ends
+	if err != nil {
+		return "", err
+	}
+	controllerFolder = folder
+	return faults.BuildController(context.Background(), folder.Path)
+})
+
+// Root returns the top of the source tree.
+func Root(t *testing.T) string {
+	t.Helper()
+	dir, err := assets.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}

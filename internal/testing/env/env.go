@@ -1,0 +1,199 @@
+// Package env has what the integration tests share: each test binary has a control plane,
+// on which DistLock is installed, but not its controller.
+package env
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
+	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/temporary"
+)
+
+// patience is how long RBAC may take to take effect.
+const patience = time.Minute
+
+const pollInterval = 20 * time.Millisecond
+
+// Env is a control plane with the CRDs, RBAC and policies of config/ in effect.
+type Env struct {
+	*cluster.Cluster
+	client   client.WithWatch
+	stopGate func()
+}
+
+// Scheme knows Kubernetes' types and DistLock's.
+func Scheme() *runtime.Scheme {
+	s := runtime.NewScheme()
+	utilruntime.Must(clientgoscheme.AddToScheme(s))
+	utilruntime.Must(v1alpha1.AddToScheme(s))
+	return s
+}
+
+// Main is for TestMain. It runs the tests of a package in an Env of their own, and returns
+// the exit code. By default, no pod runs, and tests do the work of the scheduler and the
+// kubelet. With the option Pods, the commands of pods run.
+func Main(m *testing.M, setUp func(context.Context, *Env) error, options ...func(*cluster.Options)) (code int) {
+	ctx := context.Background()
+	err := inFolder(func() error {
+		e, err := Start(ctx, options...)
+		if err != nil {
+			return err
+		}
+		if err = errors.Join(setUp(ctx, e), runManyAtOnce()); err == nil {
+			code = m.Run()
+		}
+		return errors.Join(err, e.Stop())
+	})
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "setting up the tests, or clearing up after them:", err)
+		return max(code, 1)
+	}
+	return code
+}
+
+// runManyAtOnce lets 8 parallel tests run at the same time, even on few cores, unless
+// -parallel says otherwise. Most of the time they wait.
+func runManyAtOnce() error {
+	flag.Parse()
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
+	if given {
+		return nil
+	}
+	return flag.Set("test.parallel", "8")
+}
+
+// inFolder runs f with a temporary folder for everything that tests write. The folder is
+// removed when this process ends, even if it is killed.
+func inFolder(f func() error) error {
+	folder, err := temporary.New("distlock-test-")
+	if err != nil {
+		return err
+	}
+	if err := os.Setenv("TMPDIR", folder.Path); err != nil {
+		return err
+	}
+	return errors.Join(f(), folder.Remove())
+}
+
+// Pods is an option that makes the commands of pods run.
+func Pods(o *cluster.Options) { o.NoPods = false }
+
+// Nanoseconds is an option for resourceVersions far above 2^53, as on clusters where they
+// are the time in nanoseconds.
+func Nanoseconds(o *cluster.Options) { o.FirstRevision = cluster.Nanoseconds }
+
+// Start starts an Env for a test that needs one of its own. The test has to call Stop.
+func Start(ctx context.Context, options ...func(*cluster.Options)) (*Env, error) {
+	o := cluster.Options{NoPods: true}
+	for _, change := range options {
+		change(&o)
+	}
+	c, err := cluster.Start(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	e := &Env{Cluster: c, stopGate: func() {}}
+	if err := e.install(ctx); err != nil {
+		_ = e.Stop()
+		return nil, err
+	}
+	return e, nil
+}
+
+func (e *Env) install(ctx context.Context) error {
+	tree, err := assets.Root()
+	if err != nil {
+		return err
+	}
+	if err := e.Install(ctx, tree); err != nil {
+		return err
+	}
+	if e.client, err = client.NewWithWatch(e.Config(), client.Options{Scheme: Scheme()}); err != nil {
+		return err
+	}
+	if err := e.awaitRBAC(ctx); err != nil {
+		return err
+	}
+	stop, err := ServeGateIfNeeded(ctx, e.Cluster)
+	if err == nil {
+		e.stopGate = stop
+	}
+	return err
+}
+
+// StopGate stops serving the gate, if Kubernetes needs a webhook for it. The test's own
+// controller then has to serve it.
+func (e *Env) StopGate() {
+	e.stopGate()
+	e.stopGate = func() {}
+}
+
+// Stop ends everything.
+func (e *Env) Stop() error {
+	e.StopGate()
+	return e.Cluster.Stop()
+}
+
+// awaitRBAC returns when the controller's service account has its permissions.
+func (e *Env) awaitRBAC(ctx context.Context) error {
+	config, err := e.ControllerConfig(ctx)
+	if err != nil {
+		return err
+	}
+	controller, err := client.New(config, client.Options{Scheme: Scheme()})
+	if err != nil {
+		return err
+	}
+	var last error
+	err = wait.PollUntilContextTimeout(ctx, pollInterval, patience, true, func(ctx context.Context) (bool, error) {
+		last = controller.List(ctx, &v1alpha1.DistLockList{})
+		return last == nil, nil
+	})
+	if err != nil {
+		return fmt.Errorf("waiting for the controller's permissions: %w: %w", err, last)
+	}
+	return nil
+}
+
+// Client returns a client with the admin's access. It can watch.
+func (e *Env) Client() client.WithWatch { return e.client }
+
+// ControllerConfig returns a configuration with the access of the controller's service
+// account.
+func (e *Env) ControllerConfig(ctx context.Context) (*rest.Config, error) {
+	return e.ServiceAccountConfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+}
+
+// Namespace creates a namespace for a test. It is deleted after the test, with everything
+// in it.
+func (e *Env) Namespace(t *testing.T) string {
+	t.Helper()
+	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
+	if err := e.client.Create(t.Context(), ns); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := e.client.Delete(context.WithoutCancel(t.Context()), ns); client.IgnoreNotFound(err) != nil {
+			t.Error(err)
+		}
+	})
+	return ns.Name
+}

@@ -1,0 +1,50 @@
+package env
+
+import (
+	"context"
+
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/gate"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+)
+
+// ServeGateIfNeeded serves the gate if Kubernetes needs the webhook. Otherwise it does
+// nothing.
+func ServeGateIfNeeded(ctx context.Context, c *cluster.Cluster) (stop func(), err error) {
+	if older, err := c.NeedsWebhook(); err != nil || !older {
+		return func() {}, err
+	}
+	return ServeGate(ctx, c)
+}
+
+// ServeGate serves the gate's webhook, as a controller does, until stop is called. The
+// webhook must be configured on the control plane. ServeGate returns when Jobs are gated,
+// and stop returns when nobody listens any more.
+func ServeGate(ctx context.Context, c *cluster.Cluster, change ...func(*gate.Server)) (stop func(), err error) {
+	config, err := c.ServiceAccountConfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	if err != nil {
+		return nil, err
+	}
+	controller, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		return nil, err
+	}
+	server := gate.NewServer(controller, v1alpha1.ControllerNamespace, "")
+	for _, f := range change {
+		f(server)
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = server.Start(ctx) // if this fails, so does AwaitGate
+	}()
+	stop = func() { cancel(); <-ended }
+	if err := c.AwaitGate(ctx); err != nil {
+		stop()
+		return nil, err
+	}
+	return stop, nil
+}

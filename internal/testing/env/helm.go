@@ -1,0 +1,44 @@
+package env
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+)
+
+// Chart returns the folder of the Helm chart.
+func Chart(t *testing.T) string {
+	t.Helper()
+	return filepath.Join(Root(t), "charts", "distlock")
+}
+
+// Helm returns a function that runs helm, as the admin of a control plane if there is one. It
+// returns what helm prints. The test is skipped if there is no helm.
+func Helm(t *testing.T, c *cluster.Cluster) func(ctx context.Context, args ...string) (string, error) {
+	t.Helper()
+	program := filepath.Join(Root(t), "bin", "helm")
+	if _, err := os.Stat(program); err != nil {
+		if program, err = exec.LookPath("helm"); err != nil {
+			t.Skip("SKIPPED: no helm in PATH or bin/: `make tools` builds it")
+		}
+	}
+	home := t.TempDir()
+	variables := append(os.Environ(), "HELM_CACHE_HOME="+home, "HELM_CONFIG_HOME="+home, "HELM_DATA_HOME="+home)
+	if c != nil {
+		variables = append(variables, "KUBECONFIG="+c.Kubeconfig())
+	}
+	return func(ctx context.Context, args ...string) (string, error) {
+		cmd := exec.CommandContext(ctx, program, args...)
+		cmd.Env = variables
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			err = fmt.Errorf("helm %s: %w: %s", args[0], err, out)
+		}
+		return string(out), err
+	}
+}

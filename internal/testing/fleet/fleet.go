@@ -1,0 +1,220 @@
+// Package fleet starts several clusters on this machine: a hub, and members whose locks live there.
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/clientcmd"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+// HubName is the name of the hub in the members' locks.
+const HubName = "main"
+
+// account is the service account of a member at the hub.
+const account = "distlock"
+
+// Options are the options of Start.
+type Options struct {
+	// Members has the names of the clusters apart from the hub.
+	Members []string
+	// Controller is the path of the controller's program.
+	Controller string
+	// Log receives one line for each step; with nil, there are none.
+	Log io.Writer
+}
+
+// Fleet is a hub and its members. All run on this machine until Stop.
+type Fleet struct {
+	Hub     *Cluster
+	Members []*Cluster
+}
+
+// Cluster is one cluster of a fleet, with one replica of the controller.
+type Cluster struct {
+	*cluster.Cluster
+	Name       string
+	Client     client.WithWatch
+	Controller *faults.Replica
+	Link       *Link // to the hub; nil for the hub
+
+	stop    context.CancelFunc
+	stopped sync.WaitGroup
+}
+
+// Start starts a fleet. The hub has a namespace for each member, which is called as the member.
+func Start(ctx context.Context, o Options) (*Fleet, error) {
+	f := &Fleet{}
+	err := f.start(ctx, o)
+	if err != nil {
+		return nil, errors.Join(err, f.Stop())
+	}
+	return f, nil
+}
+
+func (f *Fleet) start(ctx context.Context, o Options) error {
+	all := make([]*Cluster, len(o.Members)+1)
+	errs := make([]error, len(all))
+	var starting sync.WaitGroup
+	for i, name := range append([]string{"hub"}, o.Members...) {
+		starting.Go(func() { all[i], errs[i] = start(ctx, o, name) })
+	}
+	starting.Wait()
+	for i, c := range all {
+		switch {
+		case c == nil:
+		case i == 0:
+			f.Hub = c
+		default:
+			f.Members = append(f.Members, c)
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	for _, m := range f.Members {
+		if err := f.join(ctx, m); err != nil {
+			return fmt.Errorf("connecting %s with the hub: %w", m.Name, err)
+		}
+	}
+	for _, c := range all {
+		if err := c.run(ctx, o.Controller); err != nil {
+			return fmt.Errorf("starting the controller of %s: %w", c.Name, err)
+		}
+	}
+	return nil
+}
+
+// start starts a cluster with DistLock, and without its controller.
+func start(ctx context.Context, o Options, name string) (*Cluster, error) {
+	c, err := cluster.Start(ctx, cluster.Options{})
+	if err != nil {
+		return nil, err
+	}
+	started := &Cluster{Cluster: c, Name: name}
+	root, err := assets.Root()
+	if err == nil {
+		err = c.Install(ctx, root)
+	}
+	if err == nil {
+		started.Client, err = client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
+	}
+	if err == nil && o.Log != nil {
+		_, err = fmt.Fprintf(o.Log, "cluster %s is ready\n", name)
+	}
+	return started, err
+}
+
+// join gives a member access to the hub, as docs/fleet.md says.
+func (f *Fleet) join(ctx context.Context, m *Cluster) error {
+	meta := metav1.ObjectMeta{Namespace: m.Name, Name: account}
+	for _, o := range []client.Object{
+		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: m.Name}},
+		&corev1.ServiceAccount{ObjectMeta: meta},
+		&rbacv1.RoleBinding{
+			ObjectMeta: meta,
+			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-member-role"},
+			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: m.Name, Name: account}},
+		},
+	} {
+		if err := f.Hub.Client.Create(ctx, o); err != nil {
+			return err
+		}
+	}
+	return f.Connect(ctx, m)
+}
+
+// Connect gives a member a new kubeconfig for the hub, with another address than before. The old one doesn't
+// work any more.
+func (f *Fleet) Connect(ctx context.Context, m *Cluster) error {
+	direct, err := f.Hub.ServiceAccountKubeconfig(ctx, m.Name, account)
+	if err != nil {
+		return err
+	}
+	config, err := clientcmd.LoadFromFile(direct)
+	if err != nil {
+		return err
+	}
+	before := m.Link
+	for _, c := range config.Clusters {
+		if m.Link, err = NewLink(ctx, c.Server); err != nil {
+			return err
+		}
+		c.Server = m.Link.URL()
+	}
+	if before != nil {
+		before.Close()
+	}
+	if err := os.MkdirAll(m.hubs(), 0o700); err != nil {
+		return err
+	}
+	return clientcmd.WriteToFile(*config, m.Hub(HubName))
+}
+
+// Hub returns the path of a kubeconfig for a hub.
+func (c *Cluster) Hub(name string) string { return filepath.Join(c.hubs(), name) }
+
+// AddHub adds a kubeconfig for a hub.
+func (c *Cluster) AddHub(name, kubeconfig string) error {
+	content, err := os.ReadFile(kubeconfig)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(c.Hub(name), content, 0o600)
+}
+
+// hubs returns the folder with the kubeconfigs of a member's hubs.
+func (c *Cluster) hubs() string { return filepath.Join(c.Dir(), "hubs") }
+
+// run starts the controller.
+func (c *Cluster) run(ctx context.Context, program string) error {
+	kubeconfig, err := c.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	if err != nil {
+		return err
+	}
+	if c.Controller, err = faults.NewReplica(ctx, program, kubeconfig, c.Name, filepath.Join(c.Dir(), "logs", "manager.log")); err != nil {
+		return err
+	}
+	c.Controller.Args = append(c.Controller.Args, "--hubs="+c.hubs())
+	ctx, c.stop = context.WithCancel(context.WithoutCancel(ctx))
+	c.stopped.Go(func() { _ = c.Controller.Keep(ctx) })
+	return c.AwaitGate(ctx)
+}
+
+// Stop stops a cluster.
+func (c *Cluster) Stop() error {
+	if c.stop != nil {
+		c.stop()
+		c.stopped.Wait()
+	}
+	if c.Link != nil {
+		c.Link.Close()
+	}
+	return c.Cluster.Stop()
+}
+
+// Stop stops all clusters.
+func (f *Fleet) Stop() error {
+	var errs []error
+	for _, c := range append(f.Members, f.Hub) {
+		if c != nil {
+			errs = append(errs, c.Stop())
+		}
+	}
+	return errors.Join(errs...)
+}

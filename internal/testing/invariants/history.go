@@ -1,0 +1,286 @@
+// Package invariants checks the rules exclusion, fencing, pods before the next, order, and once (see
+// docs/design.md). It does so with the stored versions of a namespace's locks, Jobs and
+// pods, as a watch shows them. It uses nothing of internal/protocol or the controller, so
+// it can't make the same mistakes.
+package invariants
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// Version is one stored version of an object. If Deleted is set, it is the last one.
+type Version struct {
+	Object  client.Object // *v1alpha1.DistLock, *batchv1.Job or *corev1.Pod
+	Deleted bool
+}
+
+func (v Version) kind() reflect.Type { return reflect.TypeOf(v.Object) }
+
+func (v Version) number() int64 {
+	n, err := strconv.ParseInt(v.Object.GetResourceVersion(), 10, 64)
+	if err != nil {
+		panic(fmt.Sprintf("resourceVersion of %s: %v", v.Object.GetName(), err))
+	}
+	return n
+}
+
+// Check replays versions in the order in which they were stored. It returns one line for
+// each broken rule.
+func Check(versions []Version) []string {
+	versions = slices.Clone(versions)
+	slices.SortStableFunc(versions, byNumber)
+	w := newWorld()
+	for _, v := range versions {
+		w.store(v)
+	}
+	return w.broken
+}
+
+func byNumber(a, b Version) int { return cmp.Compare(a.number(), b.number()) }
+
+// world is what is stored at one point of the replay.
+type world struct {
+	at     int64
+	locks  map[string]*v1alpha1.DistLock // by name
+	jobs   map[types.UID]queued
+	pods   map[types.UID]*corev1.Pod    // pods that may run
+	behind map[types.UID]string         // the lock of each gated Job, even if the Job is gone
+	tokens map[string]int64             // the greatest granted token, by the lock's name
+	strays map[types.UID]bool           // pods that were already found to run without a hold
+	ran    map[types.UID]bool           // Jobs that have had a pod
+	done   map[string]map[string]string // by lock: the work that has succeeded, and the Job
+	broken []string
+}
+
+// queued is a Job, the time when it joined the queue, and the version that says so.
+type queued struct {
+	*batchv1.Job
+	joined  time.Time
+	version int64
+}
+
+func newWorld() *world {
+	return &world{
+		locks:  map[string]*v1alpha1.DistLock{},
+		jobs:   map[types.UID]queued{},
+		pods:   map[types.UID]*corev1.Pod{},
+		behind: map[types.UID]string{},
+		tokens: map[string]int64{},
+		strays: map[types.UID]bool{},
+		ran:    map[types.UID]bool{},
+		done:   map[string]map[string]string{},
+	}
+}
+
+func (w *world) breaks(law, format string, args ...any) {
+	w.broken = append(w.broken, fmt.Sprintf("%s at %d: %s", law, w.at, fmt.Sprintf(format, args...)))
+}
+
+// store adds the next version.
+func (w *world) store(v Version) {
+	w.at = v.number()
+	switch o := v.Object.(type) {
+	case *v1alpha1.DistLock:
+		w.storeLock(o, v.Deleted)
+	case *batchv1.Job:
+		w.storeJob(o, v.Deleted)
+	case *corev1.Pod:
+		if job := metav1.GetControllerOf(o); job != nil && !v.Deleted {
+			w.ran[job.UID] = true
+		}
+		if w.pods[o.UID] = o; v.Deleted || o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed {
+			delete(w.pods, o.UID)
+			delete(w.strays, o.UID)
+		}
+		w.everyPodHolds()
+	}
+}
+
+func (w *world) storeLock(l *v1alpha1.DistLock, deleted bool) {
+	before := w.locks[l.Name]
+	if deleted {
+		delete(w.locks, l.Name)
+		delete(w.done, l.Name)
+		return
+	}
+	w.forget(l, before)
+	w.exclusion(l, before)
+	for _, h := range l.Status.Holders {
+		if before == nil || !holds(before, h.Owner, h.FencingToken) {
+			w.fencing(l, h)
+			w.order(l, h)
+			w.overtakes(l, before, h)
+			w.besidePods(l, h)
+		}
+	}
+	w.tokens[l.Name] = max(w.tokens[l.Name], l.Status.FencingToken)
+	w.locks[l.Name] = l
+	w.everyPodHolds()
+}
+
+func (w *world) storeJob(j *batchv1.Job, deleted bool) {
+	if deleted {
+		delete(w.jobs, j.UID)
+		delete(w.ran, j.UID)
+		return
+	}
+	w.once(j)
+	q := queued{Job: j, joined: joined(j), version: w.at}
+	if before, ok := w.jobs[j.UID]; ok && before.joined.Equal(q.joined) {
+		q.version = before.version
+	}
+	w.jobs[j.UID] = q
+	if j.Labels[v1alpha1.GatedLabel] != "" {
+		w.behind[j.UID] = j.Annotations[v1alpha1.LockAnnotation]
+	}
+}
+
+// exclusion checks this rule.
+func (w *world) exclusion(l, before *v1alpha1.DistLock) {
+	exclusive, permits, grown := 0, int32(0), false
+	for _, h := range l.Status.Holders {
+		if h.Mode == v1alpha1.Exclusive {
+			exclusive++
+		}
+		permits += h.Permits
+		grown = grown || before == nil || !holds(before, h.Owner, h.FencingToken)
+	}
+	if exclusive > 0 && len(l.Status.Holders) > 1 {
+		w.breaks("exclusion", "%s is held exclusively and by %d in all", l.Name, len(l.Status.Holders))
+	}
+	if exclusive == 0 && grown && l.Spec.Permits() != nil && permits > *l.Spec.Permits() {
+		w.breaks("exclusion", "%s was granted up to %d permits of %d", l.Name, permits, *l.Spec.Permits())
+	}
+}
+
+// fencing checks this rule for a new hold.
+func (w *world) fencing(l *v1alpha1.DistLock, h v1alpha1.Hold) {
+	if last := w.tokens[l.Name]; h.FencingToken <= last {
+		w.breaks("fencing", "%s was granted to %s with token %d after token %d", l.Name, h.Owner, h.FencingToken, last)
+	}
+	if h.FencingToken > w.at {
+		w.breaks("fencing", "%s was granted with token %d, greater than its version", l.Name, h.FencingToken)
+	}
+}
+
+// everyPodHolds checks the rule pods before the next, and that each pod knows the slots of its
+// Job. It reports each pod only once.
+func (w *world) everyPodHolds() {
+	for _, p := range w.pods {
+		names, owner := p.Annotations[v1alpha1.LockAnnotation], metav1.GetControllerOf(p)
+		if names == "" || owner == nil || w.strays[p.UID] {
+			continue
+		}
+		var slots []string
+		for name := range strings.SplitSeq(names, ",") {
+			l := w.locks[name]
+			if l == nil || !holdsFor(l, owner.UID) {
+				w.strays[p.UID] = true
+				w.breaks("pods before the next", "pod %s may run while Job %s does not hold %s", p.Name, owner.Name, name)
+				continue
+			}
+			slots = append(slots, slotsFor(l, owner.UID)...)
+		}
+		known := strings.FieldsFunc(p.Annotations[v1alpha1.SlotAnnotation], func(r rune) bool { return r == ',' })
+		slices.Sort(slots)
+		if !w.strays[p.UID] && !slices.Equal(slices.Sorted(slices.Values(known)), slots) {
+			w.strays[p.UID] = true
+			w.breaks("exclusion", "pod %s uses the slots %q of %s, and Job %s has %q", p.Name, known, names, owner.Name, slots)
+		}
+	}
+}
+
+// besidePods checks the rule pods before the next for a new hold, if a Job's pods don't say
+// that they belong to a lock. Nobody may be granted the lock beside them. A new hold that
+// is already revoked is no grant: it keeps others from the lock while such pods run.
+func (w *world) besidePods(l *v1alpha1.DistLock, h v1alpha1.Hold) {
+	if h.RevokeTime != nil {
+		return
+	}
+	for _, p := range w.pods {
+		job := types.UID(p.Labels[batchv1.ControllerUidLabel])
+		if slices.Contains(strings.Split(w.behind[job], ","), l.Name) && !slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == job }) {
+			w.breaks("pods before the next", "%s was granted to %s while pod %s may run, whose Job does not hold it", l.Name, h.Owner, p.Name)
+		}
+	}
+}
+
+// order checks this rule for a new hold among Jobs. No Job may be granted the lock while
+// another one waits that joined in an earlier second. Within a second, the order is the one
+// in which the controller saw them. The API server sets the time of a Job a moment before
+// it stores the Job. So a Job that was stored later doesn't count, because nobody could
+// have seen it first.
+func (w *world) order(l *v1alpha1.DistLock, h v1alpha1.Hold) {
+	if h.Ref == nil {
+		return
+	}
+	granted, ok := w.jobs[h.Ref.UID]
+	if !ok {
+		return
+	}
+	for _, j := range w.jobs {
+		if j.UID != granted.UID && j.joined.Before(granted.joined) && j.version < granted.version && waits(j.Job, l) {
+			w.breaks("order", "%s was granted to Job %s before Job %s, which had come earlier", l.Name, granted.Name, j.Name)
+		}
+	}
+}
+
+// waits reports whether a Job wants the lock and could be granted it.
+func waits(j *batchv1.Job, l *v1alpha1.DistLock) bool {
+	if j.Annotations[v1alpha1.LockAnnotation] != l.Name || j.DeletionTimestamp != nil || !ptr.Deref(j.Spec.Suspend, false) {
+		return false
+	}
+	if EndOf(j) != nil || mayLeave(j, l) {
+		return false
+	}
+	if permits, err := strconv.ParseInt(j.Annotations[v1alpha1.PermitsAnnotation], 10, 32); err == nil &&
+		l.Spec.Permits() != nil && permits > int64(*l.Spec.Permits()) && j.Annotations[v1alpha1.ModeAnnotation] != string(v1alpha1.Exclusive) {
+		return false
+	}
+	return !holdsFor(l, j.UID)
+}
+
+// joined returns the second in which a Job joined the queue, or so much earlier as it goes ahead.
+func joined(j *batchv1.Job) time.Time {
+	if t, err := time.Parse(metav1.RFC3339Micro, j.Annotations[v1alpha1.QueuedAtAnnotation]); err == nil {
+		return t.Truncate(time.Second)
+	}
+	ahead, _ := time.ParseDuration(j.Annotations[v1alpha1.AheadAnnotation])
+	return j.CreationTimestamp.Add(-ahead)
+}
+
+func holds(l *v1alpha1.DistLock, owner string, token int64) bool {
+	return slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner && h.FencingToken == token })
+}
+
+// holdsFor reports whether a lock has a hold that belongs to this object.
+func holdsFor(l *v1alpha1.DistLock, uid types.UID) bool {
+	return slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == uid })
+}
+
+// slotsFor returns the slots of the hold that belongs to this object.
+func slotsFor(l *v1alpha1.DistLock, uid types.UID) (names []string) {
+	for _, h := range l.Status.Holders {
+		for _, slot := range l.Status.Slots {
+			if h.Ref != nil && h.Ref.UID == uid && slot.Owner == h.Owner {
+				names = append(names, slot.Name)
+			}
+		}
+	}
+	return names
+}

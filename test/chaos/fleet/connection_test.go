@@ -1,0 +1,102 @@
+package fleet_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fleet"
+)
+
+// Somebody has saved the kubeconfig of the hub under a second name. Locks that name either one work.
+func TestAHubWithTwoNamesIsOneHub(t *testing.T) {
+	t.Parallel()
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	must(t, east.AddHub("second", east.Hub(fleet.HubName)))
+	t.Cleanup(func() { must(t, os.Remove(east.Hub("second"))) })
+	other := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "journal"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{east.Name}}}
+	must(t, all.Hub.Client.Create(t.Context(), other.DeepCopy()))
+	other.Spec = v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "second"}}
+	must(t, east.Client.Create(t.Context(), other))
+	j := newJob(ns, "by-the-second-name", []string{"true"})
+	j.Annotations[v1alpha1.LockAnnotation] = other.Name
+	must(t, east.Client.Create(t.Context(), j))
+	untilJob(t, east, ns, j.Name, hasEnded)
+
+	jobIn(t, west, ns, "first", work(dir, "first"))
+	untilJob(t, west, ns, "first", runs)
+	waits := jobIn(t, east, ns, "second", work(dir, "second"))
+	claimOf := func(j *batchv1.Job) func(*v1alpha1.LockClaim) bool {
+		return func(c *v1alpha1.LockClaim) bool {
+			return strings.HasSuffix(c.Name, string(j.UID)) && len(c.Status.Conditions) > 0
+		}
+	}
+	asks := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(waits))
+	third := jobIn(t, east, ns, "third", work(dir, "third")) // so the lock is looked at again
+	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(third))
+	finish(t, dir, "first")
+	untilJob(t, east, ns, "second", runs)
+	if now := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(waits)); now.UID != asks.UID {
+		t.Error("its claim was deleted while it waited, and made again")
+	}
+	finish(t, dir, "second")
+	untilJob(t, east, ns, "third", runs)
+	finish(t, dir, "third")
+	untilNothingIsLeft(t, ns)
+}
+
+// Who sets a capacity in the clusters, and forgets it in the hub, must not find that all work at once.
+func TestACapacityThatTheHubDoesNotHaveLetsNobodyElseIn(t *testing.T) {
+	t.Parallel()
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{Capacity: ptr.To[int32](3)}), t.TempDir()
+	jobIn(t, east, ns, "first", work(dir, "first"))
+	untilJob(t, east, ns, "first", runs)
+	jobIn(t, west, ns, "second", work(dir, "second"))
+	if l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders)+len(l.Status.Queue) == 2
+	}); len(l.Status.Holders) != 1 {
+		t.Errorf("both hold it: %+v", l.Status.Holders)
+	}
+	finish(t, dir, "first")
+	finish(t, dir, "second")
+	untilJob(t, west, ns, "second", hasEnded)
+}
+
+func TestAFreeLockIsNotSkippedBeforeAFarHubHasAnswered(t *testing.T) {
+	// not parallel: it restarts a controller
+	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
+	east.Link.Slow(150 * time.Millisecond)
+	t.Cleanup(func() { east.Link.Slow(0) })
+	east.Controller.Kill()
+	jobIn(t, east, ns, "skips", []string{"true"}, v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld)
+	if j := untilJob(t, east, ns, "skips", hasEnded); j.Status.Succeeded == 0 {
+		t.Errorf("nobody holds the lock: %+v", j.Status.Conditions)
+	}
+}
+
+func TestOnlyAHubThatStaysAwayMakesAJobSkipItsLock(t *testing.T) {
+	// not parallel: it cuts off a cluster
+	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
+	t.Cleanup(func() { east.Link.Cut(false) })
+	skips := func(name string) {
+		jobIn(t, east, ns, name, []string{"true"}, v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld)
+	}
+	east.Link.Cut(true)
+	skips("first")
+	untilTold(t, east, ns, "Waits for DistLock ledger")
+	east.Link.Cut(false)
+	if j := untilJob(t, east, ns, "first", hasEnded); j.Status.Succeeded == 0 {
+		t.Errorf("nobody holds the lock, and the hub is back: %+v", j.Status.Conditions)
+	}
+	east.Link.Cut(true)
+	skips("second")
+	if j := untilJob(t, east, ns, "second", hasEnded); j.Status.Succeeded > 0 {
+		t.Error("it ran although the hub did not answer")
+	}
+}

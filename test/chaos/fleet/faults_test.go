@@ -1,0 +1,161 @@
+package fleet_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fleet"
+)
+
+var (
+	seeds   = flag.Int("fleet.seeds", 2, "how many runs with faults, each with another seed")
+	trouble = flag.Duration("fleet.trouble", 15*time.Second, "how long clusters are cut off and controllers are killed in each run")
+)
+
+// jobsInEach is how many Jobs each cluster has in one run.
+const jobsInEach = 8
+
+// workEnv makes the test's own binary the work of a Job, in a folder that all Jobs of a run share.
+const workEnv = "DISTLOCK_TEST_FLEET"
+
+// workIn notes the fencing token of a Job. If another Job works at the same time, it notes that, too.
+func workIn(dir string) int {
+	signal.Ignore(syscall.SIGTERM) // a Job that is stopped may take its time
+	busy, err := os.OpenFile(filepath.Join(dir, "busy"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return 1
+	}
+	log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return 1
+	}
+	if err := syscall.Flock(int(busy.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil { // it ends with this process
+		_, _ = fmt.Fprintln(log, "overlap", os.Getenv(v1alpha1.TokenEnv))
+		return 1
+	}
+	if _, err := fmt.Fprintln(log, "begins", os.Getenv(v1alpha1.TokenEnv)); err != nil {
+		return 1
+	}
+	faults.Pause(context.Background(), 500*time.Millisecond) // this is the work, long enough for the next one to start too early
+	return 0
+}
+
+// Jobs of three clusters share a lock, while clusters are cut off, controllers are killed, and holds are
+// revoked. Each has to run once, alone, and with a greater token than all before it.
+func TestJobsOfThreeClustersNeverOverlapWhateverFails(t *testing.T) {
+	// not parallel: it cuts off clusters
+	for seed := range *seeds {
+		t.Run(strconv.Itoa(seed), func(t *testing.T) {
+			ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+			for i := range jobsInEach {
+				for _, c := range clusters() {
+					createWork(t, c, ns, fmt.Sprintf("job-%d", i), dir)
+				}
+			}
+			counts := makeTrouble(t, ns, faults.NewDice(uint64(seed), 1))
+			for _, c := range clusters() {
+				for i := range jobsInEach {
+					untilJob(t, c, ns, fmt.Sprintf("job-%d", i), func(j *batchv1.Job) bool {
+						if j.Status.Failed > 0 {
+							t.Fatalf("%s: Job %s has failed", c.Name, j.Name)
+						}
+						return j.Status.Succeeded == 1
+					})
+				}
+			}
+			t.Logf("seed %d: %s; %d turns", seed, counts, judge(t, filepath.Join(dir, "log")))
+			untilNothingIsLeft(t, ns)
+		})
+	}
+}
+
+func clusters() []*fleet.Cluster { return []*fleet.Cluster{all.Hub, east, west} }
+
+func createWork(t *testing.T, c *fleet.Cluster, ns, name, dir string) {
+	t.Helper()
+	self, err := os.Executable()
+	must(t, err)
+	j := newJob(ns, name, []string{self})
+	j.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: workEnv, Value: dir}}
+	must(t, c.Client.Create(t.Context(), j))
+}
+
+// makeTrouble returns what it has done.
+func makeTrouble(t *testing.T, ns string, dice *faults.Dice) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
+	defer cancel()
+	cuts, kills, revocations := 0, 0, 0
+	var healing sync.WaitGroup
+	for faults.Pause(ctx, dice.Duration(time.Second)) {
+		switch dice.UpTo(4) {
+		case 0, 1:
+			m := all.Members[dice.UpTo(len(all.Members))]
+			m.Link.Cut(true)
+			cuts++
+			lasts := dice.Duration(4 * time.Second)
+			healing.Go(func() {
+				faults.Pause(t.Context(), lasts)
+				m.Link.Cut(false)
+			})
+		case 2:
+			clusters()[dice.UpTo(3)].Controller.Kill()
+			kills++
+		case 3:
+			if revoke(ctx, clusters()[dice.UpTo(3)], ns) {
+				revocations++
+			}
+		}
+	}
+	healing.Wait()
+	return fmt.Sprintf("%d cuts, %d kills, %d revocations", cuts, kills, revocations)
+}
+
+// revoke revokes the hold of the lock in one cluster, if there is one.
+func revoke(ctx context.Context, c *fleet.Cluster, ns string) bool {
+	l := &v1alpha1.DistLock{}
+	if c.Client.Get(ctx, client.ObjectKey{Namespace: ns, Name: "ledger"}, l) != nil || len(l.Status.Holders) == 0 || l.Status.Holders[0].RevokeTime != nil {
+		return false
+	}
+	return c.Client.Status().Patch(ctx, l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
+		`[{"op": "test", "path": "/status/holders/0/owner", "value": %q}, {"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`,
+		l.Status.Holders[0].Owner, time.Now().UTC().Format(metav1.RFC3339Micro)))) == nil
+}
+
+// judge checks what the Jobs have noted, and returns how many turns there were.
+func judge(t *testing.T, log string) int {
+	t.Helper()
+	content, err := os.ReadFile(log)
+	must(t, err)
+	last, turns := int64(0), 0
+	for line := range strings.Lines(string(content)) {
+		what, text, _ := strings.Cut(strings.TrimSpace(line), " ")
+		token, err := strconv.ParseInt(text, 10, 64)
+		if err != nil || what != "begins" || token <= last {
+			t.Errorf("turn %d: %q after token %d", turns, line, last)
+		}
+		last, turns = max(last, token), turns+1
+	}
+	if turns < 3*jobsInEach {
+		t.Errorf("%d turns of %d Jobs", turns, 3*jobsInEach)
+	}
+	return turns
+}

@@ -1,0 +1,172 @@
+package fleet_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fleet"
+)
+
+// shared creates a namespace in each cluster, and a lock ledger that lives at the hub. It returns the
+// namespace.
+func shared(t *testing.T, atHub, here v1alpha1.DistLockSpec) string {
+	t.Helper()
+	ns := strings.ToLower(strings.ReplaceAll(t.Name(), "/", "-"))
+	atHub.AllowedNamespaces = []string{east.Name, west.Name}
+	here.Hub = &v1alpha1.Hub{Name: fleet.HubName}
+	for c, spec := range map[*fleet.Cluster]v1alpha1.DistLockSpec{all.Hub: atHub, east: here, west: here} {
+		must(t, c.Client.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
+		must(t, c.Client.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: spec}))
+	}
+	return ns
+}
+
+// work is a command that fails if another one works in the same folder at the same time. It ends when
+// there is a file with its name.
+func work(dir, name string) []string {
+	return []string{"sh", "-c", fmt.Sprintf("cd %s && mkdir busy && until [ -e %s ]; do sleep .05; done; rmdir busy", dir, name)}
+}
+
+func finish(t *testing.T, dir, name string) {
+	t.Helper()
+	must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+}
+
+func jobIn(t *testing.T, c *fleet.Cluster, ns, name string, command []string, annotations ...string) *batchv1.Job {
+	t.Helper()
+	j := newJob(ns, name, command)
+	for i := 0; i < len(annotations); i += 2 {
+		j.Annotations[annotations[i]] = annotations[i+1]
+	}
+	must(t, c.Client.Create(t.Context(), j))
+	return j
+}
+
+func newJob(ns, name string, command []string) *batchv1.Job {
+	return &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
+		Spec: batchv1.JobSpec{BackoffLimit: ptr.To[int32](0), Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
+			RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: ptr.To[int64](1),
+			Containers: []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
+		}}},
+	}
+}
+
+// shell runs commands with a kubeconfig that has a context for each cluster: main is the hub.
+func shell(t *testing.T, script string) {
+	t.Helper()
+	config := clientcmdapi.NewConfig()
+	for name, c := range map[string]*fleet.Cluster{fleet.HubName: all.Hub, east.Name: east, west.Name: west} {
+		one, err := clientcmd.LoadFromFile(c.Kubeconfig())
+		must(t, err)
+		in := one.Contexts[one.CurrentContext]
+		config.Clusters[name], config.AuthInfos[name] = one.Clusters[in.Cluster], one.AuthInfos[in.AuthInfo]
+		config.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: name}
+	}
+	kubeconfig := filepath.Join(t.TempDir(), "config")
+	must(t, clientcmd.WriteToFile(*config, kubeconfig))
+	programs, err := assets.Find(t.Context())
+	must(t, err)
+	cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
+	cmd.Env = append(os.Environ(), "PATH="+programs+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+kubeconfig)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s\n%v\n%s", script, err, out)
+	}
+}
+
+// untilNothingIsLeft waits until no cluster has a hold of the lock or a claim for it.
+func untilNothingIsLeft(t *testing.T, ns string) {
+	t.Helper()
+	for _, c := range []*fleet.Cluster{east, west, all.Hub} {
+		until(t, c, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders)+len(l.Status.Queue) == 0 })
+	}
+}
+
+func runs(j *batchv1.Job) bool { return !ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 1 }
+
+func hasEnded(j *batchv1.Job) bool {
+	return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool {
+		return (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) && c.Status == corev1.ConditionTrue
+	})
+}
+
+func tokenOf(t *testing.T, j *batchv1.Job) int64 {
+	t.Helper()
+	token, err := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+	must(t, err)
+	return token
+}
+
+func untilTold(t *testing.T, c *fleet.Cluster, ns, text string) {
+	t.Helper()
+	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool { return strings.Contains(e.Note, text) })
+}
+
+// untilToldWhy waits until a Job is told why it waits. It is told once, so if its hub took too long to answer just then,
+// it hears of that instead.
+func untilToldWhy(t *testing.T, c *fleet.Cluster, ns, text string) {
+	t.Helper()
+	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+		return strings.Contains(e.Note, text) || strings.Contains(e.Note, "hub main does not answer")
+	})
+}
+
+func untilJob(t *testing.T, c *fleet.Cluster, ns, name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
+	t.Helper()
+	return until(t, c, ns, &batchv1.JobList{}, func(j *batchv1.Job) bool { return j.Name == name && wanted(j) })
+}
+
+// until watches the objects of a namespace until one is as wanted.
+func until[T client.Object](t *testing.T, c *fleet.Cluster, ns string, list client.ObjectList, wanted func(T) bool) (found T) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	var last T
+	for {
+		w, err := c.Client.Watch(ctx, list, client.InNamespace(ns))
+		if err != nil {
+			t.Fatalf("%s: watching: %v; last seen: %+v", c.Name, err, last)
+		}
+		for e := range w.ResultChan() {
+			o, ok := e.Object.(T)
+			if !ok || e.Type == watch.Deleted {
+				continue
+			}
+			if last = o; wanted(o) {
+				w.Stop()
+				return o
+			}
+		}
+		if ctx.Err() != nil {
+			last.SetManagedFields(nil)
+			t.Fatalf("%s: %v; last seen: %+v", c.Name, errors.Join(errors.New("never as wanted"), ctx.Err()), last)
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,326 @@
+package fleet_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fleet"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+const patience = 2 * time.Minute
+
+var (
+	all        *fleet.Fleet
+	east, west *fleet.Cluster
+)
+
+func TestMain(m *testing.M) {
+	if dir := os.Getenv(workEnv); dir != "" {
+		os.Exit(workIn(dir))
+	}
+	os.Exit(run(m))
+}
+
+func run(m *testing.M) int {
+	ctrl.SetLogger(logr.Discard())
+	ctx := context.Background()
+	program, err := env.BuiltController()
+	if err == nil {
+		all, err = fleet.Start(ctx, fleet.Options{Members: []string{"east", "west"}, Controller: program})
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "starting three clusters:", err)
+		return 1
+	}
+	east, west = all.Members[0], all.Members[1]
+	code := m.Run()
+	if code != 0 {
+		for _, c := range append(all.Members, all.Hub) {
+			log, err := os.ReadFile(c.Controller.LogFile)
+			fmt.Fprintf(os.Stderr, "the controller of %s says (error %v):\n%s\n", c.Name, err, log)
+		}
+	}
+	if err := all.Stop(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return code
+}
+
+func TestJobsOfTwoClustersTakeTurns(t *testing.T) {
+	t.Parallel()
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	jobIn(t, east, ns, "first", work(dir, "first"))
+	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
+	jobIn(t, west, ns, "second", work(dir, "second"))
+	untilToldWhy(t, west, ns, "Waits for DistLock ledger: not granted by its hub: the lock is held; place 1 of 1")
+	jobIn(t, east, ns, "third", work(dir, "third"))
+	finish(t, dir, "first")
+	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
+	finish(t, dir, "second")
+	three := tokenOf(t, untilJob(t, east, ns, "third", runs))
+	finish(t, dir, "third")
+	for job, c := range map[string]*fleet.Cluster{"first": east, "second": west, "third": east} {
+		untilJob(t, c, ns, job, func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+	}
+	if one >= two || two >= three {
+		t.Errorf("the tokens are %d, %d, %d", one, two, three)
+	}
+	untilNothingIsLeft(t, ns)
+}
+
+// The Job controller takes a while to say that a Job is complete. Until then, the Job could be started again.
+func TestAfterAnOrdinaryRunTheLockGoesOnAtOnce(t *testing.T) {
+	t.Parallel()
+	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
+	for i := range 3 {
+		name := fmt.Sprint("job-", i)
+		jobIn(t, east, ns, name, []string{"true"})
+		untilJob(t, east, ns, name, func(j *batchv1.Job) bool { return j.Status.CompletionTime != nil })
+		untilNothingIsLeft(t, ns)
+	}
+	var told eventsv1.EventList
+	must(t, east.Client.List(t.Context(), &told, client.InNamespace(ns)))
+	for _, e := range told.Items {
+		if e.Reason == "JobUpdateRefused" {
+			t.Errorf("nobody has refused anything, and %s is told: %s", e.Regarding.Name, e.Note)
+		}
+	}
+}
+
+func TestWhileTheHubIsAwayNobodyStartsAndHoldersGoOn(t *testing.T) {
+	// not parallel: it cuts off a cluster
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	jobIn(t, east, ns, "first", work(dir, "first"))
+	untilJob(t, east, ns, "first", runs)
+	east.Link.Cut(true)
+	t.Cleanup(func() { east.Link.Cut(false) })
+	jobIn(t, east, ns, "second", work(dir, "second"))
+	jobIn(t, west, ns, "third", work(dir, "third"))
+	untilTold(t, east, ns, "hub main does not answer")
+	finish(t, dir, "first")
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+	untilTold(t, west, ns, "Waits for DistLock ledger")
+	for c, name := range map[*fleet.Cluster]string{east: "second", west: "third"} {
+		j := &batchv1.Job{}
+		must(t, c.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
+		if !ptr.Deref(j.Spec.Suspend, false) {
+			t.Errorf("%s has started while the hub could not be reached", name)
+		}
+	}
+	east.Link.Cut(false)
+	finish(t, dir, "second")
+	finish(t, dir, "third")
+	untilJob(t, east, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+	untilJob(t, west, ns, "third", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+	untilNothingIsLeft(t, ns)
+}
+
+func TestARevocationAtTheHubStopsAJobOfAMember(t *testing.T) {
+	t.Parallel()
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
+	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
+	jobIn(t, west, ns, "second", work(dir, "second"))
+	l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
+		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
+	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
+	untilToldWhy(t, east, ns, "Waits for DistLock ledger: not granted by its hub: the lock is held")
+	finish(t, dir, "second")
+	three := tokenOf(t, untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) != one }))
+	if one >= two || two >= three {
+		t.Errorf("the tokens are %d, %d, %d", one, two, three)
+	}
+}
+
+// Nothing else looks at the lock: nobody in the cluster waits for it.
+func TestAClusterWithANewKubeconfigHearsWhatItHasMissed(t *testing.T) {
+	// not parallel: other locks would have the kubeconfig read
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
+	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
+	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
+	east.Link.Cut(true)
+	must(t, all.Hub.Client.Delete(t.Context(), claim))
+	jobIn(t, west, ns, "second", work(dir, "second"))
+	untilJob(t, west, ns, "second", runs)
+	must(t, all.Connect(t.Context(), east))
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) })
+	finish(t, dir, "second")
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) > one })
+}
+
+func TestAClusterThatIsCutOffForTooLongStopsItsJobs(t *testing.T) {
+	// not parallel: it cuts off a cluster
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	l := &v1alpha1.DistLock{}
+	must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
+	l.Spec.Hub.LostAfterSeconds = ptr.To[int32](300)
+	must(t, east.Client.Update(t.Context(), l))
+	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
+	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
+	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
+	if most := ptr.Deref(claim.Spec.RenewSeconds, 0); most < 300+60 {
+		t.Errorf("the hub waits for only %d seconds", most)
+	}
+	east.Link.Cut(true)
+	t.Cleanup(func() { east.Link.Cut(false) })
+	l = until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	must(t, east.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil, // as if it was cut off then
+		`[{"op": "add", "path": "/status/holders/0/renewTime", "value": %q}]`, time.Now().Add(-301*time.Second).UTC().Format(metav1.RFC3339Micro)))))
+	untilTold(t, east, ns, "because this cluster has not reached hub main for 5m0s")
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 0 })
+	until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
+	jobIn(t, west, ns, "second", work(dir, "second"))
+	east.Link.Cut(false)
+	untilJob(t, west, ns, "second", runs)
+	finish(t, dir, "second")
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) > one })
+}
+
+func TestAClaimOfAMemberTakesItsTurn(t *testing.T) {
+	t.Parallel()
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "by-hand"}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
+	must(t, east.Client.Create(t.Context(), claim))
+	reason := func(reason string) func(*v1alpha1.LockClaim) bool {
+		return func(c *v1alpha1.LockClaim) bool {
+			return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Reason == reason
+		}
+	}
+	until(t, east, ns, &v1alpha1.LockClaimList{}, reason(v1alpha1.ReasonGranted))
+	jobIn(t, west, ns, "skips", work(dir, "skips"), v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld)
+	untilJob(t, west, ns, "skips", func(j *batchv1.Job) bool {
+		return len(j.Status.Conditions) > 0 && j.Status.Conditions[len(j.Status.Conditions)-1].Reason == v1alpha1.ReasonLockHeld
+	})
+	jobIn(t, west, ns, "second", work(dir, "second"))
+	untilTold(t, west, ns, "Waits for DistLock ledger")
+	must(t, east.Client.Delete(t.Context(), claim))
+	untilJob(t, west, ns, "second", runs)
+	finish(t, dir, "second")
+}
+
+// A program at the hub hands over to a cluster's claim, and the hold is revoked before the claim is told of it.
+func TestAHoldThatIsRevokedBeforeItsClaimKnowsOfItIsGivenUp(t *testing.T) {
+	// not parallel: it stops the hub's controller
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	c, err := lock.NewClient(all.Hub.Config(), lock.Namespace(ns))
+	must(t, err)
+	t.Cleanup(func() { _ = c.Close(context.WithoutCancel(t.Context())) })
+	h, err := c.Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
+	must(t, err)
+	jobIn(t, east, ns, "first", work(dir, "first"))
+	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool {
+		return c.Spec.LockName == ns+"/ledger" && len(c.Status.Conditions) > 0
+	})
+	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	goOn := all.Hub.Controller.Halt()
+	t.Cleanup(goOn)
+	must(t, h.Release(t.Context()))
+	l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 1 && l.Status.Holders[0].LeaseDurationSeconds == nil
+	})
+	must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
+		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
+	goOn()
+	finish(t, dir, "first")
+	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+	untilNothingIsLeft(t, ns)
+}
+
+// Another replica may be about to start such a Job. Its claim must not go to anybody else before it is sure
+// that the Job has ended.
+func TestAJobThatCannotGiveUpKeepsItsPlaceAtTheHub(t *testing.T) {
+	t.Parallel()
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	jobIn(t, west, ns, "first", work(dir, "first"))
+	untilJob(t, west, ns, "first", runs)
+	refuse := "object.metadata.namespace != '" + ns + "' || !has(object.status.conditions) || object.status.conditions.all(c, c.type != 'FailureTarget')"
+	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: ns}, Spec: admissionregistrationv1.ValidatingAdmissionPolicySpec{
+		MatchConstraints: &admissionregistrationv1.MatchResources{ResourceRules: []admissionregistrationv1.NamedRuleWithOperations{{RuleWithOperations: admissionregistrationv1.RuleWithOperations{
+			Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Update},
+			Rule:       admissionregistrationv1.Rule{APIGroups: []string{"batch"}, APIVersions: []string{"v1"}, Resources: []string{"jobs/status"}},
+		}}}},
+		Validations: []admissionregistrationv1.Validation{{Expression: refuse}},
+	}}
+	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: ns}, Spec: admissionregistrationv1.ValidatingAdmissionPolicyBindingSpec{
+		PolicyName: ns, ValidationActions: []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny},
+	}}
+	must(t, east.Client.Create(t.Context(), policy))
+	must(t, east.Client.Create(t.Context(), binding))
+	must(t, east.AwaitPolicies(t.Context()))
+	jobIn(t, east, ns, "gives-up", work(dir, "gives-up"), v1alpha1.WaitTimeoutAnnotation, "5s")
+	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
+	untilTold(t, east, ns, "Cannot be started or suspended")
+	now := &v1alpha1.LockClaim{}
+	if err := all.Hub.Client.Get(t.Context(), client.ObjectKeyFromObject(claim), now); err != nil || now.UID != claim.UID {
+		t.Errorf("its claim at the hub is gone (%v), and the Job could still be started", err)
+	}
+	must(t, east.Client.Delete(t.Context(), binding))
+	untilJob(t, east, ns, "gives-up", func(j *batchv1.Job) bool {
+		return len(j.Status.Conditions) > 0 && j.Status.Conditions[len(j.Status.Conditions)-1].Type == batchv1.JobFailed
+	})
+	finish(t, dir, "first")
+	untilNothingIsLeft(t, ns)
+}
+
+func TestWhatADeletedNamespaceHadAtTheHubIsGivenUp(t *testing.T) {
+	t.Parallel()
+	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
+	jobIn(t, east, ns, "first", work(dir, "first"))
+	untilJob(t, east, ns, "first", runs)
+	jobIn(t, east, ns, "waits", work(dir, "waits"))
+	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	jobIn(t, west, ns, "second", []string{"true"})
+	must(t, east.Client.Delete(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
+	untilJob(t, west, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+}
+
+// A Secret that was copied to another cluster would let the two delete each other's claims.
+func TestTwoClustersDoNotShareAPlaceAtTheHub(t *testing.T) {
+	t.Parallel()
+	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
+	must(t, west.AddHub("copied", east.Hub(fleet.HubName)))
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "copied"}}}
+	must(t, west.Client.Create(t.Context(), l))
+	jobIn(t, west, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
+	untilTold(t, west, ns, "hub copied: another cluster uses namespace east there")
+}
+
+func TestAHubWhoseControllerIsAwayIsNamed(t *testing.T) {
+	// not parallel: it stops the hub's controller
+	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
+	goOn := all.Hub.Controller.Halt()
+	t.Cleanup(goOn)
+	jobIn(t, east, ns, "waits", []string{"true"})
+	untilTold(t, east, ns, "hub main has not answered: see whether DistLock's controller runs there")
+	goOn()
+	untilJob(t, east, ns, "waits", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+}
+
+func TestAHubThatIsNotConnectedIsNamed(t *testing.T) {
+	t.Parallel()
+	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "nowhere"}}}
+	must(t, east.Client.Create(t.Context(), l))
+	jobIn(t, east, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
+	untilTold(t, east, ns, "there is no hub nowhere: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs")
+}

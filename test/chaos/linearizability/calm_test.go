@@ -1,0 +1,51 @@
+package linearizability
+
+import (
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+func TestWhatHoldsWhileNothingFailsIsSeenToBreak(t *testing.T) {
+	const s = int64(time.Second)
+	first, second := turn("a", 0, 1, 2*s, 11*s, 14*s), turn("b", 0, 2, 13*s, 15*s, 16*s)
+	first.Until, second.Until = 100*s, 100*s
+	hasty, slow := *second, *second
+	hasty.Token, hasty.Granted, hasty.Given = 0, 13*s, 13*s
+	slow.Granted, slow.Given = 25*s, 26*s
+	aside, both := *first, *second
+	aside.With, both.Lock = "x,y", "x,y"
+	both.Granted, both.Given = 25*s, 26*s
+	onOther := turn("c", 0, 3, 13*s, 14*s, 20*s)
+	onOther.Lock, onOther.Until = "y", 100*s
+	never := history.Turn{Process: "c", Lock: second.Lock, Asked: 13 * s, Refused: 43 * s}
+	for _, c := range []struct {
+		name   string
+		broken []string
+		want   int
+	}{
+		{"in order", overtaken([]*history.Turn{first, second}, s), 0},
+		{"the second comes first", overtaken([]*history.Turn{first, &hasty}, s), 1},
+		{"it did while something failed", overtaken([]*history.Turn{first, &hasty}, 12*s), 0},
+		{"the second comes first, because the first wants another lock, too", overtaken([]*history.Turn{&aside, &hasty}, s), 0},
+		{"woken when both locks are free", forgotten([]*history.Turn{first, onOther, &both}, s), 0},
+		{"woken late when both locks are free", forgotten([]*history.Turn{first, &both}, s), 1},
+		{"woken at once", forgotten([]*history.Turn{first, second}, s), 0},
+		{"woken late", forgotten([]*history.Turn{first, &slow}, s), 1},
+		{"never woken", forgotten([]*history.Turn{first, &never}, s), 1},
+		{"woken late while something failed", forgotten([]*history.Turn{first, &slow}, 14*s), 0},
+	} {
+		if len(c.broken) != c.want {
+			t.Errorf("%s: found %q, want %d", c.name, c.broken, c.want)
+		}
+	}
+}
+
+// While nothing fails, requests come for as long as calm - settling. If that isn't longer
+// than what is allowed, the checks can't find anything.
+func TestARunIsCalmForLongEnoughToSeeABreak(t *testing.T) {
+	if window := calm - settling; window < 3*sameTime || window < 3*prompt {
+		t.Errorf("turns are judged that were asked for within %s, and what is broken is what took longer than %s or %s", window, sameTime, prompt)
+	}
+}

@@ -1,0 +1,101 @@
+package linearizability
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/Shopify/toxiproxy/v2"
+	"github.com/rs/zerolog"
+	"k8s.io/client-go/rest"
+
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+// members is the number of etcd's members.
+const members = 3
+
+// startControlPlane starts a control plane with several members of etcd. The first and the
+// last one each have an API server.
+func (s *stage) startControlPlane(t *testing.T) {
+	t.Helper()
+	dir := filepath.Join(t.ArtifactDir(), "cluster")
+	must(t, os.MkdirAll(filepath.Join(dir, "logs"), 0o700))
+	var err error
+	s.disk, err = smallDisk(filepath.Join(dir, "etcd"))
+	must(t, err)
+	t.Cleanup(func() { _ = syscall.Unmount(s.disk, syscall.MNT_DETACH) })
+	s.peers, err = newPeers(t.Context(), members)
+	must(t, err)
+	t.Cleanup(s.peers.close)
+	var starting sync.WaitGroup // together, because none is ready alone
+	errs := make([]error, members)
+	s.etcds = make([]*cluster.Component, members)
+	t.Cleanup(s.killMembers)
+	for i := 1; i < members; i++ {
+		s.etcds[i], err = s.peers.member(t.Context(), i, dir)
+		must(t, err)
+		starting.Go(func() { errs[i] = s.etcds[i].Start(t.Context()) })
+	}
+	s.Env, errs[0] = env.Start(t.Context(), env.Pods, func(o *cluster.Options) {
+		o.Dir, o.EtcdArgs = dir, s.peers.args(0)
+		o.APIServerArgs = []string{"--etcd-compaction-interval=0"} // everything that was stored is read in the end
+	})
+	starting.Wait()
+	must(t, errors.Join(errs...))
+	t.Cleanup(func() { must(t, s.Stop()) })
+	s.etcds[0] = s.Etcd
+	second, config, err := s.AnotherAPIServer(t.Context(), "kube-apiserver-2", s.peers.members[members-1].clients)
+	must(t, err)
+	s.second, s.servers = second, []*rest.Config{s.Config(), config}
+	must(t, second.Start(t.Context()))
+}
+
+func (s *stage) killMembers() {
+	for _, part := range append(s.etcds, s.second) {
+		if part != nil {
+			part.Kill()
+		}
+	}
+}
+
+// addProxies puts a proxy in front of each API server, on which requests can fail. In front
+// of the proxy, it puts a link, which can be slow or silent.
+func (s *stage) addProxies() error {
+	for i, server := range s.servers {
+		p, err := faults.NewProxy(server, faults.NewDice(s.seed, uint64(100+i)))
+		if err != nil {
+			return err
+		}
+		p.Calm(true)
+		s.proxies = append(s.proxies, p)
+		link, err := newLink(p.Address())
+		if err != nil {
+			return err
+		}
+		s.links = append(s.links, link)
+	}
+	return nil
+}
+
+func (s *stage) disconnect() {
+	for _, l := range s.links {
+		l.Stop()
+	}
+	for _, p := range s.proxies {
+		p.Stop()
+	}
+}
+
+// newLink returns a network of its own between some clients and an address.
+func newLink(upstream string) (*toxiproxy.Proxy, error) {
+	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
+	link := toxiproxy.NewProxy(server, "link", "127.0.0.1:0", upstream)
+	err := link.Start()
+	return link, err
+}

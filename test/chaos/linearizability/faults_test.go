@@ -1,0 +1,272 @@
+package linearizability
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/Shopify/toxiproxy/v2"
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+// lanes returns all faults.
+func (s *stage) lanes() []*lane {
+	var controllers []*faults.Program
+	for _, r := range s.replicas {
+		controllers = append(controllers, &r.Program)
+	}
+	first, second := []*cluster.Component{s.APIServer}, []*cluster.Component{s.second}
+	servers := []fault{
+		away("etcd killed", s.etcds[:1], s.etcds), stalled("etcd stalled", s.etcds[:1], s.etcds), s.peers.alone("etcd member cut off", members-1),
+		away("API server killed", first, second), stalled("API server stalled", first, second),
+		s.upgraded("upgrade", controllers),
+	}
+	if s.disk != "" {
+		servers = append(servers, s.full("disk full"))
+	}
+	return []*lane{
+		{every: 2 * time.Second, faults: []fault{
+			killed("worker killed", slices.Concat(s.workers, s.commands)), frozen("workers frozen", 4*lease, s.workers, 3), s.set("workers' clocks set", s.workers, 3),
+		}},
+		{every: 12 * time.Second, faults: []fault{
+			killed("controller killed", controllers), frozen("controller frozen", 20*time.Second, controllers, 1),
+			s.set("controllers' clocks set", controllers, 2), leading("two leaders", s.impostor),
+		}},
+		{every: 8 * time.Second, faults: servers},
+		{every: 5 * time.Second, faults: []fault{
+			spoiled("network slow", s.links,
+				`{"type": "latency", "stream": "upstream", "attributes": {"latency": 2000, "jitter": 1500}}`,
+				`{"type": "latency", "stream": "downstream", "attributes": {"latency": 2000, "jitter": 1500}}`),
+			spoiled("network silent", s.links,
+				`{"type": "timeout", "stream": "upstream", "attributes": {"timeout": 0}}`,
+				`{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
+			spoiled("answers lost", s.links, `{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
+			spoiled("connections reset", s.links, `{"type": "reset_peer", "attributes": {"timeout": 100}}`),
+		}},
+		{every: 2 * time.Second, faults: []fault{failing("requests fail", s.proxies)}},
+		{every: 4 * time.Second, faults: []fault{ordered("hold revoked", s.admin.Revoke), ordered("pod deleted", s.admin.DeletePod)}},
+		{every: 15 * time.Second, faults: []fault{s.deleted("Job deleted")}},
+		{every: 15 * time.Second, faults: []fault{s.silent("watches silent")}},
+	}
+}
+
+// ordered is a fault that an administrator causes, as soon as there is an object for it and
+// the API server answers.
+func ordered(class string, do func(context.Context) error) fault {
+	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
+		retry(ctx, do)
+		return nil
+	}}
+}
+
+func retry(ctx context.Context, do func(context.Context) error) {
+	for do(ctx) != nil {
+		if !faults.Pause(ctx, 200*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// deleted deletes a Job. It returns when no lock is kept for the pods of a deleted Job. If
+// no controller has seen that Job start, this takes a minute from when a controller leads.
+func (s *stage) deleted(class string) fault {
+	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
+		retry(ctx, s.admin.DeleteJob)
+		return wait.PollUntilContextTimeout(context.WithoutCancel(ctx), time.Second, 2*patience, false, func(ctx context.Context) (bool, error) {
+			kept, err := s.keptForPods(ctx)
+			return err == nil && !kept, nil
+		})
+	}}
+}
+
+func (s *stage) keptForPods(ctx context.Context) (bool, error) {
+	var locks v1alpha1.DistLockList
+	var jobs batchv1.JobList
+	if err := errors.Join(s.Client().List(ctx, &locks), s.Client().List(ctx, &jobs)); err != nil {
+		return false, err
+	}
+	for _, l := range locks.Items {
+		for _, h := range l.Status.Holders {
+			if h.Ref != nil && h.Ref.Kind == "Job" && !slices.ContainsFunc(jobs.Items, func(j batchv1.Job) bool { return j.UID == h.Ref.UID }) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// killed sends SIGKILL to a program. It comes back a second later, as another process.
+func killed(class string, programs []*faults.Program) fault {
+	return fault{class, 1, func(_ context.Context, _ time.Duration, victim int) error {
+		programs[victim%len(programs)].Kill()
+		return nil
+	}}
+}
+
+// frozen stops so many programs at the same time, and lets them go on.
+func frozen(class string, longest time.Duration, programs []*faults.Program, n int) fault {
+	return fault{class, longest, func(ctx context.Context, lasts time.Duration, victim int) error {
+		var all sync.WaitGroup
+		for i := range n {
+			all.Go(func() { programs[(victim+i)%len(programs)].Freeze(ctx, lasts) })
+		}
+		all.Wait()
+		return nil
+	}}
+}
+
+// set changes the wall clocks of so many programs, each time by one hour more, ahead or
+// back, and then sets them right.
+func (s *stage) set(class string, programs []*faults.Program, n int) fault {
+	return fault{class, 8 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
+		hours, until := []int{1, -1}[victim/len(programs)%2], time.Now().Add(lasts)
+		var errs []error
+		for off := hours; time.Now().Before(until) && ctx.Err() == nil; off += hours {
+			for i := range n {
+				errs = append(errs, os.WriteFile(s.clockOf(programs[(victim+i)%len(programs)].Name), []byte(strconv.Itoa(off*3600)), 0o600))
+			}
+			faults.Pause(ctx, time.Second)
+		}
+		for i := range n {
+			errs = append(errs, os.RemoveAll(s.clockOf(programs[(victim+i)%len(programs)].Name)))
+		}
+		return errors.Join(errs...)
+	}}
+}
+
+// clockOf returns the file that says how far the wall clock of a program is off.
+func (s *stage) clockOf(program string) string { return filepath.Join(s.Dir(), "clock-"+program) }
+
+// leading lets one more controller act, which doesn't ask whether another one leads.
+func leading(class string, replica *faults.Replica) fault {
+	return fault{class, 15 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
+		ctx, cancel := context.WithTimeout(ctx, lasts)
+		defer cancel()
+		return replica.Keep(ctx)
+	}}
+}
+
+// away kills one group of parts of the control plane, and starts them again a while later.
+func away(class string, groups ...[]*cluster.Component) fault {
+	return fault{class, 5 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
+		group := groups[victim%len(groups)]
+		for _, part := range group {
+			part.Kill()
+		}
+		faults.Pause(ctx, lasts)
+		errs := make([]error, len(group))
+		var starting sync.WaitGroup // together, because an etcd waits for its peers
+		for i, part := range group {
+			starting.Go(func() { errs[i] = startAgain(ctx, part) })
+		}
+		starting.Wait()
+		return errors.Join(errs...)
+	}}
+}
+
+// startAgain starts a part of the control plane that has ended, or is about to end. On a busy machine,
+// this may take longer than one try.
+func startAgain(ctx context.Context, part *cluster.Component) error {
+	if part.Start(context.WithoutCancel(ctx)) == nil {
+		return nil
+	}
+	return part.Start(context.WithoutCancel(ctx))
+}
+
+// stalled stops one group, with all its connections open, and lets it go on.
+func stalled(class string, groups ...[]*cluster.Component) fault {
+	return fault{class, 8 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
+		group := groups[victim%len(groups)]
+		var errs []error
+		for _, part := range group {
+			errs = append(errs, part.Pause()) //nolint:contextcheck // it is done in a moment
+		}
+		faults.Pause(ctx, lasts)
+		for _, part := range group {
+			errs = append(errs, part.Resume())
+		}
+		return errors.Join(errs...)
+	}}
+}
+
+// full fills the disk of the first etcd. This etcd ends sooner or later. It is started
+// again when there is room.
+func (s *stage) full(class string) fault {
+	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
+		filler := filepath.Join(s.disk, "filler")
+		file, err := os.Create(filler)
+		if err != nil {
+			return err
+		}
+		if _, err := io.Copy(file, zeros{}); !errors.Is(err, syscall.ENOSPC) {
+			return err
+		}
+		faults.Pause(ctx, lasts)
+		if err := errors.Join(file.Close(), os.Remove(filler)); err != nil {
+			return err
+		}
+		return startAgain(ctx, s.Etcd)
+	}}
+}
+
+type zeros struct{}
+
+func (zeros) Read(to []byte) (int, error) { clear(to); return len(to), nil }
+
+// upgraded applies the manifests again. Then it stops one controller after the other in
+// order, and each comes back.
+func (s *stage) upgraded(class string, controllers []*faults.Program) fault {
+	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
+		if err := s.Install(context.WithoutCancel(ctx), s.tree); err != nil {
+			return err
+		}
+		for _, c := range controllers {
+			c.End()
+			faults.Pause(ctx, lasts/2)
+		}
+		return nil
+	}}
+}
+
+// spoiled changes all traffic on one of the links.
+func spoiled(class string, links []*toxiproxy.Proxy, toxics ...string) fault {
+	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, victim int) error {
+		link := links[victim%len(links)]
+		for _, toxic := range toxics {
+			if _, err := link.Toxics.AddToxicJson(strings.NewReader(toxic)); err != nil {
+				return fmt.Errorf("%s: %w", toxic, err)
+			}
+		}
+		faults.Pause(ctx, lasts)
+		link.Toxics.ResetToxics(context.WithoutCancel(ctx))
+		return nil
+	}}
+}
+
+// failing lets single requests fail, in all the ways that a Proxy has.
+func failing(class string, proxies []*faults.Proxy) fault {
+	return fault{class, 20 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
+		for _, p := range proxies {
+			p.Calm(false)
+		}
+		faults.Pause(ctx, lasts)
+		for _, p := range proxies {
+			p.Calm(true)
+		}
+		return nil
+	}}
+}

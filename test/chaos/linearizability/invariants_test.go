@@ -1,0 +1,62 @@
+package linearizability
+
+import (
+	"testing"
+
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+func TestTheInvariantsAreSeenToBreak(t *testing.T) {
+	capacity := map[string]int{"x": 3}
+	holding := func(turns ...*history.Turn) []string { return append(together(turns, capacity), taken(turns)...) }
+	gone := turn("a", 0, 1, 1, 2, 5)
+	gone.Gone = 6
+	written := turn("a", 0, 4, 1, 2, 5, wrote(3, 4, "", "a1", history.Accepted))
+	refused := turn("a", 0, 4, 1, 2, 5, wrote(3, 4, "", "a1", history.Rejected))
+	slots := map[string][]string{"x": {"red", "green", "blue"}}
+	using := func(t *history.Turn, slots ...string) *history.Turn {
+		t.Slots = slots
+		return t
+	}
+	did := func(process string, done, noted, known int64) *history.Turn {
+		return &history.Turn{Process: process, Work: "w", Done: done, Noted: noted, Known: known}
+	}
+	register := func(entries ...entry) map[string][]entry { return map[string][]entry{"x": entries} }
+	for _, c := range []struct {
+		name   string
+		broken []string
+		want   int
+	}{
+		{"one after the other", holding(turn("a", 0, 1, 1, 2, 5), turn("b", 0, 2, 3, 6, 8)), 0},
+		{"two alone", holding(turn("a", 0, 1, 1, 2, 5), turn("b", 0, 2, 3, 4, 8)), 1},
+		{"Shared ones together", holding(turn("a", 1, 1, 1, 2, 5), turn("b", 2, 2, 3, 4, 8)), 0},
+		{"Shared ones beyond the capacity", holding(turn("a", 2, 1, 1, 2, 5), turn("b", 2, 2, 3, 4, 8)), 1},
+		{"a hold that is taken away", holding(gone), 1},
+		{"a hold that had ended", holding(until(gone, 4)), 0},
+
+		{"two in two slots", together(withSlots([]*history.Turn{using(turn("a", 1, 1, 1, 2, 5), "red"), using(turn("b", 1, 2, 3, 4, 8), "blue")}), capacity), 0},
+		{"two in one slot", together(withSlots([]*history.Turn{using(turn("a", 1, 1, 1, 2, 5), "red"), using(turn("b", 1, 2, 3, 4, 8), "red")}), capacity), 1},
+		{"a slot for each permit", named([]*history.Turn{using(turn("a", 2, 1, 1, 2, 5), "red", "blue")}, slots), 0},
+		{"too few slots", named([]*history.Turn{using(turn("a", 0, 1, 1, 2, 5), "red", "blue")}, slots), 1},
+
+		{"one with two locks, and one with another", together(atEachLock([]*history.Turn{on("x,y", turn("a", 0, 1, 1, 2, 5)), on("z", turn("b", 0, 2, 3, 4, 8))}, nil), capacity), 0},
+		{"one with two locks, and one with one of them", together(atEachLock([]*history.Turn{on("x,y", turn("a", 0, 1, 1, 2, 5)), on("y", turn("b", 0, 2, 3, 4, 8))}, nil), capacity), 1},
+
+		{"work that is done once", once([]*history.Turn{did("a", 3, 4, 0), did("b", 0, 0, 4)}), 0},
+		{"work that is done again, because nobody could know", once([]*history.Turn{did("a", 3, 0, 0), did("b", 5, 6, 0)}), 0},
+		{"work that is done twice", once([]*history.Turn{did("a", 3, 4, 0), did("b", 5, 6, 0)}), 1},
+		{"work that nobody has done", once([]*history.Turn{did("a", 3, 4, 0), did("b", 0, 0, 2)}), 1},
+
+		{"a write that is kept", kept([]*history.Turn{written}, register(entry{4, "a1"})), 0},
+		{"a write that is lost", kept([]*history.Turn{written}, register()), 1},
+		{"a write beside another", kept([]*history.Turn{written}, register(entry{4, "b1"}, entry{4, "a1"})), 1},
+		{"a refused write that is kept", kept([]*history.Turn{refused}, register(entry{4, "a1"})), 1},
+		{"a token that falls", kept(nil, register(entry{4, "a1"}, entry{3, "b1"})), 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if len(c.broken) != c.want {
+				t.Errorf("found %q, want %d", c.broken, c.want)
+			}
+		})
+	}
+}

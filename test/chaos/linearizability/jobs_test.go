@@ -1,0 +1,69 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+// createJobs creates gated Jobs until ctx ends. Each of their pods is a worker with one
+// turn.
+func (s *stage) createJobs(ctx context.Context, d *faults.Dice) {
+	for n := 1; faults.Pause(ctx, d.Duration(4*time.Second)); n++ {
+		job := s.job(fmt.Sprint("job", n), asked[d.UpTo(len(asked))], max(0, d.UpTo(4)-2), d)
+		for ctx.Err() == nil && s.Client().Create(ctx, job) != nil { // the API server may be away
+			faults.Pause(ctx, 200*time.Millisecond)
+			job.ResourceVersion = ""
+		}
+	}
+}
+
+// job returns a Job. Some don't wait, or not for long, and some do work only once.
+func (s *stage) job(name, lock string, permits int, d *faults.Dice) *batchv1.Job {
+	annotations := map[string]string{v1alpha1.LockAnnotation: lock, v1alpha1.ModeAnnotation: string(v1alpha1.Exclusive)}
+	work, keep := history.Work(lock), int32(20) // time to see that the Job has finished
+	switch {
+	case work != "":
+		annotations[v1alpha1.OnceAnnotation] = work
+		permits, keep = 0, 300
+	case permits > 0:
+		annotations[v1alpha1.ModeAnnotation], annotations[v1alpha1.PermitsAnnotation] = string(v1alpha1.Shared), strconv.Itoa(permits)
+	}
+	switch d.UpTo(6) {
+	case 0:
+		annotations[v1alpha1.WaitTimeoutAnnotation] = "5s"
+	case 1:
+		if work == "" {
+			annotations[v1alpha1.IfHeldAnnotation] = v1alpha1.SkipIfHeld
+		}
+	}
+	if history.Several(lock) {
+		delete(annotations, v1alpha1.PermitsAnnotation) // these go with one lock only
+		permits = min(permits, 1)                       // of each
+	}
+	if ahead := history.Ahead(lock); ahead > 0 {
+		annotations[v1alpha1.AheadAnnotation] = ahead.String()
+	}
+	command := append(s.worker(name, lock), fmt.Sprint("-permits=", permits), "-work="+work, fmt.Sprint("-asked=", history.Now()))
+	return &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: name, Annotations: annotations},
+		Spec: batchv1.JobSpec{
+			TTLSecondsAfterFinished: &keep,
+			BackoffLimit:            new(int32(0)), // another pod would have the same token, and look like a second holder
+			Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
+				RestartPolicy:                 corev1.RestartPolicyNever,
+				TerminationGracePeriodSeconds: new(int64(2)),
+				Containers:                    []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
+			}},
+		},
+	}
+}

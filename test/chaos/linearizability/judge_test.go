@@ -1,0 +1,119 @@
+package linearizability
+
+import (
+	"database/sql"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+// thinking is how long the check may search for an order.
+const thinking = 5 * time.Minute
+
+// tooBusy is how long a single write may take. If one takes longer, the machine is so busy
+// that waiting says nothing about DistLock.
+const tooBusy = 2 * time.Second
+
+// judge returns everything that is broken, and prints a summary.
+func (s *stage) judge(t *testing.T, injected []injected) (broken []string) {
+	t.Helper()
+	turns, err := history.Read(s.histories)
+	must(t, err)
+	registers, err := s.kept(t)
+	must(t, err)
+	versions, err := stored(t.Context(), s.EtcdURL(), s.namespace)
+	must(t, err)
+	each := atEachLock(turns, slots)
+	checked, broken := s.order(t, withSlots(each))
+	broken = slices.Concat(broken, together(withSlots(each), capacity), named(each, slots), taken(turns), kept(turns, registers),
+		once(append(reported(versions), turns...)), invariants.Check(versions))
+	classes, processes := map[string]int{}, map[string]bool{}
+	for _, i := range injected {
+		classes[i.class]++
+		t.Logf("%6s to %6s: %s", time.Duration(i.began-injected[0].began).Round(100*time.Millisecond), time.Duration(i.ended-injected[0].began).Round(100*time.Millisecond), i.class)
+	}
+	granted, several, local, works := 0, 0, 0, map[string]time.Duration{}
+	for _, turn := range turns {
+		processes[turn.Process] = true
+		if turn.Granted != 0 {
+			granted++
+			if history.Several(turn.Lock) {
+				several++
+			}
+			if turn.Local != 0 {
+				local++
+			}
+		}
+	}
+	for class, took := range recoveries(each, injected) {
+		works[class] = took.Round(10 * time.Millisecond)
+	}
+	if s.longestWrite > tooBusy {
+		t.Logf("NOT judged: who had to wait how long, and in which order: a single write took %s, more than %s, so the machine is too busy", s.longestWrite, tooBusy)
+	} else {
+		broken = slices.Concat(broken, slow(works), overtaken(each, s.calmSince), forgotten(turns, s.calmSince))
+	}
+	inSessions, opened := bound(versions)
+	t.Logf("%d holds were bound to %d sessions", inSessions, opened)
+	if inSessions == 0 {
+		broken = append(broken, noSessions)
+	}
+	requests, kinds := faults.Injected(s.proxies...)
+	t.Logf("%d processes had %d turns of %d that they asked for, %d of them with several locks, and %d local ones; %d versions were stored",
+		len(processes), granted, len(turns), several, local, len(versions))
+	t.Logf("%d requests failed: %s; by the administrator: %s", requests, kinds, s.admin)
+	t.Logf("how long a lock was free after a fault that somebody waited for, at most, where nothing else failed: %v", works)
+	t.Logf("when nothing failed any more, a single write took %s at most", s.longestWrite)
+	t.Logf("seed %d: %d operations, %d violations, %d faults: %v", s.seed, checked, len(broken), len(injected), classes)
+	return broken
+}
+
+// order searches for an order in which everything that the processes saw can have happened.
+func (s *stage) order(t *testing.T, turns []*history.Turn) (checked int, broken []string) {
+	t.Helper()
+	for object, all := range operations(turns, capacity) {
+		checked += len(all)
+		result := porcupine.CheckOperationsTimeout(model, all, thinking)
+		if result == porcupine.Ok {
+			continue
+		}
+		picture := filepath.Join(t.ArtifactDir(), object+".html")
+		broken = append(broken, fmt.Sprintf("%s: no order explains what the processes saw: %s; see %s", object, result, picture))
+		_, info := porcupine.CheckOperationsVerbose(model, all, thinking) // this takes much longer
+		must(t, porcupine.VisualizePath(model, info, picture))
+	}
+	return checked, broken
+}
+
+// kept returns what the registers have accepted.
+func (s *stage) kept(t *testing.T) (map[string][]entry, error) {
+	t.Helper()
+	db, err := sql.Open("pgx", s.registers)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = db.Close() }()
+	rows, err := db.QueryContext(t.Context(), "SELECT register, token, value FROM journal ORDER BY register, n")
+	if err != nil {
+		return nil, fmt.Errorf("reading the journal: %w", err)
+	}
+	defer func() { _ = rows.Close() }()
+	all := map[string][]entry{}
+	for rows.Next() {
+		var name string
+		var e entry
+		if err := rows.Scan(&name, &e.token, &e.value); err != nil {
+			return nil, err
+		}
+		all[name] = append(all[name], e)
+	}
+	return all, rows.Err()
+}

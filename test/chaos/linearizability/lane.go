@@ -1,0 +1,79 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+// fault is one way in which something fails.
+type fault struct {
+	class   string
+	longest time.Duration
+	// inject lets something fail for a while, or until ctx ends. It returns when that works
+	// again. victim is a number that selects what fails.
+	inject func(ctx context.Context, lasts time.Duration, victim int) error
+}
+
+// lane injects faults one after the other. Each comes once before any of them comes again.
+// Faults that must not happen at the same time are in the same lane.
+type lane struct {
+	every  time.Duration // the average time from the end of one to the next
+	faults []fault
+	left   []int // the faults that come before all of them come again
+}
+
+// step is the next fault of a lane.
+type step struct {
+	after, lasts time.Duration
+	fault        int
+	victim       int
+}
+
+// next returns the next step. The same dice give the same steps.
+func (l *lane) next(d *faults.Dice) step {
+	if len(l.left) == 0 {
+		for i := range l.faults {
+			l.left = append(l.left, i)
+		}
+	}
+	i := d.UpTo(len(l.left))
+	s := step{after: l.every/2 + d.Duration(l.every), fault: l.left[i], victim: d.UpTo(1 << 20)}
+	l.left = slices.Delete(l.left, i, i+1)
+	s.lasts = d.Duration(l.faults[s.fault].longest)
+	return s
+}
+
+// injected is a fault that has happened, with times of history.Now.
+type injected struct {
+	class        string
+	began, ended int64
+}
+
+// record has all faults that have happened. It is safe for concurrent use.
+type record struct {
+	mu  sync.Mutex
+	all []injected
+}
+
+// run injects faults until ctx ends. When it returns, all faults are over.
+func (l *lane) run(ctx context.Context, d *faults.Dice, into *record) error {
+	for {
+		s := l.next(d)
+		if !faults.Pause(ctx, s.after) {
+			return nil
+		}
+		f, began := l.faults[s.fault], history.Now()
+		if err := f.inject(ctx, s.lasts, s.victim); err != nil {
+			return fmt.Errorf("%s: %w", f.class, err)
+		}
+		into.mu.Lock()
+		into.all = append(into.all, injected{f.class, began, history.Now()})
+		into.mu.Unlock()
+	}
+}

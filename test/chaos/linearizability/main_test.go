@@ -1,0 +1,55 @@
+package linearizability
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+
+	"github.com/go-logr/logr"
+	ctrl "sigs.k8s.io/controller-runtime"
+
+	"github.com/distlock-dev/distlock/internal/testing/process"
+	"github.com/distlock-dev/distlock/internal/testing/temporary"
+)
+
+// ownMounts is a variable that says that the process has mounts of its own. They are gone
+// when it ends, even if it is killed.
+const ownMounts = "TEST_HAS_OWN_MOUNTS"
+
+func TestMain(m *testing.M) {
+	ctrl.SetLogger(logr.Discard())
+	if os.Getuid() != 0 || os.Getenv(ownMounts) != "" {
+		os.Exit(m.Run())
+	}
+	os.Exit(runWithOwnMounts(m))
+}
+
+// runWithOwnMounts runs this program again. Its files are in a folder of this process. Here
+// they are no mounts, so this process can remove them.
+func runWithOwnMounts(m *testing.M) int {
+	folder, err := temporary.New("distlock-faults-")
+	if err != nil {
+		panic(err)
+	}
+	defer func() { _ = folder.Remove() }()
+	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
+	cmd.Env = append(os.Environ(), ownMounts+"=yes", "TMPDIR="+folder.Path)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	again, err := process.Start(cmd)
+	if err != nil { // this may be a container
+		return m.Run()
+	}
+	return again.ExitCode()
+}
+
+// smallDisk makes dir a small file system, which can be filled, and returns it. It returns
+// "" if this process is not allowed to do so.
+func smallDisk(dir string) (string, error) {
+	if os.Getenv(ownMounts) == "" {
+		return "", nil
+	}
+	return dir, errors.Join(os.MkdirAll(dir, 0o700), syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=512m"))
+}

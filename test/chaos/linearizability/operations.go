@@ -1,0 +1,77 @@
+package linearizability
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+// operations returns what is known to have happened to each lock and to each register.
+//
+// A request doesn't count if nobody knows its result, or if its hold was over before its
+// holder knew of it: nobody relied on it. A hold ends as early as its holder allows, so
+// that no correct grant after it looks wrong. If nobody knows whether a write was stored,
+// it may have happened at any time after its call.
+func operations(turns []*history.Turn, capacity map[string]int) map[string][]porcupine.Operation {
+	all := map[string][]porcupine.Operation{}
+	processes := map[string]int{}
+	for _, t := range turns {
+		if _, ok := processes[t.Process]; !ok {
+			processes[t.Process] = len(processes)
+		}
+		add := func(object string, operation any, from, to int64) {
+			all[object] = append(all[object], porcupine.Operation{ClientId: processes[t.Process], Input: operation, Call: from, Return: to})
+		}
+		if t.Granted != 0 && t.Over() > t.Granted {
+			add("lock "+t.Lock, grant{t.Token, t.Permits, capacity[t.Lock], t.Local}, t.Asked, t.Granted)
+			add("lock "+t.Lock, end{t.Permits}, t.Over(), t.Over())
+		}
+		for _, w := range t.Writes {
+			to := w.Returned
+			if w.Outcome == history.Unknown {
+				to = math.MaxInt64
+			}
+			add("register "+w.Register, write{t.Token, w.Value, w.Before, w.Outcome}, w.Called, to)
+		}
+	}
+	return all
+}
+
+// atEachLock returns the turns at each lock. Who has several locks has a turn at each of them, with
+// the same token.
+func atEachLock(turns []*history.Turn, slots map[string][]string) (all []*history.Turn) {
+	for _, t := range turns {
+		if !history.Several(t.Lock) {
+			all = append(all, t)
+			continue
+		}
+		for i, name := range strings.Split(t.Lock, ",") {
+			at := *t
+			at.Lock, at.With = name, t.Lock
+			at.Slots = slices.DeleteFunc(slices.Clone(t.Slots), func(slot string) bool { return !slices.Contains(slots[name], slot) })
+			if i > 0 {
+				at.Writes = nil // they are with the first
+			}
+			all = append(all, &at)
+		}
+	}
+	return all
+}
+
+// withSlots adds a turn at each slot to the turns at a lock that has slots. A slot is like a lock
+// of its own, which nobody shares.
+func withSlots(turns []*history.Turn) []*history.Turn {
+	all := slices.Clone(turns)
+	for _, t := range turns {
+		for _, slot := range t.Slots {
+			at := *t
+			at.Lock, at.Permits, at.Writes = history.Slot(t.Lock, slot), 0, nil
+			all = append(all, &at)
+		}
+	}
+	return all
+}

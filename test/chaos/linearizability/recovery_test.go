@@ -1,0 +1,31 @@
+package linearizability
+
+import (
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+func on(lock string, t *history.Turn) *history.Turn {
+	t.Lock = lock
+	return t
+}
+
+func TestARecoveryLastsAsLongAsALockIsFreeThatSomebodyWaitsFor(t *testing.T) {
+	keeps := &history.Turn{Lock: "lock1", With: "lock1,lock2", Asked: 3, Refused: 33}
+	turns := []*history.Turn{
+		keeps, on("lock1", turn("g", 0, 7, 5, 34, 34)),
+		on("ledger", turn("a", 0, 1, 5, 30, 40)), on("ledger", turn("b", 0, 2, 25, 50, 60)),
+		on("book", turn("c", 0, 3, 1, 2, 19)), on("book", turn("d", 0, 4, 25, 90, 95)), // nobody waited at 20
+		on("diary", turn("e", 0, 5, 1, 2, 24)), on("diary", turn("f", 0, 6, 5, 28, 99)), // the lock was held until 24, and at 70
+	}
+	got := recoveries(turns, []injected{{"killed", 10, 20}, {"stalled", 35, 45}, {"frozen", 46, 70}})
+	if want := map[string]time.Duration{"killed": 10, "frozen": 20}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if broken := slow(map[string]time.Duration{"killed": recovery, "frozen": recovery + 1}); len(broken) != 1 {
+		t.Errorf("found %q, want one", broken)
+	}
+}

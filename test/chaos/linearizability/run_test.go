@@ -1,0 +1,212 @@
+package linearizability
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+var (
+	length  = flag.Duration("faults.time", time.Minute, "how long things fail")
+	seed    = flag.Uint64("faults.seed", 0, "seed of chance; 0: a new one")
+	seeds   = flag.Uint64("faults.seeds", 1, "how many seeds, one after the other, from that on")
+	quiet   = flag.Duration("faults.calm", calm, "how long the processes go on when nothing fails any more")
+	only    = flag.String("faults.only", "", "classes of faults, with commas between them; by default all")
+	alone   = flag.Bool("faults.alone", false, "one fault at a time, and a pause after it, so that it is seen how long each is felt")
+	built   = flag.String("faults.built", "", "folder for the programs, so that the next run need not build them; by default a temporary one")
+	workers = flag.Int("faults.workers", 12, "number of processes that share the locks")
+)
+
+const (
+	// calm is how long the processes go on by default when nothing fails any more. After
+	// settling, all effects of faults are over: the leases of dead holders have run out,
+	// and a controller leads.
+	calm, settling = time.Minute, 25 * time.Second
+	// patience is the longest time until nothing of them is left. A lock is kept for a
+	// minute for the pods of a deleted Job.
+	patience = 2 * time.Minute
+)
+
+func TestThereIsAnOrderWhileEverythingFails(t *testing.T) {
+	if *seed == 0 {
+		*seed = uint64(time.Now().Unix())
+	}
+	on := prepare(t, "whole", nil)
+	for i := range *seeds {
+		t.Run(fmt.Sprint("seed ", *seed+i), func(t *testing.T) {
+			for _, broken := range run(t, scenario{on, *seed + i, *length, *quiet, patience, strings.Split(*only, ","), *alone}) {
+				t.Error(broken)
+			}
+		})
+	}
+}
+
+// scenario says what happens in a run.
+type scenario struct {
+	ground
+
+	seed     uint64
+	length   time.Duration // how long faults happen
+	calm     time.Duration // how long nothing fails after that
+	patience time.Duration // the longest time until nothing is left
+	classes  []string      // the classes of faults; "": all
+	alone    bool          // one fault at a time
+}
+
+// lanes returns the stage's lanes with the faults of this scenario.
+func (sc scenario) lanes(s *stage) (lanes []*lane) {
+	one := &lane{every: 20 * time.Second} // an election takes this long
+	for _, l := range s.lanes() {
+		if !slices.Contains(sc.classes, "") {
+			l.faults = slices.DeleteFunc(l.faults, func(f fault) bool { return !slices.Contains(sc.classes, f.class) })
+			l.every = min(l.every, lease) // there are fewer faults, so they can come more often
+		}
+		one.faults = append(one.faults, l.faults...)
+		if len(l.faults) > 0 {
+			lanes = append(lanes, l)
+		}
+	}
+	if sc.alone {
+		return []*lane{one}
+	}
+	return lanes
+}
+
+// run runs a scenario, and returns a line for everything that was broken.
+func run(t *testing.T, sc scenario) (broken []string) {
+	t.Helper()
+	s, into := newStage(t, sc), &record{}
+	s.keepReplicas(t)
+	must(t, s.play(t.Context(), sc, into))
+	if err := s.awaitNothingLeft(t.Context(), sc.patience); err != nil {
+		broken = append(broken, err.Error())
+	}
+	return append(broken, s.judge(t, into.all)...)
+}
+
+// keepReplicas keeps the controllers running until the test ends.
+func (s *stage) keepReplicas(t *testing.T) {
+	t.Helper()
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	var all sync.WaitGroup
+	for _, r := range s.replicas {
+		all.Go(func() {
+			if err := r.Keep(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	t.Cleanup(func() {
+		stop()
+		all.Wait()
+	})
+}
+
+// play lets the workers work while faults happen, and for a while after that.
+func (s *stage) play(ctx context.Context, sc scenario, into *record) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	var parts, lanes sync.WaitGroup
+	defer parts.Wait()
+	defer stop(nil)
+	begin := func(group *sync.WaitGroup, part func() error) {
+		group.Go(func() {
+			if err := part(); err != nil {
+				stop(err)
+			}
+		})
+	}
+	for _, w := range slices.Concat(s.workers, s.commands) {
+		begin(&parts, func() error { return w.Keep(ctx) })
+	}
+	parts.Go(func() { s.createJobs(ctx, faults.NewDice(sc.seed, 1001)) })
+	failing, cancel := context.WithTimeout(ctx, sc.length)
+	defer cancel()
+	for i, l := range sc.lanes(s) {
+		begin(&lanes, func() error { return l.run(failing, faults.NewDice(sc.seed, uint64(i)), into) })
+	}
+	<-failing.Done()
+	lanes.Wait()
+	for _, p := range s.proxies {
+		p.AwaitLate()
+	}
+	s.calmSince = history.Now() + int64(settling)
+	faults.Pause(ctx, min(sc.calm, settling))
+	s.longestWrite = s.probe(ctx, sc.calm-settling)
+	return context.Cause(ctx)
+}
+
+// probe writes a little now and then. It returns the longest time that a write took. This
+// shows how busy the machine is.
+func (s *stage) probe(ctx context.Context, length time.Duration) (longest time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, length)
+	defer cancel()
+	little := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, GenerateName: "probe-"}}
+	for faults.Pause(ctx, 200*time.Millisecond) {
+		began := time.Now()
+		_ = s.Client().Create(ctx, little.DeepCopy())
+		longest = max(longest, time.Since(began))
+	}
+	return longest
+}
+
+const stillThere = "nobody works any more, and still there is"
+
+// awaitNothingLeft returns when there is no hold, no waiter, no claim and no Job that still
+// has to run.
+func (s *stage) awaitNothingLeft(ctx context.Context, patience time.Duration) error {
+	left, last := "?", error(nil)
+	err := wait.PollUntilContextTimeout(ctx, time.Second, patience, true, func(ctx context.Context) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+		defer cancel()
+		now, err := s.left(ctx)
+		if last = err; err == nil {
+			left = now
+		}
+		return err == nil && left == "", nil
+	})
+	if err != nil {
+		return fmt.Errorf(stillThere+" %q: %w", left, errors.Join(err, last))
+	}
+	return nil
+}
+
+func (s *stage) left(ctx context.Context) (string, error) {
+	var claims v1alpha1.LockClaimList
+	var locks v1alpha1.DistLockList
+	var jobs batchv1.JobList
+	var errs []error
+	for _, list := range []client.ObjectList{&claims, &locks, &jobs} {
+		errs = append(errs, s.Client().List(ctx, list, client.InNamespace(s.namespace)))
+	}
+	var left []string
+	for _, l := range locks.Items {
+		if len(l.Status.Holders)+len(l.Status.Queue) > 0 {
+			left = append(left, fmt.Sprintf("DistLock %s with %d holders and %d waiters", l.Name, len(l.Status.Holders), len(l.Status.Queue)))
+		}
+	}
+	for _, c := range claims.Items {
+		left = append(left, "LockClaim "+c.Name)
+	}
+	for _, j := range jobs.Items {
+		if !faults.Ended(&j) {
+			left = append(left, "Job "+j.Name)
+		}
+	}
+	return strings.Join(left, ", "), errors.Join(errs...)
+}

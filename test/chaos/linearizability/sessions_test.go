@@ -1,0 +1,84 @@
+package linearizability
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+)
+
+// sessions is the lock that has a lock for each worker's session.
+const sessions = "sessions"
+
+// noSessions is the report of a run that says nothing about sessions.
+const noSessions = "no hold was bound to a session, so sessions were not tested"
+
+// heldForLong are locks for sessions: only a hold that is renewed joins one. Each worker wants two.
+var heldForLong = []string{"long0", "long1", "long2", "long3", "long4", "long5", "long6", "long7"}
+
+// inSession reports whether a hold is bound to a session.
+func inSession(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "DistLock" }
+
+// bound returns how many holds were bound to how many sessions.
+func bound(versions []invariants.Version) (holds, sessions int) {
+	owners, refs := map[string]bool{}, map[types.UID]bool{}
+	for _, v := range versions {
+		l, ok := v.Object.(*v1alpha1.DistLock)
+		if !ok {
+			continue
+		}
+		for _, h := range l.Status.Holders {
+			if inSession(h) {
+				owners[h.Owner], refs[h.Ref.UID] = true, true
+			}
+		}
+	}
+	return len(owners), len(refs)
+}
+
+// silent is a fault that begins when a hold is bound to a session. All such holds are revoked, and
+// the watches of all workers with sessions show nothing. So the holders don't hear of it, and must
+// stop all the same.
+func (s *stage) silent(class string) fault {
+	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, _ int) error {
+		retry(ctx, func(ctx context.Context) error {
+			return s.inSessions(ctx, func(*v1alpha1.DistLock) error { return nil })
+		})
+		if err := os.WriteFile(s.silence(), nil, 0o600); err != nil {
+			return err
+		}
+		_ = s.inSessions(ctx, func(l *v1alpha1.DistLock) error {
+			l.Status.Holders[0].RevokeTime = new(metav1.NowMicro())
+			return s.Client().Status().Update(ctx, l)
+		})
+		faults.Pause(ctx, lasts)
+		return os.Remove(s.silence())
+	}}
+}
+
+// silence returns the file that keeps these watches silent while it exists.
+func (s *stage) silence() string { return filepath.Join(s.Dir(), "silence") }
+
+// inSessions calls f with each lock whose hold is bound to a session. It fails if there is none.
+func (s *stage) inSessions(ctx context.Context, f func(*v1alpha1.DistLock) error) error {
+	var locks v1alpha1.DistLockList
+	if err := s.Client().List(ctx, &locks); err != nil {
+		return err
+	}
+	none := errors.New("no hold is bound to a session")
+	for _, l := range locks.Items {
+		if slices.ContainsFunc(l.Status.Holders, inSession) && f(&l) == nil {
+			none = nil
+		}
+	}
+	return none
+}

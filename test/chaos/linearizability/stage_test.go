@@ -1,0 +1,252 @@
+package linearizability
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/Shopify/toxiproxy/v2"
+	_ "github.com/jackc/pgx/v5/stdlib" // the driver
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+	"github.com/distlock-dev/distlock/test/framework/database"
+)
+
+// capacity has the capacity of each lock; 0: none. slots has the slots of those that have some.
+// several are locks that are wanted together. asked is all that the workers ask for.
+var (
+	capacity = map[string]int{"pool": 3, "pair": 2, "many": 8, "devices": 3, history.Works: 0, history.Desk: 0}
+	slots    = map[string][]string{"devices": {"red", "green", "blue"}}
+	several  = []string{"disk,network", "tape,disk", "lock0,network,devices", "lock1,lock2"}
+	asked    []string
+)
+
+func init() {
+	for i := range 13 {
+		capacity[fmt.Sprint("lock", i)] = 0
+	}
+	asked = append(slices.Sorted(maps.Keys(capacity)), several...)
+	for _, name := range append([]string{"disk", "network", "tape", sessions}, heldForLong...) { // not all want one of these alone
+		capacity[name] = 0
+	}
+}
+
+// stage has everything that takes part in a run.
+type stage struct {
+	*env.Env
+	ground
+
+	tree      string // top of the source
+	disk      string // the disk of the first etcd, if it is a small one; else empty
+	namespace string
+	seed      uint64
+	histories string
+	peers     *peers
+	etcds     []*cluster.Component // all members
+	second    *cluster.Component   // the API server on the last of them
+	servers   []*rest.Config       // of both API servers
+	proxies   []*faults.Proxy
+	links     []*toxiproxy.Proxy // each has some of the workers
+	replicas  []*faults.Replica
+	impostor  *faults.Replica // a controller that leads without asking
+	workers   []*faults.Program
+	commands  []*faults.Program // workers that "kubectl distlock run" runs
+	admin     *faults.Admin
+	calmSince int64 // by history.Now
+
+	longestWrite time.Duration // the longest write since then
+}
+
+// ground has what several runs can share.
+type ground struct {
+	programs  string // the folder with the controller and the worker
+	registers string // the data source of the database
+}
+
+// prepare builds the programs with patches, and starts a database.
+func prepare(t *testing.T, name string, patches []patch) ground {
+	t.Helper()
+	dir := filepath.Join(cmp.Or(*built, t.TempDir()), name)
+	must(t, os.MkdirAll(dir, 0o700))
+	flag, err := overlay(env.Root(t), dir, slices.Concat(always, patches))
+	must(t, err)
+	_, err = faults.BuildController(t.Context(), dir, flag)
+	must(t, err)
+	for program, source := range map[string]string{"worker": "test/chaos/linearizability/worker", "kubectl-distlock": "cmd/kubectl-distlock"} {
+		build := exec.CommandContext(t.Context(), "go", "build", flag, "-o", filepath.Join(dir, program), ".")
+		build.Dir = filepath.Join(env.Root(t), source)
+		if out, err := build.CombinedOutput(); err != nil {
+			t.Fatalf("building %s: %v\n%s", program, err, out)
+		}
+	}
+	_, registers := database.StartPostgreSQL(t)
+	return ground{dir, registers}
+}
+
+// newStage starts everything except the replicas and the workers.
+func newStage(t *testing.T, sc scenario) *stage {
+	t.Helper()
+	s := &stage{
+		ground: sc.ground, tree: env.Root(t), seed: sc.seed, histories: t.ArtifactDir(), namespace: "shared",
+	}
+	must(t, s.createTables(t.Context()))
+	s.startControlPlane(t)
+	s.admin = &faults.Admin{Client: s.Client(), Namespace: s.namespace, Dice: faults.NewDice(s.seed, 1000)}
+	must(t, s.createObjects(t.Context()))
+	must(t, s.addProxies())
+	must(t, s.addReplicas(t.Context()))
+	must(t, s.addWorkers(t.Context()))
+	t.Cleanup(s.disconnect)
+	return s
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *stage) createTables(ctx context.Context) error {
+	db, err := sql.Open("pgx", s.registers)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = db.Close() }()
+	if _, err := db.ExecContext(ctx, "DROP SCHEMA public CASCADE; CREATE SCHEMA public"); err != nil { // this removes the data of the run before
+		return err
+	}
+	if err := fence.PostgreSQL.CreateTable(ctx, db); err != nil {
+		return err
+	}
+	_, err = db.ExecContext(ctx, "CREATE TABLE journal (register TEXT, n BIGINT, token BIGINT NOT NULL, value TEXT NOT NULL, PRIMARY KEY (register, n))")
+	return err
+}
+
+// createObjects creates the namespace, its locks, and the workers' account.
+func (s *stage) createObjects(ctx context.Context) error {
+	meta := metav1.ObjectMeta{Namespace: s.namespace, Name: "worker"}
+	objects := []client.Object{
+		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}},
+		&corev1.ServiceAccount{ObjectMeta: meta},
+		&rbacv1.RoleBinding{
+			ObjectMeta: meta,
+			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-holder-role"},
+			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: meta.Namespace, Name: meta.Name}},
+		},
+	}
+	for name, permits := range capacity {
+		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: name}}
+		l.Spec.LeaseDurationSeconds, l.Spec.Slots = leaseSeconds, slots[name]
+		if permits > 0 && l.Spec.Slots == nil {
+			l.Spec.Capacity = new(int32(permits))
+		}
+		l.Spec.PerKey = name == sessions
+		if name == history.Works {
+			l.Spec.Remember = 100 // eight minutes
+		}
+		objects = append(objects, l)
+	}
+	for _, o := range objects {
+		if err := s.Client().Create(ctx, o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *stage) addReplicas(ctx context.Context) error {
+	direct, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	if err != nil {
+		return err
+	}
+	for i, name := range []string{"a", "b", "impostor"} {
+		kubeconfig := filepath.Join(s.Dir(), "kubeconfig-"+name)
+		if err := s.kubeconfig(direct, kubeconfig, i); err != nil {
+			return err
+		}
+		r, err := faults.NewReplica(ctx, filepath.Join(s.programs, "manager"), kubeconfig, name, filepath.Join(s.Dir(), "logs", "manager-"+name+".log"))
+		if err != nil {
+			return err
+		}
+		r.Env = s.environment(name, kubeconfig)
+		s.replicas = append(s.replicas, r)
+	}
+	s.replicas, s.impostor = s.replicas[:2], s.replicas[2]
+	s.impostor.Args = slices.DeleteFunc(s.impostor.Args, func(arg string) bool { return arg == "--leader-elect" })
+	return nil
+}
+
+func (s *stage) addWorkers(ctx context.Context) error {
+	direct, err := s.ServiceAccountKubeconfig(ctx, s.namespace, "worker")
+	if err != nil {
+		return err
+	}
+	add := func(to *[]*faults.Program, name string, i int, command []string) error {
+		kubeconfig := filepath.Join(s.Dir(), "kubeconfig-"+name)
+		*to = append(*to, &faults.Program{
+			Name: name, LogFile: filepath.Join(s.Dir(), "logs", name+".log"),
+			Path: command[0], Args: command[1:], Env: s.environment(name, kubeconfig),
+		})
+		return s.kubeconfig(direct, kubeconfig, i)
+	}
+	for i := range *workers {
+		name, locks := fmt.Sprint("worker", i), asked
+		if i%4 == 0 { // its goroutines often want the same lock
+			locks = append(slices.Repeat([]string{history.Desk}, len(locks)), locks...)
+		}
+		two := []string{heldForLong[i%len(heldForLong)], heldForLong[(i+1)%len(heldForLong)]}
+		command := s.worker(name, strings.Join(slices.Concat(locks, slices.Repeat(two, len(locks)/4)), " "))
+		if i%3 < 2 {
+			command = append(command, "-sessions="+sessions, "-silence="+s.silence())
+		}
+		if err := add(&s.workers, name, i, command); err != nil {
+			return err
+		}
+	}
+	for i, locks := range several {
+		name := fmt.Sprint("command", i)
+		if err := add(&s.commands, name, i, append(s.worker(name, locks), "-plugin="+filepath.Join(s.programs, "kubectl-distlock"))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// kubeconfig writes a kubeconfig with the address of the link to one of the API servers, in
+// turn.
+func (s *stage) kubeconfig(direct, copied string, i int) error {
+	i %= len(s.links)
+	return s.proxies[i].Kubeconfig(direct, copied, s.links[i].Listen)
+}
+
+// worker returns the command of a worker.
+func (s *stage) worker(name, locks string) []string {
+	return []string{
+		filepath.Join(s.programs, "worker"), "-name=" + name, "-namespace=" + s.namespace, "-locks=" + locks,
+		"-history=" + s.histories, "-registers=" + s.registers, fmt.Sprint("-seed=", s.seed),
+	}
+}
+
+func (s *stage) environment(program, kubeconfig string) []string {
+	return append(os.Environ(), "KUBECONFIG="+kubeconfig, "WALL_CLOCK="+s.clockOf(program))
+}

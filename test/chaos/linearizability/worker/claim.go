@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+// workerLabel is a label with the name of the worker, on its claims.
+const workerLabel = "worker"
+
+// claim creates a LockClaim without a lease, and waits until it is granted or gives up.
+func (w *ways) claim(ctx context.Context, r request) (hold, error) {
+	return w.claimAs(ctx, r, v1alpha1.LockClaimSpec{WaitTimeoutSeconds: new(int32(longestWait / time.Second / 3))})
+}
+
+// claimIfFree does the same, and doesn't wait for a lock that is held.
+func (w *ways) claimIfFree(ctx context.Context, r request) (hold, error) {
+	return w.claimAs(ctx, r, v1alpha1.LockClaimSpec{IfHeld: v1alpha1.SkipIfHeld})
+}
+
+func (w *ways) claimAs(ctx context.Context, r request, spec v1alpha1.LockClaimSpec) (hold, error) {
+	mode := v1alpha1.Exclusive
+	spec.LockName, spec.Mode = r.lock, &mode
+	c := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: w.namespace, Name: fmt.Sprintf("%s-%d", w.name, history.Now()), Labels: map[string]string{workerLabel: w.name}},
+		Spec:       spec,
+	}
+	if r.permits > 0 {
+		mode, c.Spec.Permits = v1alpha1.Shared, new(int32(r.permits)) //nolint:gosec // a few
+	}
+	if history.Several(r.lock) {
+		c.Spec.Permits = nil // these go with one lock only
+	}
+	if ahead := history.Ahead(r.lock); ahead > 0 {
+		c.Spec.AheadSeconds = new(int32(ahead / time.Second)) //nolint:gosec // minutes
+	}
+	bounded, cancel := context.WithTimeout(ctx, longestWait)
+	defer cancel()
+	w.mine.Store(c.Name, nil)
+	h := bound{w, c}
+	err := w.objects.Create(bounded, c)
+	if err == nil {
+		err = h.granted(bounded)
+	}
+	if err != nil {
+		h.release(ctx, false)
+		return nil, err
+	}
+	return h, nil
+}
+
+// sweep deletes the claims of this worker that nobody uses. Their process was killed, or
+// their creation was answered with an error, and they were created later all the same.
+func (w *ways) sweep(ctx context.Context) {
+	var there v1alpha1.LockClaimList
+	if w.objects.List(ctx, &there, client.InNamespace(w.namespace), client.MatchingLabels{workerLabel: w.name}) != nil {
+		return // the next call will do it
+	}
+	for i := range there.Items {
+		if _, mine := w.mine.Load(there.Items[i].Name); !mine {
+			_ = w.objects.Delete(ctx, &there.Items[i])
+		}
+	}
+}
+
+// persist tries until it succeeds. A claim that is left behind would hold its lock for
+// ever.
+func persist(ctx context.Context, what func() error) error {
+	for {
+		err := client.IgnoreNotFound(what())
+		if err == nil || !faults.Pause(ctx, 200*time.Millisecond) {
+			return err
+		}
+	}
+}
+
+// bound is the hold of a LockClaim. It lasts until the claim is deleted.
+type bound struct {
+	*ways
+	claimed *v1alpha1.LockClaim
+}
+
+func (b bound) granted(ctx context.Context) error {
+	for faults.Pause(ctx, 10*time.Millisecond) {
+		w, err := b.objects.Watch(ctx, &v1alpha1.LockClaimList{}, client.InNamespace(b.namespace), client.MatchingFields{"metadata.name": b.claimed.Name})
+		if err != nil {
+			continue
+		}
+		for e := range w.ResultChan() {
+			now, ok := e.Object.(*v1alpha1.LockClaim)
+			if !ok || e.Type == watch.Deleted {
+				continue
+			}
+			*b.claimed = *now
+			c := meta.FindStatusCondition(now.Status.Conditions, v1alpha1.GrantedCondition)
+			if c == nil || c.Status != metav1.ConditionTrue && c.Reason != v1alpha1.ReasonLockHeld && c.Reason != v1alpha1.ReasonWaitTimeout {
+				continue
+			}
+			w.Stop()
+			if c.Status != metav1.ConditionTrue {
+				return errors.New(c.Message)
+			}
+			return nil
+		}
+	}
+	return errors.Join(errors.New("not granted in time"), ctx.Err())
+}
+
+func (b bound) token() int64 { return b.claimed.Status.FencingToken }
+
+func (b bound) slots() string { return b.claimed.Status.Slot }
+
+func (b bound) sure() (until int64, ok bool) { return history.Now(), true }
+
+func (b bound) release(ctx context.Context, _ bool) string {
+	ctx = context.WithoutCancel(ctx)
+	if err := persist(ctx, func() error { return b.objects.Delete(ctx, b.claimed) }); err != nil {
+		return err.Error()
+	}
+	b.mine.Delete(b.claimed.Name)
+	return ""
+}

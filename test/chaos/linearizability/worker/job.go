@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"syscall"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
+)
+
+// runByPlugin becomes "kubectl distlock run", which runs this program as a Job's pod does.
+func runByPlugin(o options) error {
+	command := []string{"kubectl-distlock", "run", o.locks, "--exclusive", "--namespace=" + o.namespace, fmt.Sprint("--wait=", longestWait), fmt.Sprint("--lease=", lease)}
+	if ahead := history.Ahead(o.locks); ahead > 0 {
+		command = append(command, fmt.Sprint("--ahead=", ahead))
+	}
+	command = append(append(command, "--"), os.Args...)
+	return syscall.Exec(o.plugin, append(command, "-plugin=", fmt.Sprint("-asked=", history.Now())), os.Environ())
+}
+
+// inJob takes the turn of a gated Job's pod, which holds the lock while it runs.
+func (w *worker) inJob(ctx context.Context, o options) error {
+	token, err := strconv.ParseInt(os.Getenv(v1alpha1.TokenEnv), 10, 64)
+	if err != nil {
+		return err
+	}
+	if w.dice.OneIn(2) { // it ignores SIGTERM
+		ctx, w.slow = context.WithoutCancel(ctx), true
+	}
+	w.turn++
+	w.note(history.Event{What: history.Asks, At: o.asked, Lock: o.locks, Permits: o.permits, Job: true, Work: o.work})
+	if !w.use(ctx, running(token), request{lock: o.locks, permits: o.permits, work: o.work}) {
+		return errors.New("the work was not done to the end")
+	}
+	return nil
+}
+
+// running is the hold of a pod that runs.
+type running int64
+
+func (r running) token() int64 { return int64(r) }
+
+func (r running) slots() string { return os.Getenv(v1alpha1.SlotEnv) }
+
+func (r running) sure() (until int64, ok bool) { return history.Now(), true }
+
+func (r running) release(context.Context, bool) string { return "" }

@@ -1,0 +1,99 @@
+// Command worker is one of the many processes of a run. It takes turns at locks, writes to
+// the register that each lock guards, and notes everything that it sees, until it gets
+// SIGTERM. As the container of a gated Job, or under "kubectl distlock run", it has only one turn.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+const (
+	// atOnce is how many turns a worker has at the same time, with one lock.Client.
+	atOnce = 5
+	// closeTime is how long it has to end in order.
+	closeTime = 8 * time.Second
+)
+
+type options struct {
+	name, namespace, locks, histories, registers string
+	seed                                         uint64
+	asked                                        int64
+	permits                                      int
+	work, plugin                                 string
+	sessions, silence                            string
+}
+
+func main() {
+	var o options
+	flag.StringVar(&o.name, "name", "", "of this worker")
+	flag.StringVar(&o.namespace, "namespace", "", "in which the locks are")
+	flag.StringVar(&o.locks, "locks", "", "what to ask for, with spaces between: locks, or several with commas between them")
+	flag.StringVar(&o.histories, "history", "", "folder of the histories")
+	flag.StringVar(&o.registers, "registers", "", "data source of the PostgreSQL with the registers")
+	flag.Uint64Var(&o.seed, "seed", 1, "of chance")
+	flag.Int64Var(&o.asked, "asked", 0, "for the pod of a gated Job: the instant before the Job was created")
+	flag.IntVar(&o.permits, "permits", 0, "for the pod of a gated Job: what it asked for; 0: Exclusive")
+	flag.StringVar(&o.work, "work", "", "for the pod of a gated Job: what it does only once")
+	flag.StringVar(&o.plugin, "plugin", "", "path of kubectl-distlock, which is to run this program again, for one turn")
+	flag.StringVar(&o.sessions, "sessions", "", "lock for whose keys the sessions of this worker are; by default it has none")
+	flag.StringVar(&o.silence, "silence", "", "file; while it exists, watches show nothing")
+	flag.Parse()
+	if err := run(o); err != nil {
+		fmt.Fprintln(os.Stderr, "worker:", err)
+		os.Exit(1)
+	}
+}
+
+func run(o options) error {
+	if o.plugin != "" {
+		return runByPlugin(o)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	registers, err := openRegisters(o.registers)
+	if err != nil {
+		return err
+	}
+	if o.asked != 0 {
+		w, err := newWorker(o, o.name, registers)
+		if err != nil {
+			return err
+		}
+		return w.inJob(ctx, o)
+	}
+	ways, err := newWays(o)
+	if err != nil {
+		return err
+	}
+	locks := strings.Fields(o.locks)
+	var turns sync.WaitGroup
+	for i := range atOnce {
+		w, err := newWorker(o, fmt.Sprintf("%s.%d", o.name, i), registers)
+		if err != nil {
+			return err
+		}
+		turns.Go(func() {
+			for ctx.Err() == nil {
+				w.take(ctx, ways, locks[w.dice.UpTo(len(locks))])
+			}
+		})
+	}
+	for again := true; again; again = faults.Pause(ctx, time.Second) {
+		ways.sweep(ctx)
+	}
+	turns.Wait()
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
+	defer cancel()
+	ways.sweep(closing)
+	return ways.client.Close(closing)
+}

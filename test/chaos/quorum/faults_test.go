@@ -1,0 +1,109 @@
+package quorum_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+var (
+	seeds   = flag.Int("quorum.seeds", 2, "how many runs with faults, each with another seed")
+	trouble = flag.Duration("quorum.trouble", 15*time.Second, "how long clusters and programs fail in each run")
+)
+
+// Programs at three sites share a lock over three clusters, while links are cut, API servers are killed, and the programs
+// are frozen and killed. They must never hold it at the same time, tokens must rise, and each must get its turn when all is
+// well again.
+func TestProgramsNeverOverlapWhateverFails(t *testing.T) {
+	// not parallel: it kills API servers
+	for seed := range *seeds {
+		t.Run(strconv.Itoa(seed), func(t *testing.T) {
+			name, dir := newLock(t), t.TempDir()
+			programs := make([]*program, 3)
+			for i := range programs {
+				programs[i] = newProgram(t, dir, name, i)
+			}
+			defer func() {
+				for i, p := range programs {
+					if t.Failed() {
+						t.Logf("program %d:\n%s", i, p.notes(t))
+					}
+				}
+			}()
+			counts := makeTrouble(t, programs, faults.NewDice(uint64(seed), 1))
+			for _, p := range programs {
+				before := p.turns(t)
+				until(t, "held again by each program", func() bool { return p.turns(t) > before })
+			}
+			notes := make([]string, len(programs))
+			for i, p := range programs {
+				p.Kill()
+				notes[i] = p.notes(t)
+			}
+			wrong, turns := judge(notes...)
+			for _, what := range wrong {
+				t.Error(what)
+			}
+			t.Logf("seed %d: %s; %d turns", seed, counts, turns)
+		})
+	}
+}
+
+// makeTrouble returns what it has done. Everything works again after it.
+func makeTrouble(t *testing.T, programs []*program, dice *faults.Dice) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
+	defer cancel()
+	var cuts, cutOff, freezes, kills, restarts, silences int
+	var healing sync.WaitGroup
+	later := func(heal func()) {
+		lasts := dice.Duration(2 * lease)
+		healing.Go(func() {
+			faults.Pause(t.Context(), lasts)
+			heal()
+		})
+	}
+	for faults.Pause(ctx, dice.Duration(time.Second)) {
+		p, i := programs[dice.UpTo(len(programs))], dice.UpTo(len(members))
+		switch dice.UpTo(7) {
+		case 0, 1:
+			cuts++
+			p.links[i].Cut(true)
+			later(func() { p.links[i].Cut(false) })
+		case 2:
+			cutOff++
+			for _, p := range programs {
+				p.links[i].Cut(true)
+				later(func() { p.links[i].Cut(false) })
+			}
+		case 3:
+			freezes++
+			must(t, p.Signal(syscall.SIGSTOP))
+			frozen := p.Process
+			later(func() { _ = frozen.Signal(syscall.SIGCONT) }) // it may have been killed
+		case 4:
+			kills++
+			p.Kill()
+			p.start(t)
+		case 5:
+			restarts++
+			members[i].APIServer.Kill()
+			must(t, members[i].APIServer.Start(t.Context()))
+		case 6:
+			silences++
+			must(t, members[i].APIServer.Pause()) // it takes connections, and does not answer
+			faults.Pause(ctx, dice.Duration(2*lease))
+			must(t, members[i].APIServer.Resume())
+		}
+	}
+	healing.Wait()
+	return fmt.Sprintf("%d links and %d clusters cut off, %d programs frozen and %d killed, %d API servers killed and %d silent",
+		cuts, cutOff, freezes, kills, restarts, silences)
+}

@@ -1,0 +1,90 @@
+package quorum_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+)
+
+func TestThePluginRunsACommandOverClusters(t *testing.T) {
+	t.Parallel()
+	name, s, dir := newLock(t), newSite(t), t.TempDir()
+	all := clientcmdapi.NewConfig()
+	for i, cluster := range []string{"east", "west", "north"} {
+		config, err := clientcmd.LoadFromFile(s.kubeconfigs[i])
+		must(t, err)
+		in := config.Contexts[config.CurrentContext]
+		all.Clusters[cluster], all.AuthInfos[cluster] = config.Clusters[in.Cluster], config.AuthInfos[in.AuthInfo]
+		all.Contexts[cluster] = &clientcmdapi.Context{Cluster: cluster, AuthInfo: cluster}
+	}
+	kubeconfig, plugin := filepath.Join(dir, "kubeconfig"), filepath.Join(dir, "kubectl-distlock")
+	must(t, clientcmd.WriteToFile(*all, kubeconfig))
+	tree, err := assets.Root()
+	must(t, err)
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", plugin, "./cmd/kubectl-distlock")
+	build.Dir = tree
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("building the plugin: %v\n%s", err, out)
+	}
+	command := func(args ...string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), plugin, append([]string{"run", name}, args...)...)
+		cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
+		return cmd
+	}
+	run := func(args ...string) (string, int) {
+		cmd := command(args...)
+		out, err := cmd.CombinedOutput()
+		if cmd.ProcessState == nil {
+			t.Fatal(err)
+		}
+		return string(out), cmd.ProcessState.ExitCode()
+	}
+	s.links[0].Cut(true) // it has no current context, and the first cluster is away
+	if out, code := run("--contexts", "east,west,north", "--", "sh", "-c", "echo $DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN; exit 3"); code != 3 || !strings.HasPrefix(out, name+" ") {
+		t.Errorf("ends with %d: %s", code, out)
+	}
+	until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
+	s.links[0].Cut(false)
+	t.Run("ends soon, and says where the lock may still be held", func(t *testing.T) {
+		cmd, says := command("--contexts", "east,west,north", "--", "sh", "-c", "echo runs; read end"), &strings.Builder{}
+		cmd.Stderr = says
+		in, err := cmd.StdinPipe()
+		must(t, err)
+		out, err := cmd.StdoutPipe()
+		must(t, err)
+		must(t, cmd.Start())
+		_, err = out.Read(make([]byte, len("runs")))
+		must(t, err)
+		s.links[0].Slow(time.Hour) // it stands still
+		defer s.links[0].Slow(0)
+		ends := time.Now()
+		_, err = in.Write([]byte("\n"))
+		must(t, err)
+		must(t, cmd.Wait())
+		if late := time.Since(ends); late > 5*time.Second || !strings.Contains(says.String(), "in east, ") || strings.Contains(says.String(), "in west, ") || strings.Contains(says.String(), "in north, ") {
+			t.Errorf("ends %v late, and says %s", late, says)
+		}
+	})
+	h := acquire(t, s.quorum(t), name)
+	for says, args := range map[string][]string{
+		"was not granted within 1s":                    {"--contexts", "east,west,north", "--wait", "1s"},
+		`--contexts: "east,west": must name 3, 5 or 7`: {"--contexts", "east,west"},
+		`--contexts: "": must name 3, 5 or 7`:          {"--contexts", ""}, // and not take the lock in one cluster alone
+		"--contexts: south:":                           {"--contexts", "east,west,south"},
+		"--context: is for one cluster":                {"--contexts", "east,west,north", "--context", "east"},
+		"--contexts and --no-wait: do not go together": {"--contexts", "east,west,north", "--no-wait"},
+	} {
+		if out, code := run(append(args, "--", "true")...); code != 64 && code != 124 || !strings.Contains(out, says) || strings.Contains(out, "may be held") {
+			t.Errorf("%v ends with %d: %s", args, code, out)
+		}
+	}
+	must(t, h.Release(t.Context()))
+}

@@ -1,0 +1,154 @@
+package quorum_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// With this variable the test binary is a program that takes a lock over all clusters again and again. The variable is the
+// folder in which all programs of a test write to one resource. Their arguments are the name of the lock, the file for
+// their notes, and the kubeconfigs.
+const programVariable = "DISTLOCK_TEST_QUORUM"
+
+// lease is short, so that it often runs out.
+const lease = 4 * time.Second
+
+func runProgram(dir string) error {
+	name, file, kubeconfigs := os.Args[1], os.Args[2], os.Args[3:]
+	log, err := os.OpenFile(file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	q, _, err := connect(kubeconfigs)
+	if err != nil {
+		return err
+	}
+	work := &worker{resource: filepath.Join(dir, "resource"), log: log}
+	for {
+		if err := q.Do(context.Background(), name, work.do, lock.Lease(lease)); err != nil {
+			_, _ = fmt.Fprintf(log, "# %q\n", err.Error())
+			faults.Pause(context.Background(), 100*time.Millisecond)
+		}
+	}
+}
+
+// worker notes for how long it holds the lock, by what its hold says, and writes to a resource meanwhile.
+type worker struct {
+	resource string
+	log      *os.File
+}
+
+func (w *worker) do(ctx context.Context, h *lock.QuorumHold) error {
+	began := time.Now()
+	note := func(until time.Time) error {
+		_, err := fmt.Fprintln(w.log, "held", h.Token(), began.UnixNano(), until.UnixNano())
+		return err
+	}
+	lasts := time.Duration(rand.Int64N(int64(time.Second)))
+	if rand.IntN(4) == 0 {
+		lasts *= 8 // and the hold is renewed meanwhile
+	}
+	for ; ctx.Err() == nil && time.Since(began) < lasts; faults.Pause(ctx, 10*time.Millisecond) {
+		if err := note(h.ValidUntil()); err != nil {
+			return err
+		}
+		accepted, err := writeTo(w.resource, h.Token())
+		if err != nil {
+			return err
+		}
+		if !accepted && ctx.Err() == nil && time.Now().Before(h.ValidUntil()) {
+			if _, err := fmt.Fprintln(w.log, "refused", h.Token()); err != nil {
+				return err
+			}
+		}
+	}
+	if now := time.Now(); now.Before(h.ValidUntil()) { // else the last note stands
+		return note(now)
+	}
+	return nil
+}
+
+// writeTo writes to a resource that refuses a lower token than it has seen.
+func writeTo(resource string, token int64) (accepted bool, err error) {
+	f, err := os.OpenFile(resource, os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = f.Close() }()
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
+		return false, err
+	}
+	var last int64
+	content, err := os.ReadFile(resource)
+	if err != nil {
+		return false, err
+	}
+	_, _ = fmt.Sscan(string(content), &last) // it is empty at first
+	if token < last {
+		return false, nil
+	}
+	_, err = f.WriteAt(fmt.Appendf(nil, "%20d", token), 0)
+	return err == nil, err
+}
+
+// program is such a process, at a site of its own.
+type program struct {
+	*process.Process
+	*site
+	arguments []string
+	dir, log  string
+}
+
+func newProgram(t *testing.T, dir, name string, number int) *program {
+	t.Helper()
+	p := &program{site: newSite(t), dir: dir, log: filepath.Join(dir, fmt.Sprint("log-", number))}
+	p.arguments = append([]string{name, p.log}, p.kubeconfigs[:]...)
+	p.start(t)
+	t.Cleanup(func() { p.Kill() })
+	return p
+}
+
+func (p *program) start(t *testing.T) {
+	t.Helper()
+	self, err := os.Executable()
+	must(t, err)
+	cmd := exec.Command(self, p.arguments...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), programVariable+"="+p.dir), os.Stderr
+	p.Process, err = process.Start(cmd)
+	must(t, err)
+}
+
+// notes returns what the program has noted.
+func (p *program) notes(t *testing.T) string {
+	t.Helper()
+	content, err := os.ReadFile(p.log)
+	if os.IsNotExist(err) {
+		return ""
+	}
+	must(t, err)
+	return string(content)
+}
+
+// turns is how often the program has held the lock.
+func (p *program) turns(t *testing.T) int {
+	t.Helper()
+	held := map[string]bool{}
+	for line := range strings.Lines(p.notes(t)) {
+		if fields := strings.Fields(line); len(fields) == 4 && fields[0] == "held" {
+			held[fields[1]] = true
+		}
+	}
+	return len(held)
+}

@@ -1,0 +1,93 @@
+package quorum_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// backUp returns a copy of what the cluster has stored.
+func (c *member) backUp(t *testing.T) string {
+	t.Helper()
+	backup := filepath.Join(t.TempDir(), "etcd")
+	c.Etcd.Stop()
+	must(t, os.CopyFS(backup, os.DirFS(c.data())))
+	must(t, c.Etcd.Start(t.Context()))
+	return backup
+}
+
+// restore has the cluster forget all that was stored after a backup.
+func (c *member) restore(t *testing.T, backup string) {
+	t.Helper()
+	c.APIServer.Kill()
+	c.Etcd.Kill()
+	must(t, os.RemoveAll(c.data()))
+	must(t, os.CopyFS(c.data(), os.DirFS(backup)))
+	must(t, c.Etcd.Start(t.Context()))
+	must(t, c.APIServer.Start(t.Context()))
+}
+
+func (c *member) data() string { return filepath.Join(c.Dir(), "etcd") }
+
+// This is a limit, and not a promise: docs/fleet.md says what to do before such a cluster comes back. If this test fails,
+// because a restore is found out by itself, change that page.
+func TestWithoutTheProcedureARestoredClusterLetsASecondHolderIn(t *testing.T) {
+	// not parallel: it restores a cluster
+	name, here, there := newLock(t), newSite(t), newSite(t)
+	backup := members[1].backUp(t)
+	here.links[2].Cut(true)
+	first := acquire(t, here.quorum(t), name, lock.Lease(time.Hour)) // so long that it does not ask meanwhile
+	members[1].restore(t, backup)
+	there.links[0].Cut(true)
+	second := acquire(t, there.quorum(t), name)
+	now := time.Now()
+	if first.Context().Err() != nil || !now.Before(first.ValidUntil()) || !now.Before(second.ValidUntil()) {
+		t.Errorf("the holders did not overlap: the first one is valid until %s, the second one until %s", first.ValidUntil(), second.ValidUntil())
+	}
+	t.Logf("two holders at a time, with the tokens %d and %d", first.Token(), second.Token())
+	must(t, second.Release(t.Context()))
+	_ = first.Release(t.Context()) // the restored cluster does not know it
+}
+
+func TestWithTheProcedureARestoredClusterLetsNobodyInTooEarly(t *testing.T) {
+	// not parallel: it restores a cluster
+	const lease = 6 * time.Second // the first holder has to last while a busy machine stands still
+	name, here, there := newLock(t), newSite(t), newSite(t)
+	backup := members[1].backUp(t)
+	here.links[2].Cut(true)
+	first := acquire(t, here.quorum(t), name, lock.Lease(lease))
+	here.links[2].Cut(false)
+	until(t, "taken back", func() bool { return len(members[2].read(t, name).Status.Holders) == 1 })
+
+	t.Log("no program reaches the cluster before the longest lease is over, and the lock is raised above the others")
+	here.links[1].Cut(true)
+	there.links[1].Cut(true)
+	members[1].restore(t, backup)
+	faults.Pause(t.Context(), lease+2*protocol.Margin(lease))
+	until(t, "raised", func() bool { // its controller may write meanwhile
+		restored := members[1].read(t, name)
+		restored.Status.FencingToken = 1 + max(members[0].read(t, name).Status.FencingToken, members[2].read(t, name).Status.FencingToken)
+		return members[1].client.Status().Update(t.Context(), restored) == nil
+	})
+	here.links[1].Cut(false)
+	there.links[1].Cut(false)
+
+	there.links[0].Cut(true)
+	q := there.quorum(t)
+	if _, err := q.Acquire(t.Context(), name, lock.Wait(lease/2)); !errors.Is(err, lock.ErrHeld) {
+		t.Errorf("beside the first holder: %v", err)
+	}
+	must(t, first.Check(t.Context()))
+	must(t, first.Release(t.Context()))
+	second := acquire(t, q, name)
+	if second.Token() <= first.Token() {
+		t.Errorf("token %d after %d", second.Token(), first.Token())
+	}
+	must(t, second.Release(t.Context()))
+}

@@ -1,0 +1,231 @@
+// Package quorum_test takes a lock over three clusters, while they are cut off, restarted and restored. The programs
+// that take it are processes, which are frozen and killed.
+package quorum_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/tools/clientcmd"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fleet"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// patience is how long anything may take that a test waits for.
+const patience = 3 * time.Minute
+
+// members are the clusters. DistLock runs in each of them.
+var members [3]*member
+
+type member struct {
+	*cluster.Cluster
+	client     client.Client
+	controller *faults.Replica
+	stop       func()
+}
+
+func TestMain(m *testing.M) {
+	if dir := os.Getenv(programVariable); dir != "" {
+		if err := runProgram(dir); err != nil {
+			fmt.Fprintln(os.Stderr, "the test program:", err)
+			os.Exit(1)
+		}
+		return
+	}
+	os.Exit(run(m))
+}
+
+func run(m *testing.M) int {
+	ctrl.SetLogger(logr.Discard())
+	program, err := env.BuiltController()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "building the controller:", err)
+		return 1
+	}
+	errs := make([]error, len(members))
+	var starting sync.WaitGroup
+	for i := range members {
+		starting.Go(func() { members[i], errs[i] = start(context.Background(), program) })
+	}
+	starting.Wait()
+	code := 1
+	if errors.Join(errs...) == nil {
+		code = m.Run()
+	}
+	for i, c := range members {
+		if c != nil {
+			c.stop()
+			errs[i] = errors.Join(errs[i], c.Stop())
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		fmt.Fprintln(os.Stderr, "starting and stopping three clusters:", err)
+		return 1
+	}
+	return code
+}
+
+// start starts a cluster with DistLock and its controller.
+func start(ctx context.Context, program string) (*member, error) {
+	c, err := cluster.Start(ctx, cluster.Options{NoControllerManager: true, NoPods: true})
+	if err != nil {
+		return nil, err
+	}
+	m := &member{Cluster: c, stop: func() {}}
+	tree, err := assets.Root()
+	if err == nil {
+		err = c.Install(ctx, tree)
+	}
+	if err == nil {
+		m.client, err = client.New(c.Config(), client.Options{Scheme: env.Scheme()})
+	}
+	if err != nil {
+		return m, err
+	}
+	kubeconfig, err := c.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	if err != nil {
+		return m, err
+	}
+	m.controller, err = faults.NewReplica(ctx, program, kubeconfig, "manager", filepath.Join(c.Dir(), "logs", "manager.log"))
+	if err != nil {
+		return m, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var kept sync.WaitGroup
+	kept.Go(func() { _ = m.controller.Keep(ctx) })
+	m.stop = func() {
+		cancel()
+		kept.Wait()
+	}
+	return m, nil
+}
+
+// newLock creates a lock in all clusters, and returns its name. The clusters' tokens are far from each other, as those of
+// clusters of different ages.
+func newLock(t *testing.T) string {
+	t.Helper()
+	name := strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name()))
+	for i, c := range members {
+		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}}
+		must(t, c.client.Create(t.Context(), l))
+		l.Status.FencingToken = int64(3-i) * 1_000_000
+		must(t, c.client.Status().Update(t.Context(), l))
+	}
+	return name
+}
+
+func (c *member) read(t *testing.T, name string) *v1alpha1.DistLock {
+	t.Helper()
+	l := &v1alpha1.DistLock{}
+	must(t, c.client.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: name}, l))
+	return l
+}
+
+// until waits until something is so.
+func until(t *testing.T, what string, isSo func() bool) {
+	t.Helper()
+	err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) { return isSo(), nil })
+	if err != nil {
+		t.Fatalf("never %s: %v", what, err)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// site is a place where programs run, with a link to each cluster.
+type site struct {
+	links       [3]*fleet.Link
+	kubeconfigs [3]string
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	s, dir := &site{}, t.TempDir()
+	for i, c := range members {
+		config, err := clientcmd.LoadFromFile(c.Kubeconfig())
+		must(t, err)
+		for _, at := range config.Clusters {
+			s.links[i], err = fleet.NewLink(t.Context(), at.Server)
+			must(t, err)
+			at.Server = s.links[i].URL()
+		}
+		t.Cleanup(s.links[i].Close)
+		s.kubeconfigs[i] = filepath.Join(dir, fmt.Sprint(i))
+		must(t, clientcmd.WriteToFile(*config, s.kubeconfigs[i]))
+	}
+	return s
+}
+
+// quorum returns what a program at the site uses.
+func (s *site) quorum(t *testing.T) *lock.Quorum {
+	t.Helper()
+	q, stop, err := connect(s.kubeconfigs[:])
+	must(t, err)
+	t.Cleanup(func() {
+		for _, l := range s.links {
+			l.Cut(false)
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
+		defer cancel()
+		if err := stop(ctx); err != nil {
+			t.Errorf("closing the clients: %v", err)
+		}
+	})
+	return q
+}
+
+// connect returns a Quorum, and what closes its clients.
+func connect(kubeconfigs []string) (q *lock.Quorum, stop func(context.Context) error, err error) {
+	clients := make([]*lock.Client, len(kubeconfigs))
+	for i, file := range kubeconfigs {
+		config, err := clientcmd.BuildConfigFromFlags("", file)
+		if err != nil {
+			return nil, nil, err
+		}
+		if clients[i], err = lock.NewClient(config, lock.Namespace("default")); err != nil {
+			return nil, nil, err
+		}
+	}
+	q, err = lock.NewQuorum(clients...)
+	return q, func(ctx context.Context) error {
+		var errs []error
+		for _, c := range clients {
+			if err := c.Close(ctx); !errors.Is(err, lock.ErrNotHeld) { // the hold in a cluster that was cut off may have ended before
+				errs = append(errs, err)
+			}
+		}
+		return errors.Join(errs...)
+	}, err
+}
+
+// waits reports whether somebody waits in the queue of a lock.
+func (c *member) waits(t *testing.T, name string) bool {
+	t.Helper()
+	claims := &v1alpha1.LockClaimList{}
+	must(t, c.client.List(t.Context(), claims))
+	return slices.ContainsFunc(claims.Items, func(c v1alpha1.LockClaim) bool { return c.Spec.LockName == name })
+}

@@ -1,0 +1,215 @@
+// Package chart tests the Helm chart, on a real control plane. There are no nodes, so the tests
+// run the controller as a process.
+package chart
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/utils/ptr"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+)
+
+const patience = time.Minute
+
+// stage is a control plane on which a chart is installed.
+type stage struct {
+	*cluster.Cluster
+	t     *testing.T
+	admin client.Client
+	try   func(ctx context.Context, args ...string) (string, error) // runs helm
+}
+
+func newStage(t *testing.T) stage {
+	t.Helper()
+	t.Parallel()
+	ctrl.SetLogger(logr.Discard())
+	env.Helm(t, nil) // or the test ends here
+	c, err := cluster.Start(t.Context(), cluster.Options{})
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Stop()) })
+	admin, err := client.New(c.Config(), client.Options{Scheme: env.Scheme()})
+	must(t, err)
+	s := stage{Cluster: c, t: t, admin: admin, try: env.Helm(t, c)}
+	s.create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "work"}})
+	return s
+}
+
+func (s stage) helm(args ...string) string {
+	s.t.Helper()
+	out, err := s.try(s.t.Context(), args...)
+	must(s.t, err)
+	return out
+}
+
+func (s stage) create(o client.Object) {
+	s.t.Helper()
+	must(s.t, s.admin.Create(s.t.Context(), o))
+}
+
+// gates returns which gates are installed.
+func (s stage) gates() string {
+	s.t.Helper()
+	out, err := s.Kubectl(s.t.Context(), "get", "mutatingadmissionpolicybindings,mutatingwebhookconfigurations", "-o", "name")
+	must(s.t, err)
+	var gates []string
+	if strings.Contains(string(out), "policybinding") {
+		gates = append(gates, "policy")
+	}
+	if strings.Contains(string(out), "webhook") {
+		gates = append(gates, "webhook")
+	}
+	return strings.Join(gates, " ")
+}
+
+func TestJobsGoOnWhateverHelmDoes(t *testing.T) {
+	s := newStage(t)
+	s.helm("install", "one", env.Chart(t), "--namespace=locks", "--create-namespace")
+	must(t, s.AwaitPolicies(t.Context()))
+	stop := s.startController("locks")
+	s.create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "work", Name: "ledger"}})
+	end := filepath.Join(t.TempDir(), "end")
+	s.create(job("first", "sh", "-c", "until [ -e "+end+" ]; do sleep 0.1; done"))
+	first := s.until("first", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
+	s.create(job("second", "sleep", "1000"))
+	second := s.until("second", func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 })
+	asBefore := func(after string) {
+		t.Helper()
+		for _, before := range []*batchv1.Job{first, second} {
+			if now := s.until(before.Name, func(*batchv1.Job) bool { return true }); now.UID != before.UID || now.Generation != before.Generation || now.DeletionTimestamp != nil {
+				t.Errorf("after %s, %s is %+v", after, now.Name, now)
+			}
+		}
+	}
+
+	for _, args := range [][]string{{"two", "--namespace=locks"}, {"one", "--namespace=default"}, {"two", "--namespace=default", "--take-ownership"}} {
+		if _, err := s.try(t.Context(), append([]string{"install", args[0], env.Chart(t)}, args[1:]...)...); err == nil || !strings.Contains(err.Error(), `Helm release "one" in namespace "locks"`) {
+			t.Errorf("a second installation (%q): %v", args, err)
+		}
+	}
+
+	s.helm("upgrade", "one", env.Chart(t), "--namespace=locks", "--set=replicas=1")
+	asBefore("an upgrade")
+	s.helm("rollback", "one", "1", "--namespace=locks")
+	asBefore("a rollback")
+	if got := s.gates(); got != "policy" {
+		t.Errorf("the gate is %q", got)
+	}
+
+	stop()
+	s.helm("uninstall", "one", "--namespace=locks")
+	asBefore("an uninstall")
+	if out, err := s.try(t.Context(), "install", "two", env.Chart(t), "--namespace=other", "--create-namespace"); err == nil {
+		t.Errorf("the CRDs of another release were changed: %s", out)
+	}
+	s.helm("install", "two", env.Chart(t), "--namespace=other", "--create-namespace", "--take-ownership")
+	must(t, s.AwaitPolicies(t.Context()))
+	defer s.startController("other")()
+	asBefore("another installation")
+	must(t, os.WriteFile(end, nil, 0o600))
+	second = s.until("second", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
+	if one, two := token(first), token(second); one == 0 || two <= one {
+		t.Errorf("the tokens are %d and %d", one, two)
+	}
+}
+
+// The control plane can't reach the webhook's Service. So no Job is created here.
+func TestTheOldGateGoesAfterTheNewOneWorks(t *testing.T) {
+	s := newStage(t)
+	upgrade := func(gate, want string) {
+		t.Helper()
+		notes := s.helm("upgrade", "--install", "one", env.Chart(t), "--namespace=locks", "--create-namespace", "--set=gate="+gate)
+		if got := s.gates(); got != want {
+			t.Errorf("with gate=%s, there are %q, want %q", gate, got, want)
+		}
+		if both := strings.Contains(want, " "); both != strings.Contains(notes, "run the same `helm upgrade` again") {
+			t.Errorf("with gate=%s, helm says\n%s", gate, notes)
+		}
+	}
+	upgrade("policy", "policy")
+	upgrade("webhook", "policy webhook")
+	upgrade("webhook", "policy webhook") // nobody serves it yet
+	_, err := s.Kubectl(t.Context(), "patch", "mutatingwebhookconfiguration", "distlock-gate", "--type=json",
+		`-p=[{"op": "add", "path": "/webhooks/0/clientConfig/caBundle", "value": "`+"LS0tLS1CRUdJTg=="+`"}]`)
+	must(t, err)
+	upgrade("webhook", "policy webhook") // the controller's pods are not ready
+	_, err = s.Kubectl(t.Context(), "patch", "deployment", "distlock-controller-manager", "--namespace=locks", "--subresource=status", "--type=merge",
+		`-p={"status": {"replicas": 1, "readyReplicas": 1}}`)
+	must(t, err)
+	upgrade("webhook", "webhook")
+	upgrade("auto", "policy webhook")
+	upgrade("auto", "policy")
+}
+
+// startController runs the controller as the service account of the chart's namespace.
+func (s stage) startController(namespace string) (stop func()) {
+	s.t.Helper()
+	kubeconfig, err := s.ServiceAccountKubeconfig(s.t.Context(), namespace, v1alpha1.ControllerServiceAccount)
+	must(s.t, err)
+	log, err := os.Create(filepath.Join(s.t.TempDir(), "log"))
+	must(s.t, err)
+	defer func() { _ = log.Close() }() // the process has its own copy
+	cmd := exec.Command(env.BuildController(s.t), "--leader-elect", "--health-probe-bind-address=0")
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
+	cmd.Stdout, cmd.Stderr = log, log
+	p, err := process.Start(cmd)
+	must(s.t, err)
+	s.t.Cleanup(func() {
+		p.Kill()
+		if text, err := os.ReadFile(log.Name()); s.t.Failed() {
+			s.t.Logf("the controller's log (error %v):\n%s", err, text)
+		}
+	})
+	return func() { p.Stop(10 * time.Second) }
+}
+
+func token(j *batchv1.Job) int64 {
+	n, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+	return n
+}
+
+func job(name string, command ...string) *batchv1.Job {
+	return &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "work", Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
+		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
+			RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: ptr.To[int64](1),
+			Containers: []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
+		}}},
+	}
+}
+
+// until waits until a Job is as wanted.
+func (s stage) until(name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
+	s.t.Helper()
+	j := &batchv1.Job{}
+	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		err := s.admin.Get(ctx, client.ObjectKey{Namespace: "work", Name: name}, j)
+		if apierrors.IsNotFound(err) {
+			return false, fmt.Errorf("it is gone: %w", err)
+		}
+		return err == nil && wanted(j), nil
+	})
+	if err != nil {
+		s.t.Fatalf("Job %s: %v; last seen %+v", name, err, j)
+	}
+	return j
+}

@@ -1,0 +1,157 @@
+package chart
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// Some templates are made by hand. With the default values, they must say the same as config/.
+func TestTheChartInstallsWhatTheManifestsInstall(t *testing.T) {
+	helm := env.Helm(t, nil)
+	for version, file := range map[string]string{"v1.36.0": "install.yaml", "v1.35.9-gke.1": "install-older.yaml"} {
+		text, err := os.ReadFile(filepath.Join(env.Root(t), "dist", file))
+		must(t, err)
+		want := objects(t, string(text))
+		delete(want, "Namespace/distlock-system") // the user creates it
+		rendered, err := helm(t.Context(), "template", "any", env.Chart(t), "--namespace=distlock-system", "--kube-version="+version)
+		must(t, err)
+		got := objects(t, rendered)
+		for name, w := range want {
+			if g := got[name]; !reflect.DeepEqual(g, w) {
+				t.Errorf("%s, %s:\n%v\nwant\n%v", version, name, g, w)
+			}
+			delete(got, name)
+		}
+		for name := range got {
+			t.Errorf("%s: %s is not in %s", version, name, file)
+		}
+	}
+}
+
+// objects returns the objects of a text by kind and name, without labels and annotations.
+func objects(t *testing.T, text string) map[string]map[string]any {
+	t.Helper()
+	all := map[string]map[string]any{}
+	for document := range strings.SplitSeq(text, "\n---\n") {
+		var o unstructured.Unstructured
+		must(t, yaml.Unmarshal([]byte(document), &o.Object))
+		if o.Object == nil {
+			continue
+		}
+		o.SetLabels(nil)
+		o.SetAnnotations(nil)
+		all[o.GetKind()+"/"+o.GetName()] = singleSpaced(o.Object).(map[string]any)
+	}
+	return all
+}
+
+// singleSpaced replaces all white space in texts by single spaces.
+func singleSpaced(value any) any {
+	switch v := value.(type) {
+	case string:
+		return strings.Join(strings.Fields(v), " ")
+	case []any:
+		for i := range v {
+			v[i] = singleSpaced(v[i])
+		}
+	case map[string]any:
+		for k := range v {
+			v[k] = singleSpaced(v[k])
+		}
+	}
+	return value
+}
+
+func TestEachValueTakesEffect(t *testing.T) {
+	helm := env.Helm(t, nil)
+	rendered := func(args ...string) string {
+		t.Helper()
+		out, err := helm(t.Context(), append([]string{"template", "any", env.Chart(t), "--kube-version=v1.37.0"}, args...)...)
+		must(t, err)
+		return out
+	}
+	plain := rendered()
+	values := []struct{ set, want string }{
+		{"image.tag=v1", `image: "\S+:v1"`},
+		{"image.repository=registry:5000/d", `image: "registry:5000/d:`},
+		{"image.pullPolicy=Always", "imagePullPolicy: Always"},
+		{"imagePullSecrets[0].name=registry", `imagePullSecrets:\s+- name: registry`},
+		{"gate=webhook", "kind: MutatingWebhookConfiguration"},
+		{"replicas=3", "replicas: 3"},
+		{"resources.limits.memory=1Gi", "memory: 1Gi"},
+		{"tolerations[0].operator=Exists", `tolerations:\s+- operator: Exists`},
+		{"nodeSelector.disk=ssd", `nodeSelector:\s+disk: ssd`},
+		{"affinity.podAffinity.a=b", `affinity:\s+podAffinity:\s+a: b`},
+		{"priorityClassName=high", `priorityClassName: "high"`},
+		{"topologySpreadConstraints[0].topologyKey=zone,topologySpreadConstraints[0].maxSkew=2,topologySpreadConstraints[0].whenUnsatisfiable=DoNotSchedule",
+			`maxSkew: 2\s+topologyKey: zone\s+whenUnsatisfiable: DoNotSchedule\s+labelSelector:`},
+		{"labels.team=payments", `kind: FlowSchema\s+metadata:\s+labels:(\s+[a-z./-]+: \S+)*\s+team: payments`},
+		{"podLabels.mesh=yes", `mesh: "yes"`},
+		{"podAnnotations.note=x", "note: x"},
+		{"args={--zap-log-level=debug}", "- --zap-log-level=debug"},
+		{"serviceMonitor.enabled=true", "kind: ServiceMonitor"},
+		{"alerts.enabled=true", `DistLock \{\{ \$labels.namespace }}`},
+		{"dashboard.enabled=true", `"title": "DistLock"`},
+	}
+	var args []string
+	for _, v := range values {
+		args = append(args, "--set", v.set)
+	}
+	changed := rendered(args...)
+	for _, v := range values {
+		if want := regexp.MustCompile(v.want); want.MatchString(plain) || !want.MatchString(changed) {
+			t.Errorf("%s: %s is there by default, or not with the value", v.set, v.want)
+		}
+	}
+	if digest := "sha256:" + strings.Repeat("0", 64); !strings.Contains(rendered("--set=image.tag=v1,image.digest="+digest), `distlock@`+digest+`"`) {
+		t.Error("a digest does not count")
+	}
+	without := rendered("--set=podDisruptionBudget.enabled=false,gate=webhook,webhook.port=10250")
+	if strings.Contains(without, "PodDisruptionBudget") || !strings.Contains(without, "targetPort: 10250") || !strings.Contains(without, "--webhook-bind-address=:10250") {
+		t.Errorf("renders\n%s", without)
+	}
+}
+
+func TestABadValueIsRefusedByItsName(t *testing.T) {
+	helm := env.Helm(t, nil)
+	for set, want := range map[string]string{
+		"replicas=two":             "replicas",
+		"gate=both":                "gate",
+		"webhook.port=443":         "webhook",
+		"image.digest=abc":         "digest",
+		"labels.a.b=c":             "labels",
+		"image.repository=a/b:dev": "repository",
+		"resources.limit.cpu=1":    "limit",
+		"resources.limits.cpu=all": "cpu",
+		"podDisruptionBudgets=1":   "podDisruptionBudgets",
+		"args={debug}":             "args",
+		"serviceMonitor.enable=no": "enable",
+	} {
+		if _, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.37.0", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", set, err)
+		}
+	}
+	if _, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.35.0", "--set=gate=policy"); err == nil || !strings.Contains(err.Error(), "needs Kubernetes 1.36") {
+		t.Errorf("policies where there are none: %v", err)
+	}
+	out, err := helm(t.Context(), "lint", "--strict", env.Chart(t), "--kube-version=v1.37.0")
+	if err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

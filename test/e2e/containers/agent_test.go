@@ -1,0 +1,36 @@
+package containers
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"sigs.k8s.io/yaml"
+)
+
+// This is the Job of docs/agent.md. The kubelet starts the main container when the probe of the
+// sidecar has succeeded. There it asks the agent in the same way, because the image has no Python.
+func TestTheAgentIsASidecarThatLetsItsJobComplete(t *testing.T) {
+	s := newStage(t)
+	s.account()
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "agent.md"))
+	s.must(err)
+	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)---\n").FindSubmatch(page)
+	if manifest == nil {
+		t.Fatal("the page has no manifest")
+	}
+	j := &batchv1.Job{}
+	s.must(yaml.UnmarshalStrict(manifest[1], j))
+	sidecars := j.Spec.Template.Spec.InitContainers
+	sidecars[0].Image = imageManager
+	work := s.pod("kubectl-distlock", "agent", "--check")
+	work.ServiceAccountName, work.InitContainers = "holder", sidecars
+	j.Namespace, j.Spec.Template.Spec = s.ns, work
+	s.must(c.Create(t.Context(), j))
+	j = untilObject(s, j, &batchv1.JobList{}, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
+	if j.Status.Failed > 0 {
+		t.Errorf("%d pods failed", j.Status.Failed)
+	}
+}

@@ -1,0 +1,72 @@
+package containers
+
+import (
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
+)
+
+// Both are due in the same second of every minute, and work for some time.
+func TestTwoCronJobsOnOneLockNeverRunAtATime(t *testing.T) {
+	s := newStage(t)
+	l := s.lock("ledger")
+	granted := s.grants(l)
+	crons := []string{"invoices", "payments"}
+	for _, name := range crons {
+		s.must(c.Create(t.Context(), &batchv1.CronJob{
+			ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: l.Name}},
+			Spec: batchv1.CronJobSpec{
+				Schedule: "* * * * *",
+				JobTemplate: batchv1.JobTemplateSpec{Spec: batchv1.JobSpec{
+					Template: corev1.PodTemplateSpec{Spec: s.pod("/work", "guard", "-for=15s")},
+				}},
+			},
+		}))
+	}
+	for _, name := range crons {
+		s.until(3, guard.Ended, name)
+	}
+	s.neverTogether()
+	log, tokens := s.log(), granted()
+	for i, e := range log {
+		job := e.Who[:strings.LastIndex(e.Who, "-")] // the pod's name without its last part
+		if e.Token == 0 || tokens[job] != e.Token {
+			t.Errorf("in the environment of %s is the token %d, and the lock granted %s %d", e.Who, e.Token, job, tokens[job])
+		}
+		if e.What == guard.Began && i > 0 {
+			t.Logf("%s began %s after %s had ended, with token %d after %d", e.Who, seconds(e.At-log[i-1].At), log[i-1].Who, e.Token, log[i-1].Token)
+		}
+	}
+}
+
+// grants watches a lock. It returns a function with the tokens that were granted since
+// then, by the name of the Job. They come from the stored versions of the lock, and not
+// from the Jobs.
+func (s *stage) grants(l *v1alpha1.DistLock) func() map[string]int64 {
+	s.Helper()
+	w, err := c.Watch(s.Context(), &v1alpha1.DistLockList{}, client.InNamespace(s.ns))
+	s.must(err)
+	tokens, ended := map[string]int64{}, make(chan struct{})
+	go func() {
+		defer close(ended)
+		for e := range w.ResultChan() {
+			if version, ok := e.Object.(*v1alpha1.DistLock); ok && version.Name == l.Name {
+				for _, h := range version.Status.Holders {
+					tokens[h.Ref.Name] = h.FencingToken
+				}
+			}
+		}
+	}()
+	return func() map[string]int64 {
+		w.Stop()
+		<-ended
+		return tokens
+	}
+}

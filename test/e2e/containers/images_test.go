@@ -1,0 +1,134 @@
+package containers
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	realnode "github.com/distlock-dev/distlock/test/framework/node"
+)
+
+// image has static Go programs and little else, like distroless/static.
+type image struct {
+	name string
+	// programs has the packages of its programs, relative to the top of the tree, by their
+	// path in the image.
+	programs map[string]string
+	config   v1.Config
+}
+
+// buildImages writes the archives of all images into a folder.
+func buildImages(ctx context.Context, folder string) error {
+	root, err := assets.Root()
+	if err != nil {
+		return err
+	}
+	manager, err := asInDockerfile(filepath.Join(root, "Dockerfile"))
+	if err != nil {
+		return err
+	}
+	for _, i := range []image{
+		{name: imageManager, programs: map[string]string{"manager": ".", "usr/local/bin/kubectl-distlock": "cmd/kubectl-distlock"}, config: manager},
+		{name: imageWork, programs: map[string]string{
+			"work": "test/e2e/containers/work", "bin/coupons": "examples/coupons", "bin/kubectl-distlock": "cmd/kubectl-distlock",
+		}, config: v1.Config{Env: []string{"PATH=/bin"}}},
+		{name: realnode.SandboxImage, programs: map[string]string{"pause": "test/framework/node/pause"}, config: v1.Config{Entrypoint: []string{"/pause"}}},
+	} {
+		if err := i.build(ctx, root, folder); err != nil {
+			return fmt.Errorf("image %s: %w", i.name, err)
+		}
+	}
+	return nil
+}
+
+// asInDockerfile returns how to run an image, according to the last stage of a Dockerfile.
+func asInDockerfile(path string) (config v1.Config, err error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return config, err
+	}
+	user := regexp.MustCompile(`(?m)^USER (\S+)$`).FindSubmatch(content)
+	entrypoint := regexp.MustCompile(`(?m)^ENTRYPOINT (\[.*\])$`).FindSubmatch(content)
+	if user == nil || entrypoint == nil {
+		return config, fmt.Errorf("%s has no USER or no ENTRYPOINT", path)
+	}
+	config.User = string(user[1])
+	return config, json.Unmarshal(entrypoint[1], &config.Entrypoint)
+}
+
+func (i image) build(ctx context.Context, root, folder string) error {
+	files := map[string][]byte{"etc/passwd": []byte("root:x:0:0::/:/\nnonroot:x:65532:65532::/:/\n")}
+	for path, pkg := range i.programs {
+		program, err := build(ctx, filepath.Join(root, pkg))
+		if err != nil {
+			return err
+		}
+		files[path] = program
+	}
+	layer, err := layerOf(files)
+	if err != nil {
+		return err
+	}
+	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: "linux", Architecture: runtime.GOARCH, Config: i.config})
+	if err != nil {
+		return err
+	}
+	if img, err = mutate.AppendLayers(img, layer); err != nil {
+		return err
+	}
+	tag, err := name.NewTag(i.name)
+	if err != nil {
+		return err
+	}
+	return tarball.WriteToFile(filepath.Join(folder, filepath.Base(tag.RepositoryStr())+".tar"), tag, img)
+}
+
+// build compiles a package of any module in the tree, as the Dockerfile does.
+func build(ctx context.Context, pkg string) ([]byte, error) {
+	program := filepath.Join(os.TempDir(), fmt.Sprintf("distlock-build-%d", os.Getpid()))
+	defer func() { _ = os.Remove(program) }()
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program, ".")
+	cmd.Dir = pkg
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("building %s: %w: %s", pkg, err, out)
+	}
+	return os.ReadFile(program)
+}
+
+// layerOf returns a layer with executable files, and with a /tmp for everybody.
+func layerOf(files map[string][]byte) (v1.Layer, error) {
+	var layer bytes.Buffer
+	w := tar.NewWriter(&layer)
+	if err := w.WriteHeader(&tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}); err != nil {
+		return nil, err
+	}
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		if err := w.WriteHeader(&tar.Header{Name: strings.TrimPrefix(path, "/"), Mode: 0o755, Size: int64(len(files[path]))}); err != nil {
+			return nil, err
+		}
+		if _, err := w.Write(files[path]); err != nil {
+			return nil, err
+		}
+	}
+	return static.NewLayer(layer.Bytes(), types.DockerUncompressedLayer), w.Close()
+}

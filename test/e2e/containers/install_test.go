@@ -1,0 +1,62 @@
+package containers
+
+import (
+	"strings"
+	"testing"
+
+	appsv1 "k8s.io/api/apps/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
+)
+
+// This test runs before the parallel ones, because DistLock is not installed during it.
+func TestItIsRemovedInTheDocumentedOrderAndItsPartsComeBackInAnyOther(t *testing.T) {
+	s := lawlessStage(t, testSite.Nodes()[0])
+	d := &appsv1.Deployment{}
+	s.must(c.Get(t.Context(), client.ObjectKeyFromObject(deployment()), d))
+	image := d.Spec.Template.Spec.Containers[0].Image
+	s.lock("ledger")
+	s.job("holder", "ledger", []string{"-for=10m"})
+	s.until(1, guard.Began, "holder")
+	s.job("waiter", "ledger", nil)
+	s.untilWaiting("ledger", 1)
+
+	s.uninstall()
+	dir := t.TempDir()
+	waiting := "cd " + dir + "\n" + env.Commands(t, "docs/install.md", "waiting")
+	if out := shell(t, waiting); out != s.ns+" waiter\n" {
+		t.Errorf("listed as waiting: %q, want only the waiter", out)
+	}
+	shell(t, "cd "+dir+"\n"+env.Commands(t, "docs/install.md", "resume"))
+	s.until(1, guard.Ended, "waiter") // beside the other one, because there is no lock any more
+	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.until(1, guard.Began, "holder").Who)) != 1 {
+		t.Errorf("a Job that ran did not simply go on: %s", text(log))
+	}
+	s.must(c.Delete(t.Context(), s.podOf("holder"), client.GracePeriodSeconds(1)))
+	shell(t, "kubectl delete jobs --all -n "+s.ns)
+
+	for i, order := range []string{"manager policy crd rbac", "manager rbac policy crd"} {
+		if i > 0 {
+			s.uninstall()
+		}
+		begun := s.now()
+		for part := range strings.FieldsSeq(order) {
+			shell(t, "kubectl kustomize config/"+part+" | sed 's#image: .*#image: "+image+"#' | kubectl apply --server-side -f -")
+		}
+		untilRolledOut(s)
+		t.Logf("%s: ready after %s", order, seconds(s.now()-begun))
+		s.lock("ledger")
+		s.job("after", "ledger", nil)
+		s.until(1+i, guard.Ended, "after")
+		shell(t, "kubectl delete job after -n "+s.ns)
+	}
+}
+
+func (s *stage) uninstall() {
+	s.Helper()
+	begun := s.now()
+	shell(s.T, env.Commands(s.T, "docs/install.md", "uninstall"))
+	s.Logf("removed in %s", seconds(s.now()-begun))
+}

@@ -1,0 +1,97 @@
+package containers
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// kindVersion is a version of kind whose default Kubernetes is new enough.
+const kindVersion = "v0.33.0"
+
+// kind is a site whose nodes are containers, which Docker runs.
+type kind struct {
+	folder string
+}
+
+// kindCluster is the name of the cluster. There is only one at a time on a machine.
+const kindCluster = "distlock-e2e"
+
+func startKind(ctx context.Context, folder string) (site, error) {
+	k := &kind{folder: folder}
+	config := filepath.Join(folder, "kind.yaml")
+	err := os.WriteFile(config, fmt.Appendf(nil, `
+kind: Cluster
+apiVersion: kind.x-k8s.io/v1alpha4
+nodes:
+- role: control-plane
+- role: worker
+- role: worker
+  kubeadmConfigPatches:
+  - |
+    kind: JoinConfiguration
+    nodeRegistration:
+      taints: [{key: %s, effect: %s}]
+`, mayBeLost.Key, mayBeLost.Effect), 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := k.run(ctx, "delete", "cluster"); err != nil { // this one was left by a killed run
+		return nil, err
+	}
+	if err := k.run(ctx, "create", "cluster", "--config", config, "--wait", "5m"); err != nil {
+		return nil, errors.Join(err, k.run(context.WithoutCancel(ctx), "delete", "cluster"))
+	}
+	return k, nil
+}
+
+func (k *kind) Kubeconfig() string { return filepath.Join(k.folder, "kubeconfig") }
+
+func (k *kind) Load(ctx context.Context, archive string) error {
+	return k.run(ctx, "load", "image-archive", archive)
+}
+
+func (k *kind) Nodes() []node {
+	return []node{kindNode(kindCluster + "-worker"), kindNode(kindCluster + "-worker2")}
+}
+
+func (k *kind) Stop() error { return k.run(context.Background(), "delete", "cluster") }
+
+func (k *kind) run(ctx context.Context, args ...string) error {
+	cmd := exec.CommandContext(ctx, "go", append([]string{"run", "sigs.k8s.io/kind@" + kindVersion}, args...)...)
+	cmd.Env = append(os.Environ(), "KIND_CLUSTER_NAME="+kindCluster, "KUBECONFIG="+k.Kubeconfig())
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("kind %s: %w: %s", args, err, out)
+	}
+	return nil
+}
+
+// kindNode is the name of a node, and of its container.
+type kindNode string
+
+func (n kindNode) Name() string { return string(n) }
+
+func (n kindNode) Shell(ctx context.Context, script string) (string, error) {
+	cmd := exec.CommandContext(ctx, "docker", "exec", n.Name(), "sh", "-euc", script)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return string(out), fmt.Errorf("%s on %s: %w: %s", script, n, err, stderr.Bytes())
+	}
+	return string(out), nil
+}
+
+func (n kindNode) Lose(ctx context.Context) error {
+	_, err := n.Shell(ctx, "systemctl stop kubelet containerd")
+	return err
+}
+
+func (n kindNode) Return(ctx context.Context) error {
+	_, err := n.Shell(ctx, "systemctl start containerd kubelet")
+	return err
+}

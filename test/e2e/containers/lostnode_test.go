@@ -1,0 +1,208 @@
+package containers
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
+)
+
+// secondNode is locked by the test that may lose that node.
+var secondNode sync.Mutex
+
+// onSecondNode creates a stage whose pods run on the second node.
+func onSecondNode(t *testing.T) *stage {
+	t.Helper()
+	t.Parallel()
+	secondNode.Lock()
+	t.Cleanup(secondNode.Unlock)
+	nodes := testSite.Nodes()
+	return stageOn(t, nodes[1], nodes[0])
+}
+
+// lose stops the node's kubelet and containerd, until the end of the test at the latest.
+func (s *stage) lose() {
+	s.Helper()
+	s.Cleanup(func() {
+		if err := s.on.Return(context.WithoutCancel(s.Context())); err != nil {
+			s.Error(err)
+		}
+	})
+	s.must(s.on.Lose(s.Context()))
+}
+
+// Nobody knows what runs on a node that doesn't answer. So the lock waits, even if the pod
+// is told to end, and even if its process has ended.
+func TestFault04ALostNodeThatComesBackHasKeptItsLocks(t *testing.T) {
+	s := onSecondNode(t)
+	for _, name := range []string{"stays", "evicted", "finishes"} {
+		s.lock(name)
+	}
+	s.job("stays", "stays", []string{"-for=10m"})
+	s.job("evicted", "evicted", []string{"-for=10m,1s"}, func(j *batchv1.JobSpec) {
+		j.Template.Spec.Tolerations = append(j.Template.Spec.Tolerations, corev1.Toleration{ // one second, and not five minutes
+			Key: corev1.TaintNodeUnreachable, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute, TolerationSeconds: new(int64(1)),
+		})
+	})
+	s.job("finishes", "finishes", []string{"-for=15s"})
+	for _, name := range []string{"stays", "evicted", "finishes"} {
+		s.until(1, guard.Began, name)
+		s.job("next-"+name, name, nil, elsewhere)
+	}
+	evicted := s.podOf("evicted")
+
+	lost := s.now()
+	s.lose()
+	s.untilReady(corev1.ConditionUnknown)
+	t.Logf("the node was called lost after %s", seconds(s.now()-lost))
+	untilObject(s, evicted, &corev1.PodList{}, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	s.until(1, guard.Ended, "finishes")
+	t.Log("what an operator sees:\n" + s.view())
+	for _, name := range []string{"stays", "evicted", "finishes"} {
+		if holder := s.holderOf(name); holder != name {
+			t.Errorf("%s is held by %s", name, holder)
+		}
+	}
+
+	s.must(s.on.Return(t.Context()))
+	returned := s.now()
+	second, next, finished := s.until(2, guard.Began, "evicted"), s.until(1, guard.Began, "next-evicted"), s.until(1, guard.Began, "next-finishes")
+	s.neverTogether()
+	t.Logf("after its return: the evicted Job began again after %s, the one behind it after %s; the one behind the finished Job after %s",
+		seconds(second.At-returned), seconds(next.At-returned), seconds(finished.At-returned))
+	if log := s.log(); count(log, "stays") != 1 || s.holderOf("stays") != "stays" {
+		t.Errorf("a Job that was not evicted did not simply go on: %s", text(log))
+	}
+}
+
+// If somebody deletes the pods of a lost node by force, or the Node object, this says that
+// nothing runs there. If that is wrong, two processes run at the same time. If the hold was
+// revoked before, they have different tokens. A pod that replaces another one of its own
+// Job has the same token.
+func TestFault04ALostNodeThatIsRemovedMayStillRunWhatItRan(t *testing.T) {
+	s := onSecondNode(t)
+	s.lock("revoked")
+	s.lock("replaced")
+	s.job("revoked", "revoked", []string{"-for=10m"})
+	s.job("replaced", "replaced", []string{"-for=10m"}, anywhere(s.on))
+	first, kept := s.until(1, guard.Began, "revoked"), s.until(1, guard.Began, "replaced")
+	s.job("next", "revoked", []string{"-for=10m"}, elsewhere)
+	s.untilWaiting("revoked", 1)
+
+	s.lose()
+	out := shell(t, "node="+s.on.Name()+"\n"+env.Commands(t, "docs/operations.md", "lost"))
+	if !strings.Contains(out, first.Who) || !strings.Contains(out, kept.Who) || strings.Contains(out, "next") {
+		t.Errorf("the pods on the lost node: %s", out)
+	}
+	s.revoke("revoked")
+	untilObject(s, s.podOf("revoked"), &corev1.PodList{}, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	if holder := s.holderOf("revoked"); holder != "revoked" {
+		t.Errorf("the lock went to %s while the pod was terminating", holder)
+	}
+	forced := s.now()
+	for _, job := range []string{"revoked", "replaced"} {
+		s.must(c.Delete(t.Context(), s.podOf(job), client.GracePeriodSeconds(0)))
+	}
+	next := s.until(1, guard.Overlap, "next")
+	t.Logf("pods deleted by force: the next Job began after %s, with token %d after %d", seconds(next.At-forced), next.Token, first.Token)
+	if next.Token <= first.Token {
+		t.Errorf("token %d after %d", next.Token, first.Token)
+	}
+	if left := s.podOf("replaced"); left.Name != kept.Who || left.DeletionTimestamp == nil {
+		t.Errorf("of the Job that was not revoked there is the pod %s, and not %s, terminating", left.Name, kept.Who)
+	}
+	t.Log("what an operator sees:\n" + s.view())
+
+	removed := s.now()
+	s.must(c.Delete(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.on.Name()}}))
+	replacement := s.until(1, guard.Overlap, "replaced")
+	t.Logf("the node was removed: the replacement in the other Job began after %s, with token %d after %d", seconds(replacement.At-removed), replacement.Token, kept.Token)
+	if replacement.Token != kept.Token {
+		t.Errorf("token %d after %d", replacement.Token, kept.Token)
+	}
+
+	returned := s.now()
+	s.must(s.on.Return(t.Context()))
+	if !s.eventually(func() bool { return len(s.processes(first.Who))+len(s.processes(kept.Who)) == 0 }) {
+		t.Error("the node came back, and its processes run on")
+	}
+	t.Logf("the node came back, and the processes that nobody knew of were gone after %s", seconds(s.now()-returned))
+}
+
+// view returns what an operator sees.
+func (s *stage) view() string {
+	s.Helper()
+	return shell(s.T, "kubectl get nodes; kubectl -n "+s.ns+" get distlocks,jobs,pods")
+}
+
+// elsewhere lets a Job's pods run on the node that is not lost.
+func elsewhere(j *batchv1.JobSpec) {
+	j.Template.Spec.NodeSelector = map[string]string{corev1.LabelHostname: testSite.Nodes()[0].Name()}
+}
+
+// anywhere lets a Job's pods run on both nodes, and on the first one while it is there.
+func anywhere(first node) func(*batchv1.JobSpec) {
+	return func(j *batchv1.JobSpec) {
+		j.Template.Spec.NodeSelector = nil
+		j.Template.Spec.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
+			PreferredDuringSchedulingIgnoredDuringExecution: []corev1.PreferredSchedulingTerm{{
+				Weight: 100, Preference: corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{{
+					Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{first.Name()},
+				}}},
+			}},
+		}}
+	}
+}
+
+func (s *stage) untilReady(ready corev1.ConditionStatus) {
+	s.Helper()
+	untilObject(s, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.on.Name()}}, &corev1.NodeList{}, "Ready="+string(ready), func(n *corev1.Node) bool {
+		for _, condition := range n.Status.Conditions {
+			if condition.Type == corev1.NodeReady {
+				return condition.Status == ready
+			}
+		}
+		return false
+	})
+}
+
+// podOf returns the only pod of a Job.
+func (s *stage) podOf(job string) *corev1.Pod {
+	s.Helper()
+	var pods corev1.PodList
+	s.must(c.List(s.Context(), &pods, client.InNamespace(s.ns), client.MatchingLabels{batchv1.JobNameLabel: job}))
+	if len(pods.Items) != 1 {
+		s.Fatalf("Job %s has %d pods", job, len(pods.Items))
+	}
+	return &pods.Items[0]
+}
+
+// holderOf returns the name of the object that holds a lock.
+func (s *stage) holderOf(lock string) string {
+	s.Helper()
+	l := &v1alpha1.DistLock{}
+	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: lock}, l))
+	if len(l.Status.Holders) == 0 {
+		return ""
+	}
+	return l.Status.Holders[0].Ref.Name
+}
+
+// count returns how many processes of this pod have begun.
+func count(log []guard.Entry, who string) (n int) {
+	for _, e := range log {
+		if is(guard.Began, who)(e) || is(guard.Overlap, who)(e) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,91 @@
+package containers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"runtime"
+	"syscall"
+	"testing"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/temporary"
+	realnode "github.com/distlock-dev/distlock/test/framework/node"
+)
+
+// These images are on every node.
+const (
+	imageManager = "ghcr.io/distlock-dev/distlock:e2e"
+	imageWork    = "distlock.dev/work:e2e" // it has /work and, in the PATH, coupons and kubectl-distlock
+)
+
+// The tests share these. DistLock is installed, and both of its replicas are ready.
+var (
+	testSite site
+	c        client.WithWatch // has the admin's access, and knows DistLock's types
+)
+
+func TestMain(m *testing.M) {
+	code, err := run(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "e2e:", err)
+		code = max(code, 1)
+	}
+	os.Exit(code)
+}
+
+// run runs the tests on kind, if Docker answers. Otherwise it runs this program again in an
+// enclosure, where the tests have nodes of their own.
+func run(m *testing.M) (code int, err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if realnode.Enclosed() {
+		return runOn(ctx, m, startEnclosure, realnode.Disk)
+	}
+	folder, err := temporary.New("distlock-e2e-")
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, folder.Remove()) }()
+	docker := exec.CommandContext(ctx, "docker", "info").Run()
+	if docker != nil && (runtime.GOOS != "linux" || os.Geteuid() != 0) {
+		return 0, fmt.Errorf("the end-to-end tests need Docker, or root on Debian; docker info: %w", docker)
+	}
+	if _, err := assets.Ensure(ctx, assets.Options{Log: os.Stderr}); err != nil { // kubectl is always needed
+		return 0, err
+	}
+	if err := buildImages(ctx, folder.Path); err != nil {
+		return 0, err
+	}
+	if docker == nil {
+		return runOn(ctx, m, startKind, folder.Path)
+	}
+	if _, err := assets.EnsureNode(ctx, assets.Options{Log: os.Stderr}); err != nil {
+		return 0, err
+	}
+	if out, err := exec.CommandContext(ctx, "../../../hack/containers.sh").CombinedOutput(); err != nil {
+		return 0, fmt.Errorf("hack/containers.sh: %w: %s", err, out)
+	}
+	return realnode.Enclose(ctx, folder.Path)
+}
+
+// runOn runs the tests on a site. The folder has the images.
+func runOn(ctx context.Context, m *testing.M, start func(context.Context, string) (site, error), folder string) (code int, err error) {
+	if testSite, err = start(ctx, folder); err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, testSite.Stop()) }()
+	if err := install(ctx, folder); err != nil {
+		return 0, err
+	}
+	if code = m.Run(); code != 0 {
+		logs, _ := administrate(ctx, folder, "kubectl logs -n distlock-system -l app.kubernetes.io/component=controller-manager --prefix --tail=100")
+		fmt.Fprintf(os.Stderr, "The managers' logs:\n%s", logs)
+	}
+	return code, nil
+}

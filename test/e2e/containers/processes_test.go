@@ -1,0 +1,121 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
+)
+
+// log returns everything that the processes have written down, in the order of time.
+func (s *stage) log() []guard.Entry {
+	s.Helper()
+	var all []guard.Entry
+	for _, n := range s.nodes {
+		text, err := n.Shell(s.Context(), "cat "+s.dir+"/"+guard.LogFile+" 2>/dev/null || true")
+		s.must(err)
+		entries, err := guard.Read(strings.NewReader(text))
+		s.must(err)
+		all = append(all, entries...)
+	}
+	slices.SortFunc(all, func(a, b guard.Entry) int { return cmp.Compare(a.At, b.At) })
+	return slices.Compact(all) // two nodes may be the same machine
+}
+
+// is matches a note of a process whose pod's name begins with this text.
+func is(what, who string) func(guard.Entry) bool {
+	return func(e guard.Entry) bool { return e.What == what && strings.HasPrefix(e.Who, who) }
+}
+
+// until waits for the nth such entry in the log, and returns it.
+func (s *stage) until(n int, what, who string) guard.Entry {
+	s.Helper()
+	var log, found []guard.Entry
+	if !s.eventually(func() bool {
+		log, found = s.log(), nil
+		for _, e := range log {
+			if is(what, who)(e) {
+				found = append(found, e)
+			}
+		}
+		return len(found) >= n
+	}) {
+		s.Fatalf("never written down %d times that %s %s; but %s", n, who, what, text(log))
+	}
+	return found[n-1]
+}
+
+// eventually asks again and again. It is for things that no watch shows.
+func (s *stage) eventually(isSo func() bool) bool {
+	s.Helper()
+	return wait.PollUntilContextTimeout(s.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+		return isSo(), nil
+	}) == nil
+}
+
+// neverTogether checks that no two processes worked under the same lock at the same time,
+// and that the tokens have only risen.
+func (s *stage) neverTogether() {
+	s.Helper()
+	log, last := s.log(), map[string]int64{}
+	for _, e := range log {
+		if e.What == guard.Overlap {
+			s.Errorf("%s was at work beside another one: %s", e.Who, text(log))
+		}
+		if e.Token < last[e.Lock] {
+			s.Errorf("%s has a lower token than the one before it: %s", e.Who, text(log))
+		}
+		last[e.Lock] = e.Token
+	}
+}
+
+// processes returns the processes of a pod's containers.
+func (s *stage) processes(pod string) []string {
+	s.Helper()
+	return processes(s.T, s.on, "STAGE="+s.ns, "HOSTNAME="+pod)
+}
+
+// processes returns the processes on a node whose environment has all these entries. It
+// asks the kernel.
+func processes(t *testing.T, on node, environment ...string) []string {
+	t.Helper()
+	script := "for e in /proc/[0-9]*/environ; do true"
+	for _, e := range environment {
+		script += " && grep -qzxF '" + e + "' $e 2>/dev/null"
+	}
+	out, err := on.Shell(t.Context(), script+" && echo $e; done | cut -d/ -f3")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Fields(out)
+}
+
+// signal sends a signal to every process of a pod's containers. It returns the time on the
+// clock of the log.
+func (s *stage) signal(signal, pod string) time.Duration {
+	s.Helper()
+	pids := s.processes(pod)
+	if len(pids) == 0 {
+		s.Fatalf("pod %s has no process to send %s to", pod, signal)
+	}
+	now := s.now()
+	_, err := s.on.Shell(s.Context(), "kill -"+signal+" "+strings.Join(pids, " "))
+	s.must(err)
+	return now
+}
+
+// now returns the time on the clock of the log, to a hundredth of a second.
+func (s *stage) now() time.Duration {
+	s.Helper()
+	out, err := s.on.Shell(s.Context(), "cut -d' ' -f1 /proc/uptime")
+	s.must(err)
+	now, err := time.ParseDuration(strings.TrimSpace(out) + "s")
+	s.must(err)
+	return now
+}

@@ -1,0 +1,129 @@
+package containers
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
+)
+
+// This is the Job of examples/container. Behind its entry point, it has another program,
+// because the image has no shell.
+func TestTheContainersOfAJobTakeTurnsBehindKubectlDistlockRun(t *testing.T) {
+	s := newStage(t)
+	s.account()
+	s.lock("reports")
+	manifest, err := os.ReadFile(filepath.Join("..", "..", "..", "examples", "container", "job.yaml"))
+	s.must(err)
+	j := &batchv1.Job{}
+	s.must(yaml.UnmarshalStrict(manifest, j))
+	entry := j.Spec.Template.Spec.Containers[0].Command
+	work := s.pod(append(entry[:len(entry)-1], "/work", "guard", "-for=2s")...)
+	work.ServiceAccountName = "holder"
+	j.Namespace, j.Spec.Template.Spec = s.ns, work
+	s.must(c.Create(t.Context(), j))
+	untilObject(s, j, &batchv1.JobList{}, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 3 })
+	s.until(3, guard.Ended, "")
+	s.neverTogether()
+}
+
+func TestKubectlDistlockRunEndsAsItsCommandDoes(t *testing.T) {
+	s := newStage(t)
+	s.account()
+	s.lock("ledger")
+	s.wantExitCode(s.behindRun("seven", nil, "-exit=7"), 7)
+	killed := s.behindRun("killed", nil, "-for=10m")
+	s.until(1, guard.Began, killed.Name)
+	command := processes(t, s.on, "STAGE="+s.ns, "HOSTNAME=killed", "DISTLOCK_NAME=ledger") // the command itself, and not kubectl distlock run
+	_, err := s.on.Shell(t.Context(), "kill -9 "+strings.Join(command, " "))
+	s.must(err)
+	s.wantExitCode(killed, 128+9)
+}
+
+// A pod is deleted. The command gets SIGTERM, and the time that it needs. Only then the
+// lock is released, and this happens at once.
+func TestKubectlDistlockRunPassesSIGTERMOnAndReleasesTheLockAfterwards(t *testing.T) {
+	s := newStage(t)
+	s.account()
+	s.lock("ledger")
+	told := s.behindRun("told", []string{"--lease=5m"}, "-for=10m", "-linger=5s")
+	s.until(1, guard.Began, "told")
+	s.behindRun("next", nil)
+	s.untilWaiting("ledger", 1)
+	s.must(c.Delete(t.Context(), told))
+	ended, next := s.until(1, guard.Ended, "told"), s.until(1, guard.Began, "next")
+	s.neverTogether()
+	t.Logf("the command ended %s after SIGTERM, and the next one began %s later", seconds(ended.At-s.until(1, guard.Told, "told").At), seconds(next.At-ended.At))
+	if took := next.At - ended.At; took > 10*time.Second {
+		t.Errorf("the next one began after %s", took)
+	}
+}
+
+func TestKubectlDistlockRunStopsACommandWhoseHoldIsRevoked(t *testing.T) {
+	s := newStage(t)
+	s.account()
+	s.lock("ledger")
+	revoked := s.behindRun("revoked", []string{"--lease=5m"}, "-for=10m", "-linger=2s")
+	s.until(1, guard.Began, "revoked")
+	s.behindRun("next", nil)
+	s.untilWaiting("ledger", 1)
+	now := s.now()
+	s.revoke("ledger")
+	told, next := s.until(1, guard.Told, "revoked"), s.until(1, guard.Began, "next")
+	t.Logf("the command got SIGTERM %s after the revocation, and the next one began %s later", seconds(told.At-now), seconds(next.At-told.At))
+	s.wantExitCode(revoked, 79)
+	s.neverTogether()
+}
+
+// The packets of the pod are lost, and the command ignores SIGTERM.
+func TestKubectlDistlockRunStopsACommandWhosePodIsCutOffBeforeTheLeaseEnds(t *testing.T) {
+	s := newStage(t)
+	s.account()
+	s.lock("ledger")
+	cut := s.behindRun("cut", nil, "-for=10m", "-deaf")
+	s.until(1, guard.Began, "cut")
+	s.behindRun("next", nil)
+	s.untilWaiting("ledger", 1)
+	now := s.now()
+	_, err := s.on.Shell(t.Context(), "nsenter --net=/proc/"+s.processes("cut")[0]+"/ns/net ip link set eth0 down")
+	s.must(err)
+	s.wantExitCode(cut, 79)
+	next := s.until(1, guard.Began, "next")
+	s.neverTogether()
+	t.Logf("a lease of %s: the next one began %s after the pod was cut off", lease, seconds(next.At-now))
+	if took := next.At - now; took > 3*lease {
+		t.Errorf("the next one began after %s", took)
+	}
+}
+
+// behindRun returns a pod whose entry point is kubectl distlock run for the lock ledger.
+// Some flags are for this command, and others for the work.
+func (s *stage) behindRun(name string, flags []string, work ...string) *corev1.Pod {
+	s.Helper()
+	command := append([]string{"kubectl-distlock", "run", "ledger"}, flags...)
+	p := &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name},
+		Spec:       s.pod(append(append(command, "--", "/work", "guard"), work...)...),
+	}
+	p.Spec.ServiceAccountName = "holder"
+	s.must(c.Create(s.Context(), p))
+	return p
+}
+
+func (s *stage) wantExitCode(p *corev1.Pod, want int32) {
+	s.Helper()
+	p = untilObject(s, p, &corev1.PodList{}, "ended", func(p *corev1.Pod) bool {
+		return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
+	})
+	if got := p.Status.ContainerStatuses[0].State.Terminated; got.ExitCode != want {
+		s.Errorf("%s ended with %d, want %d: %s", p.Name, got.ExitCode, want, got.Message)
+	}
+}

@@ -1,0 +1,96 @@
+package containers
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/clientcmd"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// install loads the images in a folder onto the nodes, and installs DistLock on the
+// cluster, as the README says.
+func install(ctx context.Context, folder string) error {
+	archives, err := filepath.Glob(filepath.Join(folder, "*.tar"))
+	if err != nil {
+		return err
+	}
+	for _, archive := range archives {
+		if err := testSite.Load(ctx, archive); err != nil {
+			return err
+		}
+	}
+	config, err := clientcmd.BuildConfigFromFlags("", testSite.Kubeconfig())
+	if err != nil {
+		return err
+	}
+	config.QPS = -1
+	if c, err = client.NewWithWatch(config, client.Options{Scheme: env.Scheme()}); err != nil {
+		return err
+	}
+	return followREADME(ctx, folder)
+}
+
+// followREADME runs the commands of the README in a copy of config/.
+func followREADME(ctx context.Context, folder string) error {
+	root, err := assets.Root()
+	if err != nil {
+		return err
+	}
+	commands, err := env.FindCommands(filepath.Join(root, "README.md"), "install")
+	if err != nil {
+		return err
+	}
+	if err := os.CopyFS(filepath.Join(folder, "config"), os.DirFS(filepath.Join(root, "config"))); err != nil {
+		return err
+	}
+	image, tag, _ := strings.Cut(imageManager, ":")
+	if _, err := administrate(ctx, folder, "image="+image+" tag="+tag+"\n"+commands); err != nil {
+		pods, _ := administrate(ctx, folder, "kubectl describe pods -A")
+		return fmt.Errorf("installing DistLock: %w\n%s", err, pods)
+	}
+	return nil
+}
+
+// administrate runs commands in a folder, as an administrator of the cluster who has
+// kubectl. It returns what they print.
+func administrate(ctx context.Context, folder, commands string) (string, error) {
+	programs, err := assets.Find(ctx)
+	if err != nil {
+		return "", err
+	}
+	cmd := exec.CommandContext(ctx, "sh", "-euc", commands)
+	cmd.Dir = folder
+	cmd.Env = append(os.Environ(), "PATH="+programs+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+testSite.Kubeconfig())
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s\n%w\n%s", commands, err, out)
+	}
+	return string(out), nil
+}
+
+// namespace creates a namespace for a test. It is deleted after the test, with everything
+// in it.
+func namespace(t *testing.T) string {
+	t.Helper()
+	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
+	if err := c.Create(t.Context(), ns); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := c.Delete(context.WithoutCancel(t.Context()), ns); client.IgnoreNotFound(err) != nil {
+			t.Error(err)
+		}
+	})
+	return ns.Name
+}

@@ -1,0 +1,17 @@
+package containers
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+// shell runs commands at the top of the source tree, as an administrator of the cluster who
+// has kubectl. It returns what they print.
+func shell(t *testing.T, script string) string {
+	t.Helper()
+	out, err := administrate(t.Context(), filepath.Join("..", "..", ".."), script)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}

@@ -1,0 +1,36 @@
+// Package containers runs DistLock in the same way as its users: from its image, on real nodes,
+// with real containers. `make e2e` runs it.
+package containers
+
+import (
+	"context"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// site is the place where the tests run: real nodes on this machine, or kind.
+type site interface {
+	// Kubeconfig returns the path of the admin's kubeconfig.
+	Kubeconfig() string
+	// Load copies an image archive, as `docker save` writes one, to every node.
+	Load(ctx context.Context, archive string) error
+	// Nodes returns two nodes. The managers run on the first. A test may lose the second,
+	// so that has a taint.
+	Nodes() []node
+	// Stop removes everything that the site has installed on this machine.
+	Stop() error
+}
+
+type node interface {
+	Name() string
+	// Shell runs a script as root on the node, and returns what it prints. It sees every
+	// process of the node's containers.
+	Shell(ctx context.Context, script string) (string, error)
+	// Lose stops the kubelet and containerd. The processes of the containers go on. Return
+	// starts both again.
+	Lose(ctx context.Context) error
+	Return(ctx context.Context) error
+}
+
+// mayBeLost is the taint of the second node. Only pods that tolerate it run there.
+var mayBeLost = corev1.Taint{Key: "distlock.dev/may-be-lost", Effect: corev1.TaintEffectNoSchedule}

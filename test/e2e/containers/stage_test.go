@@ -1,0 +1,233 @@
+package containers
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/apimachinery/pkg/watch"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+)
+
+// patience is the longest time that a test waits for anything. A CronJob may have to be due
+// three times, once a minute.
+const patience = 5 * time.Minute
+
+// stage is a namespace, and a folder in which its containers work. Every stored version in
+// the namespace is checked against the rules (package invariants). Only containers on the same
+// node are certain to notice each other.
+type stage struct {
+	*testing.T
+	ns    string
+	dir   string // on the nodes
+	on    node   // the node for pods that name no other
+	nodes []node // the nodes that some pods may use
+}
+
+// newStage creates a stage on the first node, where no test disturbs another. The test runs
+// in parallel with others.
+func newStage(t *testing.T) *stage {
+	t.Helper()
+	t.Parallel()
+	return stageOn(t, testSite.Nodes()[0])
+}
+
+func stageOn(t *testing.T, nodes ...node) *stage {
+	t.Helper()
+	s := lawlessStage(t, nodes...)
+	invariants.Enforce(t, c, s.ns)
+	return s
+}
+
+// lawlessStage creates a stage without these checks, for a test that removes the rules.
+func lawlessStage(t *testing.T, nodes ...node) *stage {
+	t.Helper()
+	s := &stage{T: t, on: nodes[0], nodes: nodes}
+	t.Cleanup(s.clear)
+	s.ns = namespace(t)
+	s.dir = "/var/tmp/distlock-e2e/" + s.ns
+	return s
+}
+
+// clear waits until the namespace, which is being deleted, is gone, and removes the folder.
+// It doesn't wait for processes that ignore SIGTERM.
+func (s *stage) clear() {
+	ctx := context.WithoutCancel(s.Context())
+	if s.ns == "" {
+		return
+	}
+	err := wait.PollUntilContextTimeout(ctx, 500*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		err := c.Get(ctx, client.ObjectKey{Name: s.ns}, &corev1.Namespace{})
+		if err == nil {
+			err = s.everywhere(ctx, "kill -9 $(grep -lzx STAGE="+s.ns+" /proc/[0-9]*/environ | cut -d/ -f3) 2>/dev/null || true")
+		}
+		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
+	})
+	if err != nil {
+		s.Errorf("namespace %s does not go: %v", s.ns, err)
+	}
+	if err := s.everywhere(ctx, "rm -rf "+s.dir); err != nil {
+		s.Error(err)
+	}
+}
+
+func (s *stage) everywhere(ctx context.Context, script string) error {
+	for _, n := range s.nodes {
+		if _, err := n.Shell(ctx, script); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *stage) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+// lock creates a lock. If several changes set the same field, the last one counts.
+func (s *stage) lock(name string, change ...func(*v1alpha1.DistLockSpec)) *v1alpha1.DistLock {
+	s.Helper()
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}}
+	for _, f := range change {
+		f(&l.Spec)
+	}
+	s.must(c.Create(s.Context(), l))
+	return l
+}
+
+// pod returns a pod that runs one command in the folder.
+func (s *stage) pod(command ...string) corev1.PodSpec {
+	return corev1.PodSpec{
+		RestartPolicy:                 corev1.RestartPolicyNever,
+		TerminationGracePeriodSeconds: new(int64(60)),
+		NodeSelector:                  map[string]string{corev1.LabelHostname: s.on.Name()},
+		Tolerations:                   []corev1.Toleration{{Key: mayBeLost.Key, Operator: corev1.TolerationOpExists}},
+		Containers: []corev1.Container{{
+			Name: "work", Image: imageWork, Command: command,
+			Env:          []corev1.EnvVar{{Name: "STAGE", Value: s.ns}},
+			VolumeMounts: []corev1.VolumeMount{{Name: "guard", MountPath: "/guard"}},
+			// The pod's status then has the end of its output.
+			TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
+		}},
+		Volumes: []corev1.Volume{{Name: "guard", VolumeSource: corev1.VolumeSource{
+			HostPath: &corev1.HostPathVolumeSource{Path: s.dir, Type: new(corev1.HostPathDirectoryOrCreate)},
+		}}},
+	}
+}
+
+// job creates a Job that names a lock. The flags are for its work.
+func (s *stage) job(name, lock string, flags []string, change ...func(*batchv1.JobSpec)) *batchv1.Job {
+	s.Helper()
+	j := &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: lock}},
+		Spec:       batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: s.pod(append([]string{"/work", "guard"}, flags...)...)}},
+	}
+	for _, f := range change {
+		f(&j.Spec)
+	}
+	s.must(c.Create(s.Context(), j))
+	return j
+}
+
+// holder creates a pod that takes a lock by itself, with the service account holder.
+func (s *stage) holder(name, lock string, flags []string, change ...func(*corev1.PodSpec)) *corev1.Pod {
+	s.Helper()
+	p := &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name},
+		Spec:       s.pod(slices.Concat([]string{"/work", "hold"}, flags, []string{lock})...),
+	}
+	p.Spec.ServiceAccountName = "holder"
+	for _, f := range change {
+		f(&p.Spec)
+	}
+	s.must(c.Create(s.Context(), p))
+	return p
+}
+
+// account creates the service account holder, which may take every lock in this namespace.
+func (s *stage) account() {
+	s.Helper()
+	s.must(c.Create(s.Context(), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "holder"}}))
+	s.must(c.Create(s.Context(), &rbacv1.RoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "holder"},
+		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-holder-role"},
+		Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: s.ns, Name: "holder"}},
+	}))
+}
+
+// revoke asks the only holder of a lock to stop, as an administrator does.
+func (s *stage) revoke(lock string) {
+	s.Helper()
+	l := &v1alpha1.DistLock{}
+	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: lock}, l))
+	l.Status.Holders[0].RevokeTime = new(metav1.NowMicro())
+	s.must(c.Status().Update(s.Context(), l))
+}
+
+// untilWaiting waits until so many wait for a lock.
+func (s *stage) untilWaiting(lock string, n int32) {
+	s.Helper()
+	untilObject(s, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: lock}}, &v1alpha1.DistLockList{},
+		fmt.Sprintf("waited for by %d", n), func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == n })
+}
+
+// whyKilled returns the reason that the kubelet gives for a killed container.
+func (s *stage) whyKilled(pod string) string {
+	s.Helper()
+	p := &corev1.Pod{}
+	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: pod}, p))
+	status := p.Status.ContainerStatuses[0]
+	if status.RestartCount > 0 {
+		return status.LastTerminationState.Terminated.Reason
+	}
+	return status.State.Terminated.Reason
+}
+
+// untilObject watches an object until it is as wanted, and returns it.
+func untilObject[T client.Object](s *stage, o T, list client.ObjectList, what string, wanted func(T) bool) T {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	defer cancel()
+	w, err := c.Watch(ctx, list, client.InNamespace(o.GetNamespace()), client.MatchingFields{"metadata.name": o.GetName()})
+	s.must(err)
+	defer w.Stop()
+	last := o
+	for e := range w.ResultChan() {
+		now, ok := e.Object.(T)
+		if !ok {
+			s.Fatalf("watching %s: %v", o.GetName(), e.Object)
+		}
+		if last = now; e.Type != watch.Deleted && wanted(now) {
+			return now
+		}
+	}
+	last.SetManagedFields(nil)
+	s.Fatalf("%s: never %s; last seen as %s; written down: %s", o.GetName(), what, text(last), text(s.log()))
+	return last
+}
+
+func text(v any) string {
+	out, err := json.MarshalIndent(v, "", " ")
+	if err != nil {
+		return err.Error()
+	}
+	return string(out)
+}
+
+// seconds returns a time in the form in which the tests print it.
+func seconds(d time.Duration) string { return d.Round(10 * time.Millisecond).String() }

@@ -1,0 +1,302 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+	"github.com/distlock-dev/distlock/internal/testing/temporary"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+const patience = 2 * time.Minute
+
+// firstReleaseBuilt builds the first release once for all tests.
+var firstReleaseBuilt = sync.OnceValues(func() (*release, error) {
+	folder, err := temporary.New("distlock-upgrade-") // this folder is removed when the process ends
+	if err != nil {
+		return nil, err
+	}
+	return checkOut(context.Background(), folder.Path)
+})
+
+// stage is a control plane on which the first release runs.
+type stage struct {
+	*cluster.Cluster
+	*release
+	admin     client.WithWatch
+	namespace string
+	dir       string // the folder with the files that make Jobs and commands end
+}
+
+func TestWhatTheFirstReleaseHasStoredAndStartedGoesOn(t *testing.T) {
+	ctrl.SetLogger(logr.Discard())
+	s := newStage(t)
+	stopOld := s.startController(t, "old", s.manager)
+	for _, name := range []string{"jobs", "programs"} {
+		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}})
+	}
+	s.jobOn(t, "first")
+	held := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	s.jobOn(t, "second")
+	s.create(t, &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: "claim"}, Spec: v1alpha1.LockClaimSpec{LockName: "jobs"}})
+	before := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 2 })
+	oldHolder := s.oldProgram(t, "old-holder")
+	one := s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }).Status.FencingToken
+
+	must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
+	stopNew := s.startController(t, "new", env.BuildController(t))
+	defer stopNew()
+	now := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
+	if !reflect.DeepEqual(now.Status.Holders, held.Status.Holders) || !reflect.DeepEqual(now.Status.Queue, before.Status.Queue) {
+		t.Errorf("before the upgrade %+v, after it %+v", before.Status, now.Status)
+	}
+	// The first release put no DISTLOCK_SLOT into its Jobs. They can still be applied with an empty env.
+	var waits batchv1.Job
+	must(t, s.admin.Get(t.Context(), client.ObjectKey{Namespace: s.namespace, Name: "second"}, &waits))
+	waits.Spec.Template.Spec.Containers[0].Env = nil
+	must(t, s.admin.Update(t.Context(), &waits))
+	s.letGo(t, "first") // either the old controller or the new one leads now; the next Job has the lock
+	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "second"
+	})
+	stopOld()
+	s.letGo(t, "second")
+	last := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "claim"
+	})
+	if last.Status.FencingToken <= before.Status.FencingToken {
+		t.Errorf("the token went from %d to %d", before.Status.FencingToken, last.Status.FencingToken)
+	}
+
+	// This goes from an old program to a new one, and back.
+	two := make(chan int64)
+	go func() { two <- s.newProgram(t, "new-holder") }()
+	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	s.letGo(t, "old-holder")
+	if code := oldHolder.ExitCode(); code != 0 {
+		t.Errorf("the old program ended with %d", code)
+	}
+	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && l.Status.FencingToken > one })
+	again := s.oldProgram(t, "old-again")
+	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	s.letGo(t, "new-holder")
+	second := <-two
+	third := s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && l.Status.FencingToken > second }).Status.FencingToken
+	s.letGo(t, "old-again")
+	if code := again.ExitCode(); code != 0 || one >= second || second >= third {
+		t.Errorf("the old program ended with %d; the tokens were %d, %d, %d", code, one, second, third)
+	}
+}
+
+// The first release starts a Job that holds its lock. It doesn't know that a Job may want several.
+func TestTheFirstReleaseDoesNotStartAJobThatHasOneOfItsLocks(t *testing.T) {
+	ctrl.SetLogger(logr.Discard())
+	s := newStage(t)
+	stopOld := s.startController(t, "old", s.manager)
+	must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
+	must(t, s.AwaitGate(t.Context()))
+	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}})
+	both := s.job("both")
+	both.Annotations[v1alpha1.LockAnnotation] = "jobs,other"
+	s.create(t, both)
+	l := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
+	state, err := protocol.StateOf(l)
+	must(t, err)
+	waiter, err := protocol.JobWaiter(l.Spec, both)
+	must(t, err)
+	state, err = state.Acquire(waiter, time.Now()) // as this release does first
+	must(t, err)
+	l.Status = state.Status
+	must(t, s.admin.Status().Update(t.Context(), l))
+	s.jobOn(t, "next")
+	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 }) // the old controller has looked
+	must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(both), both))
+	if !*both.Spec.Suspend {
+		t.Error("it runs")
+	}
+	stopOld()
+	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "other"}})
+	defer s.startController(t, "new", env.BuildController(t))()
+	s.untilLock(t, "other", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	s.letGo(t, "both")
+	s.letGo(t, "next")
+	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 0 && l.Status.LastGranted != waiter.Owner
+	})
+}
+
+// Helm takes over what kubectl has installed, while the old controller goes on.
+func TestHelmTakesOverTheFirstRelease(t *testing.T) {
+	ctrl.SetLogger(logr.Discard())
+	env.Helm(t, nil) // or the test ends here
+	s := newStage(t)
+	helm := env.Helm(t, s.Cluster)
+	stopOld := s.startController(t, "old", s.manager)
+	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}})
+	s.jobOn(t, "first")
+	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	s.jobOn(t, "second")
+	before := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+
+	_, err := helm(t.Context(), "install", "locks", env.Chart(t), "--namespace="+v1alpha1.ControllerNamespace, "--take-ownership")
+	must(t, err)
+	defer s.startController(t, "new", env.BuildController(t))()
+	now := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
+	if !reflect.DeepEqual(now.Status.Holders, before.Status.Holders) || !reflect.DeepEqual(now.Status.Queue, before.Status.Queue) {
+		t.Errorf("before the upgrade %+v, after it %+v", before.Status, now.Status)
+	}
+	stopOld()
+	s.letGo(t, "first")
+	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "second" && l.Status.FencingToken > before.Status.FencingToken
+	})
+}
+
+func newStage(t *testing.T) *stage {
+	t.Helper()
+	old, err := firstReleaseBuilt()
+	if errors.Is(err, errNoHistory) {
+		t.Skipf("SKIPPED: %v", err)
+	}
+	must(t, err)
+	c, err := cluster.Start(t.Context(), cluster.Options{})
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Stop()) })
+	must(t, c.InstallFrom(t.Context(), filepath.Join(old.tree, "config", "default")))
+	must(t, c.AwaitGate(t.Context()))
+	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
+	must(t, err)
+	s := &stage{Cluster: c, release: old, admin: admin, namespace: "work", dir: t.TempDir()}
+	s.create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}})
+	return s
+}
+
+func (s *stage) startController(t *testing.T, name, program string) (stop func()) {
+	t.Helper()
+	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	must(t, err)
+	log := filepath.Join(t.TempDir(), name+".log")
+	r, err := faults.NewReplica(t.Context(), program, kubeconfig, name, log)
+	must(t, err)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+	ended := make(chan error, 1)
+	go func() { ended <- r.Keep(ctx) }()
+	t.Cleanup(func() {
+		if text, err := os.ReadFile(log); t.Failed() {
+			t.Logf("the log of the %s controller (error %v):\n%s", name, err, text)
+		}
+	})
+	return func() { cancel(); must(t, <-ended) }
+}
+
+func (s *stage) create(t *testing.T, o client.Object) {
+	t.Helper()
+	if _, ok := o.(*corev1.Namespace); !ok {
+		o.SetNamespace(s.namespace)
+	}
+	must(t, s.admin.Create(t.Context(), o))
+}
+
+// untilLetGo returns a command that runs until letGo is called with its name.
+func (s *stage) untilLetGo(name string) []string {
+	return []string{"sh", "-c", fmt.Sprintf("until [ -e '%s/%s' ]; do sleep 0.1; done", s.dir, name)}
+}
+
+func (s *stage) letGo(t *testing.T, name string) {
+	t.Helper()
+	must(t, os.WriteFile(filepath.Join(s.dir, name), nil, 0o600))
+}
+
+func (s *stage) jobOn(t *testing.T, name string) {
+	t.Helper()
+	s.create(t, s.job(name))
+}
+
+func (s *stage) job(name string) *batchv1.Job {
+	return &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "jobs"}},
+		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
+			RestartPolicy: corev1.RestartPolicyNever,
+			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work", Command: s.untilLetGo(name)}},
+		}}},
+	}
+}
+
+// oldProgram runs a command with the plugin of the first release. This contains the same
+// client as Go programs of that time.
+func (s *stage) oldProgram(t *testing.T, name string) *process.Process {
+	t.Helper()
+	args := append([]string{"run", "programs", "-n", s.namespace, "--kubeconfig", s.Kubeconfig(), "--"}, s.untilLetGo(name)...)
+	cmd := exec.Command(s.plugin, args...)
+	cmd.Stderr = os.Stderr
+	p, err := process.Start(cmd)
+	must(t, err)
+	return p
+}
+
+// newProgram holds the lock with the present client until letGo is called. It returns its
+// token.
+func (s *stage) newProgram(t *testing.T, name string) (token int64) {
+	locks, err := lock.NewClient(s.Config(), lock.Namespace(s.namespace))
+	if err == nil {
+		err = locks.Do(t.Context(), "programs", func(ctx context.Context, h *lock.Hold) error {
+			token = h.Token()
+			command := s.untilLetGo(name)
+			return exec.CommandContext(ctx, command[0], command[1:]...).Run()
+		})
+		err = errors.Join(err, locks.Close(context.WithoutCancel(t.Context())))
+	}
+	if err != nil {
+		t.Error(err)
+	}
+	return token
+}
+
+// untilLock watches a lock until it is as wanted.
+func (s *stage) untilLock(t *testing.T, name string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	w, err := s.admin.Watch(ctx, &v1alpha1.DistLockList{}, client.InNamespace(s.namespace), client.MatchingFields{"metadata.name": name})
+	must(t, err)
+	defer w.Stop()
+	var last *v1alpha1.DistLock
+	for e := range w.ResultChan() {
+		if l, ok := e.Object.(*v1alpha1.DistLock); ok && e.Type != watch.Deleted {
+			if last = l; wanted(l) {
+				return l
+			}
+		}
+	}
+	t.Fatalf("%s was never as wanted; last seen: %+v", name, last)
+	return nil
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

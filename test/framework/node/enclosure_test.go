@@ -1,0 +1,173 @@
+package node
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/internal/testing/temporary"
+)
+
+// enclosing is a variable that makes this program start an enclosure, for the test that
+// kills it.
+const enclosing = "DISTLOCK_TEST_ENCLOSING"
+
+// This is the orphan's command line, and what it writes.
+const (
+	orphan = "DISTLOCK_TEST_ORPHAN"
+	litter = "/var/lib/distlock-test-litter"
+)
+
+func TestMain(m *testing.M) {
+	switch {
+	case Enclosed():
+		os.Exit(makeAMess())
+	case os.Getenv(enclosing) != "":
+		folder, err := temporary.New("distlock-test-")
+		if err == nil {
+			_, err = Enclose(context.Background(), folder.Path)
+		}
+		fmt.Println(err)
+		os.Exit(1)
+	}
+	os.Exit(m.Run())
+}
+
+// makeAMess changes a machine in the same ways as a node. It ends with the exit code 3, or
+// when it is killed.
+func makeAMess() int {
+	own := os.Getenv(enclosureEnv)
+	for _, err := range []error{
+		os.WriteFile(litter, nil, 0o600),
+		os.WriteFile("/proc/sys/kernel/panic", []byte("77"), 0),
+		makeCgroup(own + "/node/pod"),
+		exec.Command("sh", "-c", "ip link add mess type bridge; for c in /sys/fs/cgroup/*/"+own+"/node/pod; do echo $$ >$c/cgroup.procs; done; "+
+			"for i in $(seq 50); do setsid sh -c '"+orphan+"=1; while :; do sleep 1; done' & done").Run(),
+	} {
+		if err != nil {
+			fmt.Println(err)
+			return 1
+		}
+	}
+	if os.Getenv(enclosing) != "" {
+		fmt.Println(own)
+		select {}
+	}
+	return 3
+}
+
+func TestAnEnclosureLeavesNothing(t *testing.T) {
+	needRoot(t)
+	folder, err := temporary.New("distlock-test-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	code, err := Enclose(t.Context(), folder.Path)
+	err = errors.Join(err, folder.Remove())
+	if code != 3 || err != nil {
+		t.Errorf("exit code %d and error %v, want 3 and none", code, err)
+	}
+	if left := left(filepath.Base(folder.Path)); left != nil {
+		t.Errorf("left behind: %q", left)
+	}
+}
+
+func TestAnEnclosureThatIsGivenUpLeavesNothing(t *testing.T) {
+	needRoot(t)
+	t.Setenv(enclosing, "1") // with this, it would go on for ever
+	folder, err := temporary.New("distlock-test-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() {
+		_, err := Enclose(ctx, folder.Path)
+		ended <- err
+	}()
+	busy := func(context.Context) (bool, error) {
+		processes, err := filepath.Glob(cgroups + "/*/" + filepath.Base(folder.Path) + "/node/pod/cgroup.procs")
+		for _, path := range processes {
+			if content, _ := os.ReadFile(path); len(content) > 0 {
+				return true, nil
+			}
+		}
+		return false, err
+	}
+	if err := wait.PollUntilContextTimeout(t.Context(), time.Millisecond, time.Minute, true, busy); err != nil {
+		t.Fatal(err)
+	}
+	cancel()
+	if err := errors.Join(<-ended, folder.Remove()); err != nil {
+		t.Error(err)
+	}
+	if left := left(filepath.Base(folder.Path)); left != nil {
+		t.Errorf("left behind: %q", left)
+	}
+}
+
+func TestOfAnEnclosureThatIsKilledTheNextOneLeavesNothing(t *testing.T) {
+	needRoot(t)
+	killed := exec.CommandContext(t.Context(), os.Args[0])
+	killed.Env = append(os.Environ(), enclosing+"=1")
+	out, err := killed.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := killed.Start(); err != nil {
+		t.Fatal(err)
+	}
+	line, err := bufio.NewReader(out).ReadString('\n')
+	name := strings.TrimSpace(line)
+	if err != nil || !strings.HasPrefix(name, "distlock-test-") {
+		t.Fatalf("it said %q: %v", line, err)
+	}
+	if err := killed.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_ = killed.Wait()
+	TestAnEnclosureLeavesNothing(t)
+	err = wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
+		return len(left(name)) == 0, nil // the kernel takes some time
+	})
+	if err != nil {
+		t.Errorf("left behind: %q", left(name))
+	}
+}
+
+// left returns what an enclosure has left behind.
+func left(name string) []string {
+	var found []string
+	for _, pattern := range []string{litter, filepath.Join(os.TempDir(), name), cgroups + "/" + name, cgroups + "/*/" + name, "/sys/class/net/mess"} {
+		paths, _ := filepath.Glob(pattern)
+		found = append(found, paths...)
+	}
+	if setting, _ := os.ReadFile("/proc/sys/kernel/panic"); strings.TrimSpace(string(setting)) == "77" {
+		found = append(found, "a setting")
+	}
+	processes, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, path := range processes {
+		if line, err := os.ReadFile(path); !errors.Is(err, fs.ErrNotExist) && strings.Contains(string(line), "sh\x00-c\x00"+orphan) {
+			found = append(found, path)
+		}
+	}
+	return found
+}
+
+func needRoot(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
+		t.Skip("only root on Linux can")
+	}
+}

@@ -1,0 +1,155 @@
+// Package node runs real Kubernetes nodes for a control plane of package cluster. Each has
+// a kubelet, a containerd and real containers. It needs Linux and root, but no container
+// engine.
+//
+// A node changes many things on a machine. So the program that starts one runs in an
+// enclosure (Enclose), and everything is gone when that ends.
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+)
+
+// SandboxImage is the image with package pause, as /pause. Load it before a node runs a
+// pod.
+const SandboxImage = "distlock.dev/pause:local"
+
+// readyTimeout is long, because the machine may be busy.
+const readyTimeout = 2 * time.Minute
+
+// Node is a kubelet and a containerd.
+type Node struct {
+	kubelet, containerd *cluster.Component
+
+	place   *place
+	client  kubernetes.Interface
+	started time.Time // the kubelet
+	away    bool      // lost, or not started yet
+}
+
+// Start creates the nth node of a cluster, with taints, and returns when it is Ready.
+// programs is the folder with a kubelet (assets.EnsureNode). There is no Stop: a node ends
+// with its enclosure.
+func Start(ctx context.Context, c *cluster.Cluster, programs string, n int, taints ...corev1.Taint) (*Node, error) {
+	place, err := newPlace(ctx, n, taints)
+	if err != nil {
+		return nil, fmt.Errorf("making node %d: %w", n, err)
+	}
+	node := &Node{place: place, away: true}
+	if err := node.prepare(c, programs); err != nil {
+		return nil, fmt.Errorf("making %s: %w", node.Name(), err)
+	}
+	if err := node.Return(ctx); err != nil {
+		return nil, err
+	}
+	return node, nil
+}
+
+func (n *Node) prepare(c *cluster.Cluster, programs string) (err error) {
+	if n.client, err = kubernetes.NewForConfig(c.Config()); err != nil {
+		return err
+	}
+	kubeconfig, err := c.UserKubeconfig("system:node:"+n.Name(), "system:nodes")
+	if err != nil {
+		return err
+	}
+	containerd, err := exec.LookPath("containerd")
+	if err != nil {
+		return err
+	}
+	n.containerd = cluster.NewComponent(containerd, n.place.Disk+"/containerd.log", n.containerdAnswers,
+		"--config", n.place.Run+"/containerd.toml")
+	n.kubelet = cluster.NewComponent(filepath.Join(programs, "kubelet"), n.place.Disk+"/kubelet.log", n.isReady,
+		"--config", n.place.Run+"/kubelet.yaml", "--kubeconfig", kubeconfig, "--root-dir", n.place.Disk+"/kubelet",
+		"--hostname-override", n.Name(), "--node-ip", n.place.Address)
+	return nil
+}
+
+// Name returns the name of the Node object.
+func (n *Node) Name() string { return n.place.Name }
+
+// Shell runs a script as root, and returns what it prints. It sees every process of the
+// enclosure.
+func (n *Node) Shell(ctx context.Context, script string) (string, error) {
+	cmd := exec.CommandContext(ctx, "sh", "-euc", script)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return string(out), fmt.Errorf("%s on %s: %w: %s", script, n.Name(), err, stderr.Bytes())
+	}
+	return string(out), nil
+}
+
+// Lose kills kubelet and containerd. The processes of the containers go on.
+func (n *Node) Lose(context.Context) error {
+	n.kubelet.Kill()
+	n.containerd.Kill()
+	n.away = true
+	return nil
+}
+
+// Return starts again what Lose has ended, and returns when the node is Ready. If nothing
+// was lost, it does nothing: a new kubelet would say nothing for minutes.
+func (n *Node) Return(ctx context.Context) error {
+	if !n.away {
+		return nil
+	}
+	if err := n.containerd.Start(ctx); err != nil {
+		return err
+	}
+	n.started = time.Now().Truncate(time.Second) // the API has whole seconds
+	// A kubelet ends if containerd has not read its state yet. systemd would start it
+	// again, too.
+	var last error
+	err := wait.PollUntilContextTimeout(ctx, time.Second, readyTimeout, true, func(ctx context.Context) (bool, error) {
+		last = n.kubelet.Start(ctx)
+		return last == nil, nil
+	})
+	n.away = err != nil
+	return errors.Join(err, last)
+}
+
+// isReady checks that the kubelet that runs now has said that the node is ready.
+func (n *Node) isReady(ctx context.Context) error {
+	node, err := n.client.CoreV1().Nodes().Get(ctx, n.Name(), metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	for _, c := range node.Status.Conditions {
+		if c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue && !c.LastHeartbeatTime.Time.Before(n.started) {
+			return nil
+		}
+	}
+	return fmt.Errorf("node %s is not Ready: %+v", n.Name(), node.Status.Conditions)
+}
+
+// Load copies an image archive, as `docker save` writes one, to the node.
+func (n *Node) Load(ctx context.Context, archive string) error {
+	return n.ctr(ctx, "images", "import", archive)
+}
+
+func (n *Node) containerdAnswers(ctx context.Context) error {
+	return n.ctr(ctx, "version")
+}
+
+func (n *Node) ctr(ctx context.Context, args ...string) error {
+	args = append([]string{"--address", n.place.Run + "/containerd.sock", "--namespace", "k8s.io"}, args...)
+	if out, err := exec.CommandContext(ctx, "ctr", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: ctr %s: %w: %s", n.Name(), args[4], err, out)
+	}
+	return nil
+}

@@ -1,0 +1,233 @@
+package crd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+func specOf(capacity, remember int32, slots ...string) v1alpha1.DistLockSpec {
+	spec := v1alpha1.DistLockSpec{Remember: remember, Slots: slots}
+	if capacity != 0 {
+		spec.Capacity = &capacity
+	}
+	return spec
+}
+
+func TestTheProtocolJudgesEveryTransitionAsTheTableSays(t *testing.T) {
+	for _, c := range table {
+		t.Run(c.name, func(t *testing.T) {
+			spec, stored := specOf(c.capacity, c.remember, c.slots...), v1alpha1.DistLockStatus{}
+			for _, st := range c.history {
+				if err := protocol.Validate(spec, stored, st); err != nil {
+					t.Fatalf("the history is not legal: %v", err)
+				}
+				stored = st
+			}
+			if c.later != nil {
+				spec = specOf(*c.later, c.remember, c.slots...)
+			}
+			if err := protocol.Validate(spec, stored, c.write); !errors.Is(err, c.want) {
+				t.Errorf("%v, want %v", err, c.want)
+			}
+		})
+	}
+}
+
+func TestTheAPIServerJudgesEveryTransitionAsTheTableSays(t *testing.T) {
+	for _, c := range table {
+		t.Run(c.name, func(t *testing.T) {
+			l, err := newLock(t.Context(), specOf(c.capacity, c.remember, c.slots...))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, st := range c.history {
+				if rules, err := write(t.Context(), l, st); err != nil || rules != nil {
+					t.Fatalf("the history is not legal: %v %q", err, rules)
+				}
+			}
+			if c.later != nil {
+				l.Spec.Capacity = c.later
+				if err := admin.Update(t.Context(), l); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var want []string
+			if c.want != nil {
+				want = []string{refusal(c.want)}
+			}
+			if rules, err := write(t.Context(), l, c.write); err != nil || !slices.Equal(rules, want) {
+				t.Errorf("error %v, it breaks %q; want %q", err, rules, want)
+			}
+		})
+	}
+}
+
+func TestEveryRuleOfTheLawIsBrokenInTheTable(t *testing.T) {
+	for _, law := range laws {
+		if !slices.ContainsFunc(table, func(c transition) bool { return errors.Is(c.want, law) }) {
+			t.Errorf("no transition breaks: %v", law)
+		}
+	}
+}
+
+// laws has all errors that protocol.Validate returns.
+var laws = []error{
+	protocol.ErrTokenDecreased, protocol.ErrTokenOutOfRange, protocol.ErrStaleToken, protocol.ErrNotAlone,
+	protocol.ErrOverCapacity, protocol.ErrTooManyHolders, protocol.ErrHoldChanged, protocol.ErrRevokedRenewed,
+	protocol.ErrOldWriter, protocol.ErrSlots,
+}
+
+func TestTheSchemaHasNoOtherRulesThanTheLaw(t *testing.T) {
+	raw, err := os.ReadFile("../../../config/crd/bases/distlock.dev_distlocks.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var crd apiextensionsv1.CustomResourceDefinition
+	if err := yaml.UnmarshalStrict(raw, &crd); err != nil {
+		t.Fatal(err)
+	}
+	got := rulesOf(*crd.Spec.Versions[0].Schema.OpenAPIV3Schema)
+	var want []string
+	for _, law := range laws {
+		if bounds[law] == "" {
+			want = append(want, invariants.Error())
+		}
+	}
+	want = append(want, // no status breaks these
+		"spec.capacity does not go with spec.slots: their number is the capacity; leave it out",
+		"spec.hub: set, change or remove it while the lock is free",
+		"spec.slots and spec.remember do not go with spec.hub: set them at the hub, and leave them out here")
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("the schema's rules are\n%q, the law's\n%q", got, want)
+	}
+}
+
+func rulesOf(schema apiextensionsv1.JSONSchemaProps) (messages []string) {
+	for _, rule := range schema.XValidations {
+		messages = append(messages, rule.Message)
+	}
+	for _, property := range schema.Properties {
+		messages = append(messages, rulesOf(property)...)
+	}
+	if schema.Items != nil && schema.Items.Schema != nil {
+		messages = append(messages, rulesOf(*schema.Items.Schema)...)
+	}
+	return messages
+}
+
+// Otherwise those who hold it would have no slot, or too many would hold it.
+func TestAHeldLockKeepsItsSlots(t *testing.T) {
+	l, err := newLock(t.Context(), specOf(0, 3))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if rules, err := write(t.Context(), l, knowing(status(7, s("a", 7)))); err != nil || rules != nil {
+		t.Fatalf("%v %q", err, rules)
+	}
+	l.Spec.Slots = []string{"red", "blue"}
+	if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Contains(rules, protocol.ErrOldWriter.Error()) {
+		t.Errorf("while it is held: error %v, it breaks %q", err, rules)
+	}
+}
+
+// Otherwise what is done now would not be remembered.
+func TestAHeldLockGoesOnRemembering(t *testing.T) {
+	l, err := newLock(t.Context(), specOf(0, 3))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if rules, err := write(t.Context(), l, knowing(status(7, x("a", 7)))); err != nil || rules != nil {
+		t.Fatalf("%v %q", err, rules)
+	}
+	l.Spec.Remember = 0
+	if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{protocol.ErrOldWriter.Error()}) {
+		t.Errorf("while it is held: error %v, it breaks %q", err, rules)
+	}
+	l.Spec.Remember = 3
+	if rules, err := write(t.Context(), l, knowing(status(7))); err != nil || rules != nil {
+		t.Fatalf("%v %q", err, rules)
+	}
+	l.Spec.Remember = 0
+	if err := admin.Update(t.Context(), l); err != nil {
+		t.Errorf("while it is free: %v", err)
+	}
+}
+
+func TestRenewing256HoldsOverAndOverStaysWithinTheServersLimits(t *testing.T) {
+	l, err := newLock(t.Context(), v1alpha1.DistLockSpec{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	reversed := many(0, 256, 7, renewed(2))
+	slices.Reverse(reversed)
+	for i, c := range []struct {
+		write v1alpha1.DistLockStatus
+		want  error
+	}{
+		{status(7, many(0, 256, 7)...), nil},
+		{status(7, many(0, 256, 7, renewed(1))...), nil},
+		{status(7, reversed...), nil},
+		{status(7, append(many(0, 255, 7), s(fmt.Sprintf("%0320d", 999), 7))...), protocol.ErrStaleToken},
+		{status(7, many(0, 256, 7, permits(2))...), protocol.ErrHoldChanged},
+		{status(7, many(0, 256, 7, revoked)...), nil},
+		{status(7, many(0, 256, 7, revoked, renewed(1))...), protocol.ErrRevokedRenewed},
+		{status(8, many(1, 257, 8)...), nil},
+		{status(9, append(many(1, 256, 8), x("a", 9))...), protocol.ErrNotAlone},
+	} {
+		rules, err := write(t.Context(), l, c.write)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rules = slices.Compact(rules)
+		if c.want == nil && rules != nil || c.want != nil && !slices.Equal(rules, []string{c.want.Error()}) {
+			t.Errorf("write %d breaks %q, want %v", i+1, rules, c.want)
+		}
+	}
+}
+
+// Otherwise two clusters could hold it.
+func TestAHeldLockStaysWhereItLives(t *testing.T) {
+	l, err := newLock(t.Context(), specOf(0, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if rules, err := write(t.Context(), l, knowing(status(7, x("a", 7)))); err != nil || rules != nil {
+		t.Fatalf("%v %q", err, rules)
+	}
+	const rule = "spec.hub: set, change or remove it while the lock is free"
+	l.Spec.Hub = &v1alpha1.Hub{Name: "main"}
+	if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{rule}) {
+		t.Errorf("moved to a hub while it is held: error %v, it breaks %q", err, rules)
+	}
+	l.Spec.Hub = nil
+	if rules, err := write(t.Context(), l, knowing(status(7))); err != nil || rules != nil {
+		t.Fatalf("%v %q", err, rules)
+	}
+	l.Spec.Hub = &v1alpha1.Hub{Name: "main"}
+	if err := admin.Update(t.Context(), l); err != nil {
+		t.Errorf("moved while it is free: %v", err)
+	}
+	if rules, err := write(t.Context(), l, knowing(status(8, x("a", 8)))); err != nil || rules != nil {
+		t.Fatalf("%v %q", err, rules)
+	}
+	for what, hub := range map[string]v1alpha1.Hub{
+		"moved to another hub":            {Name: "other"},
+		"with another time to be cut off": {Name: "main", LostAfterSeconds: new(int32(300))}, // its claim at the hub goes by the old one
+	} {
+		l.Spec.Hub = &hub
+		if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{rule}) {
+			t.Errorf("%s while it is held: error %v, it breaks %q", what, err, rules)
+		}
+	}
+}

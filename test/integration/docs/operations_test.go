@@ -1,0 +1,148 @@
+package docs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+func TestAStuckLockIsFreedInOrder(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	t.Log("the README's first steps")
+	first := namespace(t)
+	shell(t, first, env.Commands(t, "README.md", "steps"))
+	until(t, first, "kubectl describe job second | grep -c 'Waits for DistLock ledger'", "1")
+
+	ns := namespace(t, lock, job("stuck"))
+	until(t, ns, holder+`; kubectl get pods -o jsonpath=' {.items[*].status.phase}'`, "stuck Running")
+	apply(t, ns, job("next"))
+	until(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.waiting}'`, "1")
+
+	t.Log("an editor may revoke, a viewer may not")
+	shell(t, ns, "kubectl create rolebinding ed --clusterrole=edit --user=ed; kubectl create rolebinding vi --clusterrole=view --user=vi")
+	until(t, ns, "kubectl auth can-i patch distlocks --subresource=status --as=ed", "yes")
+	revoke := env.Commands(t, operations, "revoke")
+	if out := refused(t, ns, as("vi", revoke)); !strings.Contains(out, "Forbidden") {
+		t.Errorf("says %q", out)
+	}
+	shell(t, ns, as("ed", revoke))
+
+	t.Log("the lock waits for the pod, which ignores SIGTERM")
+	until(t, ns, `kubectl get job stuck -o jsonpath='{.spec.suspend}'; kubectl get pods -o jsonpath=' {.items[*].metadata.deletionGracePeriodSeconds}'`, "true 3600")
+	if got := strings.TrimSpace(shell(t, ns, holder)); got != "stuck" {
+		t.Errorf("the lock was given to %s beside a pod that runs", got)
+	}
+	shell(t, ns, env.Commands(t, operations, "force"))
+	until(t, ns, holder, "next")
+	until(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.queue[*].ref.name}'`, "stuck")
+	if out := refused(t, ns, strings.Replace(revoke, "token=$(", "token=1 # $(", 1)); !strings.Contains(out, "request is invalid") {
+		t.Errorf("a revocation of another hold says %q", out)
+	}
+
+	t.Log("a copy without the annotation runs beside it")
+	apply(t, ns, cronJob)
+	shell(t, ns, env.Commands(t, operations, "without-lock"))
+	until(t, ns, `kubectl get job without-lock -o jsonpath='{.status.ready} {.metadata.labels.distlock\.dev/gated}'`, "1")
+	if got := strings.TrimSpace(shell(t, ns, holder)); got != "next" {
+		t.Errorf("the lock went to %s", got)
+	}
+
+	t.Log("a run by hand is gated as the CronJob's are")
+	shell(t, ns, "kubectl create job --from=cronjob/invoices by-hand")
+	until(t, ns, `kubectl get job by-hand -o jsonpath='{.spec.suspend} {.metadata.annotations.distlock\.dev/lock}'`, "true ledger")
+}
+
+// No Job can be created here without being gated. So the command is changed to list the
+// gated ones.
+func TestAnnotatedJobsAreListed(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t, lock, job("annotated"), strings.Replace(job("ordinary"), ", annotations: {distlock.dev/lock: ledger}", "", 1))
+	ungated := env.Commands(t, operations, "ungated")
+	gated := strings.Replace(ungated, "'!distlock.dev/gated'", "distlock.dev/gated", 1)
+	if out := shell(t, ns, gated); !strings.Contains(out, ns+" annotated\n") {
+		t.Errorf("prints %q, and not the annotated Job", out)
+	}
+	everything := strings.Replace(ungated, "-l '!distlock.dev/gated'", "", 1)
+	if out := shell(t, ns, everything); !strings.Contains(out, ns+" annotated\n") || strings.Contains(out, "ordinary") {
+		t.Errorf("of all Jobs, prints %q", out)
+	}
+	if out := shell(t, ns, ungated); strings.Contains(out, ns) {
+		t.Errorf("prints %q, although every annotated Job is gated", out)
+	}
+}
+
+func TestTokensAreRaisedForAllLocks(t *testing.T) {
+	ns := namespace(t, lock, strings.ReplaceAll(lock, "ledger", "reports"))
+	untilNoOtherLocks(t, ns)
+	raise := env.Commands(t, operations, "raise")
+	for range 2 {
+		before := time.Now().Unix() * 1000
+		shell(t, ns, raise)
+		for _, name := range []string{"ledger", "reports"} {
+			l := &v1alpha1.DistLock{}
+			if err := testEnv.Client().Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l); err != nil {
+				t.Fatal(err)
+			}
+			if got := l.Status.FencingToken; got < before || got > time.Now().UnixMilli() {
+				t.Errorf("the token of %s is %d, and was raised after %d", name, got, before)
+			}
+		}
+	}
+	lower := refused(t, ns, `kubectl patch distlock ledger --subresource=status --type=merge -p '{"status": {"fencingToken": 5}}'`)
+	if !strings.Contains(lower, "status.fencingToken must not decrease") {
+		t.Errorf("says %q", lower)
+	}
+}
+
+// untilNoOtherLocks waits until the locks of earlier tests are gone. Their namespaces are
+// being deleted.
+func untilNoOtherLocks(t *testing.T, ns string) {
+	t.Helper()
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		locks := &v1alpha1.DistLockList{}
+		err := testEnv.Client().List(ctx, locks)
+		return !slices.ContainsFunc(locks.Items, func(l v1alpha1.DistLock) bool { return l.Namespace != ns }), err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The locks come from a cluster whose resourceVersions are nanoseconds. One of them was
+// granted for the first time after the backup, so the backup has none of its tokens.
+func TestLocksWithLargeTokensAreRaisedAboveThem(t *testing.T) {
+	ns := namespace(t, lock, strings.ReplaceAll(lock, "ledger", "reports"))
+	t.Cleanup(func() { // how far other locks are raised depends on this one
+		if err := testEnv.Client().DeleteAllOf(context.WithoutCancel(t.Context()), &v1alpha1.DistLock{}, client.InNamespace(ns)); err != nil {
+			t.Error(err)
+		}
+	})
+	untilNoOtherLocks(t, ns)
+	before := time.Now().Truncate(time.Second).UnixNano()
+	shell(t, ns, fmt.Sprintf(`kubectl patch distlock ledger --subresource=status --type=merge -p '{"status": {"fencingToken": %d}}'`, before-1))
+	shell(t, ns, env.Commands(t, operations, "raise"))
+	for _, name := range []string{"ledger", "reports"} {
+		l := &v1alpha1.DistLock{}
+		if err := testEnv.Client().Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l); err != nil {
+			t.Fatal(err)
+		}
+		if got := l.Status.FencingToken; got < before || got > time.Now().UnixNano() {
+			t.Errorf("the token of %s is %d, and was raised after %d", name, got, before)
+		}
+	}
+}
+
+// as lets another user run the kubectl commands of a script.
+func as(user, script string) string {
+	return strings.ReplaceAll(script, "kubectl ", "kubectl --as="+user+" ")
+}

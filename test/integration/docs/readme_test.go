@@ -1,0 +1,60 @@
+package docs
+
+import (
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// If both shells used the same name for their claim, the second one would wait for the
+// claim of the first.
+func TestShellsWithTheClaimOfTheDocsTakeTurns(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	ns, dir := namespace(t, lock), t.TempDir()
+	const work = "# … the work …\n"
+	commands := env.Commands(t, "docs/locks.md", "claim")
+	if !strings.Contains(commands, work) {
+		t.Fatalf("no work in\n%s", commands)
+	}
+	commands = strings.Replace(commands, work, `mkdir alone; kubectl get distlocks >/dev/null; rmdir alone; echo "token=$token"`+"\n", 1)
+	var all sync.WaitGroup
+	var tokens sync.Map
+	for range 4 {
+		all.Go(func() {
+			out, err := testEnv.TryShell(t.Context(), t, dir, ns, commands)
+			token := regexp.MustCompile(`token=\d+`).FindString(out)
+			if _, twice := tokens.LoadOrStore(token, true); err != nil || token == "" || twice {
+				t.Errorf("error %v, %q, had before: %t\n%s", err, token, twice, out)
+			}
+		})
+	}
+	all.Wait()
+}
+
+// kubectl 1.32 treats a manifest that begins with a brace as JSON.
+func TestNoManifestInAPageBeginsWithABrace(t *testing.T) {
+	for _, page := range pages(t) {
+		if m := regexp.MustCompile("EOF'?\n\\{[a-z].*").FindString(read(t, page)); m != "" {
+			t.Errorf("%s: %s", page, m)
+		}
+	}
+}
+
+// The Go code in the README is the same as in an Example, so it compiles.
+func TestTheGoCodeOfTheREADMEIsThatOfAnExample(t *testing.T) {
+	examples := strings.ReplaceAll(read(t, path(t, "lock/example_test.go")), "\n\t\t", "\n")
+	examples = regexp.MustCompile(` //nolint:.*`).ReplaceAllString(examples, "")
+	blocks := regexp.MustCompile("(?s)\n```go\n(.*?)\n```").FindAllStringSubmatch(read(t, path(t, "README.md")), -1)
+	if len(blocks) == 0 {
+		t.Fatal("there is none")
+	}
+	for _, b := range blocks {
+		if !strings.Contains(examples, "\n"+b[1]+"\n") {
+			t.Errorf("no Example of package lock has\n%s", b[1])
+		}
+	}
+}

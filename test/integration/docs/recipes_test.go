@@ -1,0 +1,32 @@
+package docs
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// No controller runs, so every Job that is put behind its lock waits.
+func TestEachRecipeIsPutBehindItsLock(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "recipes.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	manifests := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	if len(manifests) < 7 {
+		t.Fatalf("there are only %d recipes", len(manifests))
+	}
+	ns := testEnv.Namespace(t)
+	for _, m := range manifests {
+		shell(t, ns, "kubectl create -f - <<'EOF'\n"+m[1]+"EOF\n")
+	}
+	all := strings.Count(string(page), "\nkind: Job\n")
+	waiting := shell(t, ns, `kubectl get jobs -l distlock.dev/gated -o jsonpath='{range .items[?(@.spec.suspend==true)]}{.metadata.name}{"\n"}{end}'`)
+	if got := strings.Count(waiting, "\n"); got != all {
+		t.Errorf("%d of %d Jobs wait for their lock:\n%s", got, all, waiting)
+	}
+}

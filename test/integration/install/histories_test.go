@@ -1,0 +1,37 @@
+package install
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// The controller may be upgraded before the CRDs.
+func TestWithoutTheKindOfHistoriesLocksAreGrantedAndTheLogSaysItOnce(t *testing.T) {
+	const said = "can't write the histories of locks"
+	ns := testEnv.Namespace(t)
+	testEnv.Shell(t, env.Root(t), ns, "kubectl delete crd lockhistories.distlock.dev")
+	t.Cleanup(func() { must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
+	controller, log := startController(t, v1alpha1.ControllerNamespace)
+	for _, lock := range []string{"ledger", "backup"} {
+		create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lock}})
+		create(t, job(ns, lock, lock))
+		get(t, ns, lock, running)
+	}
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+		return strings.Contains(log(), said), nil
+	})
+	create(t, job(ns, "later", "third"))
+	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "third"}})
+	get(t, ns, "later", running)
+	if n := strings.Count(log(), said); err != nil || n != 1 || controller.Exited() {
+		t.Errorf("it says so %d times:\n%s", n, log())
+	}
+}

@@ -1,0 +1,100 @@
+package install
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+)
+
+func TestItRunsInAnotherNamespaceAndOnlyInOne(t *testing.T) {
+	const elsewhere = "locks" // as the page says
+	tree := t.TempDir()
+	must(t, os.CopyFS(filepath.Join(tree, "config"), os.DirFS(filepath.Join(env.Root(t), "config"))))
+	create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: elsewhere}})
+	testEnv.Shell(t, tree, elsewhere, env.Commands(t, "docs/install.md", "namespace"))
+	must(t, testEnv.AwaitPolicies(t.Context()))
+	t.Cleanup(func() { must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
+
+	untilRights(t, v1alpha1.ControllerNamespace, false)
+	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "installed in another namespace") {
+		t.Errorf("the controller of the old namespace does not say why it has no rights:\n%s", log())
+	}
+	testEnv.Shell(t, tree, elsewhere, "kubectl create clusterrolebinding second --clusterrole=distlock-manager-role --serviceaccount=distlock-system:distlock-controller-manager")
+	untilRights(t, v1alpha1.ControllerNamespace, true)
+	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "system:serviceaccount:locks:distlock-controller-manager") {
+		t.Errorf("the controller of a second installation does not say who may start Jobs:\n%s", log())
+	}
+	ns := testEnv.Namespace(t)
+	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})
+	create(t, job(ns, "turn", "ledger"))
+	controller, log := startController(t, elsewhere)
+	get(t, ns, "turn", running)
+	if controller.Exited() {
+		t.Errorf("it has ended:\n%s", log())
+	}
+	controller.Stop(10 * time.Second)
+
+}
+
+// untilRights waits until the controller's service account in a namespace has its rights, or has
+// none any more. A change of them takes effect a moment after it is stored.
+func untilRights(t *testing.T, namespace string, want bool) {
+	t.Helper()
+	config, err := testEnv.ServiceAccountConfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
+	must(t, err)
+	account, err := client.New(config, client.Options{Scheme: env.Scheme()})
+	must(t, err)
+	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		err := account.List(ctx, &v1alpha1.DistLockList{})
+		return (err == nil) == want, nil
+	}))
+}
+
+// startController starts the controller with the service account of a namespace. It returns
+// when the controller has begun to work, or has ended.
+func startController(t *testing.T, namespace string) (controller *process.Process, log func() string) {
+	t.Helper()
+	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
+	must(t, err)
+	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	must(t, err)
+	cmd := exec.Command(env.BuildController(t), "--leader-elect", "--health-probe-bind-address=0")
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
+	cmd.Stdout, cmd.Stderr = file, file
+	controller, err = process.Start(cmd)
+	must(t, err)
+	must(t, file.Close())
+	t.Cleanup(controller.Kill)
+	log = func() string {
+		text, err := os.ReadFile(file.Name())
+		must(t, err)
+		return string(text)
+	}
+	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+		return controller.Exited() || strings.Contains(log(), "uccessfully acquired lease"), nil
+	}))
+	return controller, log
+}
+
+func TestAControllerWithoutItsKubeconfigNamesTheFile(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "missing")
+	cmd := exec.CommandContext(t.Context(), env.BuildController(t))
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+missing)
+	out, err := cmd.CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "no kubeconfig found: looked for "+missing) {
+		t.Errorf("error %v, says %s", err, out)
+	}
+}

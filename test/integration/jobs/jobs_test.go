@@ -1,0 +1,227 @@
+// Package jobs tests what must work on every supported version of Kubernetes, with the
+// controller's own program. `make compat` runs it on the oldest version, on 1.35 and on the
+// newest.
+package jobs
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/gate"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+)
+
+const patience = 2 * time.Minute
+
+var (
+	testEnv *env.Env
+	admin   client.WithWatch
+)
+
+func TestMain(m *testing.M) {
+	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error {
+		testEnv, admin = e, e.Client()
+		e.StopGate() // the controller serves it in this test
+		return nil
+	}, env.Pods))
+}
+
+func TestJobsTakeTurnsAndARevokedOneRunsAgain(t *testing.T) {
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	ns := testEnv.Namespace(t)
+	invariants.Enforce(t, admin, ns)
+	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
+	if first := jobOn(t, ns, "first", "sleep", "1000"); !ptr.Deref(first.Spec.Suspend, false) {
+		t.Error("a Job with a lock was created, and is not suspended")
+	}
+	one := tokenOf(t, untilJob(t, ns, "first", runs))
+	jobOn(t, ns, "second", "true")
+	l := until(t, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+
+	must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
+		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
+	two := tokenOf(t, untilJob(t, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 }))
+	three := tokenOf(t, untilJob(t, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) != one }))
+	if one >= two || two >= three {
+		t.Errorf("the tokens are %d, %d, %d", one, two, three)
+	}
+}
+
+func TestAJobThatGivesUpWaitingFailsWithoutAPod(t *testing.T) {
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	ns := testEnv.Namespace(t)
+	invariants.Enforce(t, admin, ns)
+	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
+	jobOn(t, ns, "holder", "sleep", "1000")
+	untilJob(t, ns, "holder", runs)
+	for reason, asks := range map[string][2]string{
+		v1alpha1.ReasonLockHeld:    {v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld},
+		v1alpha1.ReasonWaitTimeout: {v1alpha1.WaitTimeoutAnnotation, "1s"},
+	} {
+		j := newJob(ns, strings.ToLower(reason), "true")
+		j.Annotations[asks[0]] = asks[1]
+		must(t, admin.Create(t.Context(), j))
+		failed := untilJob(t, ns, j.Name, func(j *batchv1.Job) bool {
+			return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed && c.Reason == reason })
+		})
+		if failed.Status.Failed > 0 || failed.Status.Active > 0 || failed.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != "" {
+			t.Errorf("%s has had a pod, or the lock: %+v", j.Name, failed.Status)
+		}
+	}
+}
+
+func TestAJobWhoseWorkIsDoneSucceedsWithoutAPod(t *testing.T) {
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	ns := testEnv.Namespace(t)
+	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5}}))
+	for i, name := range []string{"first", "second"} {
+		j := newJob(ns, name, "true")
+		j.Annotations[v1alpha1.OnceAnnotation] = "schema-42"
+		must(t, admin.Create(t.Context(), j))
+		ended := untilJob(t, ns, name, func(j *batchv1.Job) bool {
+			return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobComplete })
+		})
+		if pods := 1 - i; int(ended.Status.Succeeded) != pods {
+			t.Errorf("%s has had %d pods that succeeded, want %d", name, ended.Status.Succeeded, pods)
+		}
+	}
+}
+
+func TestAJobFindsWhatItGotOfEachKindOfLock(t *testing.T) {
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	ns, shared := testEnv.Namespace(t), testEnv.Namespace(t)
+	for in, specs := range map[string]map[string]v1alpha1.DistLockSpec{
+		ns:     {"phones": {Slots: []string{"pixel"}}, "disk": {}, "network": {}, "orders": {PerKey: true}},
+		shared: {"ledger": {AllowedNamespaces: []string{ns}}},
+	} {
+		for name, spec := range specs {
+			must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: in, Name: name}, Spec: spec}))
+		}
+	}
+	for lock, slot := range map[string]string{"phones": "pixel", "disk,network": "", "orders.4711": "", shared + "/ledger": ""} {
+		j := newJob(ns, "job-"+strings.NewReplacer(",", "-", "/", "-").Replace(lock), "sh", "-c",
+			fmt.Sprintf(`[ "$DISTLOCK_NAME $DISTLOCK_SLOT" = "%s %s" ] && [ "$DISTLOCK_FENCING_TOKEN" -gt 0 ]`, lock, slot))
+		j.Annotations[v1alpha1.LockAnnotation], j.Spec.BackoffLimit = lock, ptr.To[int32](0)
+		must(t, admin.Create(t.Context(), j))
+		ended := untilJob(t, ns, j.Name, func(j *batchv1.Job) bool { return j.Status.Succeeded+j.Status.Failed > 0 })
+		if ended.Status.Succeeded != 1 {
+			t.Errorf("%s: the pod did not find what it got: %+v", lock, ended.Status)
+		}
+	}
+}
+
+// Somebody has applied config/default to an older Kubernetes, which refuses a part of it.
+func TestWhoInstalledTheWrongFolderIsToldWhichToTake(t *testing.T) {
+	older, err := testEnv.NeedsWebhook()
+	must(t, err)
+	if !older {
+		t.Skip("SKIPPED: both folders work on this Kubernetes")
+	}
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	_, err = testEnv.Kubectl(t.Context(), "delete", "mutatingwebhookconfiguration", gate.Name)
+	must(t, err)
+	until(t, v1alpha1.ControllerNamespace, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+		return strings.Contains(e.Note, "apply config/older, not config/default")
+	})
+	must(t, testEnv.Install(t.Context(), env.Root(t)))
+	must(t, testEnv.AwaitGate(t.Context()))
+	// After the folder is applied again, the gate still works, because the manifests don't
+	// say which certificates to trust.
+	must(t, testEnv.Install(t.Context(), env.Root(t)))
+	jobOn(t, testEnv.Namespace(t), "job", "true")
+}
+
+// If there is trouble with the controller, people want to pause their CronJobs.
+func TestACronJobCanBePausedWhileNoControllerRuns(t *testing.T) {
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	ns := testEnv.Namespace(t)
+	cron := &batchv1.CronJob{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "cron", Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
+		Spec:       batchv1.CronJobSpec{Schedule: "0 0 1 1 *", JobTemplate: batchv1.JobTemplateSpec{Spec: newJob(ns, "job", "true").Spec}},
+	}
+	must(t, admin.Create(t.Context(), cron))
+	_, err := testEnv.Kubectl(t.Context(), "delete", "pods", "--all", "-n", v1alpha1.ControllerNamespace)
+	must(t, err)
+	must(t, admin.Patch(t.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"suspend": true}}`))))
+}
+
+func runs(j *batchv1.Job) bool { return !ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 1 }
+
+func tokenOf(t *testing.T, j *batchv1.Job) int64 {
+	t.Helper()
+	token, err := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+	must(t, err)
+	return token
+}
+
+func jobOn(t *testing.T, ns, name string, command ...string) *batchv1.Job {
+	t.Helper()
+	j := newJob(ns, name, command...)
+	must(t, admin.Create(t.Context(), j))
+	return j
+}
+
+func newJob(ns, name string, command ...string) *batchv1.Job {
+	return &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
+		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
+			RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: ptr.To[int64](1),
+			Containers: []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
+		}}},
+	}
+}
+
+func untilJob(t *testing.T, ns, name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
+	t.Helper()
+	return until(t, ns, &batchv1.JobList{}, func(j *batchv1.Job) bool { return j.Name == name && wanted(j) })
+}
+
+// until watches the objects of a kind in a namespace until one is as wanted.
+func until[T client.Object](t *testing.T, ns string, list client.ObjectList, wanted func(T) bool) T {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	w, err := admin.Watch(ctx, list, client.InNamespace(ns))
+	must(t, err)
+	defer w.Stop()
+	var last T
+	for e := range w.ResultChan() {
+		if now, ok := e.Object.(T); ok && e.Type != watch.Deleted {
+			if last = now; wanted(now) {
+				return now
+			}
+		}
+	}
+	t.Fatalf("none was ever as wanted; last seen: %+v", last)
+	return last
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

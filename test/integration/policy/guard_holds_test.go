@@ -1,0 +1,374 @@
+package policy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	authenticationv1 "k8s.io/api/authentication/v1"
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// caller is a pod, or a service account outside of one, that may hold locks.
+type caller struct {
+	client.Client
+	config *rest.Config
+	pod    *corev1.Pod
+}
+
+func guardedNamespace(t *testing.T) string {
+	t.Helper()
+	ns := &corev1.Namespace{}
+	ns.GenerateName, ns.Labels = "guarded-", map[string]string{v1alpha1.GuardHoldsLabel: "true"}
+	must(t, admin.Create(t.Context(), ns))
+	return ns.Name
+}
+
+// newCaller returns a caller whose service account has these ClusterRoles in its namespace.
+// The token is bound to a pod, which never runs, if the caller has a name.
+func newCaller(t *testing.T, namespace, name string, roles ...string) *caller {
+	t.Helper()
+	installRoles(t)
+	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, GenerateName: "caller-"}}
+	must(t, admin.Create(t.Context(), account))
+	for _, role := range slices.Backward(roles) { // they take effect in this order, and the first of the roles is waited for
+		must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, GenerateName: "caller-"},
+			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role},
+			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: namespace, Name: account.Name}},
+		}))
+	}
+	c, request := &caller{pod: &corev1.Pod{}}, &authenticationv1.TokenRequest{}
+	if name != "" {
+		c.pod.Namespace, c.pod.Name = namespace, name
+		c.pod.Spec = corev1.PodSpec{
+			ServiceAccountName: account.Name, SchedulerName: "none",
+			Containers: []corev1.Container{{Name: "main", Image: "example.com/main"}},
+		}
+		must(t, eventually(t.Context(), func(ctx context.Context) error { return client.IgnoreAlreadyExists(admin.Create(ctx, c.pod)) }))
+		request.Spec.BoundObjectRef = &authenticationv1.BoundObjectReference{APIVersion: "v1", Kind: "Pod", Name: name, UID: c.pod.UID}
+	}
+	must(t, admin.SubResource("token").Create(t.Context(), account, request))
+	c.config = rest.AnonymousClientConfig(adminConfig)
+	c.config.BearerToken = request.Status.Token
+	var err error
+	c.Client, err = client.New(c.config, client.Options{Scheme: env.Scheme()})
+	must(t, err)
+	must(t, eventually(t.Context(), func(ctx context.Context) error {
+		return c.List(ctx, &v1alpha1.LockClaimList{}, client.InNamespace(namespace))
+	}))
+	return c
+}
+
+func installRoles(t *testing.T) {
+	t.Helper()
+	roles, err := manifests("../../../config/rbac/users.yaml")
+	must(t, err)
+	for _, role := range roles {
+		must(t, admin.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(role), client.FieldOwner("policy-tests")))
+	}
+}
+
+// Roles of callers.
+const (
+	holder     = "distlock-holder-role"
+	overseeing = "distlock-overseer-role"
+)
+
+func (c *caller) ref() *v1alpha1.ObjectRef {
+	return &v1alpha1.ObjectRef{APIVersion: "v1", Kind: "Pod", Name: c.pod.Name, UID: c.pod.UID}
+}
+
+// owner is the owner of a hold that package lock takes without waiting.
+func (c *caller) owner() string { return "pod/" + c.pod.Name + "/" + string(c.pod.UID) + "/1" }
+
+func (c *caller) request(mode v1alpha1.Mode) v1alpha1.Waiter {
+	return v1alpha1.Waiter{Owner: c.owner(), Mode: mode, Permits: 1, LeaseDurationSeconds: new(int32(15)), Ref: c.ref()}
+}
+
+// claim is what the queue has of a claim of the caller.
+func (c *caller) claim(name string, mode v1alpha1.Mode) v1alpha1.Waiter {
+	uid := types.UID("uid-of-" + name)
+	return v1alpha1.Waiter{
+		Owner: protocol.ClaimOwner(uid), Mode: mode, Permits: 1, LeaseDurationSeconds: new(int32(15)),
+		Client: string(c.pod.UID) + "1", Ref: protocol.ClaimRef(name+"-"+string(c.pod.UID), uid),
+	}
+}
+
+// stored returns a lock with this spec, which these requests hold, and for which others wait.
+func stored(t *testing.T, namespace string, spec v1alpha1.DistLockSpec, holders, queue []v1alpha1.Waiter) *v1alpha1.DistLock {
+	t.Helper()
+	lock := &v1alpha1.DistLock{Spec: spec}
+	lock.Namespace, lock.GenerateName = namespace, "lock-"
+	must(t, admin.Create(t.Context(), lock))
+	state, err := protocol.StateOf(lock)
+	must(t, err)
+	for _, r := range holders {
+		state, err = state.Grant(r, time.Now())
+		must(t, err)
+	}
+	lock.Status = state.Status
+	lock.Status.Queue, lock.Status.Waiting = queue, int32(len(queue))
+	must(t, admin.Status().Update(t.Context(), lock))
+	return lock
+}
+
+// write is what somebody writes into the status of a lock.
+type write func(*v1alpha1.DistLock)
+
+// try has a caller write a lock's status, as a dry run.
+func try(t *testing.T, c client.Client, lock *v1alpha1.DistLock, f write) error {
+	t.Helper()
+	lock = lock.DeepCopy()
+	f(lock)
+	return c.Status().Update(t.Context(), lock, client.DryRunAll)
+}
+
+// by makes a write of what the protocol does.
+func by(t *testing.T, f func(protocol.State) (protocol.State, error)) write {
+	t.Helper()
+	return func(l *v1alpha1.DistLock) {
+		s, err := protocol.StateOf(l)
+		must(t, err)
+		s, err = f(s)
+		must(t, err)
+		l.Status = s.Status
+	}
+}
+
+const (
+	holdersRule = "status.holders: in this namespace, only the holder ends"
+	takeRule    = "status.holders: in this namespace, a pod takes a lock only for itself"
+	orderRule   = "status.holders: others in status.queue come first"
+	queueRule   = "status.queue: others leave it only"
+	tokenRule   = "status.fencingToken: must be the next token"
+	closeRule   = "status.closedSeconds: you close the lock only"
+	closedRule  = "status.holders: the lock is closed for a while"
+	doneRule    = "status.done: you add your work only"
+	slotsRule   = "status.slots: others keep theirs"
+	clientRule  = "status.lastClient: must be"
+	refRule     = "status.holders: a hold keeps its ref"
+)
+
+func release(c *caller, l *v1alpha1.DistLock) func(protocol.State) (protocol.State, error) {
+	return func(s protocol.State) (protocol.State, error) {
+		return s.Release(c.owner(), l.Status.FencingToken, 0, time.Now())
+	}
+}
+
+func TestOnlyTheHolderEndsItsHold(t *testing.T) {
+	ns := guardedNamespace(t)
+	me, other, third := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder), newCaller(t, ns, "third", holder)
+	overseer := newCaller(t, ns, "overseer", holder, overseeing)
+	shared, exclusive := v1alpha1.Shared, v1alpha1.Exclusive
+	spec := v1alpha1.DistLockSpec{Capacity: new(int32(3)), MinHoldSeconds: 5, LockDelaySeconds: 3, Remember: 2}
+	// Both hold the lock. A third one and I wait to have it alone.
+	held := stored(t, ns, spec, []v1alpha1.Waiter{other.request(shared), me.request(shared)},
+		[]v1alpha1.Waiter{third.claim("a", exclusive), me.claim("b", exclusive), third.claim("c", shared)})
+	theirs := stored(t, ns, spec, []v1alpha1.Waiter{other.request(exclusive)}, nil)
+	mine := stored(t, ns, v1alpha1.DistLockSpec{Remember: 2}, []v1alpha1.Waiter{me.request(exclusive)},
+		[]v1alpha1.Waiter{third.claim("a", exclusive), third.claim("c", exclusive)})
+	free := stored(t, ns, v1alpha1.DistLockSpec{}, nil, nil)
+	greedy := third.claim("a", shared)
+	greedy.Permits = 4
+	many := stored(t, ns, v1alpha1.DistLockSpec{Capacity: new(int32(3))}, []v1alpha1.Waiter{me.request(exclusive)},
+		[]v1alpha1.Waiter{greedy, third.claim("b", shared)})
+	closed := stored(t, ns, spec, nil, nil)
+	closed.Status.ClosedSeconds = 5
+	must(t, admin.Status().Update(t.Context(), closed))
+	grant := func(r v1alpha1.Waiter) func(protocol.State) (protocol.State, error) {
+		return func(s protocol.State) (protocol.State, error) { return s.Grant(r, time.Now()) }
+	}
+	for _, r := range []struct {
+		name string
+		lock *v1alpha1.DistLock
+		do   write
+		want string
+	}{
+		{"ends another's hold", theirs, func(l *v1alpha1.DistLock) { l.Status.Holders = nil }, holdersRule},
+		{"ends one of two", held, func(l *v1alpha1.DistLock) { l.Status.Holders = l.Status.Holders[1:] }, holdersRule},
+		{"renews another's hold", theirs, by(t, func(s protocol.State) (protocol.State, error) {
+			return s.Renew(other.owner(), theirs.Status.FencingToken, time.Now().Add(time.Hour))
+		}), holdersRule},
+		{"revokes another's hold", held, by(t, func(s protocol.State) (protocol.State, error) { return s.Revoke(other.owner(), time.Now()) }), holdersRule},
+		{"takes another's hold over", theirs, by(t, func(s protocol.State) (protocol.State, error) {
+			s.Status.Holders = nil
+			return s.Grant(me.request(exclusive), time.Now())
+		}), holdersRule},
+		{"makes another's hold its own", theirs, func(l *v1alpha1.DistLock) { l.Status.Holders[0].Ref = me.ref() }, holdersRule},
+		{"makes its hold another's", held, func(l *v1alpha1.DistLock) { l.Status.Holders[1].Ref = other.ref() }, refRule},
+		{"takes a lock for somebody who does not wait", free, by(t, grant(other.request(exclusive))), takeRule},
+		{"takes a lock under the name of a claim", free, by(t, grant(v1alpha1.Waiter{Owner: "claim/x", Mode: exclusive, Permits: 1, Ref: me.ref()})), takeRule},
+		{"grants a waiter a revoked hold", mine, func(l *v1alpha1.DistLock) {
+			by(t, release(me, l))(l)
+			l.Status.Holders[0].RevokeTime = new(metav1.NowMicro())
+		}, takeRule},
+		{"grants a waiter another lease", mine, func(l *v1alpha1.DistLock) {
+			by(t, release(me, l))(l)
+			l.Status.Holders[0].LeaseDurationSeconds = new(int32(3600))
+		}, takeRule},
+		{"goes before those who wait", mine, func(l *v1alpha1.DistLock) {
+			queue := l.Status.Queue
+			l.Status.Holders, l.Status.Queue = nil, nil
+			by(t, grant(v1alpha1.Waiter{Owner: me.owner() + "2", Mode: exclusive, Permits: 1, Ref: me.ref()}))(l)
+			l.Status.Queue = queue
+		}, orderRule},
+		{"lets the second go before the first", mine, func(l *v1alpha1.DistLock) {
+			l.Status.Holders = nil
+			by(t, grant(l.Status.Queue[1]))(l)
+		}, orderRule},
+		{"takes another off the queue", held, by(t, func(s protocol.State) (protocol.State, error) { return s.Leave(third.claim("a", shared).Owner), nil }), queueRule},
+		{"changes the order of the queue", held, func(l *v1alpha1.DistLock) { slices.Reverse(l.Status.Queue) }, queueRule},
+		{"joins the queue by itself", held, func(l *v1alpha1.DistLock) { l.Status.Queue = append(l.Status.Queue, me.claim("d", shared)) }, queueRule},
+		{"uses up the tokens", held, func(l *v1alpha1.DistLock) { l.Status.FencingToken = v1alpha1.MaxToken }, tokenRule},
+		{"closes the lock of another", theirs, func(l *v1alpha1.DistLock) { l.Status.ClosedSeconds = 5 }, closeRule},
+		{"closes the lock for too long", held, func(l *v1alpha1.DistLock) {
+			by(t, release(me, l))(l)
+			l.Status.ClosedSeconds = 6
+		}, closeRule},
+		{"opens a closed lock", closed, func(l *v1alpha1.DistLock) { l.Status.ClosedSeconds = 0 }, closeRule},
+		{"takes a closed lock", closed, func(l *v1alpha1.DistLock) {
+			l.Status.ClosedSeconds = 0
+			by(t, grant(me.request(shared)))(l)
+			l.Status.ClosedSeconds = 5
+		}, closedRule},
+		{"marks work as done while it goes on", held, func(l *v1alpha1.DistLock) { l.Status.Done = []string{"w"} }, doneRule},
+		{"marks more than its own work as done", mine, func(l *v1alpha1.DistLock) {
+			by(t, release(me, l))(l)
+			l.Status.Done = []string{"w", "v"}
+		}, doneRule},
+		{"names another's client", free, by(t, grant(v1alpha1.Waiter{
+			Owner: me.owner(), Mode: exclusive, Permits: 1, Ref: me.ref(), Client: third.claim("a", shared).Client,
+		})), clientRule},
+
+		{"renews its own", held, by(t, func(s protocol.State) (protocol.State, error) {
+			return s.Renew(me.owner(), held.Status.FencingToken, time.Now().Add(time.Hour))
+		}), ""},
+		{"revokes its own", held, by(t, func(s protocol.State) (protocol.State, error) { return s.Revoke(me.owner(), time.Now()) }), ""},
+		{"releases early, and closes the lock", held, by(t, release(me, held)), ""},
+		{"releases, and hands over to the queue", mine, by(t, release(me, mine)), ""},
+		{"says with the release that its work is done", mine, by(t, func(s protocol.State) (protocol.State, error) {
+			s, err := release(me, mine)(s)
+			return s.Remember("w"), err
+		}), ""},
+		{"leaves the queue", held, by(t, func(s protocol.State) (protocol.State, error) { return s.Leave(me.claim("b", shared).Owner), nil }), ""},
+		{"takes a free lock", free, by(t, grant(me.request(exclusive))), ""},
+		{"takes a free lock as from another namespace", free, by(t, grant(v1alpha1.Waiter{Owner: me.owner(), Mode: exclusive, Permits: 1})), ""},
+		{"passes over a waiter for too many permits", many, by(t, release(me, many)), ""},
+	} {
+		t.Run(r.name, func(t *testing.T) {
+			expect(t, try(t, me, r.lock, r.do), r.want)
+			expect(t, try(t, overseer, r.lock, r.do), "")
+		})
+	}
+}
+
+func TestOthersKeepTheirSlots(t *testing.T) {
+	ns := guardedNamespace(t)
+	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
+	spec := v1alpha1.DistLockSpec{Slots: []string{"a", "b", "c"}}
+	lock := stored(t, ns, spec, []v1alpha1.Waiter{other.request(v1alpha1.Shared), me.request(v1alpha1.Shared)}, nil)
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Slots[0].Name = "c" }), slotsRule)
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Slots[0].Owner = me.owner() }), slotsRule)
+	another := me.request(v1alpha1.Shared)
+	another.Owner += "2"
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) {
+		by(t, func(s protocol.State) (protocol.State, error) { return s.Grant(another, time.Now()) })(l)
+		l.Status.Slots[2].Name = "d"
+	}), slotsRule)
+	expect(t, try(t, me, lock, by(t, func(s protocol.State) (protocol.State, error) { return s.Grant(another, time.Now()) })), "")
+	expect(t, try(t, me, lock, by(t, release(me, lock))), "")
+}
+
+func TestOutsideOfAGuardedNamespaceNothingIsRefused(t *testing.T) {
+	ns := newNamespace(t)
+	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
+	lock := stored(t, ns, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{other.request(v1alpha1.Exclusive)}, nil)
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Holders = nil }), "")
+	expect(t, me.Create(t.Context(), newClaim(ns, "any", nil)), "")
+	expect(t, other.Delete(t.Context(), newClaim(ns, "any", nil)), "")
+}
+
+func newClaim(namespace, name string, lease *int32) *v1alpha1.LockClaim {
+	return &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
+		Spec:       v1alpha1.LockClaimSpec{LockName: "lock", LeaseDurationSeconds: lease},
+	}
+}
+
+func TestAPodMakesAndDeletesOnlyItsOwnClaims(t *testing.T) {
+	ns := guardedNamespace(t)
+	me, other, person := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder), newCaller(t, ns, "", holder)
+	const nameRule, leaseRule = "metadata.name: in this namespace, a pod makes and deletes only its own LockClaims", "spec.leaseDurationSeconds: in this namespace"
+	uid := string(me.pod.UID)
+	expect(t, me.Create(t.Context(), newClaim(ns, "any", nil)), nameRule)
+	expect(t, other.Create(t.Context(), newClaim(ns, "a-"+uid, nil)), nameRule)
+	foreign := newClaim(ns, "a-"+uid, nil)
+	foreign.Spec.Client = string(other.pod.UID) + "1"
+	expect(t, me.Create(t.Context(), foreign), "spec.client: in this namespace")
+	expect(t, me.Create(t.Context(), newClaim(ns, "a-"+uid, new(int32(15)))), "")
+	expect(t, me.Create(t.Context(), newClaim(ns, "b-"+uid, nil)), "")
+	expect(t, other.Delete(t.Context(), newClaim(ns, "a-"+uid, nil)), nameRule)
+	expect(t, me.Delete(t.Context(), newClaim(ns, "a-"+uid, nil)), "")
+	expect(t, person.Create(t.Context(), newClaim(ns, "any", new(int32(15)))), leaseRule)
+	expect(t, person.Create(t.Context(), newClaim(ns, "any", nil)), "")
+	expect(t, me.Delete(t.Context(), newClaim(ns, "any", nil)), nameRule)
+	expect(t, person.Delete(t.Context(), newClaim(ns, "b-"+uid, nil)), "")
+	expect(t, newCaller(t, ns, "overseer", holder, overseeing).Create(t.Context(), newClaim(ns, "other", new(int32(15)))), "")
+}
+
+// Outside of a pod, nobody has a hold of their own.
+func TestFromOutsideOfAPodALockIsTakenByAClaim(t *testing.T) {
+	ns := guardedNamespace(t)
+	person := newCaller(t, ns, "", holder)
+	lock := stored(t, ns, v1alpha1.DistLockSpec{}, nil, nil)
+	for _, ref := range []*v1alpha1.ObjectRef{nil, {APIVersion: "v1", Kind: "Pod", Name: "any"}} {
+		r := v1alpha1.Waiter{Owner: "client/ada//1", Mode: v1alpha1.Exclusive, Permits: 1, LeaseDurationSeconds: new(int32(15)), Ref: ref}
+		expect(t, try(t, person, lock, by(t, func(s protocol.State) (protocol.State, error) { return s.Grant(r, time.Now()) })), takeRule)
+	}
+}
+
+// The API server refuses a write if the policy costs too much. This lock is as full as it can
+// be.
+func TestALockWithAllItsHoldersIsGuarded(t *testing.T) {
+	ns := guardedNamespace(t)
+	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
+	for name, owner := range map[string]*caller{"others": other, "its own": me} {
+		t.Run(name, func(t *testing.T) {
+			var names []string
+			holders := []v1alpha1.Waiter{me.request(v1alpha1.Shared)}
+			for i := range v1alpha1.MaxHolders {
+				names = append(names, fmt.Sprint("slot-", i))
+				r := owner.request(v1alpha1.Shared)
+				r.Owner += fmt.Sprint("-", i)
+				holders = append(holders, r)
+			}
+			queue := make([]v1alpha1.Waiter, 0, v1alpha1.MaxQueue)
+			for i := range v1alpha1.MaxQueue {
+				queue = append(queue, other.claim(fmt.Sprint(i), v1alpha1.Shared))
+			}
+			lock := stored(t, ns, v1alpha1.DistLockSpec{Slots: names, Remember: 100}, holders[:v1alpha1.MaxHolders], queue)
+			for what, do := range map[string]write{
+				"renews": by(t, func(s protocol.State) (protocol.State, error) {
+					return s.Renew(me.owner(), lock.Status.FencingToken, time.Now())
+				}),
+				"hands over": by(t, release(me, lock)),
+			} {
+				if err := try(t, me, lock, do); err != nil {
+					t.Errorf("%s: %v", what, err)
+				}
+			}
+		})
+	}
+}

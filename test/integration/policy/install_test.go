@@ -1,0 +1,213 @@
+package policy
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// byWebhook: Kubernetes has no mutating policies, so the controller serves the gate as a
+// webhook.
+var byWebhook bool
+
+const (
+	policyFolder = "../../../config/policy"
+	crdFolder    = "../../../config/crd/bases"
+)
+
+// install applies the policies in the worst order: the last of the kustomization first,
+// each binding before its policy, and the CRDs at the end. If the gate is a webhook, its
+// configuration comes before all others. install returns when everything is in effect.
+func install(ctx context.Context) error {
+	var err error
+	if byWebhook, err = controlPlane.NeedsWebhook(); err != nil {
+		return err
+	}
+	if byWebhook {
+		tree, err := assets.Root()
+		if err != nil {
+			return err
+		}
+		if err := controlPlane.Install(ctx, tree); err != nil {
+			return err
+		}
+		_, err = env.ServeGate(ctx, controlPlane) // this runs until the process ends
+		return err
+	}
+	files, err := policyFiles()
+	if err != nil {
+		return err
+	}
+	slices.Reverse(files)
+	crds, err := filepath.Glob(filepath.Join(crdFolder, "*.yaml"))
+	if err != nil {
+		return err
+	}
+	for _, file := range append(files, crds...) {
+		objects, err := manifests(file)
+		if err != nil {
+			return err
+		}
+		slices.Reverse(objects)
+		for _, o := range objects {
+			if err := admin.Apply(ctx, client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("policy-tests")); err != nil {
+				return fmt.Errorf("%s: %w", file, err)
+			}
+		}
+	}
+	if err := controlPlane.AwaitPolicies(ctx); err != nil {
+		return err
+	}
+	return eventually(ctx, func(ctx context.Context) error { return admin.List(ctx, &v1alpha1.DistLockList{}) })
+}
+
+// policyFiles returns the files that config/policy/kustomization.yaml names.
+func policyFiles() ([]string, error) {
+	raw, err := os.ReadFile(filepath.Join(policyFolder, "kustomization.yaml"))
+	if err != nil {
+		return nil, err
+	}
+	var kustomization struct {
+		Resources []string `json:"resources"`
+	}
+	if err := yaml.Unmarshal(raw, &kustomization); err != nil {
+		return nil, err
+	}
+	files := kustomization.Resources
+	for i, f := range files {
+		files[i] = filepath.Join(policyFolder, f)
+	}
+	return files, nil
+}
+
+func manifests(file string) ([]*unstructured.Unstructured, error) {
+	raw, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	var objects []*unstructured.Unstructured
+	decoder := utilyaml.NewYAMLOrJSONDecoder(bytes.NewReader(raw), 4096)
+	for {
+		o := &unstructured.Unstructured{}
+		if err := decoder.Decode(o); errors.Is(err, io.EOF) {
+			return objects, nil
+		} else if err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		objects = append(objects, o)
+	}
+}
+
+func TestEveryFileIsInTheKustomization(t *testing.T) {
+	listed, err := policyFiles()
+	if err != nil {
+		t.Fatal(err)
+	}
+	found, err := filepath.Glob(filepath.Join(policyFolder, "*.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range found {
+		if filepath.Base(f) != "kustomization.yaml" && !slices.Contains(listed, f) {
+			t.Errorf("%s is not in the kustomization", f)
+		}
+	}
+}
+
+// harmless has the policies that guard nothing. If one of them is missing, another one
+// refuses the same, or it makes no difference.
+var harmless = []string{"distlock-keep-jobs", "distlock-warn-jobs"}
+
+func failurePolicyOf(policy string) admissionregistrationv1.FailurePolicyType {
+	if slices.Contains(harmless, policy) {
+		return admissionregistrationv1.Ignore
+	}
+	return admissionregistrationv1.Fail
+}
+
+// The policies compile even if everything else is missing: they have no parameters. And
+// they fail closed.
+func TestEveryPolicyStandsAloneAndFailsClosed(t *testing.T) {
+	var mutating admissionregistrationv1.MutatingAdmissionPolicyList
+	var validating admissionregistrationv1.ValidatingAdmissionPolicyList
+	must(t, admin.List(t.Context(), &validating))
+	if !byWebhook {
+		must(t, admin.List(t.Context(), &mutating))
+	}
+	for _, p := range mutating.Items {
+		if p.Spec.ParamKind != nil || *p.Spec.FailurePolicy != failurePolicyOf(p.Name) || p.Spec.ReinvocationPolicy != admissionregistrationv1.IfNeededReinvocationPolicy {
+			t.Errorf("%s: has parameters, may be ignored or is not invoked again", p.Name)
+		}
+		binding := &admissionregistrationv1.MutatingAdmissionPolicyBinding{}
+		if err := admin.Get(t.Context(), client.ObjectKeyFromObject(&p), binding); err != nil || binding.Spec.PolicyName != p.Name {
+			t.Errorf("%s: no binding of its name: %v", p.Name, err)
+		}
+	}
+	for _, p := range validating.Items {
+		if p.Spec.ParamKind != nil || *p.Spec.FailurePolicy != failurePolicyOf(p.Name) {
+			t.Errorf("%s: has parameters or may be ignored", p.Name)
+		}
+		binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}
+		if err := admin.Get(t.Context(), client.ObjectKeyFromObject(&p), binding); err != nil || binding.Spec.PolicyName != p.Name {
+			t.Errorf("%s: no binding of its name: %v", p.Name, err)
+			continue
+		}
+		want := admissionregistrationv1.Deny
+		if strings.HasPrefix(p.Name, "distlock-warn-") {
+			want = admissionregistrationv1.Warn
+		}
+		if !slices.Equal(binding.Spec.ValidationActions, []admissionregistrationv1.ValidationAction{want}) {
+			t.Errorf("%s: validationActions %v, want %s", p.Name, binding.Spec.ValidationActions, want)
+		}
+	}
+	if len(validating.Items) < 10 || len(mutating.Items) < 3 && !byWebhook {
+		t.Errorf("only %d and %d policies", len(mutating.Items), len(validating.Items))
+	}
+}
+
+// kube-controller-manager checks the types in validating policies. It writes what it finds
+// into their status.
+func TestNoPolicyHasExpressionWarnings(t *testing.T) {
+	err := eventually(t.Context(), func(ctx context.Context) error {
+		var policies admissionregistrationv1.ValidatingAdmissionPolicyList
+		if err := admin.List(ctx, &policies); err != nil {
+			return err
+		}
+		for _, p := range policies.Items {
+			if p.Status.TypeChecking == nil || p.Status.ObservedGeneration != p.Generation {
+				return fmt.Errorf("%s: types not checked yet", p.Name)
+			}
+			for _, w := range p.Status.TypeChecking.ExpressionWarnings {
+				t.Errorf("%s: %s: %s", p.Name, w.FieldRef, w.Warning)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestTheSamplesAreAdmitted(t *testing.T) {
+	out, err := controlPlane.Kubectl(t.Context(), "apply", "--server-side", "--dry-run=server", "--namespace", newNamespace(t), "-k", "../../../config/samples")
+	if err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}

@@ -1,0 +1,280 @@
+// Package rbac compares the controller's rights with what it does, according to the API
+// server's audit log.
+package rbac
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	rbacv1 "k8s.io/api/rbac/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+)
+
+// patience is long enough for a second write of a lock's history, a minute after the first.
+const patience = 100 * time.Second
+
+// auditPolicy makes the API server log the controller's requests.
+const auditPolicy = `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": [
+	{"level": "Metadata", "users": ["` + v1alpha1.ControllerUser + `"]}, {"level": "None"}]}`
+
+// The controller does everything that it can do. None of its requests may be refused, and
+// it must have used each of its rights. If the controller gets a new feature, add it to
+// this test.
+func TestTheControllerMayDoWhatItDoesAndNothingElse(t *testing.T) {
+	dir := t.TempDir()
+	policy, log := filepath.Join(dir, "policy"), filepath.Join(dir, "log")
+	must(t, os.WriteFile(policy, []byte(auditPolicy), 0o600))
+	e, err := env.Start(t.Context(), env.Pods, func(o *cluster.Options) {
+		// Without these features, a Job that has run is started again in the same way as
+		// before Kubernetes 1.36.
+		const gates = "--feature-gates=MutableSchedulingDirectivesForSuspendedJobs=false,MutablePodResourcesForSuspendedJobs=false"
+		o.APIServerArgs = []string{"--audit-policy-file=" + policy, "--audit-log-path=" + log, gates}
+		o.ControllerManagerArgs = []string{gates}
+	})
+	must(t, err)
+	t.Cleanup(func() { must(t, e.Stop()) })
+	ns := e.Namespace(t)
+	run := func(script string) { t.Helper(); e.Shell(t, env.Root(t), ns, script) }
+
+	t.Log("what was annotated before the policies were there is taken in")
+	run("kubectl delete -k config/policy")
+	must(t, e.AwaitPolicies(t.Context()))
+	run(apply(lock, cronJob, job("early", "ledger", "sleep 1000")))
+	metrics := startController(t, e)
+	until(t, log, func(used map[string]bool) bool { return used["distlock-manager-role: create events.k8s.io/events"] }) // it has created an event
+	run(`kubectl apply --server-side -k config/policy
+		kubectl wait --for=jsonpath='{.spec.jobTemplate.metadata.annotations}' cronjob/cron --timeout=1m
+		kubectl wait --for=jsonpath='{.metadata.labels.distlock\.dev/gated}'=true job/early --timeout=1m`)
+
+	t.Log("Jobs wait, hold, end, are revoked and deleted; one names a lock that is not there, and one a lock that is made for it")
+	run("kubectl delete job early --wait=false\n" + apply(keyed, job("keyed", "orders.4711", "true"),
+		job("done", "ledger", "true"), job("deleted", "ledger", "sleep 1000"), job("lost", "missing", "true")) + `
+		kubectl wait --for=condition=Complete job/done --timeout=1m
+		kubectl wait --for=jsonpath='{.status.active}'=1 job/deleted --timeout=1m
+		uid=$(kubectl get cronjob cron -o jsonpath='{.metadata.uid}')
+		kubectl create -f - <<END
+		{apiVersion: batch/v1, kind: Job, metadata: {name: skipped, annotations: {distlock.dev/lock: ledger, distlock.dev/if-held: Skip,
+			batch.kubernetes.io/cronjob-scheduled-timestamp: "2026-01-01T00:00:00Z"},
+			ownerReferences: [{apiVersion: batch/v1, kind: CronJob, name: cron, uid: $uid, controller: true}]},
+			spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: example.com/work}]}}}}
+END
+		kubectl wait --for=delete job/skipped --timeout=1m
+		kubectl patch distlock ledger --subresource=status --type=json \
+			-p '[{"op": "add", "path": "/status/holders/0/revokeTime", "value": "2026-01-01T00:00:00.000000Z"}]'`)
+	until(t, log, func(used map[string]bool) bool { return used["distlock-manager-role: patch batch/jobs/status"] }) // it runs again
+	run("kubectl delete job deleted")
+
+	t.Log("claims are granted, deleted, and expire")
+	run(apply(claim("bound", "")) + `
+		kubectl wait --for=condition=Granted lockclaim/bound --timeout=2m
+		kubectl delete lockclaim bound
+		for i in 1 2; do
+		` + apply(claim("leased", ", leaseDurationSeconds: 3")) + `
+		kubectl wait --for=delete lockclaim/leased --timeout=1m
+		done`)
+
+	t.Log("somebody asks for metrics")
+	scrape(t, e, ns, metrics)
+
+	granted := rights(t, e)
+	used := until(t, log, func(used map[string]bool) bool {
+		return !slices.ContainsFunc(granted, func(r string) bool { return !needed(used, r) })
+	})
+	for _, r := range granted {
+		if !needed(used, r) {
+			t.Errorf("never used: %s", r)
+		}
+	}
+	t.Logf("used:\n%s", strings.Join(slices.Sorted(maps.Keys(used)), "\n"))
+}
+
+// until reads the log until the used rights are as wanted, or until it gives up.
+func until(t *testing.T, log string, wanted func(used map[string]bool) bool) (used map[string]bool) {
+	t.Helper()
+	_ = wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+		used = usedRights(t, log)
+		return wanted(used), nil
+	})
+	return used
+}
+
+const (
+	lock    = `{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: ledger}}`
+	keyed   = `{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: orders}, spec: {perKey: true}}`
+	cronJob = `{apiVersion: batch/v1, kind: CronJob, metadata: {name: cron, annotations: {distlock.dev/lock: ledger}},
+		spec: {schedule: "0 0 31 2 *", jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: example.com/work}]}}}}}}`
+)
+
+func job(name, lock, command string) string {
+	return fmt.Sprintf(`{apiVersion: batch/v1, kind: Job, metadata: {name: %s, annotations: {distlock.dev/lock: %s}},
+		spec: {template: {spec: {restartPolicy: Never, terminationGracePeriodSeconds: 1, containers: [{name: main, image: example.com/work, command: [sh, -c, %q]}]}}}}`, name, lock, command)
+}
+
+func claim(name, more string) string {
+	return fmt.Sprintf(`{apiVersion: distlock.dev/v1alpha1, kind: LockClaim, metadata: {name: %s}, spec: {lockName: ledger%s}}`, name, more)
+}
+
+func apply(objects ...string) string {
+	return "kubectl create -f - <<'END'\n" + strings.Join(objects, "\n---\n") + "\nEND\n"
+}
+
+// startController starts the controller with the flags of config/manager, and returns the
+// address of its metrics.
+func startController(t *testing.T, e *env.Env) string {
+	t.Helper()
+	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	must(t, err)
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	must(t, err)
+	must(t, listener.Close())
+	address := listener.Addr().String()
+	cmd := exec.Command(env.BuildController(t), "--leader-elect", "--health-probe-bind-address=0", "--metrics-bind-address="+address)
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	must(t, err)
+	defer func() { _ = log.Close() }() // the process has its own copy
+	cmd.Stdout, cmd.Stderr = log, log
+	p, err := process.Start(cmd)
+	must(t, err)
+	t.Cleanup(func() {
+		p.Stop(10 * time.Second)
+		if text, err := os.ReadFile(log.Name()); t.Failed() {
+			t.Logf("the controller's log (error %v):\n%s", err, text)
+		}
+	})
+	return address
+}
+
+// scrape asks for metrics as somebody who may not read them. So the controller has to ask
+// who this is, and what they may do.
+func scrape(t *testing.T, e *env.Env, ns, address string) {
+	t.Helper()
+	config, err := e.ServiceAccountConfig(t.Context(), ns, "default")
+	must(t, err)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address+"/metrics", http.NoBody)
+	must(t, err)
+	req.Header.Set("Authorization", "Bearer "+config.BearerToken)
+	c := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // the controller has signed its certificate itself
+	resp, err := c.Do(req)
+	must(t, err)
+	must(t, resp.Body.Close())
+	if resp.StatusCode != http.StatusForbidden {
+		t.Errorf("somebody who may not read metrics gets %s", resp.Status)
+	}
+}
+
+// rights returns the rights of the roles that the controller is bound to, each as "ROLE:
+// VERB GROUP/RESOURCE".
+func rights(t *testing.T, e *env.Env) []string {
+	t.Helper()
+	var (
+		bindings        rbacv1.RoleBindingList
+		clusterBindings rbacv1.ClusterRoleBindingList
+		all             []string
+	)
+	must(t, errors.Join(e.Client().List(t.Context(), &bindings), e.Client().List(t.Context(), &clusterBindings)))
+	add := func(role client.Object, rules *[]rbacv1.PolicyRule) {
+		must(t, e.Client().Get(t.Context(), client.ObjectKeyFromObject(role), role))
+		for _, rule := range *rules {
+			for _, group := range rule.APIGroups {
+				for _, resource := range rule.Resources {
+					for _, verb := range rule.Verbs {
+						all = append(all, fmt.Sprintf("%s: %s %s/%s", role.GetName(), verb, group, resource))
+					}
+				}
+			}
+		}
+	}
+	for _, b := range clusterBindings.Items {
+		if isController(b.Subjects) {
+			role := &rbacv1.ClusterRole{}
+			role.Name = b.RoleRef.Name
+			add(role, &role.Rules)
+		}
+	}
+	for _, b := range bindings.Items {
+		if isController(b.Subjects) {
+			role := &rbacv1.Role{}
+			role.Namespace, role.Name = b.Namespace, b.RoleRef.Name
+			add(role, &role.Rules)
+		}
+	}
+	return all
+}
+
+func isController(subjects []rbacv1.Subject) bool {
+	return slices.ContainsFunc(subjects, func(s rbacv1.Subject) bool {
+		return s.Kind == rbacv1.ServiceAccountKind && s.Namespace == v1alpha1.ControllerNamespace && s.Name == v1alpha1.ControllerServiceAccount
+	})
+}
+
+// auditEvent has the parts of a line in the audit log that the test reads.
+type auditEvent struct {
+	Verb, RequestURI string
+	ObjectRef        struct{ Resource, APIGroup, Subresource string }
+	Annotations      map[string]string
+}
+
+var allowedBy = regexp.MustCompile(`of (?:Cluster)?Role "([^"]*)"`)
+
+// usedRights returns the rights that the controller has used, according to the audit log,
+// in the same form. If a request was refused, the test fails.
+func usedRights(t *testing.T, log string) map[string]bool {
+	t.Helper()
+	text, err := os.ReadFile(log)
+	must(t, err)
+	used := map[string]bool{}
+	for line := range bytes.Lines(text) {
+		var e auditEvent
+		if json.Unmarshal(line, &e) != nil {
+			continue // this line is not complete yet
+		}
+		if e.Annotations["authorization.k8s.io/decision"] != "allow" {
+			t.Fatalf("refused: %s %s: %s", e.Verb, e.RequestURI, e.Annotations["authorization.k8s.io/reason"])
+		}
+		resource := e.ObjectRef.Resource
+		if e.ObjectRef.Subresource != "" {
+			resource += "/" + e.ObjectRef.Subresource
+		}
+		if by := allowedBy.FindStringSubmatch(e.Annotations["authorization.k8s.io/reason"]); by != nil {
+			used[fmt.Sprintf("%s: %s %s/%s", by[1], e.Verb, e.ObjectRef.APIGroup, resource)] = true
+		}
+	}
+	return used
+}
+
+// needed reports whether a right was used. The right to watch may also need the right to
+// list: some API servers don't begin a watch with the objects that are there, and are asked
+// for a list first. The controller deletes a lock only when nobody has used it for an hour.
+// TestALockForAKeyIsRemovedWhenNobodyUsesIt in controllers needs that right.
+func needed(used map[string]bool, right string) bool {
+	return used[right] || used[strings.Replace(right, ": list ", ": watch ", 1)] || right == "distlock-manager-role: delete distlock.dev/distlocks"
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

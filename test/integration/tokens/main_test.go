@@ -1,0 +1,138 @@
+// Package tokens tests locks on a cluster whose resourceVersions are the time in
+// nanoseconds, far above 2^53. The tokens are as large there.
+package tokens
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// patience is the longest time that a test waits for anything.
+const patience = 2 * time.Minute
+
+var (
+	testEnv *env.Env
+	admin   client.WithWatch
+)
+
+func TestMain(m *testing.M) {
+	os.Exit(env.Main(m, func(ctx context.Context, e *env.Env) error {
+		testEnv, admin = e, e.Client()
+		tree, err := assets.Root()
+		if err != nil {
+			return err
+		}
+		if _, err := e.Kubectl(ctx, "apply", "--server-side", "-k", filepath.Join(tree, "config", "fence")); err != nil {
+			return err
+		}
+		return e.AwaitPolicies(ctx)
+	}, env.Pods, env.Nanoseconds))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// ledgerIn creates a namespace with a lock. Every stored version there is checked against
+// the rules (package invariants).
+func ledgerIn(t *testing.T) (ns string) {
+	t.Helper()
+	ns = testEnv.Namespace(t)
+	invariants.Enforce(t, admin, ns)
+	must(t, admin.Create(t.Context(), ledger(ns)))
+	return ns
+}
+
+func ledger(ns string) *v1alpha1.DistLock {
+	return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}
+}
+
+func newProgram(t *testing.T, ns string) *lock.Client {
+	t.Helper()
+	c, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns))
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Close(context.WithoutCancel(t.Context()))) })
+	return c
+}
+
+// until watches the objects of a kind in a namespace until one is as wanted.
+func until[T client.Object](t *testing.T, ns string, list client.ObjectList, what string, wanted func(T) bool) T {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	w, err := admin.Watch(ctx, list, client.InNamespace(ns))
+	must(t, err)
+	defer w.Stop()
+	var last T
+	for e := range w.ResultChan() {
+		if now, ok := e.Object.(T); ok && e.Type != watch.Deleted {
+			if last = now; wanted(now) {
+				return now
+			}
+		}
+	}
+	t.Fatalf("none was ever %s; last seen: %+v", what, last)
+	return last
+}
+
+func untilQueued(t *testing.T, ns string, n int) *v1alpha1.DistLock {
+	t.Helper()
+	return until(t, ns, &v1alpha1.DistLockList{}, "a lock for which so many wait", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == n })
+}
+
+func claimOn(t *testing.T, ns, name string) *v1alpha1.LockClaim {
+	t.Helper()
+	c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
+	must(t, admin.Create(t.Context(), c))
+	return c
+}
+
+func untilGranted(t *testing.T, ns, claim string) *v1alpha1.LockClaim {
+	t.Helper()
+	return until(t, ns, &v1alpha1.LockClaimList{}, "granted", func(c *v1alpha1.LockClaim) bool {
+		return c.Name == claim && c.Status.FencingToken != 0
+	})
+}
+
+func jobOn(t *testing.T, ns, name string, command ...string) {
+	t.Helper()
+	must(t, admin.Create(t.Context(), &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
+		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
+			RestartPolicy: corev1.RestartPolicyNever,
+			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
+		}}},
+	}))
+}
+
+// wantRising checks that each token is greater than the one before, and that all are
+// resourceVersions of this cluster.
+func wantRising(t *testing.T, tokens ...int64) {
+	t.Helper()
+	last := int64(cluster.Nanoseconds)
+	for _, token := range tokens {
+		if token <= last || token > cluster.Nanoseconds+1_000_000 {
+			t.Errorf("the tokens are %d", tokens)
+		}
+		last = token
+	}
+}

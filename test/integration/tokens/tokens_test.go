@@ -1,0 +1,199 @@
+package tokens
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/kubernetes"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+func TestALockGoesFromAProgramToAJobToAClaimToAProgram(t *testing.T) {
+	testEnv.RunController(t)
+	ns := ledgerIn(t)
+	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
+	must(t, err)
+	jobOn(t, ns, "job", "sh", "-c", `echo "$DISTLOCK_FENCING_TOKEN"`)
+	untilQueued(t, ns, 1)
+	claim := claimOn(t, ns, "claim")
+	untilQueued(t, ns, 2)
+	last := make(chan int64)
+	go func() {
+		var token int64
+		if err := newProgram(t, ns).Do(t.Context(), "ledger", func(_ context.Context, h *lock.Hold) error {
+			token = h.Token()
+			return nil
+		}); err != nil {
+			t.Error(err)
+		}
+		last <- token
+	}()
+	untilQueued(t, ns, 3)
+
+	must(t, first.Release(t.Context()))
+	granted := untilGranted(t, ns, claim.Name)
+	must(t, admin.Delete(t.Context(), claim))
+	wantRising(t, first.Token(), tokenInJob(t, ns), granted.Status.FencingToken, <-last)
+}
+
+// tokenInJob returns the token that the container of the only Job found in its environment.
+func tokenInJob(t *testing.T, ns string) int64 {
+	t.Helper()
+	pods := &corev1.PodList{}
+	must(t, admin.List(t.Context(), pods, client.InNamespace(ns)))
+	if len(pods.Items) != 1 {
+		t.Fatalf("there are %d pods", len(pods.Items))
+	}
+	said, err := os.ReadFile(testEnv.Pods.LogFile(&pods.Items[0], "main"))
+	must(t, err)
+	token, err := strconv.ParseInt(strings.TrimSpace(string(said)), 10, 64)
+	must(t, err)
+	return token
+}
+
+func TestTokensRiseWhenTheLockIsDeletedAndMadeAnew(t *testing.T) {
+	ns := ledgerIn(t)
+	program := newProgram(t, ns)
+	var tokens []int64
+	for range 3 {
+		for range 2 {
+			must(t, program.Do(t.Context(), "ledger", func(_ context.Context, h *lock.Hold) error {
+				tokens = append(tokens, h.Token())
+				return nil
+			}))
+		}
+		must(t, admin.Delete(t.Context(), ledger(ns)))
+		must(t, admin.Create(t.Context(), ledger(ns)))
+	}
+	wantRising(t, tokens...)
+}
+
+// If a program reads two tokens as doubles, and one is greater by one, they are the same
+// number.
+func TestAnObjectRefusesTheTokenJustBelow(t *testing.T) {
+	ns := ledgerIn(t)
+	clientset, err := kubernetes.NewForConfig(testEnv.Config())
+	must(t, err)
+	reports := clientset.CoreV1().ConfigMaps(ns)
+	_, err = reports.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
+		Name: "report", Labels: map[string]string{v1alpha1.FencedLabel: "true"},
+	}}, metav1.CreateOptions{})
+	must(t, err)
+	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
+	must(t, err)
+	write := func(token int64) error {
+		_, err := fence.Update(t.Context(), reports, "report", token, func(*corev1.ConfigMap) error { return nil })
+		return err
+	}
+	must(t, write(h.Token()))
+	must(t, write(h.Token()))
+	if err := write(h.Token() - 1); !errors.Is(err, fence.ErrStaleToken) {
+		t.Errorf("the writer lets a stale token pass: %v", err)
+	}
+	patch := fmt.Sprintf(`{"metadata":{"annotations":{%q:"%d"}}}`, v1alpha1.FenceAnnotation, h.Token()-1)
+	if _, err := reports.Patch(t.Context(), "report", types.MergePatchType, []byte(patch), metav1.PatchOptions{}); !apierrors.IsForbidden(err) {
+		t.Errorf("the API server lets a stale token pass: %v", err)
+	}
+	must(t, write(h.Token()+1))
+}
+
+// An old version of DistLock doesn't know tokens above 2^53. So it releases the lock, and
+// grants it to nobody.
+func TestTheControllerGrantsWhatAnOlderProgramReleases(t *testing.T) {
+	testEnv.RunController(t)
+	ns := ledgerIn(t)
+	l := ledger(ns)
+	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), l))
+	s, err := protocol.StateOf(l)
+	must(t, err)
+	s, err = s.Grant(protocol.NewWaiter(l.Spec, "older", nil, nil, new(int32(60)), nil), time.Now())
+	must(t, err)
+	l.Status = s.Status
+	must(t, admin.Status().Update(t.Context(), l))
+	claimOn(t, ns, "next")
+	l = untilQueued(t, ns, 1)
+	token := l.Status.Holders[0].FencingToken
+	l.Status.Holders = nil
+	must(t, admin.Status().Update(t.Context(), l))
+	wantRising(t, token, untilGranted(t, ns, "next").Status.FencingToken)
+}
+
+// This happens after a downgrade, or before the CRDs are upgraded.
+func TestTheCRDsOfAnOlderVersionRenewHoldsAndGrantNone(t *testing.T) {
+	ns := testEnv.Namespace(t)
+	invariants.EnforceWhileCRDsChange(t, admin, ns)
+	must(t, admin.Create(t.Context(), ledger(ns)))
+	holder, other := newProgram(t, ns), newProgram(t, ns)
+	other2 := ledger(ns)
+	other2.Name = "reports"
+	must(t, admin.Create(t.Context(), other2))
+	h, err := holder.Acquire(t.Context(), "ledger", lock.Lease(6*time.Second))
+	must(t, err)
+
+	before := greatestToken(t, "9007199254740991")
+	t.Cleanup(func() { greatestToken(t, before) })
+	err = tryUntil(t, other, func(err error) bool { return err != nil })
+	if !strings.Contains(err.Error(), "apply config/crd") {
+		t.Errorf("a grant is refused with: %v", err)
+	}
+	held := until(t, ns, &v1alpha1.DistLockList{}, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	until(t, ns, &v1alpha1.DistLockList{}, "renewed", func(l *v1alpha1.DistLock) bool {
+		return l.Name == held.Name && l.ResourceVersion != held.ResourceVersion
+	})
+	must(t, h.Check(t.Context()))
+	must(t, h.Release(t.Context()))
+	greatestToken(t, before)
+	must(t, tryUntil(t, other, func(err error) bool { return err == nil }))
+}
+
+// tryUntil takes and releases the lock reports until the result is as wanted. A changed
+// schema takes effect a moment after it is stored.
+func tryUntil(t *testing.T, c *lock.Client, wanted func(error) bool) (last error) {
+	t.Helper()
+	if err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		h, err := c.TryAcquire(ctx, "reports")
+		if err == nil {
+			err = h.Release(ctx)
+		}
+		last = err
+		return wanted(err), nil
+	}); err != nil {
+		t.Fatalf("%v; the last try: %v", err, last)
+	}
+	return last
+}
+
+// greatestToken changes the greatest token that a lock's CRD allows, and returns what it
+// was.
+func greatestToken(t *testing.T, bound string) (before string) {
+	t.Helper()
+	const status = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/"
+	ctx := context.WithoutCancel(t.Context())
+	out, err := testEnv.Kubectl(ctx, "get", "crd", "distlocks.distlock.dev", "-o",
+		"jsonpath={.spec.versions[0].schema.openAPIV3Schema.properties.status.properties.fencingToken.maximum}")
+	must(t, err)
+	var patch []string
+	for _, path := range []string{"fencingToken", "holders/items/properties/fencingToken"} {
+		patch = append(patch, fmt.Sprintf(`{"op":"replace","path":"%s%s/maximum","value":%s}`, status, path, bound))
+	}
+	_, err = testEnv.Kubectl(ctx, "patch", "crd", "distlocks.distlock.dev", "--type=json", "-p", "["+strings.Join(patch, ",")+"]")
+	must(t, err)
+	return string(out)
+}

@@ -1,0 +1,153 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+)
+
+// other is a lock that has a server of its own. Like etcd here, each server writes to a
+// file, and doesn't wait for the disk.
+type other struct {
+	name, label string
+	command     func(folder string, port int) (*exec.Cmd, error)
+	join        func(ctx context.Context, address string) (turn, error)
+}
+
+// others has the servers to compare with. They are installed, or hack/rivals.sh has
+// unpacked them.
+var others = []other{
+	{"redis", "Redis, by redsync", redisServer, newRedisTurn},
+	{"zookeeper", "ZooKeeper, by go-zookeeper", zooKeeperServer, newZooKeeperTurn},
+}
+
+// errNotHere means that a program is neither installed nor unpacked.
+var errNotHere = errors.New("not here")
+
+// startServers starts the others that are on this machine. They end with the control plane.
+func (s *stage) startServers(ctx context.Context) error {
+	s.servers = map[string]string{}
+	ports, err := cluster.FreePorts(ctx, len(others))
+	if err != nil {
+		return err
+	}
+	for i, o := range others {
+		folder := filepath.Join(s.Dir(), o.name)
+		if err := os.MkdirAll(folder, 0o755); err != nil {
+			return err
+		}
+		cmd, err := o.command(folder, ports[i])
+		if errors.Is(err, errNotHere) {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("starting %s: %w", o.label, err)
+		}
+		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[i]))
+		if err := s.startServer(ctx, cmd, folder, address); err != nil { // the others can be measured without it
+			_, _ = fmt.Fprintf(os.Stderr, "bench: %s did not start: %v\n", o.label, err)
+			continue
+		}
+		s.servers[o.name] = address
+	}
+	return nil
+}
+
+// startServer starts a server, and returns when it accepts connections.
+func (s *stage) startServer(ctx context.Context, cmd *exec.Cmd, folder, address string) error {
+	log, err := os.Create(filepath.Join(folder, "log"))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }()
+	cmd.Dir, cmd.Stdout, cmd.Stderr = folder, log, log
+	p, err := process.Start(cmd)
+	if err != nil {
+		return err
+	}
+	s.processes = append(s.processes, p)
+	err = wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, networkOf(address), address)
+		if err != nil {
+			return false, nil //nolint:nilerr // not yet
+		}
+		return true, conn.Close()
+	})
+	if err != nil {
+		return fmt.Errorf("%w; its log is %s", err, log.Name())
+	}
+	return nil
+}
+
+// networkOf is the network of an address: a path is that of a Unix socket.
+func networkOf(address string) string {
+	if filepath.IsAbs(address) {
+		return "unix"
+	}
+	return "tcp"
+}
+
+func redisServer(_ string, port int) (*exec.Cmd, error) {
+	const program, libraries = "usr/bin/redis-server", "usr/lib/*-linux-gnu"
+	root, err := rootOf(program)
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.Command(filepath.Join(root, program), //nolint:noctx // package process ends it
+		"--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--save", "", "--appendonly", "yes", "--appendfsync", "no")
+	found, _ := filepath.Glob(filepath.Join(root, libraries))
+	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+strings.Join(found, ":"))
+	return cmd, nil
+}
+
+// zooKeeperServer returns the command of a ZooKeeper server. It needs an installed Java,
+// because Debian's doesn't run unpacked.
+func zooKeeperServer(folder string, port int) (*exec.Cmd, error) {
+	const jars = "usr/share/java"
+	root, err := rootOf(jars + "/zookeeper.jar")
+	if err != nil {
+		return nil, err
+	}
+	java, err := exec.LookPath("java")
+	if err != nil {
+		return nil, errNotHere
+	}
+	var classes []string
+	for _, jar := range []string{"zookeeper", "zookeeper-jute", "netty-all", "metrics-core", "snappy-java", "slf4j-api", "slf4j-simple"} {
+		for _, in := range []string{root, "/"} { // Debian's packages that were installed have not been unpacked again
+			classes = append(classes, filepath.Join(in, jars, jar+".jar"))
+		}
+	}
+	config := filepath.Join(folder, "zoo.cfg")
+	text := fmt.Sprintf("dataDir=%s\nclientPortAddress=127.0.0.1\nclientPort=%d\nadmin.enableServer=false\n", filepath.Join(folder, "data"), port)
+	return exec.Command(java, "-Dzookeeper.forceSync=no", "-cp", strings.Join(classes, ":"), //nolint:noctx // package process ends it
+		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config), os.WriteFile(config, []byte(text), 0o644)
+}
+
+// rootOf returns the folder below which a file was installed: the system's root, or the
+// folder into which packages were unpacked.
+func rootOf(file string) (string, error) {
+	tree, err := assets.Root()
+	if err != nil {
+		return "", err
+	}
+	for _, root := range []string{"/", filepath.Join(tree, "bin", "rivals")} {
+		if _, err := os.Stat(filepath.Join(root, file)); err == nil {
+			return root, nil
+		}
+	}
+	return "", errNotHere
+}

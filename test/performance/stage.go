@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+)
+
+const (
+	// program is the controller's file name, which is also its name in its requests.
+	program = "manager"
+	// grace is how long the controller has to stop in order.
+	grace = 10 * time.Second
+)
+
+// stage is a control plane on which DistLock is installed and its controller runs, with a
+// namespace for the measurements.
+type stage struct {
+	*env.Env
+	controller *process.Process
+	namespace  string
+	servers    map[string]string // addresses of the servers to compare with; nil: not started
+	processes  []*process.Process
+}
+
+func newStage(ctx context.Context, dir string) (*stage, error) {
+	folder, err := assets.Ensure(ctx, assets.Options{Log: os.Stderr})
+	if err != nil {
+		return nil, err
+	}
+	s := &stage{}
+	if s.Env, err = env.Start(ctx, func(o *cluster.Options) {
+		o.Dir, o.Assets, o.Log = dir, folder, os.Stderr
+		o.APIServerArgs = append(o.APIServerArgs, requestLogArgs...)
+	}); err != nil {
+		return nil, err
+	}
+	if err := s.setUp(ctx); err != nil {
+		return nil, errors.Join(err, s.stop())
+	}
+	return s, nil
+}
+
+func (s *stage) setUp(ctx context.Context) (err error) {
+	if s.namespace, err = s.newNamespace(ctx, "bench"); err != nil {
+		return err
+	}
+	if err := build(ctx, ".", s.controllerPath()); err != nil {
+		return err
+	}
+	return s.startController(ctx)
+}
+
+// build builds a program of this repository into a file, as a release has it.
+func build(ctx context.Context, program, file string) error {
+	tree, err := assets.Root()
+	if err != nil {
+		return err
+	}
+	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", file, program)
+	build.Dir, build.Env = tree, append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		return fmt.Errorf("building %s: %w\n%s", program, err, out)
+	}
+	return nil
+}
+
+// startController starts the controller with the flags of config/manager. It doesn't wait:
+// the measurements show whether it works.
+func (s *stage) startController(ctx context.Context) error {
+	kubeconfig, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	if err != nil {
+		return err
+	}
+	log, err := os.OpenFile(s.controllerLog(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }()
+	cmd := exec.Command(s.controllerPath(), "--leader-elect", "--health-probe-bind-address=0") //nolint:noctx // package process ends it
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
+	cmd.Stdout, cmd.Stderr = log, log
+	s.controller, err = process.Start(cmd)
+	return err
+}
+
+// restartController replaces the controller's process by a new one.
+func (s *stage) restartController(ctx context.Context) error {
+	s.controller.Stop(grace)
+	return s.startController(ctx)
+}
+
+func (s *stage) stop() error {
+	if s.controller != nil {
+		s.controller.Stop(grace)
+	}
+	for _, p := range s.processes {
+		p.Stop(grace)
+	}
+	return s.Stop()
+}
+
+func (s *stage) controllerPath() string { return filepath.Join(s.Dir(), program) }
+
+func (s *stage) controllerLog() string { return filepath.Join(s.Dir(), "logs", program+".log") }
+
+// controllerLogTail returns the last ten lines of the controller's log.
+func (s *stage) controllerLogTail() string {
+	content, err := os.ReadFile(s.controllerLog())
+	if err != nil {
+		return err.Error()
+	}
+	lines := strings.Split(strings.TrimSpace(string(content)), "\n")
+	return strings.Join(lines[max(0, len(lines)-10):], "\n")
+}

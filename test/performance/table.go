@@ -1,0 +1,95 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+)
+
+// table is a table for people. The first column is text, and the others are numbers.
+type table struct {
+	name string // the name of its place in the docs
+	page string // in the folder docs; empty: performance.md
+	head []string
+	rows [][]string
+}
+
+// labelWidth is the width of the first column, which is aligned to the left.
+const labelWidth = 70
+
+func (r report) print(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
+	_, _ = fmt.Fprintln(w, r.facts())
+	for _, t := range r.tables() {
+		_, _ = fmt.Fprintln(w)
+		for _, row := range append([][]string{t.head}, t.rows...) {
+			_, _ = fmt.Fprintf(w, "%-*s\t%s\t\n", labelWidth, row[0], strings.Join(row[1:], "\t"))
+		}
+	}
+	return w.Flush()
+}
+
+// markdown returns the table as Markdown.
+func (t table) markdown() string {
+	var b strings.Builder
+	line := func(cells []string) { _, _ = fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | ")) }
+	line(t.head)
+	_, _ = fmt.Fprintf(&b, "|---|%s\n", strings.Repeat("--:|", len(t.head)-1))
+	for _, row := range t.rows {
+		line(row)
+	}
+	return b.String()
+}
+
+// document writes the tables into their places in the docs, and the plots beside them.
+func (r report) document() error {
+	tree, err := assets.Root()
+	if err != nil {
+		return err
+	}
+	docs := filepath.Join(tree, "docs")
+	if err := putInto(filepath.Join(docs, "performance.md"), "machine", r.facts()+"\n"); err != nil {
+		return err
+	}
+	for _, t := range r.tables() {
+		if err := putInto(filepath.Join(docs, cmp.Or(t.page, "performance.md")), t.name, t.markdown()); err != nil {
+			return err
+		}
+	}
+	for _, g := range r.growths {
+		if err := g.plot(filepath.Join(docs, "performance", g.name+".svg")); err != nil {
+			return fmt.Errorf("plotting %s: %w", g.name, err)
+		}
+	}
+	return nil
+}
+
+// putInto replaces the text between the marks of a place in a file.
+func putInto(file, place, content string) error {
+	before, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	after, err := put(string(before), place, content)
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	return os.WriteFile(file, []byte(after), 0o644)
+}
+
+// put replaces the text between the marks of a place.
+func put(text, place, content string) (string, error) {
+	begin, end := fmt.Sprintf("<!-- measured: %s -->\n", place), "<!-- end -->"
+	before, rest, ok := strings.Cut(text, begin)
+	_, after, ended := strings.Cut(rest, end)
+	if !ok || !ended {
+		return "", fmt.Errorf("the page has no place for %q", place)
+	}
+	return before + begin + "\n" + content + "\n" + end + after, nil
+}
