@@ -69,6 +69,12 @@ func inOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
 	return ordered
 }
 
+// BlocksLaterRequests reports whether a request stays in the queue unless it is granted now.
+func (s State) BlocksLaterRequests(r Request) bool {
+	_, holds := s.Hold(r.Owner)
+	return !holds && !r.Barred && !r.GivesUp && !s.HasDone(r.Once) && !s.NeverFits(r.Waiter)
+}
+
 func boolToInt(b bool) int {
 	if b {
 		return 1

@@ -77,15 +77,12 @@ func (r *Reader) gatherRequests(ctx context.Context, g *Facts) error {
 	if err := rs.addHoldersAndQueue(ctx); err != nil {
 		return err
 	}
-	if err := rs.addFirstWaiting(ctx); err != nil {
-		return err
-	}
 	for _, a := range r.Contenders.NeedingCheck(g.Key) {
 		if _, err := rs.requestOf(ctx, a); err != nil {
 			return err
 		}
 	}
-	for _, add := range []func(context.Context) error{rs.addAside, rs.addAtHub, rs.addGivingUp, rs.addAnswers} {
+	for _, add := range []func(context.Context) error{rs.addAside, rs.addAtHub, rs.addGivingUp, rs.addQueueHead, rs.addAnswers} {
 		if err := add(ctx); err != nil {
 			return err
 		}
@@ -126,6 +123,18 @@ func (rs *requestMaker) addHoldersAndQueue(ctx context.Context) error {
 	return nil
 }
 
+// addQueueHead adds the waiters that no other request may overtake (rule: order), so it must
+// be the last step that adds requests. Watch events arrive during a reconcile. Only a pass
+// that adds nothing is certain to have seen every waiter that arrived before the others.
+func (rs *requestMaker) addQueueHead(ctx context.Context) error {
+	for {
+		before := len(rs.made)
+		if err := rs.addFirstWaiting(ctx); err != nil || len(rs.made) == before {
+			return err
+		}
+	}
+}
+
 // addFirstWaiting makes the requests of those that wait, in their order. It stops when
 // nobody further back could be granted the lock now or get a place in the stored queue.
 // Nobody behind an Exclusive request can be granted the lock.
@@ -144,10 +153,7 @@ func (rs *requestMaker) addFirstWaiting(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if request == nil || request.Barred || rs.g.State.NeverFits(request.Waiter) {
-				continue
-			}
-			if _, holds := rs.g.State.Hold(request.Owner); holds {
+			if request == nil || !rs.g.State.BlocksLaterRequests(*request) {
 				continue
 			}
 			wanted++
