@@ -1,6 +1,5 @@
-// Command cmd prints the folder with the programs of the control plane or, with -node, of a
-// real node. If there is none, it creates it: see package assets. This is the only line on
-// standard output. The progress goes to standard error.
+// Command assets prints the directory of the control plane binaries, and installs them
+// first if necessary. Progress goes to standard error.
 package main
 
 import (
@@ -15,10 +14,13 @@ import (
 )
 
 func main() {
-	from := flag.String("from", string(assets.FromAnywhere),
-		`where to take what is not cached: "download" for releases, "modules" to build, "anywhere" for the first that works`)
+	options := assets.Options{Log: os.Stderr}
+	flag.Func("from", "source of binaries that are not cached: download, conda-forge or modules (default: all, in this order)", func(source string) error {
+		options.From = append(options.From, assets.Source(source))
+		return nil
+	})
 	node := flag.Bool("node", false, "kubelet and kube-scheduler instead of the control plane")
-	kubernetes := flag.String("kubernetes", "", `minor version of the control plane, such as "1.32"; the newest where it is empty`)
+	flag.StringVar(&options.Kubernetes, "kubernetes", "", `minor version such as "1.32", or "newest" (default: the newest that is prebuilt)`)
 	flag.Parse()
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "assets: unexpected argument %q\n", flag.Arg(0))
@@ -30,7 +32,7 @@ func main() {
 	if *node {
 		ensure = assets.EnsureNode
 	}
-	folder, err := ensure(ctx, assets.Options{From: assets.Source(*from), Log: os.Stderr, Kubernetes: *kubernetes})
+	folder, err := ensure(ctx, options)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "assets:", err)
 		os.Exit(1) //nolint:gocritic // exitAfterDefer: the process ends here, and its signal handler with it

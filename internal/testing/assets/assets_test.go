@@ -3,6 +3,7 @@ package assets
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,11 +20,19 @@ func fakeFolder(t *testing.T, version string, names ...string) string {
 	dir := t.TempDir()
 	for _, name := range names {
 		script := "#!/bin/sh\necho Kubernetes " + version + "\n"
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(script), 0o755); err != nil {
-			t.Fatal(err)
+		if name == "etcd" {
+			script = "#!/bin/sh\necho etcd Version: 3.6.0\n"
 		}
+		writeScript(t, filepath.Join(dir, name), script)
 	}
 	return dir
+}
+
+func writeScript(t *testing.T, path, script string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestKubebuilderAssetsIsUsedWhenComplete(t *testing.T) {
@@ -52,8 +61,11 @@ func TestKubebuilderAssetsWithoutControllerManagerIsPassedOver(t *testing.T) {
 }
 
 func TestMistakesInTheEnvironmentAreErrorsThatSayWhatToDo(t *testing.T) {
+	oldEtcd := fakeFolder(t, "v1.34.3", Names...)
+	writeScript(t, filepath.Join(oldEtcd, "etcd"), "#!/bin/sh\necho etcd Version: 3.4.16\n")
 	for _, test := range []struct{ name, variable, value, want string }{
-		{"no such folder", "KUBEBUILDER_ASSETS", "/no/such/folder", "is not a folder"},
+		{"no such folder", "KUBEBUILDER_ASSETS", "/no/such/folder", "is not a directory"},
+		{"old etcd", "KUBEBUILDER_ASSETS", oldEtcd, "etcd is version 3.4.16; DistLock needs 3.5.13 or newer"},
 		{"too old", "KUBEBUILDER_ASSETS", fakeFolder(t, "v1.31.9", Names...), "needs 1.32.0 or newer"},
 		{"relative cache", "DISTLOCK_CACHE", "cache", "must be an absolute path"},
 	} {
@@ -68,20 +80,19 @@ func TestMistakesInTheEnvironmentAreErrorsThatSayWhatToDo(t *testing.T) {
 }
 
 func TestAVersionThatIsNotHereIsNamedWithThoseThatAre(t *testing.T) {
-	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.31"}); err == nil || !strings.Contains(err.Error(), `"1.31" here: take 1.32 or 1.35`) {
+	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.31"}); err == nil || !strings.Contains(err.Error(), `"1.31": set KUBERNETES to one of 1.32, 1.33, 1.34, 1.35, newest`) {
 		t.Errorf("got error %v", err)
 	}
 }
 
-// Each version has its own module file, and a folder of its own.
 func TestAnOlderControlPlaneHasAFolderOfItsOwn(t *testing.T) {
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	for _, minor := range []string{"1.32", "1.35"} {
-		what, err := controlPlaneOf(minor)
+	for _, minor := range []string{"1.32", "1.33", "1.34", "1.35"} {
+		what, err := candidates(minor)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := openCache(what)
+		c, err := openCache(what[0])
 		if err != nil || !strings.HasPrefix(filepath.Base(c.folder()), "v"+minor+".") {
 			t.Errorf("%s: folder %v, error %v", minor, c, err)
 		}
@@ -91,7 +102,7 @@ func TestAnOlderControlPlaneHasAFolderOfItsOwn(t *testing.T) {
 func TestWithoutACacheFindSaysHowToFillIt(t *testing.T) {
 	t.Setenv("KUBEBUILDER_ASSETS", "")
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	if _, err := Find(t.Context()); err != ErrNone { //nolint:errorlint // returned as it is
+	if _, err := Find(t.Context()); !errors.Is(err, ErrNone) || !strings.Contains(err.Error(), "make assets") {
 		t.Errorf("got error %v, want ErrNone", err)
 	}
 }
@@ -151,7 +162,7 @@ func TestANodesProgramsAreDownloadedWhereReleasesCanBeReached(t *testing.T) {
 	releases = server.URL
 	t.Cleanup(func() { releases = before })
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	folder, err := EnsureNode(t.Context(), Options{From: FromDownload})
+	folder, err := EnsureNode(t.Context(), Options{From: []Source{FromDownload}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +214,7 @@ func TestAFailedRunLeavesNothingBehind(t *testing.T) {
 	if err := os.MkdirAll(filepath.Dir(c.folder()), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.fill(t.Context(), Options{From: FromModules, Log: io.Discard}); err == nil {
+	if err := c.fill(t.Context(), FromModules, io.Discard); err == nil {
 		t.Error("building nothing succeeded")
 	}
 	if left, _ := filepath.Glob(c.folder() + "*"); left != nil {
@@ -245,11 +256,11 @@ func TestAMachineWithoutReleasesGoesOnToBuild(t *testing.T) {
 	c := testCache(t)
 	c.source = t.TempDir()
 	var log strings.Builder
-	err := c.obtain(t.Context(), t.TempDir(), Options{From: FromAnywhere, Log: &log})
+	_, err := install(t.Context(), Options{From: sources, Log: &log}, []*cache{c})
 	if err == nil || !strings.Contains(err.Error(), "go list of the control plane") {
 		t.Errorf("got error %v, want one from the build", err)
 	}
-	if !strings.Contains(log.String(), "from Go modules instead") {
+	if !strings.Contains(log.String(), "source download is unavailable") {
 		t.Errorf("the log does not say so: %q", log.String())
 	}
 }
@@ -273,17 +284,16 @@ func TestABuildDoesNotMeetWhatADownloadLeft(t *testing.T) {
 
 	c := testCache(t)
 	c.what, c.source = node, t.TempDir()
-	part := t.TempDir()
-	if err := c.obtain(t.Context(), part, Options{From: FromAnywhere, Log: io.Discard}); err == nil || !strings.Contains(err.Error(), "go list of the node") {
+	if _, err := install(t.Context(), Options{From: sources, Log: io.Discard}, []*cache{c}); err == nil || !strings.Contains(err.Error(), "go list of the node") {
 		t.Errorf("got error %v, want one from the build", err)
 	}
-	if left, _ := filepath.Glob(part + "/*"); left != nil {
-		t.Errorf("the build began with %v", left)
+	if left, _ := filepath.Glob(c.folder() + "*/*"); left != nil {
+		t.Errorf("the download left %v", left)
 	}
 }
 
 func TestAnUnknownSourceIsNamed(t *testing.T) {
-	err := testCache(t).obtain(t.Context(), t.TempDir(), Options{From: "moon", Log: io.Discard})
+	_, err := EnsureNode(t.Context(), Options{From: []Source{"moon"}})
 	if err == nil || !strings.Contains(err.Error(), `"moon"`) {
 		t.Errorf("got error %v", err)
 	}
@@ -293,7 +303,7 @@ func TestACancelledRunDoesNotGoOnToBuild(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var log strings.Builder
-	if err := testCache(t).obtain(ctx, t.TempDir(), Options{Log: &log}); err == nil {
+	if _, err := install(ctx, Options{From: sources, Log: &log}, []*cache{testCache(t)}); err == nil {
 		t.Error("no error")
 	}
 	if strings.Contains(log.String(), "building") {

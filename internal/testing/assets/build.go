@@ -14,34 +14,28 @@ import (
 	"time"
 )
 
-// build compiles the programs into the folder part. Those that run for long are one binary,
-// to which links with their names lead. Without a build cache, this takes minutes: 13 for
-// the control plane on two cores.
+// build compiles the programs into part. The servers share one binary, which each name links to.
 func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
-	if err := c.borrow(ctx, part, log); err != nil {
+	if err := borrow(ctx, part, log, controlPlane, c.what.borrowed); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(log, "assets: building %s of Kubernetes %s from Go modules: once, some minutes\n", strings.Join(c.what.names, ", "), c.version)
+	_, _ = fmt.Fprintf(log, "assets: building %s from Go modules; the result is cached\n", strings.Join(c.what.names, ", "))
 	p := &progress{log: log, begun: time.Now()}
-	pkg := c.what.pkg
-	if c.what.modfile != "" {
-		pkg = "." // it has a module of its own
-	}
-	listed, err := c.run(ctx, p, "list", "-modfile="+c.modfile, "-deps", pkg)
+	listed, err := c.run(ctx, p, "list", "-buildvcs=false", "-deps", c.what.pkg)
 	if err != nil {
 		return err
 	}
 	p.total = bytes.Count(listed, []byte("\n"))
 	compile := func(binary, pkg string) error {
-		_, err := c.run(ctx, p, "build", "-modfile="+c.modfile, "-v", "-trimpath", "-buildvcs=false", "-ldflags", c.ldflags(), "-o", filepath.Join(part, binary), pkg)
+		_, err := c.run(ctx, p, "build", "-v", "-trimpath", "-buildvcs=false", "-ldflags", c.ldflags(), "-o", filepath.Join(part, binary), pkg)
 		return err
 	}
-	if err := compile(c.what.folder(), pkg); err != nil {
+	if err := compile(c.what.folder(), c.what.pkg); err != nil {
 		return err
 	}
 	for _, name := range c.what.names {
 		switch {
-		case slices.Contains(c.what.borrowed, name):
+		case name == c.what.folder(), slices.Contains(c.what.borrowed, name):
 			continue
 		case slices.Contains(c.what.apart, name):
 			err = compile(name, "k8s.io/kubernetes/cmd/"+name)
@@ -55,17 +49,21 @@ func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
 	return nil
 }
 
-// borrow puts links to programs of the newest control plane into part.
-func (c *cache) borrow(ctx context.Context, part string, log io.Writer) error {
-	if len(c.what.borrowed) == 0 {
+// borrow links programs of another set into part. The links are hard, so the cache can be moved.
+func borrow(ctx context.Context, part string, log io.Writer, from programs, names []string) error {
+	if len(names) == 0 {
 		return nil
 	}
-	newest, err := ensure(ctx, controlPlane, Options{Log: log})
+	dir, err := ensure(ctx, Options{Log: log}, from)
 	if err != nil {
 		return err
 	}
-	for _, name := range c.what.borrowed {
-		if err := os.Symlink(filepath.Join(newest, name), filepath.Join(part, name)); err != nil {
+	for _, name := range names {
+		program, err := filepath.EvalSymlinks(filepath.Join(dir, name))
+		if err != nil {
+			return err
+		}
+		if err := os.Link(program, filepath.Join(part, name)); err != nil {
 			return err
 		}
 	}

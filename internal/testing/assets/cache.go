@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 
@@ -26,7 +25,6 @@ type cache struct {
 	root    string // DISTLOCK_CACHE
 	tree    string // the top of this source tree
 	source  string // the folder of the module that is built
-	modfile string // the module file in source
 	version string // of Kubernetes, such as v1.37.2
 	digest  string // of what they are built from
 }
@@ -41,24 +39,24 @@ func openCache(what programs) (*cache, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &cache{what: what, root: root, tree: tree, source: filepath.Join(tree, "hack", "controlplane"), modfile: "go.mod"}
-	program := filepath.Join(what.pkg, "main.go")
-	if what.modfile != "" {
-		c.source, c.modfile, program = filepath.Join(c.source, what.pkg), what.modfile, "main.go"
+	c := &cache{what: what, root: root, tree: tree, source: filepath.Join(tree, "hack", "controlplane", what.module)}
+	if what.module == "" {
+		c.version, c.digest = what.conda, "prebuilt"
+		return c, nil
 	}
 	digest := sha256.New()
-	for _, name := range []string{c.modfile, strings.TrimSuffix(c.modfile, ".mod") + ".sum", program} {
+	for _, name := range []string{"go.mod", "go.sum", filepath.Join(what.pkg, "main.go")} {
 		content, err := os.ReadFile(filepath.Join(c.source, name))
 		if err != nil {
 			return nil, fmt.Errorf("reading what the %s is built from: %w", what.name, err)
 		}
 		digest.Write(content)
-		if name == c.modfile {
+		if name == "go.mod" {
 			c.version = kubernetesVersion(content)
 		}
 	}
 	if c.version == "" {
-		return nil, fmt.Errorf("%s requires no k8s.io/kubernetes", filepath.Join(c.source, c.modfile))
+		return nil, fmt.Errorf("%s requires no k8s.io/kubernetes", filepath.Join(c.source, "go.mod"))
 	}
 	c.digest = hex.EncodeToString(digest.Sum(nil))[:8]
 	return c, nil
@@ -123,7 +121,7 @@ func (c *cache) folder() string {
 // when the process ends, even if it is killed.
 func (c *cache) lock(ctx context.Context, log io.Writer) (unlock func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(c.folder()), 0o755); err != nil {
-		return nil, fmt.Errorf("making the cache: %w", err)
+		return nil, fmt.Errorf("creating the cache: %w; set DISTLOCK_CACHE to a writable directory", err)
 	}
 	file, err := os.OpenFile(c.folder()+".lock", os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
@@ -136,7 +134,7 @@ func (c *cache) lock(ctx context.Context, log io.Writer) (unlock func(), err err
 			return true, err
 		}
 		if !told {
-			_, _ = fmt.Fprintln(log, "assets: another run is making the "+c.what.name+"; waiting for it")
+			_, _ = fmt.Fprintln(log, "assets: waiting for another process to install the "+c.what.name)
 			told = true
 		}
 		return false, nil
@@ -148,8 +146,26 @@ func (c *cache) lock(ctx context.Context, log io.Writer) (unlock func(), err err
 	return func() { _ = file.Close() }, nil
 }
 
-// fill creates the folder. Call it only while the folder is locked.
-func (c *cache) fill(ctx context.Context, o Options) error {
+func (c *cache) complete() bool { return c.what.missing(c.folder()) == nil }
+
+// originFile records the versions and the source of a directory's programs.
+const originFile = "origin"
+
+// use reports the versions and the source of a complete directory, and returns its path.
+func (c *cache) use(log io.Writer) string {
+	origin, err := os.ReadFile(filepath.Join(c.folder(), originFile))
+	if err != nil {
+		origin = []byte(c.version)
+	}
+	_, _ = fmt.Fprintf(log, "assets: using %s, cached in %s\n", origin, c.folder())
+	return c.folder()
+}
+
+// fill installs the programs, unless another process has done so. The caller holds the lock.
+func (c *cache) fill(ctx context.Context, from Source, log io.Writer) error {
+	if c.complete() {
+		return nil
+	}
 	parts, err := filepath.Glob(c.folder() + ".part-*")
 	if err != nil {
 		return err
@@ -159,49 +175,43 @@ func (c *cache) fill(ctx context.Context, o Options) error {
 	}
 	part, err := os.MkdirTemp(filepath.Dir(c.folder()), filepath.Base(c.folder())+".part-")
 	if err != nil {
-		return fmt.Errorf("making the cache: %w", err)
+		return fmt.Errorf("creating the cache: %w; set DISTLOCK_CACHE to a writable directory", err)
 	}
 	defer func() { _ = os.RemoveAll(part) }()
 
 	begun := time.Now()
-	if err := c.obtain(ctx, part, o); err != nil {
+	if err := c.installer(from)(ctx, part, log); err != nil {
 		return err
 	}
 	if missing := c.what.missing(part); missing != nil {
 		return fmt.Errorf("the %s came without %v", c.what.name, missing)
 	}
-	if _, err := c.what.version(ctx, part); err != nil {
+	versions, err := c.what.check(ctx, part)
+	if err != nil {
 		return err
 	}
-	if err := os.Chmod(part, 0o755); err != nil {
+	origin := fmt.Appendf(nil, "%s (source: %s)", versions, from)
+	if err := errors.Join(os.WriteFile(filepath.Join(part, originFile), origin, 0o644), os.Chmod(part, 0o755)); err != nil {
 		return err
 	}
 	_ = os.RemoveAll(c.folder()) // if this is there, somebody has removed a part of it by hand
 	if err := os.Rename(part, c.folder()); err != nil {
 		return fmt.Errorf("moving the %s into the cache: %w", c.what.name, err)
 	}
-	_, _ = fmt.Fprintf(o.Log, "assets: %s ready after %s\n", c.what.name, time.Since(begun).Round(time.Second))
+	_, _ = fmt.Fprintf(log, "assets: %s ready after %s\n", c.what.name, time.Since(begun).Round(time.Second))
 	return nil
 }
 
-// obtain puts the programs into part.
-func (c *cache) obtain(ctx context.Context, part string, o Options) error {
-	switch o.From {
-	case FromModules:
-		return c.build(ctx, part, o.Log)
-	case FromDownload:
-		return c.download(ctx, part, o.Log)
-	case FromAnywhere, "":
-		err := c.download(ctx, part, o.Log)
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
-		_, _ = fmt.Fprintf(o.Log, "assets: no release downloads: %v\nassets: building the %s from Go modules instead\n", err, c.what.name)
-		if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil { // the download may have stopped half way
-			return err
-		}
-		return c.build(ctx, part, o.Log)
-	default:
-		return fmt.Errorf("unknown source %q: it must be %s, %s or %s", o.From, FromAnywhere, FromDownload, FromModules)
+// installer returns the function that installs the programs from a source into a directory,
+// or nil if the source does not provide them.
+func (c *cache) installer(from Source) func(ctx context.Context, part string, log io.Writer) error {
+	switch {
+	case from == FromDownload && len(c.what.released) > 0:
+		return c.download
+	case from == FromConda && c.what.conda != "":
+		return c.fromConda
+	case from == FromModules && c.what.module != "":
+		return c.build
 	}
+	return nil
 }

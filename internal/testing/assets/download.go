@@ -53,7 +53,7 @@ func (c *cache) download(ctx context.Context, part string, log io.Writer) error 
 		}
 		// setup-envtest may provide an older patch release than the one in go.mod. Then
 		// take all programs of that version.
-		version, err := c.what.version(ctx, part)
+		version, err := versionOf(ctx, filepath.Join(part, "kube-apiserver"))
 		if err != nil {
 			return err
 		}

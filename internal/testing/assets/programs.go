@@ -1,0 +1,140 @@
+package assets
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/version"
+)
+
+// Names lists the programs of a control plane.
+var Names = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kubectl"}
+
+// programs is a set of programs that is installed into one directory.
+type programs struct {
+	name     string
+	names    []string
+	checked  []string // programs whose version is checked
+	released []string // programs downloaded individually; the others come with envtest
+
+	conda string // the pinned version on conda-forge; empty if there is none
+
+	module   string   // the module below hack/controlplane that pins and builds them; empty if there is none
+	pkg      string   // their package in that module
+	borrowed []string // programs that a source build takes from the newest control plane
+	apart    []string // short-lived programs, built as separate binaries to start faster
+}
+
+var (
+	controlPlane = programs{
+		name: "control plane", names: Names, checked: []string{"kube-apiserver", "etcd"}, released: []string{"kube-controller-manager"},
+		module: ".", pkg: ".", apart: []string{"kubectl"},
+	}
+	node = programs{
+		name: "node", names: []string{"kubelet", "kube-scheduler"}, checked: []string{"kubelet"}, released: []string{"kubelet", "kube-scheduler"},
+		module: ".", pkg: "./node",
+	}
+	// etcd completes a control plane from conda-forge, whose own etcd is too old.
+	etcd = programs{name: "etcd", names: []string{"etcd"}, checked: []string{"etcd"}, module: ".", pkg: "./etcd"}
+)
+
+// Newest selects the Kubernetes version in hack/controlplane/go.mod.
+const Newest = "newest"
+
+// newestOnConda is the default where Newest would have to be compiled.
+const newestOnConda = "1.34"
+
+// controlPlanes pins the versions that Options.Kubernetes can select.
+var controlPlanes = map[string]programs{
+	"1.32": onConda("v1.32.3"),
+	"1.33": onConda("v1.33.4"),
+	"1.34": onConda("v1.34.3"),
+	"1.35": inModule("older"),
+	Newest: controlPlane,
+}
+
+func onConda(release string) programs {
+	p := controlPlane
+	p.conda, p.module = release, ""
+	return p
+}
+
+func inModule(module string) programs {
+	p := controlPlane
+	p.module, p.borrowed, p.apart = module, []string{"etcd", "kubectl"}, nil
+	return p
+}
+
+// candidates returns the control planes that satisfy Options.Kubernetes, best first.
+func candidates(kubernetes string) ([]programs, error) {
+	if kubernetes == "" {
+		return []programs{controlPlane, controlPlanes[newestOnConda]}, nil
+	}
+	if p, ok := controlPlanes[kubernetes]; ok {
+		return []programs{p}, nil
+	}
+	return nil, fmt.Errorf("unsupported Kubernetes version %q: set KUBERNETES to one of %s, or point KUBEBUILDER_ASSETS at your own binaries",
+		kubernetes, strings.Join(slices.Sorted(maps.Keys(controlPlanes)), ", "))
+}
+
+// Missing returns those of Names that are not executable files in the directory.
+func Missing(dir string) []string { return controlPlane.missing(dir) }
+
+// folder returns the name of the set's directory in the cache.
+func (p programs) folder() string { return strings.ReplaceAll(p.name, " ", "") }
+
+func (p programs) missing(dir string) []string {
+	var missing []string
+	for _, name := range p.names {
+		info, err := os.Stat(filepath.Join(dir, name))
+		if err != nil || !info.Mode().IsRegular() || info.Mode()&0o111 == 0 || info.Size() == 0 {
+			missing = append(missing, name)
+		}
+	}
+	return missing
+}
+
+// check verifies that the programs run on this machine and are recent enough. It returns
+// their versions, such as "kube-apiserver 1.34.3, etcd 3.7.0".
+func (p programs) check(ctx context.Context, dir string) (string, error) {
+	var versions []string
+	for _, name := range p.checked {
+		v, err := versionOf(ctx, filepath.Join(dir, name))
+		if err != nil {
+			return "", err
+		}
+		oldest, symptom := "1.32.0", ""
+		if name == "etcd" { // the API server's watch cache needs reliable progress notifications
+			oldest, symptom = "3.5.13", `, because watches fail with "Too large resource version" on older ones`
+		}
+		if v.LessThan(version.MustParseGeneric(oldest)) {
+			return "", fmt.Errorf("%s is version %s; DistLock needs %s or newer%s", name, v, oldest, symptom)
+		}
+		versions = append(versions, name+" "+v.String())
+	}
+	return strings.Join(versions, ", "), nil
+}
+
+var versionLine = regexp.MustCompile(`(?m)^(?:Kubernetes|etcd Version:) v?(\d+\.\d+\.\d+)`)
+
+func versionOf(ctx context.Context, program string) (*version.Version, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, program, "--version").CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("%s --version: %w: %s", filepath.Base(program), err, out)
+	}
+	found := versionLine.FindSubmatch(out)
+	if found == nil {
+		return nil, fmt.Errorf("%s --version printed no version: %q", filepath.Base(program), out)
+	}
+	return version.ParseGeneric(string(found[1]))
+}
