@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-rod/rod/lib/input"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -45,7 +46,7 @@ func tabTo(t *testing.T, p *browser.Page, text string) {
 	t.Helper()
 	var seen []string
 	for range 30 {
-		p.Press(t, "Tab")
+		p.Press(t, input.Tab)
 		focused := fmt.Sprint(p.Eval(t, "document.activeElement.labels?.[0]?.innerText ?? document.activeElement.innerText"))
 		if strings.Contains(focused, text) {
 			return
@@ -55,7 +56,7 @@ func tabTo(t *testing.T, p *browser.Page, text string) {
 	t.Fatalf("the focus never came to %q, but to %q", text, seen)
 }
 
-func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes(t *testing.T) {
+func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes_Slow(t *testing.T) {
 	ns := ledger(t)
 	p, u := openUI(t, ns)
 	p.Shows(t, "ledger", "Live")
@@ -67,27 +68,27 @@ func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes(t *testing.T
 	p.Type(t, "second")
 	p.Shows(t, "Job/second", "waits at place 1 of 1; the lock is held by Job/first")
 	tabTo(t, p, "Job/second")
-	p.Press(t, "Enter")
+	p.Press(t, input.Enter)
 	p.Shows(t, "Has held it for", "its pods: first-")
 	tabTo(t, p, "Revoke the hold of Job/first")
-	p.Press(t, "Enter")
+	p.Press(t, input.Enter)
 	p.Shows(t, "Revoke the hold of Job/first on ledger?", "waits again at the end of the queue")
 	if focused := p.Eval(t, "document.activeElement.innerText"); focused != "Let it work" {
 		t.Errorf("at first, the focus is on %q", focused)
 	}
 	tabTo(t, p, "Revoke")
-	p.Press(t, "Enter")
+	p.Press(t, input.Enter)
 	p.Shows(t, "Revoked the hold of Job/first", "While it waited, the lock was held by Job/first")
 	untilRuns(t, ns, "second")
 	tabTo(t, p, "Close")
-	p.Press(t, "Enter")
+	p.Press(t, input.Enter)
 	p.Until(t, "document.activeElement.innerText === 'Job/second'") // where it was before
 	must(t, u.Process.Signal(syscall.SIGINT))
 	u.exits(t, 0)
 	p.Shows(t, "Not up to date", "kubectl distlock ui does not answer")
 }
 
-func TestThePageSaysHowLongAJobThatHasEndedHadWaited(t *testing.T) {
+func TestThePageSaysHowLongAJobThatHasEndedHadWaited_Slow(t *testing.T) {
 	ns := ledger(t)
 	p, _ := openUI(t, ns)
 	waitedFor := filepath.Join(t.TempDir(), "waited-for")
@@ -107,7 +108,7 @@ func TestThePageSaysHowLongAJobThatHasEndedHadWaited(t *testing.T) {
 }
 
 // Whoever has the page's address without the secret gets nothing.
-func TestThePageKeepsItsSecret(t *testing.T) {
+func TestThePageKeepsItsSecret_Slow(t *testing.T) {
 	ns := ledger(t)
 	b := browser.Start(t)
 	u := start(t, process(t, ns, "ui", "--no-browser"))
@@ -151,7 +152,7 @@ func TestTheBrowserIsOpenedWithoutTheSecretInItsArguments(t *testing.T) {
 	}
 }
 
-func TestWhoMayNotRevokeSeesWhy(t *testing.T) {
+func TestWhoMayNotRevokeSeesWhy_Slow(t *testing.T) {
 	ns := ledger(t)
 	viewer := "viewer-of-" + ns
 	must(t, admin.Create(t.Context(), &rbacv1.Role{
@@ -173,7 +174,7 @@ func TestWhoMayNotRevokeSeesWhy(t *testing.T) {
 	}
 }
 
-func TestThePageDoesNotSayThatNothingWasRevokedIfItHasNoAnswer(t *testing.T) {
+func TestThePageDoesNotSayThatNothingWasRevokedIfItHasNoAnswer_Slow(t *testing.T) {
 	ns := ledger(t)
 	claimOn(t, ns, "patient", "ledger")
 	p, _ := openUI(t, ns)
@@ -194,7 +195,7 @@ func TestThePageDoesNotSayThatNothingWasRevokedIfItHasNoAnswer(t *testing.T) {
 	picture(t, p, "answer-lost")
 }
 
-func TestNamesStayText(t *testing.T) {
+func TestNamesStayText_Slow(t *testing.T) {
 	const odd = `<script>document.title="odd"</script><img src=x onerror="document.title='odd'">'"&amp;` + "\u202e"
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -217,7 +218,7 @@ func TestNamesStayText(t *testing.T) {
 	}
 }
 
-func TestThePageSaysThatItIsOldUntilTheAPIServerIsBack(t *testing.T) {
+func TestThePageSaysThatItIsOldUntilTheAPIServerIsBack_Slow(t *testing.T) {
 	ns := ledger(t)
 	way := newProxy(t, testEnv.Config().Host)
 	way.close()
@@ -265,7 +266,7 @@ func openBoard(t *testing.T, in *browser.Browser, of ui.Source) *browser.Page {
 	return in.Open(t, "http://"+listener.Addr().String()+"/#secret=test")
 }
 
-func TestThePageSaysWhereItHasSearchedAndThatNoControllerRuns(t *testing.T) {
+func TestThePageSaysWhereItHasSearchedAndThatNoControllerRuns_Slow(t *testing.T) {
 	b := storedBoard()
 	waits := gated("billing", "nightly-1")
 	waits.UID, waits.Spec.Suspend, waits.CreationTimestamp = "x", new(true), metav1.NewTime(time.Now().Add(-time.Hour))
@@ -289,7 +290,7 @@ func TestThePageSaysWhereItHasSearchedAndThatNoControllerRuns(t *testing.T) {
 }
 
 // The locks come from no API server: it would need minutes for so many.
-func TestThePageIsQuickWithFiveThousandLocksThatChange(t *testing.T) {
+func TestThePageIsQuickWithFiveThousandLocksThatChange_Slow(t *testing.T) {
 	b := storedBoard()
 	p := openBoard(t, browser.Start(t), b)
 	p.Shows(t, "Reading the locks")
@@ -320,10 +321,9 @@ func TestThePageIsQuickWithFiveThousandLocksThatChange(t *testing.T) {
 func picture(t *testing.T, p *browser.Page, name string) {
 	t.Helper()
 	folder := os.Getenv("DISTLOCK_TEST_PICTURES")
-	for look, dark := range map[string]bool{"light": false, "dark": true} {
+	for _, scheme := range []string{"light", "dark"} {
 		if folder != "" {
-			p.Look(t, 1280, 800, dark)
-			p.Picture(t, filepath.Join(folder, name+"-"+look+".png"))
+			p.Screenshot(t, filepath.Join(folder, name+"-"+scheme+".png"), scheme)
 		}
 	}
 }
