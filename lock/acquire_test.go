@@ -15,46 +15,48 @@ import (
 
 func TestAFreeLockCostsOneWriteAndNoRead(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
-	p := newProgram(t, ns)
-	var last int64
-	for round := range 5 {
-		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
-		acquired := p.taken()
-		must(t, h.Release(t.Context()))
-		released := p.taken()
-		if h.Token() <= last {
-			t.Errorf("token %d after %d", h.Token(), last)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
+		p := newProgram(t, ns)
+		var last int64
+		for round := range 5 {
+			h, err := p.Acquire(t.Context(), "ledger")
+			must(t, err)
+			acquired := p.taken()
+			must(t, h.Release(t.Context()))
+			released := p.taken()
+			if h.Token() <= last {
+				t.Errorf("token %d after %d", h.Token(), last)
+			}
+			last = h.Token()
+			if round == 0 {
+				continue // it has to read once
+			}
+			if want := []string{"PUT distlocks/status"}; !slices.Equal(acquired, want) || !slices.Equal(released, want) {
+				t.Errorf("acquired with %q and released with %q, want %q each", acquired, released, want)
+			}
 		}
-		last = h.Token()
-		if round == 0 {
-			continue // it has to read once
-		}
-		if want := []string{"PUT distlocks/status"}; !slices.Equal(acquired, want) || !slices.Equal(released, want) {
-			t.Errorf("acquired with %q and released with %q, want %q each", acquired, released, want)
-		}
-	}
+	})
 }
 
 func TestAHeldLockNamesItsHolder(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	h, err := newProgram(t, ns).TryAcquire(t.Context(), "ledger")
-	must(t, err)
-	_, err = newProgram(t, ns).TryAcquire(t.Context(), "ledger")
-	var held *lock.HeldError
-	if !errors.As(err, &held) || !errors.Is(err, lock.ErrHeld) {
-		t.Fatalf("got %v", err)
-	}
-	if held.Holder != h.Owner() || held.Token != h.Token() || held.Lock != "ledger" || time.Since(held.Since) > patience {
-		t.Errorf("got %+v", held)
-	}
-	if got := read(t, l).Status.Holders; len(got) != 1 || got[0].Owner != h.Owner() {
-		t.Errorf("holders: %+v", got)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		h, err := newProgram(t, ns).TryAcquire(t.Context(), "ledger")
+		must(t, err)
+		_, err = newProgram(t, ns).TryAcquire(t.Context(), "ledger")
+		var held *lock.HeldError
+		if !errors.As(err, &held) || !errors.Is(err, lock.ErrHeld) {
+			t.Fatalf("got %v", err)
+		}
+		if held.Holder != h.Owner() || held.Token != h.Token() || held.Lock != "ledger" || time.Since(held.Since) > patience {
+			t.Errorf("got %+v", held)
+		}
+		if got := read(t, l).Status.Holders; len(got) != 1 || got[0].Owner != h.Owner() {
+			t.Errorf("holders: %+v", got)
+		}
+	})
 }
 
 func TestWaitersGetTheLockInTheirOrder(t *testing.T) {

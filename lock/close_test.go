@@ -178,30 +178,31 @@ func TestCloseEndsWhatIsAcquiredMeanwhile(t *testing.T) {
 
 func TestCloseIsOverInTimeWhateverTheAPIServerDoes(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	const n = 20
-	p := newProgram(t, ns)
-	holds := make([]*lock.Hold, n)
-	for i := range n {
-		name := fmt.Sprintf("ledger-%d", i)
-		lockIn(t, ns, name, v1alpha1.DistLockSpec{})
-		var err error
-		holds[i], err = p.Acquire(t.Context(), name)
-		must(t, err)
-	}
-	p.behave(unreachable)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	began := time.Now()
-	wantIs(t, p.Close(ctx), context.DeadlineExceeded)
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("it took %s", took)
-	}
-	for _, h := range holds {
-		if h.Context().Err() == nil {
-			t.Errorf("%s is still said to be held", h.Name())
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		const n = 20
+		p := newProgram(t, ns)
+		holds := make([]*lock.Hold, n)
+		for i := range n {
+			name := fmt.Sprintf("ledger-%d", i)
+			lockIn(t, ns, name, v1alpha1.DistLockSpec{})
+			var err error
+			holds[i], err = p.Acquire(t.Context(), name)
+			must(t, err)
 		}
-	}
-	p.behave(nil)
-	must(t, p.Close(t.Context())) // what is left
+		p.behave(unreachable)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		wantIs(t, p.Close(ctx), context.DeadlineExceeded)
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("it took %s", took)
+		}
+		for _, h := range holds {
+			if h.Context().Err() == nil {
+				t.Errorf("%s is still said to be held", h.Name())
+			}
+		}
+		p.behave(nil)
+		must(t, p.Close(t.Context())) // what is left
+	})
 }

@@ -18,57 +18,59 @@ import (
 // The API server takes one request of three, and says when to send the others again.
 func TestFault23AnAPIServerThatPutsRequestsOffCostsNoHold(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	const n = 10
-	p := newProgram(t, ns)
-	var locks []*v1alpha1.DistLock
-	var holds []*lock.Hold
-	for i := range n {
-		l := lockIn(t, ns, fmt.Sprintf("ledger-%d", i), v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
-		h, err := p.Acquire(t.Context(), l.Name)
-		must(t, err)
-		locks, holds = append(locks, read(t, l)), append(holds, h)
-	}
-	var mu sync.Mutex
-	asked := map[string]int{}
-	p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-		what := req.Method + req.URL.Path
-		mu.Lock()
-		asked[what]++
-		takes := asked[what]%3 == 0
-		mu.Unlock()
-		if takes {
-			return next.RoundTrip(req)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		const n = 10
+		p := newProgram(t, ns)
+		var locks []*v1alpha1.DistLock
+		var holds []*lock.Hold
+		for i := range n {
+			l := lockIn(t, ns, fmt.Sprintf("ledger-%d", i), v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
+			h, err := p.Acquire(t.Context(), l.Name)
+			must(t, err)
+			locks, holds = append(locks, read(t, l)), append(holds, h)
 		}
-		return answered(req, http.StatusTooManyRequests, http.Header{"Retry-After": []string{"1"}}), nil
+		var mu sync.Mutex
+		asked := map[string]int{}
+		p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			what := req.Method + req.URL.Path
+			mu.Lock()
+			asked[what]++
+			takes := asked[what]%3 == 0
+			mu.Unlock()
+			if takes {
+				return next.RoundTrip(req)
+			}
+			return answered(req, http.StatusTooManyRequests, http.Header{"Retry-After": []string{"1"}}), nil
+		})
+		for i, l := range locks {
+			for range 2 {
+				last := l.Status.Holders[0].RenewTime
+				l = until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
+			}
+			if holds[i].Context().Err() != nil {
+				t.Errorf("%s: %v", l.Name, context.Cause(holds[i].Context()))
+			}
+		}
 	})
-	for i, l := range locks {
-		for range 2 {
-			last := l.Status.Holders[0].RenewTime
-			l = until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
-		}
-		if holds[i].Context().Err() != nil {
-			t.Errorf("%s: %v", l.Name, context.Cause(holds[i].Context()))
-		}
-	}
 }
 
 // A proxy or a load balancer answers, because the API server behind it is away.
 func TestFault23AnAnswerThatIsNotTheAPIServersIsNoLoss(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	last := read(t, l).Status.Holders[0].RenewTime
-	p.once("PUT distlocks/status", func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
-		return answered(req, http.StatusNotFound, http.Header{"Content-Type": []string{"text/html"}}), nil
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		last := read(t, l).Status.Holders[0].RenewTime
+		p.once("PUT distlocks/status", func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+			return answered(req, http.StatusNotFound, http.Header{"Content-Type": []string{"text/html"}}), nil
+		})
+		until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
+		if h.Context().Err() != nil {
+			t.Error(context.Cause(h.Context()))
+		}
 	})
-	until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(last.Time) })
-	if h.Context().Err() != nil {
-		t.Error(context.Cause(h.Context()))
-	}
 }
 
 // deaf is a network on which the next connection is opened, and then answers nothing.

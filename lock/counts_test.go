@@ -21,42 +21,43 @@ import (
 func TestWaitingCostsAClaimAWatchAndAReadNowAndThen(t *testing.T) {
 	t.Parallel()
 	const lease = 8 // seconds; a third of it after its last read, who is granted the lock renews it already
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: lease})
-	clock := &lock.Clock{}
-	p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	began := time.Now()
-	waiting := acquire(t, q, "ledger")
-	q.awaitRequest(t, "WATCH distlocks")
-	enqueue(t, l)
-	q.awaitRequests(t, "GET distlocks", 6) // one to try, one after the watch began, and then one in a quarter of a lease and more
-	waited := time.Since(began)
-	eventually(t, "read", func() bool { return q.settled("GET distlocks") }) // if this read shows the hold, a renewal is due at once
-	clock.Stop()                                                             // and else none before the requests are counted
-	must(t, h.Release(t.Context()))
-	next := waiting.hold(t)
-	asked := q.taken()
-	reads := count(asked, "GET distlocks")
-	if others := slices.DeleteFunc(slices.Clone(asked), func(r string) bool { return r == "GET distlocks" }); !slices.Equal(others, []string{"POST lockclaims", "WATCH distlocks"}) {
-		t.Errorf("it waited with %q", others)
-	}
-	if most := 3 + int(waited/(lease/4*time.Second)); reads > most {
-		t.Errorf("%d reads in %s, with a lease of %d s", reads, waited, lease)
-	}
-	t.Logf("%d reads in %s, with a lease of %d s", reads, waited, lease)
-	must(t, next.Release(t.Context()))
-	untilNoClaims(t, ns)
-	released := q.taken()
-	tries := count(released, "PUT distlocks/status") // a try whose answer takes long is repeated, after a read
-	if tries < 1 || count(released, "DELETE lockclaims") != 1 || count(released, "GET distlocks") >= tries {
-		t.Errorf("released with %q", released)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: lease})
+		clock := &lock.Clock{}
+		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		began := time.Now()
+		waiting := acquire(t, q, "ledger")
+		q.awaitRequest(t, "WATCH distlocks")
+		enqueue(t, l)
+		q.awaitRequests(t, "GET distlocks", 6) // one to try, one after the watch began, and then one in a quarter of a lease and more
+		waited := time.Since(began)
+		eventually(t, "read", func() bool { return q.settled("GET distlocks") }) // if this read shows the hold, a renewal is due at once
+		clock.Stop()                                                             // and else none before the requests are counted
+		must(t, h.Release(t.Context()))
+		next := waiting.hold(t)
+		asked := q.taken()
+		reads := count(asked, "GET distlocks")
+		if others := slices.DeleteFunc(slices.Clone(asked), func(r string) bool { return r == "GET distlocks" }); !slices.Equal(others, []string{"POST lockclaims", "WATCH distlocks"}) {
+			t.Errorf("it waited with %q", others)
+		}
+		if most := 3 + int(waited/(lease/4*time.Second)); reads > most {
+			t.Errorf("%d reads in %s, with a lease of %d s", reads, waited, lease)
+		}
+		t.Logf("%d reads in %s, with a lease of %d s", reads, waited, lease)
+		must(t, next.Release(t.Context()))
+		untilNoClaims(t, ns)
+		released := q.taken()
+		tries := count(released, "PUT distlocks/status") // a try whose answer takes long is repeated, after a read
+		if tries < 1 || count(released, "DELETE lockclaims") != 1 || count(released, "GET distlocks") >= tries {
+			t.Errorf("released with %q", released)
+		}
+	})
 }
 
 // Those that wait in one process share a watch, and their reads.
-func TestOneWatchAndOneReadServeAllThatWaitInAProcess(t *testing.T) {
+func TestOneWatchAndOneReadServeAllThatWaitInAProcess_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -123,7 +124,7 @@ func (c countEvents) Read(b []byte) (int, error) {
 
 // A program that was granted the lock ends its watch until others hold it. On a busy machine that
 // may take longer than a hold here, so one drain of three has to go as it should.
-func TestEachWaiterGetsOneEventOfTheLock(t *testing.T) {
+func TestEachWaiterGetsOneEventOfTheLock_Slow(t *testing.T) {
 	const programs, each, refills = 5, 4, 2
 	startControllerProgram(t) // the queue must not run empty before it is refilled
 	for range 3 {
@@ -178,7 +179,7 @@ func eventsOfADrain(t *testing.T, programs, each int) [][]string {
 	return events
 }
 
-func TestAProcessWithManyLocksHasTwoConnections(t *testing.T) {
+func TestAProcessWithManyLocksHasTwoConnections_Slow(t *testing.T) {
 	ns := namespace(t)
 	const n = 100
 	var conns connections

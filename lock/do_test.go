@@ -17,52 +17,53 @@ var errOwn = errors.New("what f says")
 
 func TestDoReleasesOnEveryPath(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	p := newProgram(t, ns)
-	for name, f := range map[string]func(context.CancelFunc) error{
-		"f returns":     func(context.CancelFunc) error { return nil },
-		"f fails":       func(context.CancelFunc) error { return errOwn },
-		"f panics":      func(context.CancelFunc) error { panic("at the disco") },
-		"f exits":       func(context.CancelFunc) error { runtime.Goexit(); return nil },
-		"the ctx ended": func(cancel context.CancelFunc) error { cancel(); return nil },
-	} {
-		ctx, cancel := context.WithCancel(t.Context())
-		var did error
-		var hold *lock.Hold
-		ended := make(chan any)
-		go func() {
-			defer close(ended)
-			defer func() {
-				if r := recover(); (r != nil) != (name == "f panics") {
-					t.Errorf("%s: recovered %v", name, r)
-				}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		p := newProgram(t, ns)
+		for name, f := range map[string]func(context.CancelFunc) error{
+			"f returns":     func(context.CancelFunc) error { return nil },
+			"f fails":       func(context.CancelFunc) error { return errOwn },
+			"f panics":      func(context.CancelFunc) error { panic("at the disco") },
+			"f exits":       func(context.CancelFunc) error { runtime.Goexit(); return nil },
+			"the ctx ended": func(cancel context.CancelFunc) error { cancel(); return nil },
+		} {
+			ctx, cancel := context.WithCancel(t.Context())
+			var did error
+			var hold *lock.Hold
+			ended := make(chan any)
+			go func() {
+				defer close(ended)
+				defer func() {
+					if r := recover(); (r != nil) != (name == "f panics") {
+						t.Errorf("%s: recovered %v", name, r)
+					}
+				}()
+				did = p.Do(ctx, "ledger", func(guarded context.Context, h *lock.Hold) error {
+					hold = h
+					if len(read(t, l).Status.Holders) != 1 || guarded.Err() != nil { //nolint:contextcheck // it is the test that reads
+						t.Errorf("%s: not held while f runs", name)
+					}
+					return f(cancel)
+				})
 			}()
-			did = p.Do(ctx, "ledger", func(guarded context.Context, h *lock.Hold) error {
-				hold = h
-				if len(read(t, l).Status.Holders) != 1 || guarded.Err() != nil { //nolint:contextcheck // it is the test that reads
-					t.Errorf("%s: not held while f runs", name)
-				}
-				return f(cancel)
-			})
-		}()
-		<-ended
-		cancel()
-		if len(read(t, l).Status.Holders) != 0 {
-			t.Errorf("%s: still held", name)
+			<-ended
+			cancel()
+			if len(read(t, l).Status.Holders) != 0 {
+				t.Errorf("%s: still held", name)
+			}
+			if want := map[string]error{"f fails": errOwn}[name]; !errors.Is(did, want) {
+				t.Errorf("%s: Do returned %v", name, did)
+			}
+			if !errors.Is(context.Cause(hold.Context()), lock.ErrNotHeld) {
+				t.Errorf("%s: the hold ended because of %v", name, context.Cause(hold.Context()))
+			}
+			select {
+			case <-hold.Lost():
+				t.Errorf("%s: lost", name)
+			default:
+			}
 		}
-		if want := map[string]error{"f fails": errOwn}[name]; !errors.Is(did, want) {
-			t.Errorf("%s: Do returned %v", name, did)
-		}
-		if !errors.Is(context.Cause(hold.Context()), lock.ErrNotHeld) {
-			t.Errorf("%s: the hold ended because of %v", name, context.Cause(hold.Context()))
-		}
-		select {
-		case <-hold.Lost():
-			t.Errorf("%s: lost", name)
-		default:
-		}
-	}
+	})
 }
 
 func TestDoEndsItsContextWithTheCallersAndSaysWhy(t *testing.T) {
@@ -154,20 +155,21 @@ func revoke(t *testing.T, l *v1alpha1.DistLock) {
 
 func TestARevokedHolderLearnsOfItWhenItRenews(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
-	clock := &lock.Clock{}
-	h, err := newProgramWith(t, ns, clock).Acquire(t.Context(), "ledger")
-	must(t, err)
-	revoke(t, l)
-	clock.Jump(5*time.Second, 5*time.Second) // a renewal is due
-	select {
-	case <-h.Lost():
-	case <-time.After(patience):
-		t.Fatal("it never learned of it")
-	}
-	wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
-	wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
-	must(t, h.Release(t.Context()))
-	until(t, l, "free", free)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
+		clock := &lock.Clock{}
+		h, err := newProgramWith(t, ns, clock).Acquire(t.Context(), "ledger")
+		must(t, err)
+		revoke(t, l)
+		clock.Jump(5*time.Second, 5*time.Second) // a renewal is due
+		select {
+		case <-h.Lost():
+		case <-time.After(patience):
+			t.Fatal("it never learned of it")
+		}
+		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
+		wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
+		must(t, h.Release(t.Context()))
+		until(t, l, "free", free)
+	})
 }

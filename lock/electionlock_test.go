@@ -53,7 +53,7 @@ func (c candidate) awaitElected(t *testing.T) {
 	}
 }
 
-func TestAManagerElectsItsLeaderOnADistLock(t *testing.T) {
+func TestAManagerElectsItsLeaderOnADistLock_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
@@ -82,7 +82,7 @@ func TestAManagerElectsItsLeaderOnADistLock(t *testing.T) {
 }
 
 // A leader that cannot reach the API server has stopped before the next one leads.
-func TestALeaderThatIsCutOffHasStoppedBeforeTheNextOneLeads(t *testing.T) {
+func TestALeaderThatIsCutOffHasStoppedBeforeTheNextOneLeads_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
@@ -124,7 +124,7 @@ func TestFault26ACandidateThatComesBackUnderItsNameIsAnotherOne(t *testing.T) {
 }
 
 // Otherwise a leader would go on with another token, and not know that others have led.
-func TestALeaderThatHasLostTheLockIsNotGrantedItAgain(t *testing.T) {
+func TestALeaderThatHasLostTheLockIsNotGrantedItAgain_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})

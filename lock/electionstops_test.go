@@ -31,7 +31,7 @@ func campaign(t *testing.T, p *program, name string, renewDeadline time.Duration
 
 // The answer to a renewal comes late, and then none: the elector counts from the answer,
 // and the others from the renewal.
-func TestALeaderWhoseRenewalIsAnsweredLateHasStoppedBeforeTheNextOneLeads(t *testing.T) {
+func TestALeaderWhoseRenewalIsAnsweredLateHasStoppedBeforeTheNextOneLeads_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
@@ -52,7 +52,7 @@ func TestALeaderWhoseRenewalIsAnsweredLateHasStoppedBeforeTheNextOneLeads(t *tes
 }
 
 // An elector whose renewals fail gives the lock up before it tells the leader to stop.
-func TestALeaderThatCannotRenewIsToldBeforeTheLockIsFree(t *testing.T) {
+func TestALeaderThatCannotRenewIsToldBeforeTheLockIsFree_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})

@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// Time in a synctest bubble starts in 2000. Counting from before that keeps readings of the
+// monotonic clock positive, as they are in a real process.
+func init() { began = began.Add(time.Until(time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC))) }
+
 // Clock is what a Client under test reads instead of its clocks: theirs, and so much
 // more or less. Safe for concurrent use.
 type Clock struct {

@@ -43,19 +43,20 @@ func TestFault15AnAcquireWhoseAnswerIsLostIsAdopted(t *testing.T) {
 // Its lease counts from before the write whose answer was lost.
 func TestFault15AnAdoptedHoldCountsFromBeforeItsWrite(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
-	clock := &lock.Clock{}
-	p := newProgramWith(t, ns, clock)
-	p.once("PUT distlocks/status", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-		clock.Jump(15*time.Second, 15*time.Second)
-		return cut(true)(next, req)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		p.once("PUT distlocks/status", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			clock.Jump(15*time.Second, 15*time.Second)
+			return cut(true)(next, req)
+		})
+		h, err := p.TryAcquire(t.Context(), "ledger")
+		must(t, err)
+		if left := h.Left(); left > 39*time.Second {
+			t.Errorf("it has %s left", left)
+		}
 	})
-	h, err := p.TryAcquire(t.Context(), "ledger")
-	must(t, err)
-	if left := h.Left(); left > 39*time.Second {
-		t.Errorf("it has %s left", left)
-	}
 }
 
 func TestAClaimWhoseAnswerIsLostIsAdopted(t *testing.T) {
@@ -111,119 +112,125 @@ func TestAReleaseThatIsToBeSentAgainIsDone(t *testing.T) {
 // The program does not wait for it as long as the lease would allow.
 func TestAReleaseOfALongLeaseThatIsLostIsSentAgain(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	p.once("PUT distlocks/status", unreachable)
-	must(t, h.Release(t.Context()))
-	until(t, l, "free", free)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		p.once("PUT distlocks/status", unreachable)
+		must(t, h.Release(t.Context()))
+		until(t, l, "free", free)
+	})
 }
 
 // The caller goes on after a while, and the lock is released when that is possible.
 func TestAReleaseGoesOnInTheBackground(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	p.behave(refuses)
-	began := time.Now()
-	if err := h.Release(t.Context()); err == nil || errors.Is(err, lock.ErrNotHeld) {
-		t.Errorf("released without an API server: %v", err)
-	}
-	if took := time.Since(began); took > 30*time.Second {
-		t.Errorf("it took %s", took)
-	}
-	p.behave(nil)
-	until(t, l, "free", free)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		p.behave(refuses)
+		began := time.Now()
+		if err := h.Release(t.Context()); err == nil || errors.Is(err, lock.ErrNotHeld) {
+			t.Errorf("released without an API server: %v", err)
+		}
+		if took := time.Since(began); took > 30*time.Second {
+			t.Errorf("it took %s", took)
+		}
+		p.behave(nil)
+		until(t, l, "free", free)
+	})
 }
 
 // A write that was given up and arrives later than everything else changes nothing.
 func TestAnAcquireThatArrivesAfterItWasGivenUpIsRefused(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	p := newProgram(t, ns)
-	isLate, letGo, arrived := late(t)
-	p.once("PUT distlocks/status", isLate)
-	waiting := acquire(t, p, "ledger")
-	p.awaitRequest(t, "PUT distlocks/status")
-	waiting.cancel()
-	wantIs(t, waiting.result(t).err, context.Canceled)
-	letGo()
-	if code := <-arrived; code != http.StatusConflict {
-		t.Errorf("it was answered with %d", code)
-	}
-	if now := read(t, l); !free(now) {
-		t.Errorf("got %+v", now.Status)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		p := newProgram(t, ns)
+		isLate, letGo, arrived := late(t)
+		p.once("PUT distlocks/status", isLate)
+		waiting := acquire(t, p, "ledger")
+		p.awaitRequest(t, "PUT distlocks/status")
+		waiting.cancel()
+		wantIs(t, waiting.result(t).err, context.Canceled)
+		letGo()
+		if code := <-arrived; code != http.StatusConflict {
+			t.Errorf("it was answered with %d", code)
+		}
+		if now := read(t, l); !free(now) {
+			t.Errorf("got %+v", now.Status)
+		}
+	})
 }
 
 func TestAClaimThatArrivesAfterItWasGivenUpIsDeleted(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	holder, p := newProgram(t, ns), newProgram(t, ns)
-	_, err := holder.Acquire(t.Context(), "ledger")
-	must(t, err)
-	isLate, letGo, arrived := late(t)
-	p.once("POST lockclaims", isLate)
-	waiting := acquire(t, p, "ledger")
-	p.awaitRequest(t, "POST lockclaims")
-	waiting.cancel()
-	wantIs(t, waiting.result(t).err, context.Canceled)
-	letGo()
-	if code := <-arrived; code != http.StatusCreated {
-		t.Fatalf("it was answered with %d", code)
-	}
-	untilNoClaims(t, ns)
-	// Close does not wait for what may still arrive.
-	began := time.Now()
-	must(t, p.Close(t.Context()))
-	if took := time.Since(began); took > 20*time.Second {
-		t.Errorf("Close took %s", took)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		holder, p := newProgram(t, ns), newProgram(t, ns)
+		_, err := holder.Acquire(t.Context(), "ledger")
+		must(t, err)
+		isLate, letGo, arrived := late(t)
+		p.once("POST lockclaims", isLate)
+		waiting := acquire(t, p, "ledger")
+		p.awaitRequest(t, "POST lockclaims")
+		waiting.cancel()
+		wantIs(t, waiting.result(t).err, context.Canceled)
+		letGo()
+		if code := <-arrived; code != http.StatusCreated {
+			t.Fatalf("it was answered with %d", code)
+		}
+		untilNoClaims(t, ns)
+		// Close does not wait for what may still arrive.
+		began := time.Now()
+		must(t, p.Close(t.Context()))
+		if took := time.Since(began); took > 20*time.Second {
+			t.Errorf("Close took %s", took)
+		}
+	})
 }
 
 func TestAReleaseThatArrivesAgainLaterTouchesNobody(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}) // an answer is waited for 1.2 s
-	p, q := newProgram(t, ns), newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	isLate, letGo, arrived := late(t)
-	p.once("PUT distlocks/status", isLate)
-	must(t, h.Release(t.Context()))
-	next, err := q.TryAcquire(t.Context(), "ledger")
-	must(t, err)
-	letGo()
-	if code := <-arrived; code != http.StatusConflict {
-		t.Errorf("it was answered with %d", code)
-	}
-	must(t, next.Check(t.Context()))
-	if now := read(t, l); len(now.Status.Holders) != 1 {
-		t.Errorf("got %+v", now.Status)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}) // an answer is waited for 1.2 s
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		isLate, letGo, arrived := late(t)
+		p.once("PUT distlocks/status", isLate)
+		must(t, h.Release(t.Context()))
+		next, err := q.TryAcquire(t.Context(), "ledger")
+		must(t, err)
+		letGo()
+		if code := <-arrived; code != http.StatusConflict {
+			t.Errorf("it was answered with %d", code)
+		}
+		must(t, next.Check(t.Context()))
+		if now := read(t, l); len(now.Status.Holders) != 1 {
+			t.Errorf("got %+v", now.Status)
+		}
+	})
 }
 
 // Somebody has ended the hold, and a read fails before the release finds that: nothing was
 // written that it could take for its own.
 func TestAReleaseThatWroteNothingDidNotEndTheHold(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger", lock.Shared())
-	must(t, err)
-	_, err = p.Acquire(t.Context(), "ledger", lock.Shared()) // among several it reads first
-	must(t, err)
-	now := read(t, l)
-	now.Status.Holders = slices.DeleteFunc(now.Status.Holders, func(there v1alpha1.Hold) bool { return there.Owner == h.Owner() })
-	must(t, admin.Status().Update(t.Context(), now))
-	p.once("GET distlocks", refuses)
-	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger", lock.Shared())
+		must(t, err)
+		_, err = p.Acquire(t.Context(), "ledger", lock.Shared()) // among several it reads first
+		must(t, err)
+		now := read(t, l)
+		now.Status.Holders = slices.DeleteFunc(now.Status.Holders, func(there v1alpha1.Hold) bool { return there.Owner == h.Owner() })
+		must(t, admin.Status().Update(t.Context(), now))
+		p.once("GET distlocks", refuses)
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+	})
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestFault12AHolderIsKilled(t *testing.T) {
+func TestFault12AHolderIsKilled_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
@@ -39,7 +39,7 @@ func TestFault12AHolderIsKilled(t *testing.T) {
 	}
 }
 
-func TestFault13AHolderThatIsStoppedPastItsLeaseWritesNothingMore(t *testing.T) {
+func TestFault13AHolderThatIsStoppedPastItsLeaseWritesNothingMore_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
@@ -69,7 +69,7 @@ func TestFault13AHolderThatIsStoppedPastItsLeaseWritesNothingMore(t *testing.T) 
 	must(t, next.Check(t.Context()))
 }
 
-func TestFault14AHolderWhoseRenewalsAnswerIsLostGoesOn(t *testing.T) {
+func TestFault14AHolderWhoseRenewalsAnswerIsLostGoesOn_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6})
@@ -110,7 +110,7 @@ func TestFault15AProgramWhoseAcquiresAnswerIsLostHasOneHold(t *testing.T) {
 }
 
 // It was killed while it waited, outside of any pod. So nobody can know that it is gone.
-func TestFault44AWaiterThatIsKilledIsGrantedOnce(t *testing.T) {
+func TestFault44AWaiterThatIsKilledIsGrantedOnce_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})

@@ -143,32 +143,32 @@ func TestFault43AWaiterOutsideTheStoredQueueGetsIn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := namespace(t)
-			lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6})
-			p, q := newProgram(t, ns), newProgram(t, ns)
-			h, err := p.Acquire(t.Context(), "ledger")
-			must(t, err)
-			if watches != nil {
-				q.behave(only("WATCH distlocks", watches))
-			}
-			waiting := acquire(t, q, "ledger")
-			q.awaitRequests(t, "GET distlocks", 2) // one to try, and one after the watch began
-			eventually(t, "waiting", func() bool { return q.settled("GET distlocks") })
-			stood := standstill(t)
-			must(t, h.Release(t.Context()))
-			freed := time.Now()
-			got := waiting.result(t)
-			must(t, got.err)
-			t.Logf("in after %s", got.at.Sub(freed))
-			most := 6 * time.Second
-			if watches != nil {
-				most = 9 * time.Second // it looks twice, and pauses for up to 4.5 seconds before it watches again
-			}
-			if got.at.Sub(freed)-stood() > most {
-				t.Errorf("in after %s, with a lease of 6s", got.at.Sub(freed))
-			}
-			must(t, got.Release(t.Context()))
-			untilNoClaims(t, ns)
+			onVirtualTime(t, func(t *testing.T, ns string) {
+				lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6})
+				p, q := newProgram(t, ns), newProgram(t, ns)
+				h, err := p.Acquire(t.Context(), "ledger")
+				must(t, err)
+				if watches != nil {
+					q.behave(only("WATCH distlocks", watches))
+				}
+				waiting := acquire(t, q, "ledger")
+				q.awaitRequests(t, "GET distlocks", 2) // one to try, and one after the watch began
+				eventually(t, "waiting", func() bool { return q.settled("GET distlocks") })
+				must(t, h.Release(t.Context()))
+				freed := time.Now()
+				got := waiting.result(t)
+				must(t, got.err)
+				t.Logf("in after %s", got.at.Sub(freed))
+				most := 6 * time.Second
+				if watches != nil {
+					most = 9 * time.Second // it looks twice, and pauses for up to 4.5 seconds before it watches again
+				}
+				if got.at.Sub(freed) > most {
+					t.Errorf("in after %s, with a lease of 6s", got.at.Sub(freed))
+				}
+				must(t, got.Release(t.Context()))
+				untilNoClaims(t, ns)
+			})
 		})
 	}
 }
@@ -176,32 +176,33 @@ func TestFault43AWaiterOutsideTheStoredQueueGetsIn(t *testing.T) {
 // A client that has seen the lock before ends the expired hold with its first write.
 func TestFault44TheClaimOfAHoldThatIsExpiredIsFinished(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
-	clock := &lock.Clock{}
-	p, dead, q := newProgram(t, ns), newProgram(t, ns), newProgramWith(t, ns, clock)
-	first, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	waiting := acquire(t, dead, "ledger")
-	dead.awaitRequest(t, "WATCH distlocks")
-	enqueue(t, l)
-	must(t, first.Release(t.Context()))
-	h := waiting.hold(t)
-	_, err = q.TryAcquire(t.Context(), "ledger")
-	wantHeldBy(t, err, h)
-	clock.Jump(66*time.Second, 0)
-	_, err = q.TryAcquire(t.Context(), "ledger")
-	must(t, err)
-	var left v1alpha1.LockClaimList
-	must(t, admin.List(t.Context(), &left, client.InNamespace(ns)))
-	if len(left.Items) != 0 {
-		t.Errorf("%d claims are left, and would be granted again", len(left.Items))
-	}
-	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p, dead, q := newProgram(t, ns), newProgram(t, ns), newProgramWith(t, ns, clock)
+		first, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		waiting := acquire(t, dead, "ledger")
+		dead.awaitRequest(t, "WATCH distlocks")
+		enqueue(t, l)
+		must(t, first.Release(t.Context()))
+		h := waiting.hold(t)
+		_, err = q.TryAcquire(t.Context(), "ledger")
+		wantHeldBy(t, err, h)
+		clock.Jump(66*time.Second, 0)
+		_, err = q.TryAcquire(t.Context(), "ledger")
+		must(t, err)
+		var left v1alpha1.LockClaimList
+		must(t, admin.List(t.Context(), &left, client.InNamespace(ns)))
+		if len(left.Items) != 0 {
+			t.Errorf("%d claims are left, and would be granted again", len(left.Items))
+		}
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+	})
 }
 
 // A waiter that is cut off for ever holds the others up once, for the length of its lease.
-func TestFault44AClaimWhoseOwnerIsGoneIsGrantedOnce(t *testing.T) {
+func TestFault44AClaimWhoseOwnerIsGoneIsGrantedOnce_Slow(t *testing.T) {
 	t.Parallel()
 	for name, away := range map[string]bool{"with the controller": false, "without the controller": true} {
 		t.Run(name, func(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 )
 
 // The lease is longer than a restart takes on a busy machine.
-func TestFault22TheAPIServerRestarts(t *testing.T) {
+func TestFault22TheAPIServerRestarts_Slow(t *testing.T) {
 	for name, end := range map[string]func(*cluster.Component){
 		"in order": (*cluster.Component).Stop,
 		"killed":   (*cluster.Component).Kill,
@@ -104,17 +104,18 @@ func TestFault22AWatchThatIsTooOldIsBegunAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := namespace(t)
-			l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-			p, q := newProgram(t, ns), newProgram(t, ns)
-			h, err := p.Acquire(t.Context(), "ledger")
-			must(t, err)
-			q.once("WATCH distlocks", answer)
-			waiting := acquire(t, q, "ledger")
-			q.awaitRequests(t, "WATCH distlocks", 2)
-			enqueue(t, l)
-			must(t, h.Release(t.Context()))
-			must(t, waiting.hold(t).Release(t.Context()))
+			onVirtualTime(t, func(t *testing.T, ns string) {
+				l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+				p, q := newProgram(t, ns), newProgram(t, ns)
+				h, err := p.Acquire(t.Context(), "ledger")
+				must(t, err)
+				q.once("WATCH distlocks", answer)
+				waiting := acquire(t, q, "ledger")
+				q.awaitRequests(t, "WATCH distlocks", 2)
+				enqueue(t, l)
+				must(t, h.Release(t.Context()))
+				must(t, waiting.hold(t).Release(t.Context()))
+			})
 		})
 	}
 }
@@ -122,17 +123,18 @@ func TestFault22AWatchThatIsTooOldIsBegunAgain(t *testing.T) {
 // An API server that has just started does not know yet who may do what.
 func TestFault22AWaiterOutlastsAnAPIServerThatRefusesForAMoment(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-	p, q := newProgram(t, ns), newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	q.behave(refusesFor(map[string][]int{"GET distlocks": {2, 3}, "WATCH distlocks": {2}}))
-	waiting := acquire(t, q, "ledger")
-	q.awaitRequests(t, "WATCH distlocks", 3)
-	enqueue(t, l)
-	must(t, h.Release(t.Context()))
-	must(t, waiting.hold(t).Release(t.Context()))
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		q.behave(refusesFor(map[string][]int{"GET distlocks": {2, 3}, "WATCH distlocks": {2}}))
+		waiting := acquire(t, q, "ledger")
+		q.awaitRequests(t, "WATCH distlocks", 3)
+		enqueue(t, l)
+		must(t, h.Release(t.Context()))
+		must(t, waiting.hold(t).Release(t.Context()))
+	})
 }
 
 // forbids is an API server that does not know yet who may do what.
@@ -143,14 +145,15 @@ func forbids(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 // Otherwise the lock would be held for the rest of the hour.
 func TestFault22AReleaseOutlastsAnAPIServerThatRefusesForAMoment(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	p.once("PUT distlocks/status", forbids)
-	must(t, h.Release(t.Context()))
-	until(t, l, "free", free)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		p.once("PUT distlocks/status", forbids)
+		must(t, h.Release(t.Context()))
+		until(t, l, "free", free)
+	})
 }
 
 // It has lost the lock to another one, and campaigns again.
@@ -159,31 +162,32 @@ func TestFault22ALeaderOutlastsAnAPIServerThatRefusesForAMoment(t *testing.T) {
 	for _, what := range []string{"GET distlocks", "PUT distlocks/status", "POST lockclaims", "WATCH distlocks"} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			ns := namespace(t)
-			l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
-			p, q := newProgram(t, ns), newProgram(t, ns)
-			terms := 0
-			var refused atomic.Bool
-			err := p.Lead(t.Context(), "leader", func(_ context.Context, h *lock.Hold) error {
-				terms++
-				if terms == 2 {
-					return errOwn
-				}
-				release := depose(t, l, h, q) //nolint:contextcheck // another program does
-				if what == "PUT distlocks/status" {
-					release()
-				}
-				p.once(what, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-					refused.Store(true)
-					release()
-					return forbids(next, req)
+			onVirtualTime(t, func(t *testing.T, ns string) {
+				l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
+				p, q := newProgram(t, ns), newProgram(t, ns)
+				terms := 0
+				var refused atomic.Bool
+				err := p.Lead(t.Context(), "leader", func(_ context.Context, h *lock.Hold) error {
+					terms++
+					if terms == 2 {
+						return errOwn
+					}
+					release := depose(t, l, h, q) //nolint:contextcheck // another program does
+					if what == "PUT distlocks/status" {
+						release()
+					}
+					p.once(what, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+						refused.Store(true)
+						release()
+						return forbids(next, req)
+					})
+					return nil
 				})
-				return nil
+				wantIs(t, err, errOwn)
+				if !refused.Load() {
+					t.Error("nothing was refused")
+				}
 			})
-			wantIs(t, err, errOwn)
-			if !refused.Load() {
-				t.Error("nothing was refused")
-			}
 		})
 	}
 }
@@ -221,25 +225,26 @@ func refusesFor(numbers map[string][]int) behaviour {
 
 func TestAWaiterThatMayNotAnyMoreGivesUp(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-	clock := &lock.Clock{}
-	p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
-	_, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	waiting := acquire(t, q, "ledger")
-	q.awaitRequests(t, "GET distlocks", 2)
-	q.behave(forbids)
-	eventually(t, "given up", func() bool {
-		clock.Jump(10*time.Millisecond, 0)
-		return len(waiting.done) > 0
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		clock := &lock.Clock{}
+		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
+		_, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		waiting := acquire(t, q, "ledger")
+		q.awaitRequests(t, "GET distlocks", 2)
+		q.behave(forbids)
+		eventually(t, "given up", func() bool {
+			clock.Jump(10*time.Millisecond, 0)
+			return len(waiting.done) > 0
+		})
+		if got := waiting.result(t); !apierrors.IsForbidden(got.err) {
+			t.Errorf("got %v", got.err)
+		}
 	})
-	if got := waiting.result(t); !apierrors.IsForbidden(got.err) {
-		t.Errorf("got %v", got.err)
-	}
 }
 
-func TestFault24AHolderStopsOnItsOwnDeadlineWhileEtcdStalls(t *testing.T) {
+func TestFault24AHolderStopsOnItsOwnDeadlineWhileEtcdStalls_Slow(t *testing.T) {
 	ns := namespace(t)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
 	clock := &lock.Clock{}
@@ -276,7 +281,7 @@ func TestFault24AHolderStopsOnItsOwnDeadlineWhileEtcdStalls(t *testing.T) {
 }
 
 // The lock was written before the API server started, which remembers no watch from then.
-func TestFault22ThoseThatWaitForALongHoldDoNotPoll(t *testing.T) {
+func TestFault22ThoseThatWaitForALongHoldDoNotPoll_Slow(t *testing.T) {
 	ns := controlPlane.Namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})
 	l.Status.Holders, l.Status.FencingToken = []v1alpha1.Hold{stored("job", 0)}, 1

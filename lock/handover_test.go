@@ -14,7 +14,7 @@ import (
 )
 
 // The holder still has the watch by which it waited. Its next renewal is 20 seconds away.
-func TestOneThatWaitedIsToldOfItsRevocationAtOnce(t *testing.T) {
+func TestOneThatWaitedIsToldOfItsRevocationAtOnce_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
@@ -42,59 +42,61 @@ func TestOneThatWaitedIsToldOfItsRevocationAtOnce(t *testing.T) {
 // themselves, they would get in each other's way, and in the controller's.
 func TestOneThatWaitsTakesAFreeLockOnlyWhenNobodyGrantsIt(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
-	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
-	p := newProgram(t, ns)
-	reads := make(chan bool, 100) // whether it shows the lock free
-	p.behave(only("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-		answer, err := next.RoundTrip(req)
-		if err != nil {
-			return nil, err
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
+		first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
+		must(t, err)
+		p := newProgram(t, ns)
+		reads := make(chan bool, 100) // whether it shows the lock free
+		p.behave(only("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			answer, err := next.RoundTrip(req)
+			if err != nil {
+				return nil, err
+			}
+			body, err := io.ReadAll(answer.Body)
+			answer.Body = io.NopCloser(bytes.NewReader(body))
+			reads <- !bytes.Contains(body, []byte(`"holders"`))
+			return answer, err
+		}))
+		waiting := acquire(t, p, "ledger")
+		<-reads // to try
+		<-reads // after the watch began
+		p.taken()
+		must(t, first.Release(t.Context()))
+		h := waiting.hold(t)
+		writes, free := count(p.taken(), "PUT distlocks/status"), 0
+		for len(reads) > 0 {
+			if <-reads {
+				free++
+			}
 		}
-		body, err := io.ReadAll(answer.Body)
-		answer.Body = io.NopCloser(bytes.NewReader(body))
-		reads <- !bytes.Contains(body, []byte(`"holders"`))
-		return answer, err
-	}))
-	waiting := acquire(t, p, "ledger")
-	<-reads // to try
-	<-reads // after the watch began
-	p.taken()
-	must(t, first.Release(t.Context()))
-	h := waiting.hold(t)
-	writes, free := count(p.taken(), "PUT distlocks/status"), 0
-	for len(reads) > 0 {
-		if <-reads {
-			free++
+		if free != 2 || writes != 1 {
+			t.Errorf("%d reads and %d writes when it was free, want 2 and 1", free, writes)
 		}
-	}
-	if free != 2 || writes != 1 {
-		t.Errorf("%d reads and %d writes when it was free, want 2 and 1", free, writes)
-	}
-	if now := read(t, l); now.Status.Holders[0].Owner != h.Owner() {
-		t.Errorf("holders: %+v", now.Status.Holders)
-	}
-	must(t, h.Release(t.Context()))
-	untilNoClaims(t, ns)
+		if now := read(t, l); now.Status.Holders[0].Owner != h.Owner() {
+			t.Errorf("holders: %+v", now.Status.Holders)
+		}
+		must(t, h.Release(t.Context()))
+		untilNoClaims(t, ns)
+	})
 }
 
 // No controller is there, and the one that waits takes the lock by its own write.
 func TestARevocationReachesAHolderAtOnceHoweverItGotTheLock(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})
-	p, q := newProgram(t, ns), newProgram(t, ns)
-	first, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	waiting := acquire(t, q, "ledger")
-	q.awaitRequests(t, "GET distlocks", 2) // it watches
-	must(t, first.Release(t.Context()))
-	h := waiting.hold(t)
-	q.behave(unreachable) // but for the watch, which is there
-	revoke(t, l)
-	<-h.Lost()
-	wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
-	q.behave(nil)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		first, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		waiting := acquire(t, q, "ledger")
+		q.awaitRequests(t, "GET distlocks", 2) // it watches
+		must(t, first.Release(t.Context()))
+		h := waiting.hold(t)
+		q.behave(unreachable) // but for the watch, which is there
+		revoke(t, l)
+		<-h.Lost()
+		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
+		q.behave(nil)
+	})
 }

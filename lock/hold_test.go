@@ -66,33 +66,34 @@ func TestACheckNoticesThatTheLockWasCreatedAgain(t *testing.T) {
 
 func TestReleasingAgainDoesNothing(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
-	p, q := newProgram(t, ns), newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // it must be released all the same
-	p.taken()
-	var releases sync.WaitGroup
-	for range 10 {
-		releases.Go(func() {
-			if err := h.Release(ctx); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	releases.Wait()
-	successor, err := q.TryAcquire(t.Context(), "ledger")
-	must(t, err)
-	must(t, h.Release(t.Context()))
-	if asked := p.taken(); count(asked, "PUT distlocks/status") != 1 {
-		t.Errorf("released with %q", asked)
-	}
-	must(t, successor.Check(t.Context()))
-	if now := read(t, l); len(now.Status.Holders) != 1 {
-		t.Errorf("holders: %+v", now.Status.Holders)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // it must be released all the same
+		p.taken()
+		var releases sync.WaitGroup
+		for range 10 {
+			releases.Go(func() {
+				if err := h.Release(ctx); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		releases.Wait()
+		successor, err := q.TryAcquire(t.Context(), "ledger")
+		must(t, err)
+		must(t, h.Release(t.Context()))
+		if asked := p.taken(); count(asked, "PUT distlocks/status") != 1 {
+			t.Errorf("released with %q", asked)
+		}
+		must(t, successor.Check(t.Context()))
+		if now := read(t, l); len(now.Status.Holders) != 1 {
+			t.Errorf("holders: %+v", now.Status.Holders)
+		}
+	})
 }
 
 func TestReleaseTriesAgainWhatTheAPIServerDidNotTake(t *testing.T) {
@@ -121,49 +122,51 @@ func changed(l *v1alpha1.DistLock) *v1alpha1.DistLock {
 // A waiter's claim goes with its hold, also when the hold has to be left to its lease.
 func TestAClaimGoesWithItsHold(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-	p, q := newProgram(t, ns), newProgram(t, ns)
-	first, err := p.Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
-	must(t, err)
-	waiting := acquire(t, q, "ledger")
-	q.awaitRequest(t, "WATCH distlocks")
-	enqueue(t, l)
-	must(t, first.Release(t.Context()))
-	h := waiting.hold(t)
-	q.behave(refuses)
-	if err := h.Release(t.Context()); err == nil || errors.Is(err, lock.ErrNotHeld) {
-		t.Errorf("released without an API server: %v", err)
-	}
-	q.behave(nil)
-	untilNoClaims(t, ns)
-	must(t, h.Release(t.Context())) // it may be tried again
-	until(t, l, "free", free)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		first, err := p.Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
+		must(t, err)
+		waiting := acquire(t, q, "ledger")
+		q.awaitRequest(t, "WATCH distlocks")
+		enqueue(t, l)
+		must(t, first.Release(t.Context()))
+		h := waiting.hold(t)
+		q.behave(refuses)
+		if err := h.Release(t.Context()); err == nil || errors.Is(err, lock.ErrNotHeld) {
+			t.Errorf("released without an API server: %v", err)
+		}
+		q.behave(nil)
+		untilNoClaims(t, ns)
+		must(t, h.Release(t.Context())) // it may be tried again
+		until(t, l, "free", free)
+	})
 }
 
 // The same owner with another token is another hold: a claim's may be granted again.
 func TestAnotherHoldOfItsOwnerIsNotTouched(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 9})
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	edit(t, l, func(s *v1alpha1.DistLockStatus) {
-		s.FencingToken++
-		s.Holders[0].FencingToken++
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 9})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		edit(t, l, func(s *v1alpha1.DistLockStatus) {
+			s.FencingToken++
+			s.Holders[0].FencingToken++
+		})
+		select {
+		case <-h.Lost(): // it cannot renew it
+		case <-time.After(patience):
+			t.Fatal("it goes on with a token that is not its own")
+		}
+		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
+		if left := h.Left(); left <= 0 { // it did not just wait for its end
+			t.Errorf("it found out when %s were left", left)
+		}
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+		if got := read(t, l).Status.Holders; len(got) != 1 || got[0].FencingToken != h.Token()+1 {
+			t.Errorf("got %+v", got)
+		}
 	})
-	select {
-	case <-h.Lost(): // it cannot renew it
-	case <-time.After(patience):
-		t.Fatal("it goes on with a token that is not its own")
-	}
-	wantIs(t, context.Cause(h.Context()), lock.ErrLost)
-	if left := h.Left(); left <= 0 { // it did not just wait for its end
-		t.Errorf("it found out when %s were left", left)
-	}
-	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
-	if got := read(t, l).Status.Holders; len(got) != 1 || got[0].FencingToken != h.Token()+1 {
-		t.Errorf("got %+v", got)
-	}
 }

@@ -70,40 +70,41 @@ func TestLeadEndsWithFsErrorWhateverThatIs(t *testing.T) {
 
 func TestALeaderThatWasCutOffLeadsAgainWhenItCan(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "leader", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-	p := newProgram(t, ns)
-	terms := make(chan *lock.Hold)
-	ended := make(chan error, 1)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	go func() {
-		ended <- p.Lead(ctx, "leader", func(ctx context.Context, h *lock.Hold) error {
-			terms <- h
-			<-ctx.Done()
-			return context.Cause(ctx)
-		})
-	}()
-	first := <-terms
-	p.behave(refuses)
-	select {
-	case <-first.Lost():
-	case <-time.After(patience):
-		t.Fatal("it leads on without the API server")
-	}
-	p.taken()
-	p.awaitRequests(t, "GET distlocks", 4) // it releases, and then campaigns
-	p.behave(nil)
-	select {
-	case second := <-terms:
-		if second.Token() <= first.Token() {
-			t.Errorf("token %d after %d", second.Token(), first.Token())
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "leader", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		p := newProgram(t, ns)
+		terms := make(chan *lock.Hold)
+		ended := make(chan error, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() {
+			ended <- p.Lead(ctx, "leader", func(ctx context.Context, h *lock.Hold) error {
+				terms <- h
+				<-ctx.Done()
+				return context.Cause(ctx)
+			})
+		}()
+		first := <-terms
+		p.behave(refuses)
+		select {
+		case <-first.Lost():
+		case <-time.After(patience):
+			t.Fatal("it leads on without the API server")
 		}
-	case err := <-ended:
-		t.Fatalf("it gave up: %v", err)
-	case <-time.After(patience):
-		t.Fatal("it does not lead again")
-	}
-	cancel()
-	wantIs(t, <-ended, context.Canceled)
+		p.taken()
+		p.awaitRequests(t, "GET distlocks", 4) // it releases, and then campaigns
+		p.behave(nil)
+		select {
+		case second := <-terms:
+			if second.Token() <= first.Token() {
+				t.Errorf("token %d after %d", second.Token(), first.Token())
+			}
+		case err := <-ended:
+			t.Fatalf("it gave up: %v", err)
+		case <-time.After(patience):
+			t.Fatal("it does not lead again")
+		}
+		cancel()
+		wantIs(t, <-ended, context.Canceled)
+	})
 }

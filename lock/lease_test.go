@@ -28,8 +28,6 @@ func wantLost(t *testing.T, h *lock.Hold, within time.Duration) {
 
 func TestAHolderBelievesTheClockThatSaysMore(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
 	for name, jump := range map[string]struct{ mono, wall time.Duration }{
 		"the machine was suspended":   {0, 14 * time.Second},
 		"the wall clock was set":      {0, time.Hour},
@@ -37,21 +35,24 @@ func TestAHolderBelievesTheClockThatSaysMore(t *testing.T) {
 		"both went on":                {14 * time.Second, 14 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			clock := &lock.Clock{}
-			p := newProgramWith(t, ns, clock)
-			h, err := p.Acquire(t.Context(), "ledger")
-			must(t, err)
-			p.behave(unreachable)
-			clock.Jump(jump.mono, jump.wall)
-			if left := h.Left(); left > 0 {
-				t.Errorf("it has %s left", left)
-			}
-			if valid := time.Until(h.ValidUntil()); valid > 0 {
-				t.Errorf("it is valid for another %s", valid)
-			}
-			wantLost(t, h, 5*time.Second)
-			p.behave(nil)
-			must(t, h.Release(t.Context()))
+			onVirtualTime(t, func(t *testing.T, ns string) {
+				lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
+				clock := &lock.Clock{}
+				p := newProgramWith(t, ns, clock)
+				h, err := p.Acquire(t.Context(), "ledger")
+				must(t, err)
+				p.behave(unreachable)
+				clock.Jump(jump.mono, jump.wall)
+				if left := h.Left(); left > 0 {
+					t.Errorf("it has %s left", left)
+				}
+				if valid := time.Until(h.ValidUntil()); valid > 0 {
+					t.Errorf("it is valid for another %s", valid)
+				}
+				wantLost(t, h, 5*time.Second)
+				p.behave(nil)
+				must(t, h.Release(t.Context()))
+			})
 		})
 	}
 }
@@ -59,133 +60,138 @@ func TestAHolderBelievesTheClockThatSaysMore(t *testing.T) {
 // With the margin of an hour's lease alone the holder would look at its clocks again in three minutes.
 func TestAMachineThatWasSuspendedIsNoticedAtOnce(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-	clock := &lock.Clock{}
-	p := newProgramWith(t, ns, clock)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	clock.Jump(21*time.Minute, 21*time.Minute) // a renewal is due, and so it has looked
-	eventually(t, "renewed", func() bool { return h.Left() > 50*time.Minute })
-	clock.Jump(0, 2*time.Hour)
-	wantLost(t, h, 10*time.Second)
-	must(t, h.Release(t.Context()))
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		clock.Jump(21*time.Minute, 21*time.Minute) // a renewal is due, and so it has looked
+		eventually(t, "renewed", func() bool { return h.Left() > 50*time.Minute })
+		clock.Jump(0, 2*time.Hour)
+		wantLost(t, h, 10*time.Second)
+		must(t, h.Release(t.Context()))
+	})
 }
 
 // It does not ask the API server about a hold that is over by its own clocks.
 func TestACheckLooksAtTheClocksFirst(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // nothing else looks for minutes
-	clock := &lock.Clock{}
-	p := newProgramWith(t, ns, clock)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	// The answer says that the hold is there, and comes when its lease is over.
-	p.once("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-		answer, err := next.RoundTrip(req)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // nothing else looks for minutes
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		// The answer says that the hold is there, and comes when its lease is over.
+		p.once("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			answer, err := next.RoundTrip(req)
+			clock.Jump(0, time.Hour)
+			return answer, err
+		})
+		wantIs(t, h.Check(t.Context()), lock.ErrLost)
+		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
+		must(t, h.Release(t.Context()))
+		h, err = p.Acquire(t.Context(), "ledger")
+		must(t, err)
 		clock.Jump(0, time.Hour)
-		return answer, err
+		p.taken()
+		wantIs(t, h.Check(t.Context()), lock.ErrLost)
+		if asked := p.taken(); len(asked) > 0 {
+			t.Errorf("asked %q", asked)
+		}
+		must(t, h.Release(t.Context()))
+		// Do reports the loss although f did not look for it.
+		err = p.Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error { clock.Jump(0, time.Hour); return nil })
+		wantIs(t, err, lock.ErrLost)
 	})
-	wantIs(t, h.Check(t.Context()), lock.ErrLost)
-	wantIs(t, context.Cause(h.Context()), lock.ErrLost)
-	must(t, h.Release(t.Context()))
-	h, err = p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	clock.Jump(0, time.Hour)
-	p.taken()
-	wantIs(t, h.Check(t.Context()), lock.ErrLost)
-	if asked := p.taken(); len(asked) > 0 {
-		t.Errorf("asked %q", asked)
-	}
-	must(t, h.Release(t.Context()))
-	// Do reports the loss although f did not look for it.
-	err = p.Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error { clock.Jump(0, time.Hour); return nil })
-	wantIs(t, err, lock.ErrLost)
 }
 
 // A wall clock that was set back says nothing, and a lease is no longer for it.
 func TestAWallClockThatWasSetBackMakesNoLeaseLonger(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
-	clock := &lock.Clock{}
-	p := newProgramWith(t, ns, clock)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	clock.Jump(0, -time.Hour)
-	if left := h.Left(); left > 54*time.Second || left < 30*time.Second {
-		t.Errorf("it has %s left", left)
-	}
-	if h.Context().Err() != nil {
-		t.Error("it ended for a clock that was set back")
-	}
-	must(t, h.Release(t.Context()))
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		clock.Jump(0, -time.Hour)
+		if left := h.Left(); left > 54*time.Second || left < 30*time.Second {
+			t.Errorf("it has %s left", left)
+		}
+		if h.Context().Err() != nil {
+			t.Error("it ended for a clock that was set back")
+		}
+		must(t, h.Release(t.Context()))
+	})
 }
 
 // The machine is suspended while a renewal is under way, which the network never
 // answers: nothing but the wall clock tells.
 func TestAHolderLooksAtItsClocksWhileItRenews(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
-	clock := &lock.Clock{}
-	p := newProgramWith(t, ns, clock)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	p.taken()
-	p.behave(unreachable)
-	clock.Jump(21*time.Second, 21*time.Second)
-	p.awaitRequest(t, "PUT distlocks/status")
-	if h.Context().Err() != nil {
-		t.Fatal("lost too early")
-	}
-	clock.Jump(0, time.Hour)
-	wantLost(t, h, 9*time.Second) // the renewal would be given up after 12
-	p.behave(nil)
-	must(t, h.Release(t.Context()))
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		p.taken()
+		p.behave(unreachable)
+		clock.Jump(21*time.Second, 21*time.Second)
+		p.awaitRequest(t, "PUT distlocks/status")
+		if h.Context().Err() != nil {
+			t.Fatal("lost too early")
+		}
+		clock.Jump(0, time.Hour)
+		wantLost(t, h, 9*time.Second) // the renewal would be given up after 12
+		p.behave(nil)
+		must(t, h.Release(t.Context()))
+	})
 }
 
 // What a holder does not know of does not count, though it was stored.
 func TestALeaseCountsFromTheSendingOfTheLastRenewalThatSucceeded(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
-	clock := &lock.Clock{}
-	p := newProgramWith(t, ns, clock)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	granted := read(t, l).Status.Holders[0].RenewTime
-	p.taken()
-	// The answer to the first renewal comes after ten seconds.
-	p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-		answer, err := next.RoundTrip(req)
-		if req.Method == http.MethodPut {
-			p.behave(nil)
-			clock.Jump(10*time.Second, 10*time.Second)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		granted := read(t, l).Status.Holders[0].RenewTime
+		p.taken()
+		// The answer to the first renewal comes after ten seconds.
+		p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			answer, err := next.RoundTrip(req)
+			if req.Method == http.MethodPut {
+				p.behave(nil)
+				clock.Jump(10*time.Second, 10*time.Second)
+			}
+			return answer, err
+		})
+		clock.Jump(21*time.Second, 21*time.Second)
+		renewed := until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(granted.Time) })
+		p.awaitRequest(t, "PUT distlocks/status")
+		eventually(t, "counted again", func() bool { return h.Left() > 40*time.Second }) // there were 33
+		if left := h.Left(); left > 44*time.Second {
+			t.Errorf("it has %s left, counted from the answer", left)
 		}
-		return answer, err
+		// From here on every renewal is stored, and no answer comes.
+		p.behave(lost("PUT distlocks/status", true))
+		clock.Jump(11*time.Second, 11*time.Second)
+		until(t, l, "renewed unknown to its holder", func(l *v1alpha1.DistLock) bool {
+			return l.Status.Holders[0].RenewTime.After(renewed.Status.Holders[0].RenewTime.Time)
+		})
+		if left := h.Left(); left > 33*time.Second {
+			t.Errorf("it has %s left, counted from a renewal that it knows nothing of", left)
+		}
+		clock.Jump(34*time.Second, 34*time.Second)
+		wantLost(t, h, 9*time.Second)
+		p.behave(nil)
+		must(t, h.Release(t.Context()))
 	})
-	clock.Jump(21*time.Second, 21*time.Second)
-	renewed := until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(granted.Time) })
-	p.awaitRequest(t, "PUT distlocks/status")
-	eventually(t, "counted again", func() bool { return h.Left() > 40*time.Second }) // there were 33
-	if left := h.Left(); left > 44*time.Second {
-		t.Errorf("it has %s left, counted from the answer", left)
-	}
-	// From here on every renewal is stored, and no answer comes.
-	p.behave(lost("PUT distlocks/status", true))
-	clock.Jump(11*time.Second, 11*time.Second)
-	until(t, l, "renewed unknown to its holder", func(l *v1alpha1.DistLock) bool {
-		return l.Status.Holders[0].RenewTime.After(renewed.Status.Holders[0].RenewTime.Time)
-	})
-	if left := h.Left(); left > 33*time.Second {
-		t.Errorf("it has %s left, counted from a renewal that it knows nothing of", left)
-	}
-	clock.Jump(34*time.Second, 34*time.Second)
-	wantLost(t, h, 9*time.Second)
-	p.behave(nil)
-	must(t, h.Release(t.Context()))
 }
 
 // eventually waits for what only this process knows, and tells nobody.
@@ -237,55 +243,57 @@ func stored(owner string, leaseSeconds int32) v1alpha1.Hold {
 
 func TestAnExpirerCountsOnItsMonotonicClockAndAddsTheMargin(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	l.Status.Holders = []v1alpha1.Hold{stored("someone", 60)}
-	l.Status.FencingToken = 1
-	must(t, admin.Status().Update(t.Context(), l))
-	clock := &lock.Clock{}
-	clock.Stop() // it goes on by jumps alone
-	p := newProgramWith(t, ns, clock)
-	stillHeld := func(when string) {
-		t.Helper()
-		if h, err := p.TryAcquire(t.Context(), "ledger"); err == nil {
-			t.Fatalf("%s: expired, and granted with token %d", when, h.Token())
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		l.Status.Holders = []v1alpha1.Hold{stored("someone", 60)}
+		l.Status.FencingToken = 1
+		must(t, admin.Status().Update(t.Context(), l))
+		clock := &lock.Clock{}
+		clock.Stop() // it goes on by jumps alone
+		p := newProgramWith(t, ns, clock)
+		stillHeld := func(when string) {
+			t.Helper()
+			if h, err := p.TryAcquire(t.Context(), "ledger"); err == nil {
+				t.Fatalf("%s: expired, and granted with token %d", when, h.Token())
+			}
 		}
-	}
-	stillHeld("at first sight, an hour after the time that another clock wrote")
-	clock.Jump(0, time.Hour)
-	stillHeld("when the wall clock was set an hour on")
-	clock.Jump(60*time.Second, 60*time.Second)
-	stillHeld("a lease after it was seen, and no margin")
-	l = read(t, l)
-	l.Status.Holders[0].RenewTime.Time = l.Status.Holders[0].RenewTime.Add(time.Microsecond)
-	must(t, admin.Status().Update(t.Context(), l))
-	clock.Jump(60*time.Second, 60*time.Second)
-	stillHeld("renewed by a microsecond, and seen so for the first time")
-	clock.Jump(65*time.Second, 65*time.Second)
-	stillHeld("a lease and most of a margin after it was seen renewed")
-	clock.Jump(time.Second, 0)
-	h, err := p.TryAcquire(t.Context(), "ledger")
-	must(t, err)
-	if h.Token() <= 1 {
-		t.Errorf("token %d", h.Token())
-	}
-	must(t, h.Release(t.Context()))
+		stillHeld("at first sight, an hour after the time that another clock wrote")
+		clock.Jump(0, time.Hour)
+		stillHeld("when the wall clock was set an hour on")
+		clock.Jump(60*time.Second, 60*time.Second)
+		stillHeld("a lease after it was seen, and no margin")
+		l = read(t, l)
+		l.Status.Holders[0].RenewTime.Time = l.Status.Holders[0].RenewTime.Add(time.Microsecond)
+		must(t, admin.Status().Update(t.Context(), l))
+		clock.Jump(60*time.Second, 60*time.Second)
+		stillHeld("renewed by a microsecond, and seen so for the first time")
+		clock.Jump(65*time.Second, 65*time.Second)
+		stillHeld("a lease and most of a margin after it was seen renewed")
+		clock.Jump(time.Second, 0)
+		h, err := p.TryAcquire(t.Context(), "ledger")
+		must(t, err)
+		if h.Token() <= 1 {
+			t.Errorf("token %d", h.Token())
+		}
+		must(t, h.Release(t.Context()))
+	})
 }
 
 // A bound hold has no lease, and never ends by time.
 func TestABoundHoldIsNeverExpired(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	l.Status.Holders = []v1alpha1.Hold{stored("job/a/1", 0)}
-	l.Status.FencingToken = 1
-	must(t, admin.Status().Update(t.Context(), l))
-	clock := &lock.Clock{}
-	p := newProgramWith(t, ns, clock)
-	for range 2 {
-		if _, err := p.TryAcquire(t.Context(), "ledger"); err == nil {
-			t.Fatal("it was expired")
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		l.Status.Holders = []v1alpha1.Hold{stored("job/a/1", 0)}
+		l.Status.FencingToken = 1
+		must(t, admin.Status().Update(t.Context(), l))
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		for range 2 {
+			if _, err := p.TryAcquire(t.Context(), "ledger"); err == nil {
+				t.Fatal("it was expired")
+			}
+			clock.Jump(24*time.Hour, 24*time.Hour)
 		}
-		clock.Jump(24*time.Hour, 24*time.Hour)
-	}
+	})
 }

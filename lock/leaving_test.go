@@ -51,31 +51,32 @@ func TestARequestThatIsGrantedWhileItLeavesGivesTheHoldBack(t *testing.T) {
 // request has looked for the last time. With a lease of an hour the test would see that.
 func TestARequestThatIsGrantedAfterItLeftGivesTheHoldBack(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-	p, q := newProgram(t, ns), newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	leaving := acquire(t, q, "ledger")
-	q.awaitRequests(t, "GET distlocks", 2)
-	eventually(t, "following", func() bool { return q.settled("GET distlocks") })
-	enqueue(t, l)
-	late := read(t, l).Status.Queue[0]
-	now := read(t, l)
-	now.Status.Queue = nil
-	must(t, admin.Status().Update(t.Context(), now))
-	must(t, h.Release(t.Context()))
-	q.once("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-		answer, err := next.RoundTrip(req)
-		grant(t, l, late)
-		return answer, err
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		leaving := acquire(t, q, "ledger")
+		q.awaitRequests(t, "GET distlocks", 2)
+		eventually(t, "following", func() bool { return q.settled("GET distlocks") })
+		enqueue(t, l)
+		late := read(t, l).Status.Queue[0]
+		now := read(t, l)
+		now.Status.Queue = nil
+		must(t, admin.Status().Update(t.Context(), now))
+		must(t, h.Release(t.Context()))
+		q.once("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			answer, err := next.RoundTrip(req)
+			grant(t, l, late)
+			return answer, err
+		})
+		leaving.cancel()
+		if got := leaving.result(t); got.err == nil {
+			t.Fatal("it has the lock")
+		}
+		until(t, l, "granted and free", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == late.Owner && free(l) })
+		untilNoClaims(t, ns)
 	})
-	leaving.cancel()
-	if got := leaving.result(t); got.err == nil {
-		t.Fatal("it has the lock")
-	}
-	until(t, l, "granted and free", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == late.Owner && free(l) })
-	untilNoClaims(t, ns)
 }
 
 // grant grants the lock as the controller does.
@@ -93,31 +94,32 @@ func grant(t *testing.T, l *v1alpha1.DistLock, w v1alpha1.Waiter) {
 // The answer to the creation of its claim was lost, and the lock was granted to that claim.
 func TestARequestWhoseClaimWasGrantedUnseenGivesTheHoldBack(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
-	p, q := newProgram(t, ns), newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	q.behave(lost("POST lockclaims", true))
-	leaving := acquire(t, q, "ledger")
-	q.awaitRequest(t, "POST lockclaims")
-	eventually(t, "stored", func() bool {
-		enqueue(t, l)
-		return len(read(t, l).Status.Queue) == 1
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		q.behave(lost("POST lockclaims", true))
+		leaving := acquire(t, q, "ledger")
+		q.awaitRequest(t, "POST lockclaims")
+		eventually(t, "stored", func() bool {
+			enqueue(t, l)
+			return len(read(t, l).Status.Queue) == 1
+		})
+		must(t, h.Release(t.Context()))
+		q.behave(nil)
+		leaving.cancel()
+		if got := leaving.result(t); got.err == nil {
+			t.Fatal("it has the lock")
+		}
+		until(t, l, "free", free)
+		untilNoClaims(t, ns)
 	})
-	must(t, h.Release(t.Context()))
-	q.behave(nil)
-	leaving.cancel()
-	if got := leaving.result(t); got.err == nil {
-		t.Fatal("it has the lock")
-	}
-	until(t, l, "free", free)
-	untilNoClaims(t, ns)
 }
 
 // Requests that give up at any instant, again and again, with an hour's lease: a hold that
 // is left behind would stop them all.
-func TestWhateverIsCutAtAnyInstantTheLockGoesOn(t *testing.T) {
+func TestWhateverIsCutAtAnyInstantTheLockGoesOn_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
@@ -155,7 +157,7 @@ func acquireWithin(t *testing.T, p *program, limit time.Duration) (*lock.Hold, e
 }
 
 // A watch does not begin. Those that need it can still leave, and nobody else is held up.
-func TestAWatchThatHangsHoldsUpNobodyElse(t *testing.T) {
+func TestAWatchThatHangsHoldsUpNobodyElse_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	p, q := newProgram(t, ns), newProgram(t, ns)
@@ -191,7 +193,7 @@ func TestAWatchThatHangsHoldsUpNobodyElse(t *testing.T) {
 
 // Where many wait in one process, they share a watch that began before. If a waiter missed what
 // happens between its read and its part in the watch, it would wait for an hour.
-func TestAWaiterByTheSharedWatchMissesNothing(t *testing.T) {
+func TestAWaiterByTheSharedWatchMissesNothing_Slow(t *testing.T) {
 	ns := namespace(t)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	lease := lock.Lease(time.Hour)
@@ -248,7 +250,7 @@ func TestAWaiterByTheSharedWatchMissesNothing(t *testing.T) {
 }
 
 // A Role that names some locks does not allow a watch on all of them.
-func TestWhereTheWatchOnAllLocksIsForbiddenEachHasItsOwn(t *testing.T) {
+func TestWhereTheWatchOnAllLocksIsForbiddenEachHasItsOwn_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	p, q := newProgram(t, ns), newProgram(t, ns)

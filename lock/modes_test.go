@@ -74,19 +74,20 @@ func TestNobodyGetsPastTheQueue(t *testing.T) {
 // in the queue itself.
 func TestAFreeLockWithAQueueIsHandedToItsHead(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	l.Status.Queue = []v1alpha1.Waiter{{Owner: "claim/first", Mode: v1alpha1.Exclusive, Permits: 1, LeaseDurationSeconds: new(int32(15))}}
-	must(t, admin.Status().Update(t.Context(), l))
-	p := newProgram(t, ns)
-	_, err := p.TryAcquire(t.Context(), "ledger")
-	if !errors.Is(err, lock.ErrHeld) {
-		t.Fatalf("got %v", err)
-	}
-	now := read(t, l)
-	if len(now.Status.Holders) != 1 || now.Status.Holders[0].Owner != "claim/first" || len(now.Status.Queue) != 0 {
-		t.Errorf("got %+v, want it handed to the head of the queue", now.Status)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		l.Status.Queue = []v1alpha1.Waiter{{Owner: "claim/first", Mode: v1alpha1.Exclusive, Permits: 1, LeaseDurationSeconds: new(int32(15))}}
+		must(t, admin.Status().Update(t.Context(), l))
+		p := newProgram(t, ns)
+		_, err := p.TryAcquire(t.Context(), "ledger")
+		if !errors.Is(err, lock.ErrHeld) {
+			t.Fatalf("got %v", err)
+		}
+		now := read(t, l)
+		if len(now.Status.Holders) != 1 || now.Status.Holders[0].Owner != "claim/first" || len(now.Status.Queue) != 0 {
+			t.Errorf("got %+v, want it handed to the head of the queue", now.Status)
+		}
+	})
 }
 
 func TestASemaphoreIsSharedByItsPermits(t *testing.T) {

@@ -221,7 +221,7 @@ func only(what string, b behaviour) behaviour {
 // of the sender's connection; arrived has the code of the answer, which nobody gets.
 func late(t *testing.T) (b behaviour, letGo func(), arrived <-chan int) {
 	t.Helper()
-	network, err := rest.TransportFor(controlPlane.Config())
+	network, err := rest.TransportFor(adminConfig())
 	must(t, err)
 	gate, answers := make(chan struct{}), make(chan int, 1)
 	return func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {

@@ -60,21 +60,22 @@ func TestWhoWaitsIsToldThePlaceAndTheHolder(t *testing.T) {
 
 func TestToBeToldCostsOneRead(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60}) // who waits reads after 15 seconds
-	p := newProgram(t, ns)
-	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
-	tell, told := toldOf()
-	waits := acquire(t, p, "ledger", tell)
-	if w := untilTold(t, told, 0); w.HeldBy == "" { // there is no controller
-		t.Errorf("told %+v", w)
-	}
-	if n := count(p.taken(), "GET distlocks"); n != 3 {
-		t.Errorf("%d reads, and without OnWait it is 2", n)
-	}
-	must(t, h.Release(t.Context()))
-	must(t, waits.hold(t).Release(t.Context()))
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60}) // who waits reads after 15 seconds
+		p := newProgram(t, ns)
+		h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
+		must(t, err)
+		tell, told := toldOf()
+		waits := acquire(t, p, "ledger", tell)
+		if w := untilTold(t, told, 0); w.HeldBy == "" { // there is no controller
+			t.Errorf("told %+v", w)
+		}
+		if n := count(p.taken(), "GET distlocks"); n != 3 {
+			t.Errorf("%d reads, and without OnWait it is 2", n)
+		}
+		must(t, h.Release(t.Context()))
+		must(t, waits.hold(t).Release(t.Context()))
+	})
 }
 
 func TestOnWaitIsForOneRequest(t *testing.T) {

@@ -15,35 +15,36 @@ import (
 
 func TestOptionsThatCannotBeAreRefused(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	p := newProgram(t, ns)
-	for name, c := range map[string]struct {
-		options []lock.Option
-		says    string
-	}{
-		"no wait":                 {[]lock.Option{lock.Wait(0)}, "lock.Wait: 0s"},
-		"a wait before now":       {[]lock.Option{lock.Wait(-time.Second)}, "lock.Wait: -1s"},
-		"a short lease":           {[]lock.Option{lock.Lease(2 * time.Second)}, "lock.Lease: 2s"},
-		"a long lease":            {[]lock.Option{lock.Lease(time.Hour + time.Second)}, "lock.Lease: 1h0m1s"},
-		"half a second of lease":  {[]lock.Option{lock.Lease(3500 * time.Millisecond)}, "lock.Lease: 3.5s"},
-		"no permits":              {[]lock.Option{lock.Permits(0)}, "lock.Permits: 0"},
-		"too many permits":        {[]lock.Option{lock.Permits(1_000_001)}, "lock.Permits: 1000001"},
-		"permits of an exclusive": {[]lock.Option{lock.Permits(2), lock.Exclusive()}, "lock.Exclusive"},
-	} {
-		_, acquired := p.Acquire(t.Context(), "ledger", c.options...)
-		_, tried := p.TryAcquire(t.Context(), "ledger", c.options...)
-		done := p.Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error { return nil }, c.options...)
-		led := p.Lead(t.Context(), "ledger", func(context.Context, *lock.Hold) error { return nil }, c.options...)
-		for _, err := range []error{acquired, tried, done, led} {
-			if !errors.Is(err, lock.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("%s: got %v, want an ErrInvalid that says %q", name, err, c.says)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		p := newProgram(t, ns)
+		for name, c := range map[string]struct {
+			options []lock.Option
+			says    string
+		}{
+			"no wait":                 {[]lock.Option{lock.Wait(0)}, "lock.Wait: 0s"},
+			"a wait before now":       {[]lock.Option{lock.Wait(-time.Second)}, "lock.Wait: -1s"},
+			"a short lease":           {[]lock.Option{lock.Lease(2 * time.Second)}, "lock.Lease: 2s"},
+			"a long lease":            {[]lock.Option{lock.Lease(time.Hour + time.Second)}, "lock.Lease: 1h0m1s"},
+			"half a second of lease":  {[]lock.Option{lock.Lease(3500 * time.Millisecond)}, "lock.Lease: 3.5s"},
+			"no permits":              {[]lock.Option{lock.Permits(0)}, "lock.Permits: 0"},
+			"too many permits":        {[]lock.Option{lock.Permits(1_000_001)}, "lock.Permits: 1000001"},
+			"permits of an exclusive": {[]lock.Option{lock.Permits(2), lock.Exclusive()}, "lock.Exclusive"},
+		} {
+			_, acquired := p.Acquire(t.Context(), "ledger", c.options...)
+			_, tried := p.TryAcquire(t.Context(), "ledger", c.options...)
+			done := p.Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error { return nil }, c.options...)
+			led := p.Lead(t.Context(), "ledger", func(context.Context, *lock.Hold) error { return nil }, c.options...)
+			for _, err := range []error{acquired, tried, done, led} {
+				if !errors.Is(err, lock.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
+					t.Errorf("%s: got %v, want an ErrInvalid that says %q", name, err, c.says)
+				}
 			}
 		}
-	}
-	if asked := p.taken(); len(asked) > 0 {
-		t.Errorf("the API server was asked: %q", asked)
-	}
+		if asked := p.taken(); len(asked) > 0 {
+			t.Errorf("the API server was asked: %q", asked)
+		}
+	})
 }
 
 func TestNamesThatCannotBeAreRefused(t *testing.T) {
@@ -62,28 +63,29 @@ func TestNamesThatCannotBeAreRefused(t *testing.T) {
 
 func TestAHoldHasTheLeaseThatWasAskedFor(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 30})
-	p := newProgram(t, ns)
-	for want, options := range map[time.Duration][]lock.Option{
-		30 * time.Second: nil,
-		time.Minute:      {lock.Lease(time.Minute)},
-	} {
-		h, err := p.Acquire(t.Context(), "ledger", options...)
-		must(t, err)
-		stored := read(t, l).Status.Holders[0]
-		if got := time.Duration(*stored.LeaseDurationSeconds) * time.Second; got != want || stored.Owner != h.Owner() || stored.FencingToken != h.Token() {
-			t.Errorf("stored %+v for a lease of %s by %s with token %d", stored, want, h.Owner(), h.Token())
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 30})
+		p := newProgram(t, ns)
+		for want, options := range map[time.Duration][]lock.Option{
+			30 * time.Second: nil,
+			time.Minute:      {lock.Lease(time.Minute)},
+		} {
+			h, err := p.Acquire(t.Context(), "ledger", options...)
+			must(t, err)
+			stored := read(t, l).Status.Holders[0]
+			if got := time.Duration(*stored.LeaseDurationSeconds) * time.Second; got != want || stored.Owner != h.Owner() || stored.FencingToken != h.Token() {
+				t.Errorf("stored %+v for a lease of %s by %s with token %d", stored, want, h.Owner(), h.Token())
+			}
+			// A margin of a tenth before the end, and counted from a moment ago.
+			if left := time.Until(h.ValidUntil()); left > want-want/10 || left < want/2 {
+				t.Errorf("valid for %s of a lease of %s", left, want)
+			}
+			if h.Name() != "ledger" || h.Context().Err() != nil {
+				t.Errorf("%s, %v", h.Name(), h.Context().Err())
+			}
+			must(t, h.Release(t.Context()))
 		}
-		// A margin of a tenth before the end, and counted from a moment ago.
-		if left := time.Until(h.ValidUntil()); left > want-want/10 || left < want/2 {
-			t.Errorf("valid for %s of a lease of %s", left, want)
-		}
-		if h.Name() != "ledger" || h.Context().Err() != nil {
-			t.Errorf("%s, %v", h.Name(), h.Context().Err())
-		}
-		must(t, h.Release(t.Context()))
-	}
+	})
 }
 
 func TestThereIsNoLockUnlessItWasCreated(t *testing.T) {
@@ -104,23 +106,24 @@ func TestThereIsNoLockUnlessItWasCreated(t *testing.T) {
 
 func TestALockThatIsDeletedWhileSomeoneWaitsIsNoLock(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-	holder, waiter := newProgram(t, ns), newProgram(t, ns)
-	h, err := holder.Acquire(t.Context(), "ledger")
-	must(t, err)
-	waiting := acquire(t, waiter, "ledger")
-	waiter.awaitRequest(t, "WATCH distlocks")
-	// A held lock cannot be deleted, and a free one would be taken: both at once.
-	heldUp, letGo := held()
-	waiter.behave(heldUp)
-	must(t, h.Release(t.Context()))
-	must(t, admin.Delete(t.Context(), l))
-	letGo()
-	if got := waiting.result(t); !errors.Is(got.err, lock.ErrNoLock) {
-		t.Errorf("got %v", got.err)
-	}
-	untilNoClaims(t, ns)
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		holder, waiter := newProgram(t, ns), newProgram(t, ns)
+		h, err := holder.Acquire(t.Context(), "ledger")
+		must(t, err)
+		waiting := acquire(t, waiter, "ledger")
+		waiter.awaitRequest(t, "WATCH distlocks")
+		// A held lock cannot be deleted, and a free one would be taken: both at once.
+		heldUp, letGo := held()
+		waiter.behave(heldUp)
+		must(t, h.Release(t.Context()))
+		must(t, admin.Delete(t.Context(), l))
+		letGo()
+		if got := waiting.result(t); !errors.Is(got.err, lock.ErrNoLock) {
+			t.Errorf("got %v", got.err)
+		}
+		untilNoClaims(t, ns)
+	})
 }
 
 // Everybody with permits would get in.

@@ -99,7 +99,7 @@ func TestManyProgramsAskAtOnceForANewKey(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestALockForAKeyThatIsDeletedWhileSomeoneWaitsIsMadeAgain(t *testing.T) {
+func TestALockForAKeyThatIsDeletedWhileSomeoneWaitsIsMadeAgain_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
@@ -140,7 +140,7 @@ func TestANewLockForAKeyThatNobodyHoldsIsTakenAtOnce(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestNoControllerMakesTheLockForAKey(t *testing.T) {
+func TestNoControllerMakesTheLockForAKey_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -49,7 +51,7 @@ func bound(t *testing.T, l *v1alpha1.DistLock) *v1alpha1.DistLock {
 }
 
 // Without a session, its lease would end the hold.
-func TestAHoldOfASessionIsReleasedEvenIfThatWasRefusedAtFirst(t *testing.T) {
+func TestAHoldOfASessionIsReleasedEvenIfThatWasRefusedAtFirst_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	l := lockIn(t, ns, "ledger", short)
@@ -83,7 +85,7 @@ func beats(t *testing.T, session *v1alpha1.DistLock, times int) {
 	})
 }
 
-func TestAProgramRenewsOneHoldForAll(t *testing.T) {
+func TestAProgramRenewsOneHoldForAll_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p := newSessionProgram(t, ns)
@@ -128,7 +130,7 @@ func TestAProgramRenewsOneHoldForAll(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestAllHoldsOfADeadProgramEndWithItsSession(t *testing.T) {
+func TestAllHoldsOfADeadProgramEndWithItsSession_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p, other := newSessionProgram(t, ns), newProgram(t, ns)
@@ -174,7 +176,7 @@ func TestAllHoldsOfADeadProgramEndWithItsSession(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestAHolderInASessionHearsOfARevocation(t *testing.T) {
+func TestAHolderInASessionHearsOfARevocation_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p := newSessionProgram(t, ns)
@@ -195,7 +197,7 @@ func TestAHolderInASessionHearsOfARevocation(t *testing.T) {
 
 // A program whose watch is silent goes on with its heartbeats, and can't hear of a revocation. So
 // its heartbeats don't count. The controller ends the revoked hold after that, and no sooner.
-func TestAHolderThatCannotHearOfARevocationStopsInTime(t *testing.T) {
+func TestAHolderThatCannotHearOfARevocationStopsInTime_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p, other := newSessionProgram(t, ns), newProgram(t, ns)
@@ -248,7 +250,7 @@ func (b fallsSilent) Read(to []byte) (int, error) {
 
 // A turn begins with half of the lease at least. If the last heartbeat is older, the hold is renewed
 // first. That must not take it out of its session: it still ends with that.
-func TestAHoldThatIsPassedOnStaysInItsSession(t *testing.T) {
+func TestAHoldThatIsPassedOnStaysInItsSession_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	l, clock := lockIn(t, ns, "ledger", short), &lock.Clock{}
@@ -271,7 +273,7 @@ func TestAHoldThatIsPassedOnStaysInItsSession(t *testing.T) {
 }
 
 // An API server may refuse to bind a hold, as the policy distlock-guard-holds does.
-func TestAHoldThatMayNotJoinASessionRenewsItself(t *testing.T) {
+func TestAHoldThatMayNotJoinASessionRenewsItself_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p := newSessionProgram(t, ns)
@@ -300,19 +302,57 @@ func TestAHoldThatMayNotJoinASessionRenewsItself(t *testing.T) {
 
 func TestHoldsRenewThemselvesWhereThereAreNoSessions(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
-	clock := &lock.Clock{}
-	p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions"), lock.WithClock(clock)}) // there is no such lock
-	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	for range 4 {
-		renews(t, h, clock)
-	}
-	must(t, errors.Join(h.Context().Err(), h.Release(t.Context())))
-	var locks v1alpha1.DistLockList
-	must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
-	if len(locks.Items) != 1 {
-		t.Errorf("there are %d locks", len(locks.Items))
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
+		clock := &lock.Clock{}
+		p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions"), lock.WithClock(clock)}) // there is no such lock
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		for range 4 {
+			renews(t, h, clock)
+		}
+		must(t, errors.Join(h.Context().Err(), h.Release(t.Context())))
+		var locks v1alpha1.DistLockList
+		must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
+		if len(locks.Items) != 1 {
+			t.Errorf("there are %d locks", len(locks.Items))
+		}
+	})
+}
+
+func TestASessionRenewsAllHoldsWithOneWriteAndLosesThemTogether(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "sessions", v1alpha1.DistLockSpec{PerKey: true})
+		p := newSessionProgram(t, ns)
+		var created sync.Once
+		p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			if name := path.Base(req.URL.Path); strings.HasPrefix(name, "sessions.") {
+				created.Do(func() { lockIn(t, ns, name, v1alpha1.DistLockSpec{}) }) // as the controller would
+			}
+			return next.RoundTrip(req)
+		})
+		var holds []*lock.Hold
+		for _, name := range []string{"a", "b", "c"} {
+			l := lockIn(t, ns, name, v1alpha1.DistLockSpec{})
+			h, err := p.Acquire(t.Context(), name)
+			must(t, err)
+			bound(t, l)
+			holds = append(holds, h)
+		}
+		<-time.After(time.Second)
+		p.taken()
+		<-time.After(time.Minute)
+		if writes := count(p.taken(), "PUT distlocks/status"); writes != 12 {
+			t.Errorf("%d writes in a minute, want one every five seconds", writes)
+		}
+		for _, h := range holds {
+			must(t, context.Cause(h.Context()))
+		}
+		p.behave(unreachable)
+		<-time.After(14 * time.Second)
+		for _, h := range holds {
+			wantIs(t, context.Cause(h.Context()), lock.ErrLost)
+		}
+	})
 }

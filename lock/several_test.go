@@ -60,7 +60,7 @@ func TestProgramsThatWantSeveralLocksNeverWorkTogether(t *testing.T) {
 	}
 }
 
-func TestWhoLosesOneOfSeveralLocksHasToStop(t *testing.T) {
+func TestWhoLosesOneOfSeveralLocksHasToStop_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -78,13 +78,14 @@ func TestWhoLosesOneOfSeveralLocksHasToStop(t *testing.T) {
 
 func TestWhoWantsSeveralLocksIsToldThatTheControllerIsAway(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "a", v1alpha1.DistLockSpec{})
-	lockIn(t, ns, "b", v1alpha1.DistLockSpec{})
-	_, err := newProgram(t, ns).AcquireAll(t.Context(), []string{"a", "b"}, lock.Wait(5*time.Second))
-	if errors.Is(err, lock.ErrHeld) || !strings.Contains(err.Error(), "see whether it runs") {
-		t.Errorf("with free locks and no controller: %v", err)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "a", v1alpha1.DistLockSpec{})
+		lockIn(t, ns, "b", v1alpha1.DistLockSpec{})
+		_, err := newProgram(t, ns).AcquireAll(t.Context(), []string{"a", "b"}, lock.Wait(5*time.Second))
+		if errors.Is(err, lock.ErrHeld) || !strings.Contains(err.Error(), "see whether it runs") {
+			t.Errorf("with free locks and no controller: %v", err)
+		}
+	})
 }
 
 func TestWhoWantsSeveralLocksIsToldWhyItHasNone(t *testing.T) {

@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/testing/process"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -46,9 +47,10 @@ func TestMain(m *testing.M) {
 		return
 	}
 	ctrl.SetLogger(logr.Discard())
-	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error {
-		controlPlane, admin = e, e.Client()
-		return nil
+	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) (err error) {
+		controlPlane = e
+		admin, err = client.NewWithWatch(adminConfig(), client.Options{Scheme: env.Scheme(), Mapper: e.Client().RESTMapper()})
+		return err
 	}))
 }
 
@@ -56,8 +58,22 @@ func TestMain(m *testing.M) {
 func namespace(t *testing.T) string {
 	t.Helper()
 	ns := controlPlane.Namespace(t)
-	invariants.Enforce(t, admin, ns)
+	invariants.Enforce(t, controlPlane.Client(), ns)
 	return ns
+}
+
+// onVirtualTime runs a test that needs no controller in a synctest bubble.
+func onVirtualTime(t *testing.T, test func(t *testing.T, ns string)) {
+	t.Helper()
+	ns := namespace(t)
+	virtualtime.Test(t, controlPlane.Config(), ns, func(t *testing.T) { test(t, ns) })
+}
+
+// adminConfig works on both real and virtual time.
+func adminConfig() *rest.Config {
+	account := controlPlane.Config()
+	account.Wrap(virtualtime.Wrap)
+	return account
 }
 
 func must(t *testing.T, err error) {
@@ -141,7 +157,7 @@ func newProgramWith(t *testing.T, ns string, by *lock.Clock, change ...func(*res
 func newProgramOf(t *testing.T, ns string, options []lock.ClientOption, change ...func(*rest.Config)) *program {
 	t.Helper()
 	p := &program{network: newNetwork(), t: t}
-	account := controlPlane.Config()
+	account := adminConfig()
 	account.Wrap(func(next http.RoundTripper) http.RoundTripper {
 		return roundTripper(func(req *http.Request) (*http.Response, error) { return p.pass(next, req) })
 	})

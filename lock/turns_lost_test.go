@@ -10,7 +10,7 @@ import (
 )
 
 // The first one ignores its context, and releases the lock when another program has it.
-func TestNoTurnBeginsUnderALostHold(t *testing.T) {
+func TestNoTurnBeginsUnderALostHold_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
@@ -65,19 +65,20 @@ func TestNoTurnBeginsUnderARevokedHold(t *testing.T) {
 
 func TestATurnBeginsWithHalfOfTheLeaseAtLeast(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
-	clock := &lock.Clock{}
-	p := newProgramWith(t, ns, clock)
-	h, err := p.Acquire(t.Context(), "ledger", forLong)
-	must(t, err)
-	for _, a := range lineUp(t, p, 3, forLong) {
-		clock.Jump(30*time.Second, 30*time.Second)
-		must(t, h.Release(t.Context()))
-		h = a.hold(t)
-		if h.Left() < 30*time.Second {
-			t.Errorf("it began with %s", h.Left())
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger", forLong)
+		must(t, err)
+		for _, a := range lineUp(t, p, 3, forLong) {
+			clock.Jump(30*time.Second, 30*time.Second)
+			must(t, h.Release(t.Context()))
+			h = a.hold(t)
+			if h.Left() < 30*time.Second {
+				t.Errorf("it began with %s", h.Left())
+			}
 		}
-	}
-	must(t, h.Release(t.Context()))
+		must(t, h.Release(t.Context()))
+	})
 }

@@ -32,37 +32,38 @@ func lineUp(t *testing.T, p *program, n int, options ...lock.Option) []*acquirin
 
 func TestAHoldIsPassedOnInOrderWithoutAWrite(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
-	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger", forLong)
-	must(t, err)
-	all := lineUp(t, p, 10, forLong)
-	p.taken()
-	for i, a := range all {
-		a.stillWaits(t)
-		must(t, h.Release(t.Context()))
-		next := a.hold(t)
-		if next.Token() != h.Token() || next.Owner() != h.Owner() || next.Context().Err() != nil || time.Until(next.ValidUntil()) <= 0 {
-			t.Errorf("turn %d: token %d after %d, %v", i, next.Token(), h.Token(), context.Cause(next.Context()))
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger", forLong)
+		must(t, err)
+		all := lineUp(t, p, 10, forLong)
+		p.taken()
+		for i, a := range all {
+			a.stillWaits(t)
+			must(t, h.Release(t.Context()))
+			next := a.hold(t)
+			if next.Token() != h.Token() || next.Owner() != h.Owner() || next.Context().Err() != nil || time.Until(next.ValidUntil()) <= 0 {
+				t.Errorf("turn %d: token %d after %d, %v", i, next.Token(), h.Token(), context.Cause(next.Context()))
+			}
+			wantIs(t, context.Cause(h.Context()), lock.ErrNotHeld)
+			wantIs(t, h.Check(t.Context()), lock.ErrNotHeld)
+			h = next
 		}
-		wantIs(t, context.Cause(h.Context()), lock.ErrNotHeld)
-		wantIs(t, h.Check(t.Context()), lock.ErrNotHeld)
-		h = next
-	}
-	if asked := p.taken(); len(asked) > 0 {
-		t.Errorf("the API server was asked: %q", asked)
-	}
-	must(t, h.Check(t.Context()))
-	must(t, h.Release(t.Context()))
-	if !free(read(t, l)) {
-		t.Error("it is not free after the last turn")
-	}
-	select {
-	case <-h.Lost():
-		t.Error("a turn that was released is said to be lost")
-	default:
-	}
+		if asked := p.taken(); len(asked) > 0 {
+			t.Errorf("the API server was asked: %q", asked)
+		}
+		must(t, h.Check(t.Context()))
+		must(t, h.Release(t.Context()))
+		if !free(read(t, l)) {
+			t.Error("it is not free after the last turn")
+		}
+		select {
+		case <-h.Lost():
+			t.Error("a turn that was released is said to be lost")
+		default:
+		}
+	})
 }
 
 func TestASecondReleaseDoesNotEndTheNextTurn(t *testing.T) {
@@ -157,7 +158,7 @@ func busy(t *testing.T, slice time.Duration, programs ...*program) (turns *atomi
 	}
 }
 
-func TestBusyProgramsGetTheLockInTurn(t *testing.T) {
+func TestBusyProgramsGetTheLockInTurn_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -180,7 +181,7 @@ func TestBusyProgramsGetTheLockInTurn(t *testing.T) {
 }
 
 // Those that wait are not in the stored queue, so nobody sees them.
-func TestABusyProgramLetsOthersInWithoutAController(t *testing.T) {
+func TestABusyProgramLetsOthersInWithoutAController_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
@@ -194,7 +195,7 @@ func TestABusyProgramLetsOthersInWithoutAController(t *testing.T) {
 	}
 }
 
-func TestABusyProgramThatIsAloneWritesLittle(t *testing.T) {
+func TestABusyProgramThatIsAloneWritesLittle_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
@@ -266,7 +267,7 @@ func TestTheLastWhoGivesUpTakesThePlaceInTheQueueAlong(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestTheLockDecidesWhetherAHoldIsPassedOn(t *testing.T) {
+func TestTheLockDecidesWhetherAHoldIsPassedOn_Slow(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		spec  v1alpha1.DistLockSpec

@@ -168,18 +168,19 @@ func TestARequestThatIsCutAnywhereLeavesNothingBehind(t *testing.T) {
 
 func TestWhereNothingAnswersTheLockIsNotSaidToBeHeld(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
-	p := newProgram(t, ns)
-	p.behave(unreachable)
-	if _, err := p.TryAcquire(t.Context(), "ledger"); err == nil || errors.Is(err, lock.ErrHeld) {
-		t.Errorf("got %v", err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	if _, err := p.Acquire(ctx, "ledger"); errors.Is(err, lock.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
-	}
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		p := newProgram(t, ns)
+		p.behave(unreachable)
+		if _, err := p.TryAcquire(t.Context(), "ledger"); err == nil || errors.Is(err, lock.ErrHeld) {
+			t.Errorf("got %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		if _, err := p.Acquire(ctx, "ledger"); errors.Is(err, lock.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestAHeldErrorSaysWhyNobodyHoldsTheLock(t *testing.T) {
@@ -228,23 +229,24 @@ func enqueue(t *testing.T, l *v1alpha1.DistLock) {
 // others hold the lock between its reads.
 func TestAWaiterGetsInBesideThoseThatComeAndGo(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
-	p, q := newProgram(t, ns), newProgram(t, ns)
-	h, err := q.Acquire(t.Context(), "ledger")
-	must(t, err)
-	waiting := acquire(t, p, "ledger")
-	p.awaitRequests(t, "GET distlocks", 2)
-	must(t, h.Release(t.Context()))
-	eventually(t, "granted to the one that waits", func() bool {
-		if count(p.taken(), "GET distlocks") > 0 { // it has looked
-			if h, err := q.TryAcquire(t.Context(), "ledger"); err == nil {
-				must(t, h.Release(t.Context()))
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := q.Acquire(t.Context(), "ledger")
+		must(t, err)
+		waiting := acquire(t, p, "ledger")
+		p.awaitRequests(t, "GET distlocks", 2)
+		must(t, h.Release(t.Context()))
+		eventually(t, "granted to the one that waits", func() bool {
+			if count(p.taken(), "GET distlocks") > 0 { // it has looked
+				if h, err := q.TryAcquire(t.Context(), "ledger"); err == nil {
+					must(t, h.Release(t.Context()))
+				}
 			}
-		}
-		return len(waiting.done) > 0
+			return len(waiting.done) > 0
+		})
+		must(t, waiting.hold(t).Release(t.Context()))
 	})
-	must(t, waiting.hold(t).Release(t.Context()))
 }
 
 func TestARequestLooksForItsClaimLessOftenThanForTheLock(t *testing.T) {
@@ -271,7 +273,7 @@ func TestARequestLooksForItsClaimLessOftenThanForTheLock(t *testing.T) {
 }
 
 // It may have been granted the lock, and lost it, without seeing either.
-func TestWhoWaitsBehindManyLooksForItsClaimSoonAfterItsWatchEnded(t *testing.T) {
+func TestWhoWaitsBehindManyLooksForItsClaimSoonAfterItsWatchEnded_Slow(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
 	startController(t, ns)
