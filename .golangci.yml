@@ -77,12 +77,12 @@ linters:
           files: ["${config-path}/internal/protocol/**", "!$test"]
           deny:
           - {pkg: context, desc: "values in, values out"}
-          - {pkg: io, desc: "the law does no IO"}
-          - {pkg: log, desc: "the law logs nothing"}
-          - {pkg: math/rand, desc: "the law is deterministic"}
-          - {pkg: net, desc: "the law does no IO"}
-          - {pkg: os, desc: "the law does no IO"}
-          - {pkg: sync, desc: "the law shares nothing"}
+          - {pkg: io, desc: "the protocol does no IO"}
+          - {pkg: log, desc: "the protocol logs nothing"}
+          - {pkg: math/rand, desc: "the protocol is deterministic"}
+          - {pkg: net, desc: "the protocol does no IO"}
+          - {pkg: os, desc: "the protocol does no IO"}
+          - {pkg: sync, desc: "the protocol shares nothing"}
         controllers:
           files: ["${config-path}/controllers/**"]
           deny:
@@ -112,11 +112,11 @@ linters:
           files: ["$all"]
           deny:
           - {pkg: github.com/distlock-dev/distlock/cmd, desc: "nothing imports a command"}
+          - {pkg: github.com/distlock-dev/distlock/hack, desc: "nothing imports a tool"}
         product:
-          files: ["!$test", "!${config-path}/test/**", "!${config-path}/hack/**"]
+          files: ["!$test", "!${config-path}/test/**", "!${config-path}/hack/**", "!${config-path}/internal/testing/**"]
           deny:
-          - {pkg: github.com/distlock-dev/distlock/test, desc: "only tests import test"}
-          - {pkg: github.com/distlock-dev/distlock/hack, desc: "the product does not import its tools"}
+          - {pkg: github.com/distlock-dev/distlock/internal/testing, desc: "only tests and hack/ import the test framework"}
           - {pkg: testing, desc: "only tests import testing"}
         standard-machinery:
           files: ["$all"]

@@ -1,5 +1,5 @@
-# DistLock needs Go, git and make to be built, tested and tried; everything else is built from pinned modules into
-# bin/, and the control plane is downloaded or built once (internal/testing/assets). `make help` lists the targets.
+# Building and testing need Go, git and make. Tools are built from pinned modules into bin/, and the control plane
+# is installed into a cache on first use. `make help` lists the targets.
 
 MODULE  := github.com/distlock-dev/distlock
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
@@ -13,14 +13,19 @@ CONTROLLER_GEN := bin/controller-gen
 GOLANGCI_LINT  := bin/golangci-lint
 GOVULNCHECK    := bin/govulncheck
 ACTIONLINT     := bin/actionlint
+APIDIFF        := bin/apidiff
+GOTESTSUM      := bin/gotestsum
 GORELEASER     := bin/goreleaser
 HELM           := bin/helm
 
 # generated is what `generate` and `manifests` write, and `verify` compares.
 generated := 'api/*/zz_generated.*.go' config/crd/bases config/rbac/role.yaml config/older/policy/webhook.yaml dist charts/distlock/files charts/distlock/templates/generated
 
-# control_plane is the folder of a control plane of KUBERNETES, such as 1.32; by default the newest.
-control_plane = go run ./hack/assets $(if $(KUBERNETES),-kubernetes $(KUBERNETES))
+# with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.35, or newest. The default is the newest prebuilt version.
+with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS
+
+# run_tests runs a tier of hack/test.sh.
+run_tests = $(with_control_plane) && $(GOTESTSUM) --format-hide-empty-pkg --raw-command -- hack/test.sh $(1) $(TEST_ARGS)
 
 .DEFAULT_GOAL := help
 
@@ -28,22 +33,22 @@ control_plane = go run ./hack/assets $(if $(KUBERNETES),-kubernetes $(KUBERNETES
 help: ## List the targets.
 	@awk 'BEGIN { FS = ":.*## " } \
 		/^## / { printf "\n%s\n", substr($$0, 4) } \
-		/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+		/^[a-z0-9-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ## Use
 
 .PHONY: demo
-demo: ## Watch the main job on a local control plane, a crash of the controller included. KUBERNETES=1.32 is an older one.
-	@KUBEBUILDER_ASSETS=$$($(control_plane)) && export KUBEBUILDER_ASSETS && go run ./hack/demo
+demo: ## Run CronJobs and Jobs under one lock on a local control plane.
+	@$(with_control_plane) && go run ./hack/demo
 
 .PHONY: demo-fleet
-demo-fleet: ## Watch the same CronJob in two clusters run once for each tick, while the cluster with their lock is cut off, and after one has died.
-	@KUBEBUILDER_ASSETS=$$($(control_plane)) && export KUBEBUILDER_ASSETS && go run ./hack/demo fleet
+demo-fleet: ## Run one CronJob across three local clusters, with outages.
+	@$(with_control_plane) && go run ./hack/demo fleet
 
 .PHONY: up
-up: ## Start a local control plane with CRDs, RBAC and policies; prints its kubeconfig. KUBERNETES=1.32 is an older one.
+up: ## Start a local control plane with DistLock installed. KUBERNETES=1.32 selects a version.
 	@go build -o bin/hack-local ./hack/local
-	@KUBEBUILDER_ASSETS=$$($(control_plane)) && export KUBEBUILDER_ASSETS && bin/hack-local up
+	@$(with_control_plane) && bin/hack-local up
 
 .PHONY: down
 down: ## Stop the local control plane and remove it.
@@ -63,22 +68,22 @@ image: ## Build the container image IMAGE with Docker.
 	docker build --build-arg VERSION=$(VERSION) -t $(IMAGE) .
 
 .PHONY: install-yaml
-install-yaml: ## Write dist: everything for `kubectl apply -f`, in one file. And write the same for the Helm chart.
+install-yaml: ## Generate dist/ and the templates of the Helm chart.
 	@hack/install-yaml.sh
 	@go run ./hack/chart
 
 ## Develop
 
 .PHONY: assets
-assets: ## Get etcd, the API server, its controllers and kubectl, once; prints their folder.
-	@$(control_plane)
+assets: ## Install the control plane binaries and print their directory.
+	@go run ./hack/assets -kubernetes '$(KUBERNETES)'
 
 .PHONY: generate
-generate: $(CONTROLLER_GEN) ## Write the generated Go code.
+generate: $(CONTROLLER_GEN) ## Generate Go code.
 	$(CONTROLLER_GEN) object:headerFile=hack/boilerplate.go.txt paths=./api/...
 
 .PHONY: manifests
-manifests: $(CONTROLLER_GEN) ## Write the CRDs and the controller's role from the markers in the code, and the webhook from the policies.
+manifests: $(CONTROLLER_GEN) ## Generate the CRDs, the controller role and the webhook configuration.
 	$(CONTROLLER_GEN) crd paths=./api/... output:crd:dir=config/crd/bases
 	$(CONTROLLER_GEN) rbac:roleName=distlock-manager-role paths=./controllers/... output:rbac:dir=config/rbac
 	go run ./hack/webhook >config/older/policy/webhook.yaml
@@ -90,74 +95,70 @@ fmt: $(GOLANGCI_LINT) ## Format the code.
 ## Check
 
 .PHONY: test
-test: ## Run all tests, those on a real API server included. TEST_ARGS='-run Fault09 lock' is some, TEST_ARGS=-race looks for data races.
-	@go build -o bin/hack-test ./hack/test
-	@bin/hack-test $(TEST_ARGS)
+test: $(GOTESTSUM) ## Run the unit and integration tests. TEST_ARGS are flags for go test.
+	@$(call run_tests,fast)
+
+.PHONY: test-all
+test-all: KUBERNETES ?= newest
+test-all: $(GOTESTSUM) test-tools ## Also run the slow, chaos, upgrade, chart, browser and database tests. RACE=1 detects data races.
+	@$(call run_tests,all)
 
 .PHONY: compat
-compat: ## Run what depends on Kubernetes' version on 1.32, 1.35 and the newest: the policies, and Jobs that take turns. KUBERNETES=1.32 is one.
-	@go build -o bin/hack-test ./hack/test
-	@for version in $(or $(KUBERNETES),1.32 1.35 ""); do \
-		KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes "$$version") && export KUBEBUILDER_ASSETS && \
-			echo "compat: Kubernetes $${version:-of the newest version}" && bin/hack-test test/integration/policy test/integration/jobs || exit 1; \
-	done
+compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 newest)) ## Run the version-dependent tests on every version, or on those in KUBERNETES.
+
+compat-%: override KUBERNETES = $*
+compat-%: $(GOTESTSUM)
+	@$(call run_tests,compat)
 
 .PHONY: e2e
-e2e: ## Run the end-to-end tests, with real containers: on kind, or as root on Debian. E2E_ARGS='-run NAME' is some of them.
-	@cd test/e2e/containers && go vet ./... && go test ./guard && go test -count 1 -parallel 8 -timeout 1h -v . $(E2E_ARGS)
+e2e: ## Test with real containers, on kind or as root on Debian. E2E_ARGS are flags for go test.
+	@go test -C test/e2e/containers -count 1 -parallel 8 -timeout 1h -v . $(E2E_ARGS)
 
 .PHONY: bench
-bench: ## Measure DistLock and what could be used instead; an hour. BENCH_ARGS='-n 20 -only client,handover' is a quick look.
+bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only client,handover' is a short run.
 	@hack/rivals.sh || echo "bench: without what is missing" >&2
 	@cd test/performance && go run . $(BENCH_ARGS)
 
 .PHONY: soak
-soak: ## Thirty minutes of killed leaders and failing requests, judged throughout. SOAK_ARGS=-soak.time=2m is shorter.
-	@go test ./test/chaos/soak -count 1 -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
+soak: ## Run 200 CronJobs for 30 minutes under faults. SOAK_ARGS=-soak.time=2m shortens it.
+	@go test -C test ./chaos/soak -count 1 -timeout 0 -v -soak.time=30m -soak.kill=1m -soak.calm=6m -soak.locks=20 -soak.cronjobs=200 $(SOAK_ARGS)
 
 .PHONY: faults
-faults: ## A minute in which everything fails, and whether what many processes saw of it has an order. FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
+faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || echo "faults: without PostgreSQL, so NOTHING is checked" >&2
 	@cd test/chaos/linearizability && go test . -count 1 -timeout 0 -v -run Everything $(FAULTS_ARGS)
 
 .PHONY: lint
-lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint, import directions included.
+lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint and vet the code, including tests.
 	$(ACTIONLINT)
 	$(GOLANGCI_LINT) run --allow-parallel-runners ./...
-	@for module in hack/revisions test/performance test/e2e/containers test/e2e/fence test/chaos/linearizability; do \
-		echo "lint: $$module"; \
-		(cd $$module && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...) || exit 1; \
-	done
+	cd test && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...
+	cd hack/controlplane && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./etcd ./revisions
 	@cd examples && go vet ./... # they are to be read, and leave out what a linter wants
 
 .PHONY: verify
-verify: generate manifests install-yaml ## Fail when generated files or go.mod are not as the code says.
-	@go mod tidy -diff
+verify: generate manifests install-yaml ## Check that generated files and go.mod are up to date.
+	@for module in . test examples; do go mod tidy -C $$module -diff || exit 1; done
 	@go mod verify
 	@git diff --exit-code -- $(generated) || { echo "verify: the files above are generated and not up to date: commit them" >&2; exit 1; }
 	@new=$$(git ls-files --others --exclude-standard -- $(generated)); \
 		if [ -n "$$new" ]; then echo "verify: generated and not committed: $$new" >&2; exit 1; fi
 	@echo "verify: generated files are up to date"
 
-.PHONY: promtool
-promtool: ## Get promtool, for the tests of the alerts, from Debian's package; into bin/.
-	@hack/promtool.sh
+.PHONY: apidiff
+apidiff: $(APIDIFF) ## Check that the Go API is compatible with the released commits.
+	@hack/apidiff.sh
 
-.PHONY: databases
-databases: ## Get PostgreSQL and MariaDB, for the tests of fences, from Debian's packages; into bin/databases.
-	@hack/databases.sh
-
-.PHONY: chromium
-chromium: ## Get Chromium, for the tests of kubectl distlock ui, from Debian's packages; into bin/chromium.
-	@command -v chromium || command -v chromium-browser || command -v google-chrome || \
-		hack/debian.sh bin/chromium /usr/lib/chromium/chromium chromium fonts-dejavu-core
+.PHONY: test-tools
+test-tools: $(HELM) ## Install the programs that test-all needs into bin/.
+	@hack/test-tools.sh
 
 .PHONY: vuln
-vuln: $(GOVULNCHECK) ## Report known vulnerabilities that the code reaches.
+vuln: $(GOVULNCHECK) ## Check for reachable known vulnerabilities.
 	$(GOVULNCHECK) ./...
 
 .PHONY: tools
-tools: $(CONTROLLER_GEN) $(GOLANGCI_LINT) $(GOVULNCHECK) $(ACTIONLINT) $(HELM) ## Build the pinned tools into bin/.
+tools: $(CONTROLLER_GEN) $(GOLANGCI_LINT) $(GOVULNCHECK) $(ACTIONLINT) $(APIDIFF) $(GOTESTSUM) $(HELM) ## Build the pinned tools into bin/.
 
 .PHONY: clean
 clean: ## Remove bin/. The control plane stays cached.
@@ -166,7 +167,7 @@ clean: ## Remove bin/. The control plane stays cached.
 ## Release
 
 .PHONY: release-check
-release-check: $(GORELEASER) $(HELM) ## Build into bin/release all that a release has, and publish nothing. VERSION=v1.2.3 looks for its notes, too.
+release-check: $(GORELEASER) $(HELM) ## Build the release into bin/release without publishing. VERSION=v1.2.3 also checks its notes.
 	hack/release-notes.sh $(VERSION) >bin/release-notes.md
 	$(GORELEASER) release --snapshot --clean $$(docker info >/dev/null 2>&1 || echo --skip=docker)
 
@@ -184,6 +185,12 @@ $(GOVULNCHECK): hack/tools/go.mod hack/tools/go.sum
 
 $(ACTIONLINT): hack/tools/go.mod hack/tools/go.sum
 	go build -modfile=hack/tools/go.mod -o $@ github.com/rhysd/actionlint/cmd/actionlint
+
+$(APIDIFF): hack/tools/go.mod hack/tools/go.sum
+	go build -modfile=hack/tools/go.mod -o $@ golang.org/x/exp/cmd/apidiff
+
+$(GOTESTSUM): hack/tools/go.mod hack/tools/go.sum
+	go build -modfile=hack/tools/go.mod -o $@ gotest.tools/gotestsum
 
 $(HELM): hack/tools/helm/go.mod hack/tools/helm/go.sum
 	go build -modfile=hack/tools/helm/go.mod -trimpath -ldflags '-s -w' -o $@ helm.sh/helm/v3/cmd/helm

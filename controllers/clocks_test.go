@@ -47,7 +47,7 @@ func TestAJumpOfTheWallClockLeavesTheMonotonicOne(t *testing.T) {
 
 var jumps = map[string]int64{"an hour ahead": 3600, "an hour back": -3600}
 
-func TestFault20TheControllersWallClockJumps(t *testing.T) {
+func TestFault20TheControllersWallClockJumps_Slow(t *testing.T) {
 	t.Parallel()
 	for name, hour := range jumps {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestFault20TheControllersWallClockJumps(t *testing.T) {
 	}
 }
 
-func TestFault20TheHoldersWallClockJumps(t *testing.T) {
+func TestFault20TheHoldersWallClockJumps_Slow(t *testing.T) {
 	t.Parallel()
 	for name, hour := range jumps {
 		t.Run(name, func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestFault20TheHoldersWallClockJumps(t *testing.T) {
 
 // Two programs start a run at every tick if they get the lock at once. Their hosts' clocks
 // differ by less than minHoldSeconds, and a run ends at once.
-func TestFault29TwoSchedulersWhoseClocksDifferStartOneRunATick(t *testing.T) {
+func TestFault29TwoSchedulersWhoseClocksDifferStartOneRunATick_Slow(t *testing.T) {
 	t.Parallel()
 	const minHold = 3
 	ns, clk := namespace(t), &steppedClock{}
@@ -123,7 +123,7 @@ func TestFault29TwoSchedulersWhoseClocksDifferStartOneRunATick(t *testing.T) {
 }
 
 // Jobs wait for their turn. If each ends at once, they start minHoldSeconds apart.
-func TestFault29JobsThatEndAtOnceStartMinHoldApart(t *testing.T) {
+func TestFault29JobsThatEndAtOnceStartMinHoldApart_Slow(t *testing.T) {
 	t.Parallel()
 	const minHold = 4
 	ns, clk := namespace(t), stoppedClock()

@@ -83,7 +83,7 @@ func TestAJobThatIsGrantedTheLockAfterItWasDeletedHoldsNobodyUp(t *testing.T) {
 // A new leader knows that a deleted Job ran, and that the Job doesn't hold the lock. It
 // must understand that the Job's hold is over. A warm leader watched as a standby; a cold
 // one has just started.
-func TestADeletedJobWhoseHoldHadEndedHoldsNobodyUpAfterAFailover(t *testing.T) {
+func TestADeletedJobWhoseHoldHadEndedHoldsNobodyUpAfterAFailover_Slow(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(t *testing.T, a *batchv1.Job, pod *corev1.Pod, over func()){
 		"kept by a finalizer": func(t *testing.T, a *batchv1.Job, pod *corev1.Pod, over func()) {
@@ -169,4 +169,22 @@ func startedShortly(t *testing.T, j *batchv1.Job, since time.Time) {
 	}
 	setPhase(t, podOf(t, j), corev1.PodSucceeded)
 	untilFree(t, j.Namespace, "nightly")
+}
+
+func TestALockThatIsBeingDeletedIsGrantedToNobody(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "nightly", Finalizers: []string{"example.com/f"}}}
+	must(t, admin.Create(t.Context(), l))
+	must(t, admin.Delete(t.Context(), l))
+	jobOn(t, ns, "a", "nightly")
+	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonWaiting)
+	if held := untilQueued(t, ns, "nightly", 2); len(held.Status.Holders) > 0 {
+		t.Errorf("held by %+v", held.Status.Holders)
+	}
+	must(t, admin.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`))))
+	untilClaim(t, claim, v1alpha1.ReasonLockNotFound)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	untilStarted(t, ns, "a")
 }

@@ -165,7 +165,7 @@ func TestFault39OneSuccessfulPodDoesNotEndTheHoldOfAJobWithSeveral(t *testing.T)
 	}
 }
 
-func TestFault39APodSucceedsWhileAnotherIsToBeReplaced(t *testing.T) {
+func TestFault39APodSucceedsWhileAnotherIsToBeReplaced_Slow(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"indexed", "two-at-once"} {
 		t.Run(name, func(t *testing.T) {

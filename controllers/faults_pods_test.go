@@ -106,7 +106,7 @@ func TestFault04ADeletedPodIsNotReplacedBeforeItHasEnded(t *testing.T) {
 }
 
 // The test reports that the node and its pods are lost. Pod garbage collection is real.
-func TestFault04APodOnALostNodeIsReplacedOnceItIsCalledFailed(t *testing.T) {
+func TestFault04APodOnALostNodeIsReplacedOnceItIsCalledFailed_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

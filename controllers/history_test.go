@@ -155,7 +155,7 @@ func TestTwoLeadersRecordEachTurnOnce(t *testing.T) {
 }
 
 // Mostly a lock is taken, and released a while later. Both are recorded soon.
-func TestTheEndOfATurnIsRecordedSoon(t *testing.T) {
+func TestTheEndOfATurnIsRecordedSoon_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startLeader(t, ns)
@@ -207,7 +207,7 @@ func TestWhatALeaderHasYetToWriteIsWrittenAfterTheNextOneMayLead(t *testing.T) {
 }
 
 // The history of a busy lock is written twice, and then once a minute.
-func TestABusyLockIsSeldomWrittenAbout(t *testing.T) {
+func TestABusyLockIsSeldomWrittenAbout_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	i := startLeader(t, ns)

@@ -15,7 +15,7 @@ import (
 
 // The controller doesn't learn what became of one of its writes, and goes on. The write was
 // stored, or is stored later, when other things may have happened.
-func TestNothingIsLeftHalfDoneWhicheverReplyIsLost(t *testing.T) {
+func TestNothingIsLeftHalfDoneWhicheverReplyIsLost_Slow(t *testing.T) {
 	t.Parallel()
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {

@@ -46,7 +46,7 @@ func refusePods(t *testing.T, ns string) {
 
 // At first, another pod of the Job may still be under way, as far as the controller knows.
 // Later it has seen all pods that the Job may have, and only these have to end.
-func TestWhoWaitsForADeletedJobIsToldForWhatAndHowLong(t *testing.T) {
+func TestWhoWaitsForADeletedJobIsToldForWhatAndHowLong_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -72,7 +72,7 @@ func TestWhoWaitsForADeletedJobIsToldForWhatAndHowLong(t *testing.T) {
 }
 
 // A pod that failed has been replaced. So the Job has all its pods again.
-func TestAJobThatIsDeletedAfterARetryHoldsNobodyUp(t *testing.T) {
+func TestAJobThatIsDeletedAfterARetryHoldsNobodyUp_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

@@ -14,7 +14,7 @@ import (
 
 // Thousands of events at the same time would hold up all other requests to the API server,
 // such as the one that renews the leader's lease.
-func TestFault11EventsAreStoredOneAfterTheOther(t *testing.T) {
+func TestFault11EventsAreStoredOneAfterTheOther_Slow(t *testing.T) {
 	t.Parallel()
 	const jobs = 20
 	ns := namespace(t)

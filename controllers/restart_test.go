@@ -21,7 +21,7 @@ import (
 
 // Before 1.36, the pod template can't be changed if the Job has run before. These feature
 // gates bring that back.
-func TestARevokedJobRunsAgainAlthoughItsPodTemplateCannotBeChanged(t *testing.T) {
+func TestARevokedJobRunsAgainAlthoughItsPodTemplateCannotBeChanged_Slow(t *testing.T) {
 	api, err := kubernetes.NewForConfig(controlPlane.Config())
 	must(t, err)
 	version, err := api.Discovery().ServerVersion()

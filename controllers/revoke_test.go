@@ -177,7 +177,7 @@ func TestARevokedJobThatHasNoRetriesWaitsAgain(t *testing.T) {
 
 // The Job controller has acknowledged the suspension, so no pod is under way when the Job
 // is deleted.
-func TestAStoppedJobThatIsDeletedKeepsTheLockOnlyUntilItsPodsHaveEnded(t *testing.T) {
+func TestAStoppedJobThatIsDeletedKeepsTheLockOnlyUntilItsPodsHaveEnded_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestALockGoesOnAlthoughTheWatchOnItIsStuck(t *testing.T) {
+func TestALockGoesOnAlthoughTheWatchOnItIsStuck_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -27,7 +28,7 @@ func TestALockGoesOnAlthoughTheWatchOnItIsStuck(t *testing.T) {
 }
 
 // The controller didn't see the last renewals, and the holder is dead.
-func TestALeaseRunsOutAlthoughTheWatchOnItsLockIsStuck(t *testing.T) {
+func TestALeaseRunsOutAlthoughTheWatchOnItsLockIsStuck_Slow(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), stoppedClock()
 	c := startController(t, ns, readsClock(clk))
@@ -41,7 +42,7 @@ func TestALeaseRunsOutAlthoughTheWatchOnItsLockIsStuck(t *testing.T) {
 }
 
 // Both begin with a write of the controller that its own watch never shows.
-func TestAPauseAndADeadWaitersTurnEndAlthoughTheWatchOnTheLockIsStuck(t *testing.T) {
+func TestAPauseAndADeadWaitersTurnEndAlthoughTheWatchOnTheLockIsStuck_Slow(t *testing.T) {
 	t.Parallel()
 	for name, r := range map[string]struct {
 		spec v1alpha1.DistLockSpec
@@ -67,4 +68,22 @@ func TestAPauseAndADeadWaitersTurnEndAlthoughTheWatchOnTheLockIsStuck(t *testing
 			untilClaim(t, next, v1alpha1.ReasonGranted)
 		})
 	}
+}
+
+// A deletion doesn't depend on the lock's resourceVersion. And the cache shows the hold as
+// it was before its last renewals.
+func TestTheClaimOfALiveHoldIsNotDeletedAlthoughTheWatchOnItsLockIsStuck_Slow(t *testing.T) {
+	t.Parallel()
+	ns, clk := namespace(t), stoppedClock()
+	c := startController(t, ns, readsClock(clk))
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	claim := claimOn(t, ns, "holder", "nightly", new(int32(4)))
+	l := untilLock(t, ns, "nightly", "held", heldByClaim(claim))
+	c.untilFigure(t, "distlock_holds", 1)
+	c.gate("distlocks").Lock()
+	t.Cleanup(c.gate("distlocks").Unlock)
+	h := &holder{ns: ns, lock: "nightly", owner: "claim/" + string(claim.UID), lease: 4, token: l.Status.FencingToken}
+	clk.goOn()
+	h.renewTimes(t, 10) // for longer than the lease and its margin
+	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
 }

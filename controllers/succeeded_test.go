@@ -109,3 +109,39 @@ func TestAPodThatEndsWellWhileItsRevokedJobIsStoppedDoesNotEndTheJob(t *testing.
 	setPhase(t, podOf(t, untilStarted(t, ns, "a")), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
 }
+
+// The Job's own pod has failed, and another one is under way in its place. The test runs in
+// a namespace without checks, because somebody else's pod names the lock and has no hold.
+func TestSomebodyElsesPodWithAJobsUIDAsItsLabelEndsNoHold(t *testing.T) {
+	t.Parallel()
+	ns := uncheckedNamespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly")
+	pod := podOf(t, a)
+	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
+	owner := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "owner"}}
+	must(t, admin.Create(t.Context(), owner))
+	foreign := &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: ns, Name: "foreign",
+			Labels:          map[string]string{v1alpha1.GatedLabel: "true", batchv1.ControllerUidLabel: string(a.UID)},
+			Annotations:     map[string]string{v1alpha1.LockAnnotation: "nightly"},
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "ConfigMap", Name: owner.Name, UID: owner.UID, Controller: new(true)}},
+		},
+		Spec: pod.Spec,
+	}
+	foreign.Spec.NodeName = node
+	must(t, admin.Create(t.Context(), foreign))
+	setPhase(t, foreign, corev1.PodSucceeded)
+	reached, letGo := holdUpPods(t, ns, "a")
+	defer letGo()
+	setPhase(t, pod, corev1.PodFailed)
+	await(t, reached, "the pod in the failed one's place")
+	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+		t.Errorf("the hold ended while a pod was under way: %+v", l.Status)
+	}
+	letGo()
+	setPhase(t, podOf(t, a), corev1.PodSucceeded)
+	untilClaim(t, next, v1alpha1.ReasonGranted)
+}

@@ -38,7 +38,7 @@ func inTime(t *testing.T, took, expected time.Duration) {
 
 // There are two replicas with a real election. The leader is killed in the middle of a dead
 // holder's lease. The other one must not begin to count again.
-func TestAFailoverCostsNoLease(t *testing.T) {
+func TestAFailoverCostsNoLease_Slow(t *testing.T) {
 	t.Parallel()
 	const lease = 24 // much longer than the election takes
 	ns := namespace(t)
@@ -67,7 +67,7 @@ func TestAFailoverCostsNoLease(t *testing.T) {
 	inTime(t, time.Since(begun), expiresAfter(lease)) // if the count began at the election, it would take twelve seconds more
 }
 
-func TestFault12AHolderIsKilled(t *testing.T) {
+func TestFault12AHolderIsKilled_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

@@ -85,7 +85,7 @@ func sendTogether(t *testing.T, all []*instance, match func(*http.Request) bool,
 
 // Jobs, bound claims and dead waiters all want one lock. Two controllers serve them, each
 // as if it were alone.
-func TestFault21TwoLeadersServeABusyLock(t *testing.T) {
+func TestFault21TwoLeadersServeABusyLock_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -18,7 +19,7 @@ import (
 
 // Somebody else's policy, or a webhook that is down, refuses the deletion of claims. The
 // claim of a dead program must not keep others from the lock for ever.
-func TestALeaseExpiresAlthoughItsClaimCannotBeDeleted(t *testing.T) {
+func TestALeaseExpiresAlthoughItsClaimCannotBeDeleted_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -76,4 +77,19 @@ func refuseClaimDeletions(t *testing.T, ns string) {
 		err := admin.Delete(ctx, probe.DeepCopy(), client.DryRunAll)
 		return apierrors.IsInvalid(err) || apierrors.IsForbidden(err), nil
 	}))
+}
+
+func TestALeaseExpiresAlthoughAFinalizerKeepsItsClaim(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	claim := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "killed", Finalizers: []string{"example.com/f"}},
+		Spec:       v1alpha1.LockClaimSpec{LockName: "nightly", LeaseDurationSeconds: new(int32(3))},
+	}
+	must(t, admin.Create(t.Context(), claim))
+	onceLock(t, lock, heldByClaim(claim))
+	untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonGranted)
+	must(t, admin.Patch(t.Context(), claim, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`))))
 }

@@ -32,7 +32,7 @@ import (
 // pods that were under way. Here a webhook holds them up, so that no list shows them. The
 // namespace is checked at every stored version, so the test fails if one of them appears
 // beside the next Job's pod.
-func TestFault35AJobIsStoppedWhileItsPodsAreUnderWay(t *testing.T) {
+func TestFault35AJobIsStoppedWhileItsPodsAreUnderWay_Slow(t *testing.T) {
 	t.Parallel()
 	for name, stop := range stops {
 		t.Run(name, func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestFault35AJobIsStoppedWhileItsPodsAreUnderWay(t *testing.T) {
 // all pods.
 const longerThanAfterAStart = 7 * time.Second
 
-func TestFault35AJobIsRevokedWhileItsSecondPodIsUnderWay(t *testing.T) {
+func TestFault35AJobIsRevokedWhileItsSecondPodIsUnderWay_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -84,7 +84,7 @@ func TestFault35AJobIsRevokedWhileItsSecondPodIsUnderWay(t *testing.T) {
 }
 
 // As above, but the Job is deleted.
-func TestFault35AJobIsDeletedWhileItsSecondPodIsUnderWay(t *testing.T) {
+func TestFault35AJobIsDeletedWhileItsSecondPodIsUnderWay_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -107,7 +107,7 @@ func TestFault35AJobIsDeletedWhileItsSecondPodIsUnderWay(t *testing.T) {
 
 // A Job without spec.completions works off a queue. It gets as many pods as
 // spec.parallelism says, and that may grow.
-func TestFault35AWorkQueueJobIsDeletedWhileItsSecondPodIsUnderWay(t *testing.T) {
+func TestFault35AWorkQueueJobIsDeletedWhileItsSecondPodIsUnderWay_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -144,7 +144,7 @@ var stops = map[string]func(*testing.T, *batchv1.Job){
 	},
 }
 
-func TestFault35AWideJobIsStoppedAMomentAfterItsResume(t *testing.T) {
+func TestFault35AWideJobIsStoppedAMomentAfterItsResume_Slow(t *testing.T) {
 	t.Parallel()
 	wide := func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = new(int32(200)), new(int32(200)) }
 	for name, stop := range stops {

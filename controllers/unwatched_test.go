@@ -12,7 +12,7 @@ import (
 // The Job or claim behind the hold was never in the controller's cache, so no watch shows
 // its end. This happens if it was created while the watch was interrupted, and deleted
 // before the watch was back.
-func TestALockGoesOnAlthoughNoWatchTellsOfItsHoldersEnd(t *testing.T) {
+func TestALockGoesOnAlthoughNoWatchTellsOfItsHoldersEnd_Slow(t *testing.T) {
 	t.Parallel()
 	for name, r := range map[string]struct {
 		hidden map[string]string
@@ -54,7 +54,7 @@ func TestALockGoesOnAlthoughNoWatchTellsOfItsHoldersEnd(t *testing.T) {
 }
 
 // Anybody can do this while the policies are missing.
-func TestAJobWhoseLockAnnotationWasRemovedKeepsTheLockUntilItEnds(t *testing.T) {
+func TestAJobWhoseLockAnnotationWasRemovedKeepsTheLockUntilItEnds_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

@@ -23,6 +23,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 const (
@@ -37,7 +38,7 @@ func inEachLanguage(t *testing.T, test func(t *testing.T, program []string)) {
 		t.Run(program[0], func(t *testing.T) {
 			t.Parallel()
 			if _, err := exec.LookPath(program[0]); err != nil {
-				t.Skipf("SKIPPED: no %s in PATH", program[0])
+				suite.MissingTool(t, program[0], "add it to PATH")
 			}
 			test(t, program)
 		})
@@ -209,7 +210,7 @@ func TestAProgramWhoseLeaseIsOverStops(t *testing.T) {
 // their place.
 func TestAJobWithTheAgentAsItsSidecarCompletes(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("SKIPPED: no python3 in PATH")
+		suite.MissingTool(t, "python3", "add it to PATH")
 	}
 	page, err := os.ReadFile("../docs/agent.md")
 	must(t, err)

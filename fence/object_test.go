@@ -175,10 +175,11 @@ func inAnyOrder(t *testing.T, c configMap, write func(token int64) error, refuse
 		all              sync.WaitGroup
 	)
 	newest.Store(10) // so that some have a digit more than others
-	for range 6 {
+	for writer := range uint64(6) {
 		all.Go(func() {
+			random := rand.New(rand.NewPCG(1, writer))
 			for range 25 {
-				token := newest.Add(rand.Int64N(2)) - rand.Int64N(4)
+				token := newest.Add(random.Int64N(2)) - random.Int64N(4)
 				switch err := write(token); {
 				case err != nil && refused(err):
 					refusals.Add(1)

@@ -191,7 +191,7 @@ func TestAProgramThatClosesItsSideOfTheConnectionIsToldSo(t *testing.T) {
 }
 
 // The way to the API server is cut while the program releases its lock.
-func TestAProgramMayAskAgainWhetherItsLockIsReleased(t *testing.T) {
+func TestAProgramMayAskAgainWhetherItsLockIsReleased_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	p := newProxy(t, testEnv.Config().Host)
@@ -208,7 +208,7 @@ func TestAProgramMayAskAgainWhetherItsLockIsReleased(t *testing.T) {
 
 // No packet of the agent reaches the API server any more. The controller says when the lease is
 // over.
-func TestTheAgentSaysThatAHoldIsLostBeforeItsLeaseIsOver(t *testing.T) {
+func TestTheAgentSaysThatAHoldIsLostBeforeItsLeaseIsOver_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
 	p := newProxy(t, testEnv.Config().Host)
@@ -305,7 +305,7 @@ func TestTheAgentRemembersWorkThatIsDoneOnlyOnce(t *testing.T) {
 	a.leavesNothing(t, ns)
 }
 
-func TestAnAgentThatIsToldToStopLetsItsProgramsStopFirst(t *testing.T) {
+func TestAnAgentThatIsToldToStopLetsItsProgramsStopFirst_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	lockIn(t, ns, "other")

@@ -22,8 +22,9 @@ import (
 
 // On a control plane of its own, from which DistLock is taken away piece by piece:
 // as long as one is left, nothing is resumed.
-func TestWaitingJobsAreResumedAfterAnUninstall(t *testing.T) {
+func TestWaitingJobsAreResumedAfterAnUninstall_Slow(t *testing.T) {
 	t.Parallel()
+	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	e, err := env.Start(t.Context())
 	must(t, err)
 	t.Cleanup(func() { must(t, e.Stop()) })

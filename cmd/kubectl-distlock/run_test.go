@@ -257,7 +257,7 @@ func TestARevokedCommandMayEndByItself(t *testing.T) {
 
 // The hold is there until nothing of the group runs any more, and that is before
 // the lease ends by itself.
-func TestARevokedCommandThatIgnoresSIGTERMIsKilledBeforeItsLeaseEnds(t *testing.T) {
+func TestARevokedCommandThatIgnoresSIGTERMIsKilledBeforeItsLeaseEnds_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
 	r := startRun(t, ns, stubborn, "--lease", "15s")
@@ -303,7 +303,7 @@ func TestACommandWhoseHoldIsTakenAwayIsStopped(t *testing.T) {
 
 // No packet of run reaches the API server any more. When the controller says that
 // the lease is over, nothing of the command runs.
-func TestACommandIsStoppedBeforeALeaseThatCannotBeRenewedEnds(t *testing.T) {
+func TestACommandIsStoppedBeforeALeaseThatCannotBeRenewedEnds_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
 	p := newProxy(t, testEnv.Config().Host)
@@ -325,7 +325,7 @@ func TestACommandIsStoppedBeforeALeaseThatCannotBeRenewedEnds(t *testing.T) {
 
 // Fault 13, for run: the command runs on while run stands still, which nothing can
 // help, and is stopped at the first step of run afterwards.
-func TestACommandIsStoppedWhenRunStoodStillPastItsLease(t *testing.T) {
+func TestACommandIsStoppedWhenRunStoodStillPastItsLease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, stubborn, "--lease", "3s")
@@ -351,7 +351,7 @@ func TestWhatACommandLeavesRunningIsStoppedBeforeTheRelease(t *testing.T) {
 
 // A claim of one that is killed stays until its lease is over: of that the
 // controller takes care.
-func TestTheCommandDoesNotOutliveARunThatIsKilled(t *testing.T) {
+func TestTheCommandDoesNotOutliveARunThatIsKilled_Slow(t *testing.T) {
 	t.Parallel()
 	if unix.Prctl(unix.PR_GET_PDEATHSIG, 0, 0, 0, 0) == unix.ENOSYS {
 		t.Skip("this kernel does not end children with their parent")

@@ -48,7 +48,7 @@ func TestWhatHasASessionOfItsOwnIsLeftAlone(t *testing.T) {
 }
 
 // What run says of a command that it stops may find nobody who reads it.
-func TestACommandIsStoppedWhoeverReadsWhatIsSaid(t *testing.T) {
+func TestACommandIsStoppedWhoeverReadsWhatIsSaid_Slow(t *testing.T) {
 	for name, errs := range map[string]func(*testing.T) *os.File{"nobody any more": toNobody, "nobody at the moment": toAFullPipe} {
 		t.Run(name, func(t *testing.T) {
 			ns := delayedLedger(t)
@@ -80,7 +80,7 @@ func toAFullPipe(t *testing.T) *os.File {
 }
 
 // The command has ended well, and the hold ends with its lease, in an hour.
-func TestARunEndsSoonAfterItsCommandWhateverTheAPIServerDoes(t *testing.T) {
+func TestARunEndsSoonAfterItsCommandWhateverTheAPIServerDoes_Slow(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.LeaseDurationSeconds = 3600 })

@@ -131,7 +131,7 @@ func TestCtrlZStopsRunAndFgGoesOn(t *testing.T) {
 }
 
 // While run is stopped nobody renews. It must not go on after the lease.
-func TestACommandThatWasStoppedPastItsLeaseDoesNotGoOn(t *testing.T) {
+func TestACommandThatWasStoppedPastItsLeaseDoesNotGoOn_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	keyboard, screen := onTerminal(t, scripted(t, ns,

@@ -80,7 +80,13 @@ func TestWaitingJobsAreListedByLockAndPlace(t *testing.T) {
 
 func TestNothingIsResumedWhileDistLockIsThere(t *testing.T) {
 	t.Parallel()
-	distlock(t, "default", "waiting", "--resume", "--all").ends(t, exitFailed, "--resume", "policy distlock-gate-jobs is there", "kubectl distlock revoke")
+	byWebhook, err := testEnv.NeedsWebhook()
+	must(t, err)
+	gate := "policy distlock-gate-jobs"
+	if byWebhook {
+		gate = "webhook distlock-gate"
+	}
+	distlock(t, "default", "waiting", "--resume", "--all").ends(t, exitFailed, "--resume", gate+" is there", "kubectl distlock revoke")
 	distlock(t, "default", "waiting", "--resume").ends(t, exitUsage, "JOB", "--all")
 	distlock(t, "default", "waiting", "--resume", "a", "-A").ends(t, exitUsage, "--all-namespaces")
 }

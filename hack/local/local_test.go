@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // up starts its own program again as the supervisor. In a test, this is the test binary.
@@ -19,10 +21,11 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	suite.Prepare(m)
 	os.Exit(m.Run())
 }
 
-func TestUpIsRepeatableAndDownCleansUpAfterAKilledSupervisor(t *testing.T) {
+func TestUpIsRepeatableAndDownCleansUpAfterAKilledSupervisor_Slow(t *testing.T) {
 	t.Parallel()
 	p := place(filepath.Join(t.TempDir(), "local"))
 	t.Cleanup(func() { _ = down(context.WithoutCancel(t.Context()), p) })
@@ -77,7 +80,7 @@ func TestDownStopsARunningControlPlane(t *testing.T) {
 func TestAFailedUpShowsTheReason(t *testing.T) {
 	t.Setenv("KUBEBUILDER_ASSETS", "/no/such/folder")
 	p := place(filepath.Join(t.TempDir(), "local"))
-	if err := up(t.Context(), p); err == nil || !strings.Contains(err.Error(), "is not a folder") {
+	if err := up(t.Context(), p); err == nil || !strings.Contains(err.Error(), "is not a directory") {
 		t.Errorf("got error %v", err)
 	}
 	if err := down(t.Context(), p); err != nil {

@@ -120,10 +120,10 @@ func TestRequestsAreServedInTheOrderTheyCame(t *testing.T) {
 			want:     "b c a",
 		},
 	} {
-		for range 10 {
+		for seed := range uint64(10) {
 			s := heldBy("h")
 			s.Status.Queue = c.stored
-			rand.Shuffle(len(c.requests), func(i, j int) { c.requests[i], c.requests[j] = c.requests[j], c.requests[i] })
+			rand.New(rand.NewPCG(1, seed)).Shuffle(len(c.requests), func(i, j int) { c.requests[i], c.requests[j] = c.requests[j], c.requests[i] })
 			_, e := protocol.Decide(s, protocol.Observed{Requests: c.requests}, noon)
 			if got := owners(e.Waiting); got != c.want {
 				t.Errorf("%s: %s, want %s", name, got, c.want)

@@ -36,6 +36,7 @@ var controllers = []string{
 	"namespace-controller",
 	"pod-garbage-collector-controller",
 	"serviceaccount-controller",
+	"serviceaccount-token-controller",
 	"ttl-after-finished-controller",
 	"validatingadmissionpolicy-status-controller",
 }

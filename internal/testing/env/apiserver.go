@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
@@ -20,6 +21,7 @@ import (
 // DistLock's CRDs. controller-runtime's envtest starts them. resourceVersions begin above
 // first.
 func MainOnAPIServer(m *testing.M, first int64, setUp func(*rest.Config) error) (code int) {
+	suite.Prepare(m)
 	err := inFolder(func() error {
 		e, err := apiServer(context.Background(), first)
 		if err != nil {
@@ -27,7 +29,7 @@ func MainOnAPIServer(m *testing.M, first int64, setUp func(*rest.Config) error) 
 		}
 		config, err := e.Start()
 		if err == nil {
-			err = errors.Join(setUp(config), runManyAtOnce())
+			err = setUp(config)
 		}
 		if err == nil {
 			code = m.Run()

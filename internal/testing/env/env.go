@@ -5,7 +5,6 @@ package env
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"testing"
@@ -23,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
@@ -50,13 +50,14 @@ func Scheme() *runtime.Scheme {
 // the exit code. By default, no pod runs, and tests do the work of the scheduler and the
 // kubelet. With the option Pods, the commands of pods run.
 func Main(m *testing.M, setUp func(context.Context, *Env) error, options ...func(*cluster.Options)) (code int) {
+	suite.Prepare(m)
 	ctx := context.Background()
 	err := inFolder(func() error {
 		e, err := Start(ctx, options...)
 		if err != nil {
 			return err
 		}
-		if err = errors.Join(setUp(ctx, e), runManyAtOnce()); err == nil {
+		if err = setUp(ctx, e); err == nil {
 			code = m.Run()
 		}
 		return errors.Join(err, e.Stop())
@@ -66,18 +67,6 @@ func Main(m *testing.M, setUp func(context.Context, *Env) error, options ...func
 		return max(code, 1)
 	}
 	return code
-}
-
-// runManyAtOnce lets 8 parallel tests run at the same time, even on few cores, unless
-// -parallel says otherwise. Most of the time they wait.
-func runManyAtOnce() error {
-	flag.Parse()
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if given {
-		return nil
-	}
-	return flag.Set("test.parallel", "8")
 }
 
 // inFolder runs f with a temporary folder for everything that tests write. The folder is
@@ -148,7 +137,7 @@ func (e *Env) StopGate() {
 
 // Stop ends everything.
 func (e *Env) Stop() error {
-	e.StopGate()
+	go e.stopGate() // it drains for seconds, which no test needs to wait for
 	return e.Cluster.Stop()
 }
 

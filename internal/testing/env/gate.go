@@ -2,6 +2,7 @@ package env
 
 import (
 	"context"
+	"testing"
 
 	"k8s.io/client-go/kubernetes"
 
@@ -47,4 +48,16 @@ func ServeGate(ctx context.Context, c *cluster.Cluster, change ...func(*gate.Ser
 		return nil, err
 	}
 	return stop, nil
+}
+
+// RequireMutatingPolicies skips a test on a control plane whose gate is the webhook.
+func RequireMutatingPolicies(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	older, err := c.NeedsWebhook()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if older {
+		t.Skip("needs Kubernetes 1.36 or later, for MutatingAdmissionPolicy: set KUBERNETES=newest")
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // Chart returns the folder of the Helm chart.
@@ -24,7 +25,7 @@ func Helm(t *testing.T, c *cluster.Cluster) func(ctx context.Context, args ...st
 	program := filepath.Join(Root(t), "bin", "helm")
 	if _, err := os.Stat(program); err != nil {
 		if program, err = exec.LookPath("helm"); err != nil {
-			t.Skip("SKIPPED: no helm in PATH or bin/: `make tools` builds it")
+			suite.MissingTool(t, "helm", "run `make test-tools`")
 		}
 	}
 	home := t.TempDir()

@@ -56,7 +56,8 @@ func run(m *testing.M) (code int, err error) {
 	if docker != nil && (runtime.GOOS != "linux" || os.Geteuid() != 0) {
 		return 0, fmt.Errorf("the end-to-end tests need Docker, or root on Debian; docker info: %w", docker)
 	}
-	if _, err := assets.Ensure(ctx, assets.Options{Log: os.Stderr}); err != nil { // kubectl is always needed
+	controlPlane, err := assets.Ensure(ctx, assets.Options{Log: os.Stderr, Kubernetes: assets.Newest}) // the version of the nodes
+	if err := errors.Join(err, os.Setenv("KUBEBUILDER_ASSETS", controlPlane)); err != nil {
 		return 0, err
 	}
 	if err := buildImages(ctx, folder.Path); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/fence"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
@@ -46,7 +47,7 @@ func theScriptOfThePage(t *testing.T, s database.Server, d *guarded, name, progr
 		t.Fatalf("docs/fencing.md has no script %q", name)
 	}
 	if !s.Has(program) {
-		t.Skipf("SKIPPED: no /%s beside the server", program)
+		suite.MissingTool(t, "/"+program, "install the client of the database")
 	}
 	d.exec(t, "CREATE TABLE ledger (id BIGINT PRIMARY KEY, total BIGINT NOT NULL, token BIGINT NOT NULL)")
 	d.exec(t, "INSERT INTO ledger VALUES (1, 0, 7)")

@@ -1,5 +1,5 @@
 // Package database starts real database servers for tests. The servers are installed, or
-// `make databases` has unpacked them.
+// `make test-tools` has unpacked them.
 package database
 
 import (
@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/process"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
@@ -45,7 +46,7 @@ func New(t *testing.T, program string) Server {
 	s := Server{Root: "/", Dir: t.TempDir()}
 	if !s.Has(program) {
 		if s.Root = filepath.Join(tree, "bin", "databases"); !s.Has(program) {
-			t.Skipf("SKIPPED: no /%s here, and make databases has not unpacked one", program)
+			suite.MissingTool(t, "/"+program, "run `make test-tools`")
 		}
 	}
 	if os.Getuid() == 0 {

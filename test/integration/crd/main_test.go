@@ -85,5 +85,5 @@ func refusal(law error) string {
 	if bound, ok := bounds[law]; ok {
 		return bound
 	}
-	return invariants.Error()
+	return law.Error()
 }

@@ -69,7 +69,7 @@ func agree(ctx context.Context, t *rapid.T, what string, l *v1alpha1.DistLock, s
 		t.Fatalf("%s: %v", what, err)
 	}
 	law := protocol.Validate(l.Spec, l.Status, st)
-	if (law == nil) != (rules == nil) || law != nil && !slices.Contains(rules, invariants.Error()) {
+	if (law == nil) != (rules == nil) || law != nil && !slices.Contains(rules, law.Error()) {
 		t.Fatalf("%s: the protocol says %v, the API server %q\nbefore %+v\nafter  %+v", what, law, rules, l.Status, st)
 	}
 	return law

@@ -99,7 +99,7 @@ func TestTheSchemaHasNoOtherRulesThanTheLaw(t *testing.T) {
 	var want []string
 	for _, law := range laws {
 		if bounds[law] == "" {
-			want = append(want, invariants.Error())
+			want = append(want, law.Error())
 		}
 	}
 	want = append(want, // no status breaks these
@@ -164,7 +164,7 @@ func TestAHeldLockGoesOnRemembering(t *testing.T) {
 	}
 }
 
-func TestRenewing256HoldsOverAndOverStaysWithinTheServersLimits(t *testing.T) {
+func TestRenewing256HoldsOverAndOverStaysWithinTheServersLimits_Slow(t *testing.T) {
 	l, err := newLock(t.Context(), v1alpha1.DistLockSpec{})
 	if err != nil {
 		t.Fatal(err)

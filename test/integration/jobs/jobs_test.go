@@ -1,6 +1,5 @@
 // Package jobs tests what must work on every supported version of Kubernetes, with the
-// controller's own program. `make compat` runs it on the oldest version, on 1.35 and on the
-// newest.
+// controller's own program. `make compat` runs it on each of them.
 package jobs
 
 import (
@@ -136,7 +135,7 @@ func TestWhoInstalledTheWrongFolderIsToldWhichToTake(t *testing.T) {
 	older, err := testEnv.NeedsWebhook()
 	must(t, err)
 	if !older {
-		t.Skip("SKIPPED: both folders work on this Kubernetes")
+		t.Skip("needs Kubernetes 1.35 or earlier, where config/default does not work")
 	}
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))

@@ -1,7 +1,6 @@
 package monitoring
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +9,8 @@ import (
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 // rulesFile has the parts of config/prometheus/rules.yaml that the tests read.
@@ -36,7 +37,7 @@ func rules(t *testing.T) rulesFile {
 	return r
 }
 
-func TestTheAlertsFireWhenTheyShouldAndOnlyThen(t *testing.T) {
+func TestTheAlertsFireWhenTheyShouldAndOnlyThen_Slow(t *testing.T) {
 	promtool := findPromtool(t)
 	var whole struct {
 		Spec any `json:"spec"`
@@ -56,7 +57,7 @@ func TestTheAlertsFireWhenTheyShouldAndOnlyThen(t *testing.T) {
 	}
 }
 
-// findPromtool returns the promtool in PATH, or the one that `make promtool` has put into
+// findPromtool returns the promtool in PATH, or the one that `make test-tools` has put into
 // bin/.
 func findPromtool(t *testing.T) string {
 	t.Helper()
@@ -66,8 +67,7 @@ func findPromtool(t *testing.T) string {
 	}
 	path = inTree(t, "bin", "promtool")
 	if _, err := os.Stat(path); err != nil {
-		fmt.Fprintln(os.Stderr, "test/integration/monitoring: no promtool in PATH or bin/ (make promtool), so the alerts are not tested")
-		t.Skip("no promtool in PATH or bin/: make promtool gets it where apt is")
+		suite.MissingTool(t, "promtool", "run `make test-tools`")
 	}
 	return path
 }

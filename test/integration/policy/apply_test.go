@@ -40,7 +40,7 @@ var ways = [][]string{
 	{"apply", "--server-side", "--field-manager=kustomize-controller", "--force-conflicts"},
 }
 
-func TestAFileIsAppliedAgainInEveryWayAndPhase(t *testing.T) {
+func TestAFileIsAppliedAgainInEveryWayAndPhase_Slow(t *testing.T) {
 	t.Parallel()
 	for name, file := range map[string]string{"plain": plainFile, "with both fields": fullFile, "with empty fields": emptyFile} {
 		for _, first := range ways[:2] {

@@ -23,9 +23,7 @@ import (
 // both, and then only the policies. In the meantime, Jobs are created all the time, and the
 // webhook's certificates are renewed.
 func TestTheGateMovesBetweenWebhookAndPoliciesWithoutAGap(t *testing.T) {
-	if byWebhook {
-		t.Skip("SKIPPED: this Kubernetes has no mutating policies")
-	}
+	env.RequireMutatingPolicies(t, controlPlane)
 	want := gatedJob(t)
 	config := filepath.Join(env.Root(t), "config")
 	must(t, controlPlane.InstallFrom(t.Context(), filepath.Join(config, "older")))

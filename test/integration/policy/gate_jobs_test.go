@@ -147,7 +147,7 @@ func exported(job *batchv1.Job) *batchv1.Job {
 
 // The API server limits the cost of CEL expressions. A Job that is almost too large to be
 // stored must stay within the limit.
-func TestAHugeJobIsGated(t *testing.T) {
+func TestAHugeJobIsGated_Slow(t *testing.T) {
 	const containers, variables = 100, 100
 	huge := spec(func(s *batchv1.JobSpec) {
 		s.Template.Spec.Containers = nil

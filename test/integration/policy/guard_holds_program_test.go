@@ -99,7 +99,7 @@ func awaitQueue(t *testing.T, l *v1alpha1.DistLock, waiting int) {
 	}))
 }
 
-func TestProgramsInPodsTakeTurnsInAGuardedNamespace(t *testing.T) {
+func TestProgramsInPodsTakeTurnsInAGuardedNamespace_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	startController(t, ns)
 	a, b := newCaller(t, ns, "a", holder).program(t), newCaller(t, ns, "b", holder).program(t)
@@ -154,7 +154,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 
 // A program may not end the hold of a dead one here. It goes on waiting, and the controller
 // ends it. Until then, the program takes what is free beside the dead holder.
-func TestTheControllerExpiresTheDeadInAGuardedNamespace(t *testing.T) {
+func TestTheControllerExpiresTheDeadInAGuardedNamespace_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, dead := newCaller(t, ns, "me", holder), newCaller(t, ns, "dead", holder)
 	refused, p := me.refusals(), me.program(t)
@@ -181,7 +181,7 @@ func TestTheControllerExpiresTheDeadInAGuardedNamespace(t *testing.T) {
 
 // Only the controller says which claims there are. So a program whose claim is not in the
 // queue yet does not take the lock by it.
-func TestAProgramOutsideTheQueueWaitsForTheController(t *testing.T) {
+func TestAProgramOutsideTheQueueWaitsForTheController_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
 	refused, p := me.refusals(), me.program(t)
@@ -201,7 +201,7 @@ func TestAProgramOutsideTheQueueWaitsForTheController(t *testing.T) {
 	releaseNext(t, waiting)
 }
 
-func TestAnOverseerRevokesAHold(t *testing.T) {
+func TestAnOverseerRevokesAHold_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	p, overseer := newCaller(t, ns, "me", holder).program(t), newCaller(t, ns, "", holder, overseeing)
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}, nil, nil)

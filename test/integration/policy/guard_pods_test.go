@@ -63,7 +63,7 @@ func TestSubresourcesOfAPodChangeNoMetadata(t *testing.T) {
 			changed.Labels["distlock.dev/gated"] = "false"
 			err := author.SubResource(sub).Update(t.Context(), changed, client.DryRunAll)
 			if byWebhook && sub == "resize" && apierrors.IsNotFound(err) {
-				t.Skip("SKIPPED: this Kubernetes has no pods/resize")
+				t.Skip("needs Kubernetes 1.33 or later, for pods/resize")
 			}
 			must(t, err)
 			if got := changed.Labels["distlock.dev/gated"]; got != "true" {

@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 const (
@@ -47,6 +48,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	suite.Prepare(m)
 	code, err := run(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "policy:", err)

@@ -21,6 +21,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
 // sabotageLabel is a label of a Job or CronJob. It says what the webhook does to it.
@@ -93,9 +95,7 @@ func TestAWebhookCannotTakeTheAnnotationOutOfAJobTemplate(t *testing.T) {
 // Fault 34. Mutating policies run in any order. Whichever comes last, no Job may have the
 // annotation without being gated.
 func TestAnotherMutatingPolicyNeverLetsAJobStartUngated(t *testing.T) {
-	if byWebhook {
-		t.Skip("SKIPPED: this Kubernetes has no mutating policies")
-	}
+	env.RequireMutatingPolicies(t, controlPlane)
 	for _, s := range []struct {
 		name, mutation, reinvocation string
 		edits                        []edit

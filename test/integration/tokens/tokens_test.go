@@ -136,7 +136,7 @@ func TestTheControllerGrantsWhatAnOlderProgramReleases(t *testing.T) {
 }
 
 // This happens after a downgrade, or before the CRDs are upgraded.
-func TestTheCRDsOfAnOlderVersionRenewHoldsAndGrantNone(t *testing.T) {
+func TestTheCRDsOfAnOlderVersionRenewHoldsAndGrantNone_Slow(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	invariants.EnforceWhileCRDsChange(t, admin, ns)
 	must(t, admin.Create(t.Context(), ledger(ns)))

@@ -20,6 +20,7 @@ import (
 )
 
 func TestItRunsInAnotherNamespaceAndOnlyInOne(t *testing.T) {
+	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	const elsewhere = "locks" // as the page says
 	tree := t.TempDir()
 	must(t, os.CopyFS(filepath.Join(tree, "config"), os.DirFS(filepath.Join(env.Root(t), "config"))))

@@ -1,4 +1,4 @@
-package podrunner_test
+package framework
 
 import (
 	"context"
@@ -16,31 +16,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
-
-	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
-
-var (
-	shared *cluster.Cluster
-	client kubernetes.Interface
-)
-
-func TestMain(m *testing.M) {
-	code := 1
-	var err error
-	if shared, err = cluster.Start(context.Background(), cluster.Options{}); err == nil {
-		if client, err = kubernetes.NewForConfig(shared.Config()); err == nil {
-			code = m.Run()
-		}
-		_ = shared.Stop()
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-	}
-	os.Exit(code)
-}
 
 func TestACommandRunsWithItsEnvironmentAndSucceeds(t *testing.T) {
 	t.Parallel()
@@ -254,12 +231,12 @@ func TestAJobCompletesThroughItsPods(t *testing.T) {
 			}},
 		},
 	}
-	job, err := client.BatchV1().Jobs("default").Create(t.Context(), job, metav1.CreateOptions{})
+	job, err := clientset.BatchV1().Jobs("default").Create(t.Context(), job, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the Job is complete", func(ctx context.Context) (bool, error) {
-		job, err = client.BatchV1().Jobs("default").Get(ctx, job.Name, metav1.GetOptions{})
+		job, err = clientset.BatchV1().Jobs("default").Get(ctx, job.Name, metav1.GetOptions{})
 		return err == nil && job.Status.CompletionTime != nil, err
 	})
 	if job.Status.Succeeded != 100 {
@@ -285,7 +262,7 @@ func run(t *testing.T, c corev1.Container, change ...func(*corev1.Pod)) *corev1.
 	for _, f := range change {
 		f(pod)
 	}
-	pod, err := client.CoreV1().Pods("default").Create(t.Context(), pod, metav1.CreateOptions{})
+	pod, err := clientset.CoreV1().Pods("default").Create(t.Context(), pod, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,14 +289,14 @@ func patch(t *testing.T, pod *corev1.Pod, change map[string]any, subresources ..
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := client.CoreV1().Pods(pod.Namespace).Patch(t.Context(), pod.Name, types.MergePatchType, raw, metav1.PatchOptions{}, subresources...); err != nil {
+	if _, err := clientset.CoreV1().Pods(pod.Namespace).Patch(t.Context(), pod.Name, types.MergePatchType, raw, metav1.PatchOptions{}, subresources...); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func deletePod(t *testing.T, pod *corev1.Pod, grace int64) {
 	t.Helper()
-	if err := client.CoreV1().Pods(pod.Namespace).Delete(t.Context(), pod.Name, metav1.DeleteOptions{GracePeriodSeconds: &grace}); err != nil {
+	if err := clientset.CoreV1().Pods(pod.Namespace).Delete(t.Context(), pod.Name, metav1.DeleteOptions{GracePeriodSeconds: &grace}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -333,7 +310,7 @@ func exitCode(p *corev1.Pod) int32 { return p.Status.ContainerStatuses[0].State.
 func until(t *testing.T, pod *corev1.Pod, wanted func(*corev1.Pod) bool) *corev1.Pod {
 	t.Helper()
 	eventually(t, "the pod is as wanted", func(ctx context.Context) (bool, error) {
-		now, err := client.CoreV1().Pods(pod.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
+		now, err := clientset.CoreV1().Pods(pod.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
 		if err != nil {
 			return false, err
 		}
@@ -346,7 +323,7 @@ func until(t *testing.T, pod *corev1.Pod, wanted func(*corev1.Pod) bool) *corev1
 func untilGone(t *testing.T, pod *corev1.Pod) {
 	t.Helper()
 	eventually(t, "the pod is gone", func(ctx context.Context) (bool, error) {
-		_, err := client.CoreV1().Pods(pod.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
+		_, err := clientset.CoreV1().Pods(pod.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
 		return apierrors.IsNotFound(err), nil
 	})
 }

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestUninstallingLeavesEveryJobAsItWas(t *testing.T) {
+	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	ns := testEnv.Namespace(t)
 	testEnv.RunController(t)
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})

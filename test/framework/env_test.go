@@ -1,4 +1,6 @@
-package env
+// Package framework tests the control plane and pod runner of internal/testing. Its
+// subdirectories provide what only this module needs: database servers and real nodes.
+package framework
 
 import (
 	"context"
@@ -8,16 +10,25 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-var shared *Env
+var (
+	shared    *env.Env
+	clientset kubernetes.Interface
+)
 
 func TestMain(m *testing.M) {
-	os.Exit(Main(m, func(_ context.Context, e *Env) error { shared = e; return nil }))
+	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) (err error) {
+		shared = e
+		clientset, err = kubernetes.NewForConfig(e.Config())
+		return err
+	}, env.Pods))
 }
 
 // This test waits for nothing: the policies must be in effect when the first test begins.
@@ -50,7 +61,7 @@ func TestTheControllerActsUnderItsOwnAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := client.NewWithWatch(config, client.Options{Scheme: Scheme()})
+	c, err := client.NewWithWatch(config, client.Options{Scheme: env.Scheme()})
 	if err != nil {
 		t.Fatal(err)
 	}

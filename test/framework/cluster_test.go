@@ -1,8 +1,7 @@
-package cluster
+package framework
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -20,30 +19,15 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
-
-// shared runs everything. Tests that change nothing about it share it.
-var shared *Cluster
-
-func TestMain(m *testing.M) {
-	var err error
-	if shared, err = Start(context.Background(), Options{}); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	code := m.Run()
-	if err := shared.Stop(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	os.Exit(code)
-}
 
 func TestTwoClustersRunSideBySideAndStopLeavesNothing(t *testing.T) {
 	t.Parallel()
-	first, second := start(t, Options{}), shared
+	first, second := start(t, cluster.Options{}), shared.Cluster
 	makeConfigMap(t, first, "only-here")
-	_, err := client(t, second.Config()).CoreV1().ConfigMaps("default").Get(t.Context(), "only-here", metav1.GetOptions{})
+	_, err := clientFor(t, second.Config()).CoreV1().ConfigMaps("default").Get(t.Context(), "only-here", metav1.GetOptions{})
 	if !apierrors.IsNotFound(err) {
 		t.Errorf("the second cluster has what was made in the first: error %v", err)
 	}
@@ -58,7 +42,7 @@ func TestTwoClustersRunSideBySideAndStopLeavesNothing(t *testing.T) {
 	if _, err := os.Stat(first.Dir()); !os.IsNotExist(err) {
 		t.Errorf("the temporary folder is still there: error %v", err)
 	}
-	for _, part := range []*Component{first.Etcd, first.APIServer, first.ControllerManager} {
+	for _, part := range []*cluster.Component{first.Etcd, first.APIServer, first.ControllerManager} {
 		if !part.child.Exited() {
 			t.Errorf("%s still runs", part.Name)
 		}
@@ -71,14 +55,14 @@ func TestTwoClustersRunSideBySideAndStopLeavesNothing(t *testing.T) {
 
 func TestTheAPIServerComesBackWithItsData(t *testing.T) {
 	t.Parallel()
-	c := start(t, Options{NoControllerManager: true, NoPods: true})
+	c := start(t, cluster.Options{NoControllerManager: true, NoPods: true})
 	makeConfigMap(t, c, "kept")
 	c.APIServer.Stop()
 	if _, err := get(t, c, "kept"); err == nil {
 		t.Error("the API server answers after Stop")
 	}
 	c.Etcd.Kill()
-	for _, part := range []*Component{c.Etcd, c.APIServer} {
+	for _, part := range []*cluster.Component{c.Etcd, c.APIServer} {
 		if err := part.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -89,20 +73,20 @@ func TestTheAPIServerComesBackWithItsData(t *testing.T) {
 }
 
 func TestResourceVersionsBeginWhereTheyAreToldTo(t *testing.T) {
-	c := start(t, Options{NoControllerManager: true, NoPods: true, FirstRevision: Nanoseconds})
+	c := start(t, cluster.Options{NoControllerManager: true, NoPods: true, FirstRevision: cluster.Nanoseconds})
 	makeConfigMap(t, c, "first")
 	first, err := get(t, c, "first")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v, err := strconv.ParseInt(first.ResourceVersion, 10, 64); err != nil || v <= Nanoseconds || v > Nanoseconds+1_000_000 {
+	if v, err := strconv.ParseInt(first.ResourceVersion, 10, 64); err != nil || v <= cluster.Nanoseconds || v > cluster.Nanoseconds+1_000_000 {
 		t.Errorf("the resourceVersion is %s", first.ResourceVersion)
 	}
 }
 
 // Otherwise the API server would call webhooks on another machine.
 func TestServicesHaveAddressesOfThisMachine(t *testing.T) {
-	service, err := shared.client.CoreV1().Services(metav1.NamespaceDefault).Create(t.Context(), &corev1.Service{
+	service, err := clientset.CoreV1().Services(metav1.NamespaceDefault).Create(t.Context(), &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "webhook-"}, Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 443}}},
 	}, metav1.CreateOptions{})
 	if err != nil {
@@ -114,26 +98,26 @@ func TestServicesHaveAddressesOfThisMachine(t *testing.T) {
 }
 
 func TestAPausedAPIServerIsSilentUntilItResumes(t *testing.T) {
-	c := shared
+	c := shared.Cluster
 	if err := c.APIServer.Pause(); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	if err := c.apiServerReady(ctx); ctx.Err() == nil {
+	if err := clientFor(t, c.Config()).Discovery().RESTClient().Get().AbsPath("/readyz").Do(ctx).Error(); ctx.Err() == nil {
 		t.Errorf("it answered: %v", err)
 	}
 	if err := c.APIServer.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.APIServer.waitReady(t.Context()); err != nil {
+	if err := c.APIServer.Start(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestAServiceAccountCanDoOnlyWhatItMay(t *testing.T) {
 	t.Parallel()
-	c := shared
+	c := shared.Cluster
 	config, err := c.ServiceAccountConfig(t.Context(), "default", "default")
 	if err != nil {
 		t.Fatal(err)
@@ -149,7 +133,7 @@ func TestAServiceAccountCanDoOnlyWhatItMay(t *testing.T) {
 	}
 	wantIdentity(t, config, "system:serviceaccount:default:default")
 
-	_, err = client(t, config).CoreV1().Secrets("default").List(t.Context(), metav1.ListOptions{})
+	_, err = clientFor(t, config).CoreV1().Secrets("default").List(t.Context(), metav1.ListOptions{})
 	if !apierrors.IsForbidden(err) {
 		t.Errorf("listing secrets: got error %v, want Forbidden", err)
 	}
@@ -160,7 +144,7 @@ func TestAServiceAccountCanDoOnlyWhatItMay(t *testing.T) {
 
 func TestKubectlReportsWhatWentWrong(t *testing.T) {
 	t.Parallel()
-	c := shared
+	c := shared.Cluster
 	out, err := c.Kubectl(t.Context(), "version", "-o", "json")
 	if err != nil || !strings.Contains(string(out), `"gitVersion"`) {
 		t.Errorf("kubectl version: error %v, output %s", err, out)
@@ -172,8 +156,8 @@ func TestKubectlReportsWhatWentWrong(t *testing.T) {
 
 func TestADeletedNamespaceGoesWithAllThatIsInIt(t *testing.T) {
 	t.Parallel()
-	c := shared
-	api := client(t, c.Config()).CoreV1()
+	c := shared.Cluster
+	api := clientFor(t, c.Config()).CoreV1()
 	if _, err := api.Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "gone"}}, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -200,21 +184,21 @@ func TestADeletedNamespaceGoesWithAllThatIsInIt(t *testing.T) {
 
 func TestAFailedStartNamesTheReasonAndLeavesNothing(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	_, err := Start(t.Context(), Options{APIServerArgs: []string{"--no-such-flag"}})
+	_, err := cluster.Start(t.Context(), cluster.Options{APIServerArgs: []string{"--no-such-flag"}})
 	if err == nil || !strings.Contains(err.Error(), "no-such-flag") {
 		t.Errorf("got error %v, want one that names the flag", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(os.TempDir(), "*")); left != nil {
 		t.Errorf("left behind: %v", left)
 	}
-	if _, err := Start(t.Context(), Options{Assets: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "kube-apiserver") {
+	if _, err := cluster.Start(t.Context(), cluster.Options{Assets: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "kube-apiserver") {
 		t.Errorf("with an empty folder of assets: got error %v", err)
 	}
 }
 
-func start(t *testing.T, o Options) *Cluster {
+func start(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
-	c, err := Start(t.Context(), o)
+	c, err := cluster.Start(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,7 +210,7 @@ func start(t *testing.T, o Options) *Cluster {
 	return c
 }
 
-func client(t *testing.T, config *rest.Config) kubernetes.Interface {
+func clientFor(t *testing.T, config *rest.Config) kubernetes.Interface {
 	t.Helper()
 	c, err := kubernetes.NewForConfig(config)
 	if err != nil {
@@ -235,23 +219,23 @@ func client(t *testing.T, config *rest.Config) kubernetes.Interface {
 	return c
 }
 
-func makeConfigMap(t *testing.T, c *Cluster, name string) {
+func makeConfigMap(t *testing.T, c *cluster.Cluster, name string) {
 	t.Helper()
-	_, err := client(t, c.Config()).CoreV1().ConfigMaps("default").
+	_, err := clientFor(t, c.Config()).CoreV1().ConfigMaps("default").
 		Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func get(t *testing.T, c *Cluster, name string) (*corev1.ConfigMap, error) {
+func get(t *testing.T, c *cluster.Cluster, name string) (*corev1.ConfigMap, error) {
 	t.Helper()
-	return client(t, c.Config()).CoreV1().ConfigMaps("default").Get(t.Context(), name, metav1.GetOptions{})
+	return clientFor(t, c.Config()).CoreV1().ConfigMaps("default").Get(t.Context(), name, metav1.GetOptions{})
 }
 
 func wantIdentity(t *testing.T, config *rest.Config, want string) {
 	t.Helper()
-	review, err := client(t, config).AuthenticationV1().SelfSubjectReviews().
+	review, err := clientFor(t, config).AuthenticationV1().SelfSubjectReviews().
 		Create(t.Context(), &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,108 @@
+package controllers_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+func TestAStartThatAnotherPolicyRefusesIsToldOnTheJob(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	refuseJobUpdates(t, ns, "jobs")
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	j := jobOn(t, ns, "a", "nightly")
+	untilLock(t, ns, "nightly", "held", heldBy(j))
+	untilEvent(t, ns, "JobUpdateRefused")
+	if n, ok := c.figure(t, "distlock_refused_job_updates_total", nil); !ok || n < 1 {
+		t.Errorf("%v refusals are counted", n)
+	}
+	must(t, admin.Delete(t.Context(), &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
+	untilStarted(t, ns, "a")
+}
+
+// refuseJobUpdates creates a policy that isn't DistLock's. It refuses updates of jobs or
+// jobs/status, with the default reason Invalid.
+func refuseJobUpdates(t *testing.T, ns, resource string) {
+	t.Helper()
+	probe := jobOn(t, ns, "probe", "")
+	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{
+		ObjectMeta: metav1.ObjectMeta{Name: ns},
+		Spec: admissionregistrationv1.ValidatingAdmissionPolicySpec{
+			MatchConstraints: &admissionregistrationv1.MatchResources{ResourceRules: []admissionregistrationv1.NamedRuleWithOperations{{
+				RuleWithOperations: admissionregistrationv1.RuleWithOperations{
+					Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Update},
+					Rule:       admissionregistrationv1.Rule{APIGroups: []string{"batch"}, APIVersions: []string{"v1"}, Resources: []string{resource}},
+				},
+			}}},
+			Validations: []admissionregistrationv1.Validation{{Expression: "false", Message: "every Job needs the label team"}},
+		},
+	}
+	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{
+		ObjectMeta: metav1.ObjectMeta{Name: ns},
+		Spec: admissionregistrationv1.ValidatingAdmissionPolicyBindingSpec{
+			PolicyName: ns, ValidationActions: []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny},
+			MatchResources: &admissionregistrationv1.MatchResources{
+				NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: ns}},
+			},
+		},
+	}
+	for _, o := range []client.Object{policy, binding} {
+		must(t, admin.Create(t.Context(), o))
+		t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), o) })
+	}
+	must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		var err error
+		if _, status := strings.CutSuffix(resource, "/status"); status {
+			err = admin.Status().Patch(ctx, probe, client.RawPatch(types.MergePatchType, []byte(`{"status":{"ready":0}}`)), client.DryRunAll)
+		} else {
+			err = admin.Patch(ctx, probe, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"labels":{"x":"y"}}}`)), client.DryRunAll)
+		}
+		return apierrors.IsInvalid(err), client.IgnoreNotFound(ignoreInvalid(err))
+	}))
+}
+
+func ignoreInvalid(err error) error {
+	if apierrors.IsInvalid(err) {
+		return nil
+	}
+	return err
+}
+
+func TestNamesThatCannotBeLookedUpAreRefused(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	for _, name := range []string{"a/b/c", "/b", "..", "Nightly", "a b"} {
+		err := admin.Create(t.Context(), &v1alpha1.LockClaim{
+			ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "c-"}, Spec: v1alpha1.LockClaimSpec{LockName: name},
+		})
+		if err == nil || !strings.Contains(err.Error(), "spec.lockName") {
+			t.Errorf("a claim on %q: %v, want a refusal that names spec.lockName", name, err)
+		}
+	}
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	h := &holder{ns: ns, lock: "nightly"}
+	err := h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+		s.Status.Queue = []v1alpha1.Waiter{{
+			Owner: "x", Mode: v1alpha1.Exclusive, Permits: 1,
+			Ref: &v1alpha1.ObjectRef{APIVersion: "batch/v1", Kind: "Job", Name: "", UID: "u"},
+		}}
+		return s, nil
+	})
+	if err == nil || !strings.Contains(err.Error(), "ref.name") {
+		t.Errorf("a waiter without a name: %v, want a refusal that names ref.name", err)
+	}
+}

@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Unpacks the programs that `make test-all` needs into bin/, unless they are installed.
+# Tests that need an unavailable program are skipped, or fail if CI is true.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+
+installed() { command -v "$1" >/dev/null; }
+unavailable() { echo "test-tools: could not install $1; install it manually to run its tests" >&2; }
+
+hack/promtool.sh >/dev/null || unavailable promtool
+hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || unavailable PostgreSQL
+hack/debian.sh bin/databases /usr/sbin/mariadbd mariadb-server-core mariadb-client-core || unavailable MariaDB
+installed chromium || installed chromium-browser || installed google-chrome ||
+  hack/debian.sh bin/chromium /usr/lib/chromium/chromium chromium fonts-dejavu-core || unavailable Chromium
+
+# The agent's examples need language runtimes, whose Debian packages work only when installed system-wide.
+conda=$(command -v micromamba || command -v mamba || command -v conda || echo false)
+for runtime in python3:python node:nodejs java:openjdk; do
+  program=${runtime%:*} prefix=$PWD/bin/runtimes/${runtime%:*}
+  installed "$program" || installed "$prefix/bin/$program" ||
+    "$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "${runtime#*:}" ||
+    unavailable "$program"
+done

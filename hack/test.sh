@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# test.sh fast|all|compat [FLAG...]: runs go test -json on the packages of a tier, across modules.
+# The Makefile provides the control plane and formats the output with gotestsum.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+tier=$1
+shift
+flags=(-json -count=1 -vet=off -timeout=20m -p=3 "$@")
+failed=0
+run() { go test -C "$1" "${flags[@]}" "${@:2}" || failed=1; }
+
+export GOGC=300 # trades memory for CPU time in the compiler and the control planes
+for runtime in "$PWD"/bin/runtimes/*/bin; do PATH=$PATH:$runtime; done
+# Link the controller once for all packages.
+export DISTLOCK_TEST_CONTROLLER=$PWD/bin/test-manager
+go build -ldflags='-s -w' -o "$DISTLOCK_TEST_CONTROLLER" .
+
+case $tier in
+fast)
+  flags=(-skip='_Slow$' "${flags[@]}")
+  run . ./...
+  run test ./integration/...
+  ;;
+compat)
+  flags=(-skip= "${flags[@]}")
+  run test ./integration/policy ./integration/jobs
+  ;;
+all)
+  # make faults and make e2e run the two suites that need the whole machine.
+  flags=(-skip=WhileEverythingFails "${flags[@]}")
+  suites=$(go list -C test ./... | grep -v '/e2e/containers$')
+  # Compile first: real-time tests miss their leases while the compiler occupies every core.
+  for module in . test examples; do go list -C $module -export -test ./... >/dev/null; done
+  if [[ -n ${RACE:-} ]]; then
+    CGO_ENABLED=1 go list -race -export -test ./... >/dev/null
+    CGO_ENABLED=1 run . -race -p=2 ./...
+  else
+    run . ./...
+  fi
+  # shellcheck disable=SC2086 # one argument per package
+  run test $suites
+  run examples ./...
+  ;;
+*)
+  echo "test.sh: unknown tier \"$tier\": use fast, all or compat" >&2
+  exit 2
+  ;;
+esac
+exit $failed
