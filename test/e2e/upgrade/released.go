@@ -1,5 +1,5 @@
-// Package upgrade installs this version over the first release. The controller and clients
-// of that release go on for a while.
+// Package upgrade checks this version against the released ones: their
+// stored objects, controllers and clients during a rolling upgrade.
 package upgrade
 
 import (
@@ -13,31 +13,33 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// firstRelease is the commit with which all later versions must work together.
-const firstRelease = "258756c"
+// Every later version must stay compatible with these commits.
+const (
+	firstRelease  = "258756c"
+	secondRelease = "9352f44"
+)
 
-// errNoHistory means that this clone doesn't contain the first release.
-var errNoHistory = errors.New("commit " + firstRelease + " is not in this clone: `git fetch --unshallow` gets it")
+// errNoHistory means that a released commit is missing, as in a shallow clone.
+var errNoHistory = errors.New("the commit is not in this clone")
 
-// release is the source tree of the first release, and the programs that were built from
-// it.
+// release is the source tree of a released commit, and its programs.
 type release struct {
 	tree, manager, plugin string
 }
 
-// checkOut copies the first release into a folder, and builds it.
-func checkOut(ctx context.Context, folder string) (*release, error) {
+// checkOut copies a commit into a directory, and builds it.
+func checkOut(ctx context.Context, commit, folder string) (*release, error) {
 	root, err := assets.Root()
 	if err != nil {
 		return nil, err
 	}
 	r := &release{tree: filepath.Join(folder, "tree"), manager: filepath.Join(folder, "manager"), plugin: filepath.Join(folder, "kubectl-distlock")}
-	if err := run(ctx, root, "git", "cat-file", "-e", firstRelease+"^{commit}"); err != nil {
+	if err := run(ctx, root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
 		return nil, errNoHistory
 	}
 	archive := filepath.Join(folder, "tree.tar")
 	return r, errors.Join(
-		run(ctx, root, "git", "archive", "--prefix=tree/", "--output="+archive, firstRelease),
+		run(ctx, root, "git", "archive", "--prefix=tree/", "--output="+archive, commit),
 		run(ctx, folder, "tar", "-xf", archive),
 		run(ctx, r.tree, "go", "build", "-ldflags=-s -w", "-o", r.manager, "."),
 		run(ctx, r.tree, "go", "build", "-ldflags=-s -w", "-o", r.plugin, "./cmd/kubectl-distlock"),

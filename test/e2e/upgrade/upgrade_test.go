@@ -26,22 +26,37 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/process"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 	"github.com/distlock-dev/distlock/lock"
 )
 
 const patience = 2 * time.Minute
 
-// firstReleaseBuilt builds the first release once for all tests.
-var firstReleaseBuilt = sync.OnceValues(func() (*release, error) {
-	folder, err := temporary.New("distlock-upgrade-") // this folder is removed when the process ends
-	if err != nil {
-		return nil, err
-	}
-	return checkOut(context.Background(), folder.Path)
-})
+// releases builds each released commit once for all tests.
+var releases = map[string]func() (*release, error){firstRelease: buildOnce(firstRelease), secondRelease: buildOnce(secondRelease)}
 
-// stage is a control plane on which the first release runs.
+func buildOnce(commit string) func() (*release, error) {
+	return sync.OnceValues(func() (*release, error) {
+		folder, err := temporary.New("distlock-upgrade-" + commit) // removed when the process ends
+		if err != nil {
+			return nil, err
+		}
+		return checkOut(context.Background(), commit, folder.Path)
+	})
+}
+
+func released(t *testing.T, commit string) *release {
+	t.Helper()
+	old, err := releases[commit]()
+	if errors.Is(err, errNoHistory) {
+		suite.MissingTool(t, "commit "+commit, "run `git fetch --unshallow`")
+	}
+	must(t, err)
+	return old
+}
+
+// stage is a control plane on which a release runs.
 type stage struct {
 	*cluster.Cluster
 	*release
@@ -50,9 +65,14 @@ type stage struct {
 	dir       string // the folder with the files that make Jobs and commands end
 }
 
-func TestWhatTheFirstReleaseHasStoredAndStartedGoesOn(t *testing.T) {
+func TestHoldersAndWaitersSurviveAnUpgrade(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	s := newStage(t)
+	for commit := range releases {
+		t.Run(commit, func(t *testing.T) { upgradeWithHoldersAndWaiters(t, newStage(t, commit)) })
+	}
+}
+
+func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 	stopOld := s.startController(t, "old", s.manager)
 	for _, name := range []string{"jobs", "programs"} {
 		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}})
@@ -113,7 +133,7 @@ func TestWhatTheFirstReleaseHasStoredAndStartedGoesOn(t *testing.T) {
 // The first release starts a Job that holds its lock. It doesn't know that a Job may want several.
 func TestTheFirstReleaseDoesNotStartAJobThatHasOneOfItsLocks(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	s := newStage(t)
+	s := newStage(t, firstRelease)
 	stopOld := s.startController(t, "old", s.manager)
 	must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
 	must(t, s.AwaitGate(t.Context()))
@@ -151,7 +171,7 @@ func TestTheFirstReleaseDoesNotStartAJobThatHasOneOfItsLocks(t *testing.T) {
 func TestHelmTakesOverTheFirstRelease(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	env.Helm(t, nil) // or the test ends here
-	s := newStage(t)
+	s := newStage(t, firstRelease)
 	helm := env.Helm(t, s.Cluster)
 	stopOld := s.startController(t, "old", s.manager)
 	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}})
@@ -174,16 +194,13 @@ func TestHelmTakesOverTheFirstRelease(t *testing.T) {
 	})
 }
 
-func newStage(t *testing.T) *stage {
+func newStage(t *testing.T, commit string) *stage {
 	t.Helper()
-	old, err := firstReleaseBuilt()
-	if errors.Is(err, errNoHistory) {
-		t.Skipf("SKIPPED: %v", err)
-	}
-	must(t, err)
+	old := released(t, commit)
 	c, err := cluster.Start(t.Context(), cluster.Options{})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Stop()) })
+	env.RequireMutatingPolicies(t, c)
 	must(t, c.InstallFrom(t.Context(), filepath.Join(old.tree, "config", "default")))
 	must(t, c.AwaitGate(t.Context()))
 	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
@@ -193,13 +210,14 @@ func newStage(t *testing.T) *stage {
 	return s
 }
 
-func (s *stage) startController(t *testing.T, name, program string) (stop func()) {
+func (s *stage) startController(t *testing.T, name, program string, flags ...string) (stop func()) {
 	t.Helper()
 	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	must(t, err)
 	log := filepath.Join(t.TempDir(), name+".log")
 	r, err := faults.NewReplica(t.Context(), program, kubeconfig, name, log)
 	must(t, err)
+	r.Args = append(r.Args, flags...)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error, 1)
 	go func() { ended <- r.Keep(ctx) }()
@@ -213,7 +231,7 @@ func (s *stage) startController(t *testing.T, name, program string) (stop func()
 
 func (s *stage) create(t *testing.T, o client.Object) {
 	t.Helper()
-	if _, ok := o.(*corev1.Namespace); !ok {
+	if _, ok := o.(*corev1.Namespace); !ok && o.GetNamespace() == "" {
 		o.SetNamespace(s.namespace)
 	}
 	must(t, s.admin.Create(t.Context(), o))
@@ -244,7 +262,7 @@ func (s *stage) job(name string) *batchv1.Job {
 	}
 }
 
-// oldProgram runs a command with the plugin of the first release. This contains the same
+// oldProgram runs a command with the plugin of the release. This contains the same
 // client as Go programs of that time.
 func (s *stage) oldProgram(t *testing.T, name string) *process.Process {
 	t.Helper()

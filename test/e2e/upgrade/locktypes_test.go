@@ -1,0 +1,218 @@
+package upgrade
+
+import (
+	"context"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+var lockSpecs = map[string]v1alpha1.DistLockSpec{
+	"mutex": {}, "readers": {}, "disk": {}, "network": {},
+	"semaphore": {Capacity: new(int32(3))},
+	"slots":     {Slots: []string{"pixel"}},
+	"once":      {Remember: 10},
+	"orders":    {PerKey: true},
+	"shared":    {AllowedNamespaces: []string{"team"}},
+	"raised":    {MinFencingToken: 1_000_000},
+	"global":    {Hub: &v1alpha1.Hub{Name: "main"}},
+}
+
+type annotations = map[string]string
+
+// lockType is a lock with three Jobs that exclude each other: "old" runs under the released
+// controller, "mixed" while both versions run, and "new" under this version alone.
+type lockType struct {
+	lock, namespace string
+	old, later      annotations
+}
+
+var lockTypes = map[string]lockType{
+	"mutex":           {lock: "mutex", later: annotations{v1alpha1.WaitTimeoutAnnotation: "1h", v1alpha1.AheadAnnotation: "1m"}},
+	"read-write":      {lock: "readers", old: annotations{v1alpha1.ModeAnnotation: "Shared"}},
+	"semaphore":       {lock: "semaphore", old: annotations{v1alpha1.PermitsAnnotation: "2"}, later: annotations{v1alpha1.PermitsAnnotation: "2"}},
+	"slots":           {lock: "slots"},
+	"run-once":        {lock: "once", old: annotations{v1alpha1.OnceAnnotation: "during"}},
+	"per-key":         {lock: "orders.1"},
+	"multi-lock":      {lock: "disk,network"},
+	"cross-namespace": {lock: "work/shared", namespace: "team"},
+	"raised":          {lock: "raised"},
+	"hub":             {lock: "global"},
+}
+
+func TestEveryLockTypeSurvivesARollingUpgrade(t *testing.T) {
+	ctrl.SetLogger(logr.Discard())
+	s, hub := newStage(t, secondRelease), newStage(t, secondRelease)
+	hubs := hub.join(t, "east")
+	stopOld, stopOldHub := s.startController(t, "old", s.manager, hubs), hub.startController(t, "old-hub", hub.manager)
+	hub.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
+	s.create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team"}})
+	for name, spec := range lockSpecs {
+		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec})
+	}
+	if !s.runsOnce(t, "before") {
+		t.Fatal("the run-once work did not run")
+	}
+	history := &v1alpha1.LockHistory{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "once"}}
+	s.until(t, history, func() bool { return len(history.Turns) > 0 })
+	recorded := history.Turns[0]
+	old := s.createJobs(t, "old")
+	s.awaitStart(t, old, nil)
+	mixed := s.createJobs(t, "mixed")
+	hub.untilLock(t, "global", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	before := s.stored(t)
+
+	for _, c := range []*stage{hub, s} {
+		must(t, c.Install(t.Context(), env.Root(t)))
+	}
+	defer hub.startController(t, "new-hub", env.BuildController(t))()
+	defer s.startController(t, "new", env.BuildController(t), hubs)()
+	if after := s.stored(t); !reflect.DeepEqual(before, after) {
+		t.Errorf("before the upgrade: %+v\nafter: %+v", before, after)
+	}
+	s.handOver(t, "old", old, mixed)
+	last := s.createJobs(t, "new")
+	stopOld()
+	stopOldHub()
+	s.handOver(t, "mixed", mixed, last)
+	s.letGo(t, "new")
+
+	for _, work := range []string{"before", "during"} {
+		if s.runsOnce(t, work) {
+			t.Errorf("the run-once work %q ran again", work)
+		}
+	}
+	if slot := last["slots"].Spec.Template.Annotations[v1alpha1.SlotAnnotation]; slot != "pixel" {
+		t.Errorf("got slot %q, want pixel", slot)
+	}
+	s.until(t, history, func() bool { return len(history.Turns) > 1 })
+	if !slices.ContainsFunc(history.Turns, func(turn v1alpha1.PastTurn) bool { return turn.FencingToken == recorded.FencingToken }) {
+		t.Errorf("the history has lost %+v: %+v", recorded, history.Turns)
+	}
+}
+
+// join registers a member with the released plugin, and returns the flag for the member's controller.
+func (s *stage) join(t *testing.T, member string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), s.plugin, "fleet", "join", member, "--kubeconfig", s.Kubeconfig())
+	cmd.Stderr = t.Output()
+	kubeconfig, err := cmd.Output()
+	must(t, err)
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "main"), kubeconfig, 0o600))
+	return "--hubs=" + dir
+}
+
+// createJobs creates a Job for each lock type. The Jobs run until letGo(phase), and fail if
+// two of one type overlap.
+func (s *stage) createJobs(t *testing.T, phase string) map[string]*batchv1.Job {
+	t.Helper()
+	jobs := map[string]*batchv1.Job{}
+	for name, kind := range lockTypes {
+		j := s.job(phase)
+		j.Namespace, j.Name, j.Annotations[v1alpha1.LockAnnotation] = kind.namespace, name+"-"+phase, kind.lock
+		request := kind.later
+		if phase == "old" {
+			request = kind.old
+		}
+		maps.Copy(j.Annotations, request)
+		j.Spec.BackoffLimit = new(int32(0))
+		c := &j.Spec.Template.Spec.Containers[0]
+		c.Command = append([]string{"sh", "-ec", `mkdir "$0"; "$@"; rmdir "$0"`, filepath.Join(s.dir, name)}, c.Command...)
+		s.create(t, j)
+		jobs[name] = j
+	}
+	return jobs
+}
+
+// handOver lets the holders finish, and checks that they were not interrupted and that the
+// waiters start only afterwards.
+func (s *stage) handOver(t *testing.T, phase string, holders, waiters map[string]*batchv1.Job) {
+	t.Helper()
+	for _, j := range waiters {
+		if must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(j), j)); tokenOf(j) != 0 {
+			t.Errorf("%s started while its lock was held", j.Name)
+		}
+	}
+	s.letGo(t, phase)
+	for _, j := range holders {
+		token := tokenOf(j)
+		s.until(t, j, func() bool { return faults.Ended(j) })
+		if j.Status.Succeeded != 1 || tokenOf(j) != token {
+			t.Errorf("%s started with token %d, and ended with %d and %+v", j.Name, token, tokenOf(j), j.Status)
+		}
+	}
+	s.awaitStart(t, waiters, holders)
+}
+
+// awaitStart waits until each Job has a pod, and checks that its token exceeds its predecessor's.
+func (s *stage) awaitStart(t *testing.T, jobs, predecessors map[string]*batchv1.Job) {
+	t.Helper()
+	for name, j := range jobs {
+		s.until(t, j, func() bool { return j.Status.Active == 1 })
+		if before := predecessors[name]; before != nil && tokenOf(j) <= tokenOf(before) {
+			t.Errorf("%s got token %d after %d", j.Name, tokenOf(j), tokenOf(before))
+		}
+	}
+}
+
+// runsOnce requests run-once work with the released client, and reports whether it ran.
+func (s *stage) runsOnce(t *testing.T, work string) bool {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), s.plugin, "run", "once", "--once", work, "--wait", patience.String(),
+		"-n", s.namespace, "--kubeconfig", s.Kubeconfig(), "--", "echo", "ran")
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	must(t, err)
+	return strings.TrimSpace(string(out)) == "ran"
+}
+
+// stored returns what an upgrade must preserve of each lock.
+func (s *stage) stored(t *testing.T) map[string][]any {
+	t.Helper()
+	var locks v1alpha1.DistLockList
+	must(t, s.admin.List(t.Context(), &locks, client.InNamespace(s.namespace)))
+	stored := map[string][]any{}
+	for _, l := range locks.Items {
+		stored[l.Name] = []any{l.Spec, l.Status.Holders, l.Status.FencingToken, l.Status.Slots, l.Status.Done}
+	}
+	return stored
+}
+
+// until reads an object until a condition on it holds.
+func (s *stage) until(t *testing.T, o client.Object, condition func() bool) {
+	t.Helper()
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		err := s.admin.Get(ctx, client.ObjectKeyFromObject(o), o)
+		return err == nil && condition(), client.IgnoreNotFound(err)
+	})
+	if err != nil {
+		o.SetManagedFields(nil)
+		t.Fatalf("waiting for %s: %v; last seen: %+v", o.GetName(), err, o)
+	}
+}
+
+// tokenOf returns a Job's fencing token, or 0 before its first grant.
+func tokenOf(j *batchv1.Job) int64 {
+	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+	return token
+}
