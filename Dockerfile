@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# The controller, and the plugin for sidecars (docs/agent.md): static, not root, for every platform: docker buildx build
+# The controller, and the plugin for sidecars (docs/tasks/agent.md): static, not root, for every platform: docker buildx build
 # --platform linux/amd64,linux/arm64 .
 FROM gcr.io/distroless/static:nonroot AS base
 LABEL org.opencontainers.image.source=https://github.com/distlock-dev/distlock \

@@ -212,7 +212,7 @@ func TestAJobWithTheAgentAsItsSidecarCompletes(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		suite.MissingTool(t, "python3", "add it to PATH")
 	}
-	page, err := os.ReadFile("../docs/agent.md")
+	page, err := os.ReadFile("../docs/tasks/agent.md")
 	must(t, err)
 	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)---\n(.*?)```").FindSubmatch(page)
 	if manifest == nil {

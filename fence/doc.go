@@ -66,5 +66,5 @@
 // A mark can be lost: in a database that was restored from a backup, or an object that was
 // deleted and created again. Then old tokens pass. And where the tokens of a lock start
 // lower, as in another cluster, they are refused until they are raised above the marks.
-// docs/fencing.md says what to do in each case.
+// docs/tasks/fencing.md says what to do in each case.
 package fence

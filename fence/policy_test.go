@@ -192,15 +192,15 @@ func TestThePolicyIsNotPartOfTheInstallation(t *testing.T) {
 func TestThePagesCommandsDoWhatItSays(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	root := env.Root(t)
-	testEnv.Shell(t, root, ns, env.Commands(t, "docs/fencing.md", "install"))
+	testEnv.Shell(t, root, ns, env.Commands(t, "docs/tasks/fencing.md", "install"))
 	testEnv.Shell(t, root, ns, "kubectl apply -f config/samples/fenced.yaml")
-	write := "total=100 DISTLOCK_FENCING_TOKEN=%s\n" + env.Commands(t, "docs/fencing.md", "patch")
+	write := "total=100 DISTLOCK_FENCING_TOKEN=%s\n" + env.Commands(t, "docs/tasks/fencing.md", "patch")
 	testEnv.Shell(t, root, ns, fmt.Sprintf(write, "7"))
 	out, err := testEnv.TryShell(t.Context(), t, root, ns, fmt.Sprintf(write, "6"))
 	if err == nil || !strings.Contains(out, isStale) {
 		t.Errorf("token 6: %v\n%s", err, out)
 	}
-	if text, err := os.ReadFile(filepath.Join(root, "docs", "fencing.md")); err != nil || !strings.Contains(oneLine(string(text)), oneLine(out)) {
+	if text, err := os.ReadFile(filepath.Join(root, "docs", "tasks", "fencing.md")); err != nil || !strings.Contains(oneLine(string(text)), oneLine(out)) {
 		t.Errorf("the page does not show what is said (%v): %s", err, out)
 	}
 	testEnv.Shell(t, root, ns, "kubectl apply -f config/samples/fenced.yaml") // leaves token and data as they are
@@ -212,7 +212,7 @@ func TestThePagesCommandsDoWhatItSays(t *testing.T) {
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// The limit that Stamp and docs/fencing.md name, and the way around it.
+// The limit that Stamp and docs/tasks/fencing.md name, and the way around it.
 func TestAWriteOfACustomResourcesStatusIsGuardedByTheWriteBeforeIt(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{
 		Namespace: testEnv.Namespace(t), Name: "fenced",

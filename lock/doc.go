@@ -44,5 +44,5 @@
 // # Permissions
 //
 // The program's service account needs the ClusterRole distlock-holder-role in its
-// namespace, or a Role for the locks that it takes; see docs/rbac.md.
+// namespace, or a Role for the locks that it takes; see docs/operations/rbac.md.
 package lock

@@ -13,7 +13,7 @@ import (
 
 // Quorum acquires locks over several clusters, and survives the loss of a minority of them. A lock
 // is held while it is held in a majority. It is for long holds where no cluster may be the one that
-// all depend on; docs/fleet.md says when, and what to do before a cluster comes back from a backup.
+// all depend on; docs/tasks/multi-cluster.md says when, and what to do before a cluster comes back from a backup.
 // Safe for concurrent use.
 type Quorum struct{ members []*Client }
 

@@ -20,7 +20,7 @@ import (
 // H's mark, and K's own token is at least that. No clocks are compared.
 //
 // This needs clusters that remember: one that comes back from a backup has lost its holds and its
-// mark. See docs/fleet.md.
+// mark. See docs/tasks/multi-cluster.md.
 func (r *quorumRequest) newHold(ctx context.Context, t *round) (*QuorumHold, error) {
 	h := &QuorumHold{request: r, holds: slices.Clone(t.holds), lost: make(chan struct{})}
 	for _, m := range t.holds {

@@ -1,4 +1,4 @@
-# Values of the chart. values.schema.json checks them. docs/install.md in the repository tells how to install it.
+# Values of the chart. values.schema.json checks them. docs/getting-started/install.md in the repository tells how to install it.
 
 image:
   repository: ghcr.io/distlock-dev/distlock

@@ -34,7 +34,7 @@ func (p *plugin) agentCommand() *cobra.Command {
 		SuggestFor: []string{"serve", "server", "daemon", "sidecar"},
 		Short:      "Serve locks to programs in any language, over HTTP",
 		Long: fmt.Sprintf(`Serve locks to programs in any language, over HTTP on this machine or in this pod. A program holds a lock for as long as its
-connection lasts, so its locks are free when it is killed. docs/agent.md has the API, a sidecar, and examples.
+connection lasts, so its locks are free when it is killed. docs/tasks/agent.md has the API, a sidecar, and examples.
 
 Outside of a pod, programs have to send the secret that is in %s. A socket needs none: only
 you can open it.`, agent.SecretEnv),

@@ -371,7 +371,7 @@ func TestTheScriptWithCurlTakesTheLockAndGivesItBack(t *testing.T) {
 	ns := ledger(t)
 	a := startAgent(t, ns)
 	const work = "# … the work, which passes on $token …\n"
-	script := strings.ReplaceAll(env.Commands(t, "docs/agent.md", "curl"), "127.0.0.1:7717", a.address)
+	script := strings.ReplaceAll(env.Commands(t, "docs/tasks/agent.md", "curl"), "127.0.0.1:7717", a.address)
 	if !strings.Contains(script, work) {
 		t.Fatalf("no work in\n%s", script)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // Exit codes, beside 0 and those of the command that run runs. Scripts rely on them:
-// docs/kubectl.md lists them.
+// docs/reference/kubectl.md lists them.
 const (
 	exitFailed   = 1   // anything that has no code of its own
 	exitUsage    = 64  // EX_USAGE of sysexits.h
@@ -83,7 +83,7 @@ func explain(err error) error {
 	case meta.IsNoMatchError(err):
 		return fmt.Errorf("DistLock is not installed in this cluster, or not in this version: %w", err)
 	case apierrors.IsForbidden(err):
-		return fmt.Errorf("%w (docs/rbac.md says who may do what)", err)
+		return fmt.Errorf("%w (docs/operations/rbac.md says who may do what)", err)
 	}
 	return err
 }

@@ -24,7 +24,7 @@ func (p *plugin) fleetCommand() *cobra.Command {
 		Use:   "fleet",
 		Short: "Show the clusters whose Jobs take locks of this one",
 		Long: `Show the clusters whose Jobs take locks of this cluster, their hub: which are connected, what each holds, and how many of
-its Jobs and LockClaims wait. docs/fleet.md has the rest.`,
+its Jobs and LockClaims wait. docs/tasks/multi-cluster.md has the rest.`,
 		Example: examples(`
 			kubectl distlock fleet --context main
 			# Connect the cluster east

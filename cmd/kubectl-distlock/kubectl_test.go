@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-const reference = "docs/kubectl.md"
+const reference = "docs/reference/kubectl.md"
 
 // asKubectlPlugin runs a script in which kubectl finds the plugin.
 func asKubectlPlugin(t *testing.T, ns, script string) string {

@@ -1,5 +1,5 @@
 // Command kubectl-distlock is the kubectl plugin of DistLock. Put it into the PATH, and
-// kubectl distlock works. Each verb has a file of its name; docs/kubectl.md is the reference.
+// kubectl distlock works. Each verb has a file of its name; docs/reference/kubectl.md is the reference.
 package main
 
 import (

@@ -27,7 +27,7 @@ func (p *plugin) raiseCommand() *cobra.Command {
 		Short: "Raise the fencing token of locks, after a restore or a move to another cluster",
 		Long: fmt.Sprintf(`Raise the fencing token of locks after a restore from a backup, or after a move to another cluster. Every token granted from
 then on is greater than all that were granted before. Do it before the controller and everything else that takes locks start
-again: docs/operations.md has the whole procedure.
+again: docs/operations/backup.md has the whole procedure.
 
 The token becomes the time, in milliseconds since 1970. No lock is granted that often. So the time is greater than every
 token that was granted before, whatever the backup knows of them, as long as this machine's clock is right. On some clusters

@@ -64,7 +64,7 @@ func (c *cluster) refuseWhileInstalled(ctx context.Context) error {
 }
 
 func stillInstalled(what, name string) error {
-	return exitWith(exitFailed, "--resume: DistLock is installed (the %s %s is there) and starts each Job in its turn: to free a lock, kubectl distlock revoke; to take DistLock away, see docs/install.md",
+	return exitWith(exitFailed, "--resume: DistLock is installed (the %s %s is there) and starts each Job in its turn: to free a lock, kubectl distlock revoke; to take DistLock away, see docs/getting-started/install.md",
 		what, name)
 }
 

@@ -38,7 +38,7 @@ OWNER is the holder's owner, or its name in list and describe: Job/nightly. You 
 
 --now shortens the waiting, never the order. When the Job is suspended, its pods are told to end within a second instead
 of their grace period. They are never deleted by force: the lock goes on when their kubelets say that they have ended. A
-pod on a node that does not answer stays, and so does the hold; docs/operations.md says what to do then. For holders
+pod on a node that does not answer stays, and so does the hold; docs/operations/troubleshooting.md says what to do then. For holders
 that are no Job, --now changes nothing: a lease is over soon, and only you can know whether whoever works under a claim
 has stopped.
 
@@ -166,7 +166,7 @@ func (c *cluster) afterRevocation(ctx context.Context, h v1alpha1.Hold) (string,
 	case h.Ref != nil:
 		claim := &v1alpha1.LockClaim{}
 		if c.Get(ctx, c.key(h.Ref.Name), claim) == nil && claim.Annotations[v1alpha1.ForAnnotation] != "" {
-			return fmt.Sprintf("the lock goes on when cluster %s has stopped %s; it deletes the claim itself. If kubectl distlock fleet says that the cluster is lost, see docs/fleet.md", c.namespace, claim.Annotations[v1alpha1.ForAnnotation]), nil
+			return fmt.Sprintf("the lock goes on when cluster %s has stopped %s; it deletes the claim itself. If kubectl distlock fleet says that the cluster is lost, see docs/tasks/multi-cluster.md", c.namespace, claim.Annotations[v1alpha1.ForAnnotation]), nil
 		}
 		return "the lock goes on when the claim is deleted: make sure that its work has stopped, then " + deleteCommand(c.namespace, h.Ref.Name), nil
 	}

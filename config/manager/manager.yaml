@@ -63,7 +63,7 @@ spec:
           periodSeconds: 5
           timeoutSeconds: 5
         # It uses a hundredth of a CPU, but asks for its share of a busy node, and has no limit: a controller without
-        # CPU is late at its deadlines. docs/performance.md says how much memory large clusters need.
+        # CPU is late at its deadlines. docs/reference/performance.md says how much memory large clusters need.
         resources:
           requests:
             cpu: 100m

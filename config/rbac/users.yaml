@@ -60,7 +60,7 @@ rules:
   resources: [lockclaims]
   verbs: [get, list, watch, create, delete]
 ---
-# For the service account of another cluster, whose Jobs take locks of this one (docs/fleet.md). Bound in a namespace that
+# For the service account of another cluster, whose Jobs take locks of this one (docs/tasks/multi-cluster.md). Bound in a namespace that
 # stands for that cluster, it can see and end nothing but what that cluster has asked for.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -1,6 +1,6 @@
 # A program that takes exactly one lock, reports: it may write the status of that one, and get in its queue. For more
 # than one, list their names; for every lock of the namespace bind the ClusterRole distlock-holder-role instead.
-# docs/rbac.md says what resourceNames cannot keep it from.
+# docs/operations/rbac.md says what resourceNames cannot keep it from.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -10,7 +10,7 @@ import java.net.http.HttpResponse.BodyHandlers;
 import java.util.regex.Pattern;
 
 /**
- * Books entries while it holds the DistLock ledger, with the agent (docs/agent.md) and Java's own library.
+ * Books entries while it holds the DistLock ledger, with the agent (docs/tasks/agent.md) and Java's own library.
  *
  * <p>java Ledger.java ENTRY... writes each entry to $STORE, which refuses a token that is lower than one it has seen.
  */
@@ -71,7 +71,7 @@ public class Ledger {
     }
   }
 
-  /** Every write has the token, so that a late one is refused. docs/fencing.md has this for databases. */
+  /** Every write has the token, so that a late one is refused. docs/tasks/fencing.md has this for databases. */
   static void book(String entry, String token) throws IOException, InterruptedException {
     var request = HttpRequest.newBuilder(URI.create(System.getenv("STORE")))
         .header("Fencing-Token", token)

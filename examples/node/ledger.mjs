@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Books entries while it holds the DistLock ledger, with the agent (docs/agent.md) and Node's own library.
+// Books entries while it holds the DistLock ledger, with the agent (docs/tasks/agent.md) and Node's own library.
 //
 // ledger.mjs ENTRY...    writes each entry to $STORE, which refuses a token that is lower than one it has seen
 import http from "node:http";
@@ -35,7 +35,7 @@ function hold(lock, options = {}) {
   });
 }
 
-// Every write has the token, so that a late one is refused. docs/fencing.md has this for databases.
+// Every write has the token, so that a late one is refused. docs/tasks/fencing.md has this for databases.
 async function book(entry, token) {
   const answer = await fetch(process.env.STORE, { method: "PUT", headers: { "Fencing-Token": token }, body: entry });
   if (!answer.ok) throw new Error(await answer.text());

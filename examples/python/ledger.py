@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Books entries while it holds the DistLock ledger, with the agent (docs/agent.md) and Python's own library.
+"""Books entries while it holds the DistLock ledger, with the agent (docs/tasks/agent.md) and Python's own library.
 
 ledger.py ENTRY...    writes each entry to $STORE, which refuses a token that is lower than one it has seen
 """
@@ -46,7 +46,7 @@ class Hold:
 
 
 def book(entry, token):
-    """Every write has the token, so that a late one is refused. docs/fencing.md has this for databases."""
+    """Every write has the token, so that a late one is refused. docs/tasks/fencing.md has this for databases."""
     request = urllib.request.Request(os.environ["STORE"], entry.encode(), {"Fencing-Token": token}, method="PUT")
     urllib.request.urlopen(request).close()
 

@@ -1,5 +1,5 @@
 // Package agent lets programs in any language take locks: it serves what package lock does as a
-// small HTTP API, to this machine or this pod alone. docs/agent.md is for its users.
+// small HTTP API, to this machine or this pod alone. docs/tasks/agent.md is for its users.
 //
 // The connection is the hold. A program asks for a lock, and the answer lasts as long as it holds
 // it. When the program closes the connection, or dies, the lock is released.

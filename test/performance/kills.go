@@ -151,7 +151,7 @@ func awaitReady(ctx context.Context, replicas []*faults.Replica, led bool) error
 }
 
 func killTable(gaps []gap) table {
-	t := table{name: "kills", page: "reliability.md", head: []string{"", "times", "median ms", "longest ms"}}
+	t := table{name: "kills", head: []string{"", "times", "median ms", "longest ms"}}
 	for _, g := range gaps {
 		t.rows = append(t.rows, []string{g.what, fmt.Sprint(len(g.took)), number(ms(median(g.took))), number(ms(quantile(g.took, 1)))})
 	}

@@ -120,7 +120,7 @@ func main() {
 	n := flag.Int("n", 200, "rounds, each of which gives one sample of every figure and four of the floor; and as many handovers with few and with many waiting, and of each kind in package lock's phases")
 	only := flag.String("only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; by default all")
 	asJSON := flag.Bool("json", false, "print one JSON object per figure, each on a line of its own, and no table")
-	asDocs := flag.Bool("docs", false, "also write the tables into docs/performance.md, and the plots beside it")
+	asDocs := flag.Bool("docs", false, "also write the tables into docs/reference/performance.md, and the plots beside it")
 	dir := flag.String("dir", "", "folder for the control planes' data and logs, which are kept; by default a temporary one")
 	flag.Parse()
 	chosen, err := choose(*only)

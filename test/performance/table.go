@@ -1,11 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -15,7 +15,6 @@ import (
 // table is a table for people. The first column is text, and the others are numbers.
 type table struct {
 	name string // the name of its place in the docs
-	page string // in the folder docs; empty: performance.md
 	head []string
 	rows [][]string
 }
@@ -27,6 +26,9 @@ func (r report) print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	_, _ = fmt.Fprintln(w, r.facts())
 	for _, t := range r.tables() {
+		if slices.Contains(details, t.name) {
+			continue
+		}
 		_, _ = fmt.Fprintln(w)
 		for _, row := range append([][]string{t.head}, t.rows...) {
 			_, _ = fmt.Fprintf(w, "%-*s\t%s\t\n", labelWidth, row[0], strings.Join(row[1:], "\t"))
@@ -47,18 +49,21 @@ func (t table) markdown() string {
 	return b.String()
 }
 
+// details are the tables that are printed but not documented.
+var details = []string{"renewals", "controller", "measures", "requests"}
+
 // document writes the tables into their places in the docs, and the plots beside them.
 func (r report) document() error {
 	tree, err := assets.Root()
 	if err != nil {
 		return err
 	}
-	docs := filepath.Join(tree, "docs")
+	docs := filepath.Join(tree, "docs", "reference")
 	if err := putInto(filepath.Join(docs, "performance.md"), "machine", r.facts()+"\n"); err != nil {
 		return err
 	}
 	for _, t := range r.tables() {
-		if err := putInto(filepath.Join(docs, cmp.Or(t.page, "performance.md")), t.name, t.markdown()); err != nil {
+		if err := putInto(filepath.Join(docs, "performance.md"), t.name, t.markdown()); err != nil {
 			return err
 		}
 	}

@@ -25,11 +25,11 @@ func TestATableIsPutIntoItsPlaceAgainAndAgain(t *testing.T) {
 }
 
 func TestThePageHasAPlaceForEachTable(t *testing.T) {
-	page, err := os.ReadFile("../../docs/performance.md")
+	page, err := os.ReadFile("../../docs/reference/performance.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"machine", "bounds", "compared", "hot", "waiters", "locks", "holders", "jobs", "renewals", "sessions", "queued", "scale", "controller", "measures", "requests"} {
+	for _, name := range []string{"machine", "bounds", "compared", "hot", "waiters", "locks", "holders", "jobs", "sessions", "queued", "scale", "agent", "quorum", "kills"} {
 		if _, err := put(string(page), name, ""); err != nil {
 			t.Error(err)
 		}

@@ -23,7 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Collector has the metrics of this process, as docs/metrics.md describes them. Grants and
+// Collector has the metrics of this process, as docs/reference/metrics.md describes them. Grants and
 // ends of holds are counted when the watch on locks shows them, because programs write
 // them, too. Only what the watch can't show is counted from the controller's decisions. No
 // metric costs a request. It is safe for concurrent use.

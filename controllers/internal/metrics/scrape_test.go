@@ -18,11 +18,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// docRow is a row of the table in docs/metrics.md: metric, type, labels, meaning.
+// docRow is a row of the table in docs/reference/metrics.md: metric, type, labels, meaning.
 var docRow = regexp.MustCompile("(?m)^\\| `(distlock_[a-z_]+)` \\| (gauge|counter|histogram) \\|([^|]*)\\| [^|]+ \\|$")
 
 func TestTheTableInTheDocsHasEveryMetricWithItsTypeAndLabels(t *testing.T) {
-	docs, err := os.ReadFile("../../../docs/metrics.md")
+	docs, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

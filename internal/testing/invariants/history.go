@@ -1,5 +1,5 @@
 // Package invariants checks the rules exclusion, fencing, pods before the next, order, and once (see
-// docs/design.md). It does so with the stored versions of a namespace's locks, Jobs and
+// docs/development/design.md). It does so with the stored versions of a namespace's locks, Jobs and
 // pods, as a watch shows them. It uses nothing of internal/protocol or the controller, so
 // it can't make the same mistakes.
 package invariants

@@ -38,7 +38,7 @@ func TestTokensOfALockThatMovesToAHubGoOnRising(t *testing.T) {
 func TestALockTakesItsTokenAndItsMemoryToAHubAndBack(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{})
-	move := strings.ReplaceAll(env.Commands(t, "docs/fleet.md", "move"), "payments", ns)
+	move := strings.ReplaceAll(env.Commands(t, "docs/tasks/multi-cluster.md", "move"), "payments", ns)
 	l := &v1alpha1.DistLock{}
 	must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
 	l.Status.FencingToken, l.Status.Done, l.Status.Rules = 1_000_000, []string{"schema-41"}, v1alpha1.StatusRules // it has lived here before

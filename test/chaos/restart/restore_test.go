@@ -28,7 +28,7 @@ func TestAfterARestoreRaisedTokensAreGreaterThanAllBefore(t *testing.T) {
 			must(t, os.RemoveAll(data))
 			must(t, os.CopyFS(data, os.DirFS(backup)))
 		})
-		controlPlane.Shell(t, t.TempDir(), ns, env.Commands(t, "docs/operations.md", "raise"))
+		controlPlane.Shell(t, t.TempDir(), ns, env.Commands(t, "docs/operations/backup.md", "raise"))
 		next := turn(t, ns, "ledger")
 		if next <= last {
 			t.Errorf("after the %s restore token %d was granted, and before it %d", restore, next, last)

@@ -10,12 +10,12 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// This is the Job of docs/agent.md. The kubelet starts the main container when the probe of the
+// This is the Job of docs/tasks/agent.md. The kubelet starts the main container when the probe of the
 // sidecar has succeeded. There it asks the agent in the same way, because the image has no Python.
 func TestTheAgentIsASidecarThatLetsItsJobComplete(t *testing.T) {
 	s := newStage(t)
 	s.account()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "agent.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "tasks", "agent.md"))
 	s.must(err)
 	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)---\n").FindSubmatch(page)
 	if manifest == nil {

@@ -25,11 +25,11 @@ func TestItIsRemovedInTheDocumentedOrderAndItsPartsComeBackInAnyOther(t *testing
 
 	s.uninstall()
 	dir := t.TempDir()
-	waiting := "cd " + dir + "\n" + env.Commands(t, "docs/install.md", "waiting")
+	waiting := "cd " + dir + "\n" + env.Commands(t, "docs/getting-started/install.md", "waiting")
 	if out := shell(t, waiting); out != s.ns+" waiter\n" {
 		t.Errorf("listed as waiting: %q, want only the waiter", out)
 	}
-	shell(t, "cd "+dir+"\n"+env.Commands(t, "docs/install.md", "resume"))
+	shell(t, "cd "+dir+"\n"+env.Commands(t, "docs/getting-started/install.md", "resume"))
 	s.until(1, guard.Ended, "waiter") // beside the other one, because there is no lock any more
 	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.until(1, guard.Began, "holder").Who)) != 1 {
 		t.Errorf("a Job that ran did not simply go on: %s", text(log))
@@ -57,6 +57,6 @@ func TestItIsRemovedInTheDocumentedOrderAndItsPartsComeBackInAnyOther(t *testing
 func (s *stage) uninstall() {
 	s.Helper()
 	begun := s.now()
-	shell(s.T, env.Commands(s.T, "docs/install.md", "uninstall"))
+	shell(s.T, env.Commands(s.T, "docs/getting-started/install.md", "uninstall"))
 	s.Logf("removed in %s", seconds(s.now()-begun))
 }

@@ -99,7 +99,7 @@ func TestFault04ALostNodeThatIsRemovedMayStillRunWhatItRan(t *testing.T) {
 	s.untilWaiting("revoked", 1)
 
 	s.lose()
-	out := shell(t, "node="+s.on.Name()+"\n"+env.Commands(t, "docs/operations.md", "lost"))
+	out := shell(t, "node="+s.on.Name()+"\n"+env.Commands(t, "docs/operations/troubleshooting.md", "lost"))
 	if !strings.Contains(out, first.Who) || !strings.Contains(out, kept.Who) || strings.Contains(out, "next") {
 		t.Errorf("the pods on the lost node: %s", out)
 	}

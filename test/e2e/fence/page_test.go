@@ -15,14 +15,14 @@ import (
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
-// page returns the text of docs/fencing.md.
+// page returns the text of docs/tasks/fencing.md.
 func page(t *testing.T) string {
 	t.Helper()
 	tree, err := assets.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(tree, "docs", "fencing.md"))
+	text, err := os.ReadFile(filepath.Join(tree, "docs", "tasks", "fencing.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestThePageHasTheDefinitionsOfTheTable(t *testing.T) {
 	text := strings.Join(strings.Fields(page(t)), " ")
 	for _, d := range []fence.Dialect{fence.PostgreSQL, fence.MySQL, fence.SQLite} {
 		if ddl := strings.Join(strings.Fields(d.DDL()), " "); ddl == "" || !strings.Contains(text, ddl) {
-			t.Errorf("docs/fencing.md lacks %s", ddl)
+			t.Errorf("docs/tasks/fencing.md lacks %s", ddl)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func theScriptOfThePage(t *testing.T, s database.Server, d *guarded, name, progr
 	t.Helper()
 	found := regexp.MustCompile("(?s)<!-- " + name + ": run by test/e2e/fence -->\n```sh\n(.*?)```").FindStringSubmatch(page(t))
 	if found == nil {
-		t.Fatalf("docs/fencing.md has no script %q", name)
+		t.Fatalf("docs/tasks/fencing.md has no script %q", name)
 	}
 	if !s.Has(program) {
 		suite.MissingTool(t, "/"+program, "install the client of the database")

@@ -25,7 +25,7 @@ func TestItRunsInAnotherNamespaceAndOnlyInOne(t *testing.T) {
 	tree := t.TempDir()
 	must(t, os.CopyFS(filepath.Join(tree, "config"), os.DirFS(filepath.Join(env.Root(t), "config"))))
 	create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: elsewhere}})
-	testEnv.Shell(t, tree, elsewhere, env.Commands(t, "docs/install.md", "namespace"))
+	testEnv.Shell(t, tree, elsewhere, env.Commands(t, "docs/getting-started/install.md", "namespace"))
 	must(t, testEnv.AwaitPolicies(t.Context()))
 	t.Cleanup(func() { must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
 

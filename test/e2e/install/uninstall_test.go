@@ -1,4 +1,4 @@
-// Package install runs the commands that docs/install.md gives to users.
+// Package install runs the commands that docs/getting-started/install.md gives to users.
 package install
 
 import (
@@ -43,7 +43,7 @@ func TestUninstallingLeavesEveryJobAsItWas(t *testing.T) {
 	create(t, job(ns, "waiter", "ledger"))
 	waiter := get(t, ns, "waiter", func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 })
 
-	t.Log(testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/install.md", "uninstall")))
+	t.Log(testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/install.md", "uninstall")))
 	must(t, testEnv.AwaitPolicies(t.Context())) // they are gone a moment after their deletion
 
 	for _, was := range []*batchv1.Job{ordinary, holder, waiter} {
@@ -55,10 +55,10 @@ func TestUninstallingLeavesEveryJobAsItWas(t *testing.T) {
 	noFinalizers(t, ns)
 
 	dir := t.TempDir()
-	if out := testEnv.Shell(t, dir, ns, env.Commands(t, "docs/install.md", "waiting")); out != ns+" waiter\n" {
+	if out := testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "waiting")); out != ns+" waiter\n" {
 		t.Errorf("listed as waiting: %q, want only the waiter", out)
 	}
-	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/install.md", "resume"))
+	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "resume"))
 	get(t, ns, "waiter", running)
 	if !suspended(get(t, ns, "paused", func(*batchv1.Job) bool { return true })) {
 		t.Error("a Job that was never behind a lock was started")

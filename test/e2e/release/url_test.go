@@ -9,15 +9,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-// These are the commands of docs/install.md. The repository's URL leads to a copy of this
+// These are the commands of docs/getting-started/install.md. The repository's URL leads to a copy of this
 // source tree.
 func TestKustomizeAndGoTakeItFromTheURLOfACopy(t *testing.T) {
 	user := newUser(t)
 	url := "file://" + published(t, user)
-	user.run(t, strings.ReplaceAll(env.Commands(t, "docs/install.md", "copy"), "https://git.example.com/distlock", url))
+	user.run(t, strings.ReplaceAll(env.Commands(t, "docs/getting-started/install.md", "copy"), "https://git.example.com/distlock", url))
 
 	t.Run("kustomize", func(t *testing.T) {
-		commands := env.Commands(t, "docs/install.md", "kustomize")
+		commands := env.Commands(t, "docs/getting-started/install.md", "kustomize")
 		got := user.run(t, "image=example.com/distlock tag=dev\n"+strings.ReplaceAll(commands, "kubectl apply --server-side -k", "kubectl kustomize"))
 		want := user.run(t, "kubectl kustomize "+env.Root(t)+"/config/default")
 		if want = strings.ReplaceAll(want, "ghcr.io/distlock-dev/distlock:latest", "example.com/distlock:dev"); got != want {
@@ -33,7 +33,7 @@ import "github.com/distlock-dev/distlock/lock"
 func main() { _, _ = lock.NewClient(nil) }
 `)
 		user.run(t, "go mod init example.com/program")
-		user.run(t, env.Commands(t, "docs/install.md", "go"))
+		user.run(t, env.Commands(t, "docs/getting-started/install.md", "go"))
 		user.run(t, "go build -o program .")
 		for _, program := range []string{"program", "bin/kubectl-distlock"} {
 			if says := user.run(t, "go version -m "+program); !strings.Contains(says, "github.com/distlock-dev/distlock\tv0.1.0") {

@@ -20,7 +20,7 @@ func TestAStuckLockIsFreedInOrder(t *testing.T) {
 	testEnv.RunController(t)
 	t.Log("the README's first steps")
 	first := namespace(t)
-	shell(t, first, env.Commands(t, "README.md", "steps"))
+	shell(t, first, env.Commands(t, "docs/getting-started/quickstart.md", "steps"))
 	until(t, first, "kubectl describe job second | grep -c 'Waits for DistLock ledger'", "1")
 
 	ns := namespace(t, lock, job("stuck"))
@@ -31,7 +31,7 @@ func TestAStuckLockIsFreedInOrder(t *testing.T) {
 	t.Log("an editor may revoke, a viewer may not")
 	shell(t, ns, "kubectl create rolebinding ed --clusterrole=edit --user=ed; kubectl create rolebinding vi --clusterrole=view --user=vi")
 	until(t, ns, "kubectl auth can-i patch distlocks --subresource=status --as=ed", "yes")
-	revoke := env.Commands(t, operations, "revoke")
+	revoke := env.Commands(t, "docs/operations/troubleshooting.md", "revoke")
 	if out := refused(t, ns, as("vi", revoke)); !strings.Contains(out, "Forbidden") {
 		t.Errorf("says %q", out)
 	}
@@ -42,7 +42,7 @@ func TestAStuckLockIsFreedInOrder(t *testing.T) {
 	if got := strings.TrimSpace(shell(t, ns, holder)); got != "stuck" {
 		t.Errorf("the lock was given to %s beside a pod that runs", got)
 	}
-	shell(t, ns, env.Commands(t, operations, "force"))
+	shell(t, ns, env.Commands(t, "docs/operations/troubleshooting.md", "force"))
 	until(t, ns, holder, "next")
 	until(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.queue[*].ref.name}'`, "stuck")
 	if out := refused(t, ns, strings.Replace(revoke, "token=$(", "token=1 # $(", 1)); !strings.Contains(out, "request is invalid") {
@@ -51,7 +51,7 @@ func TestAStuckLockIsFreedInOrder(t *testing.T) {
 
 	t.Log("a copy without the annotation runs beside it")
 	apply(t, ns, cronJob)
-	shell(t, ns, env.Commands(t, operations, "without-lock"))
+	shell(t, ns, env.Commands(t, "docs/operations/troubleshooting.md", "without-lock"))
 	until(t, ns, `kubectl get job without-lock -o jsonpath='{.status.ready} {.metadata.labels.distlock\.dev/gated}'`, "1")
 	if got := strings.TrimSpace(shell(t, ns, holder)); got != "next" {
 		t.Errorf("the lock went to %s", got)
@@ -84,7 +84,7 @@ func TestAnnotatedJobsAreListed(t *testing.T) {
 func TestTokensAreRaisedForAllLocks(t *testing.T) {
 	ns := namespace(t, lock, strings.ReplaceAll(lock, "ledger", "reports"))
 	untilNoOtherLocks(t, ns)
-	raise := env.Commands(t, operations, "raise")
+	raise := env.Commands(t, "docs/operations/backup.md", "raise")
 	for range 2 {
 		before := time.Now().Unix() * 1000
 		shell(t, ns, raise)
@@ -130,7 +130,7 @@ func TestLocksWithLargeTokensAreRaisedAboveThem(t *testing.T) {
 	untilNoOtherLocks(t, ns)
 	before := time.Now().Truncate(time.Second).UnixNano()
 	shell(t, ns, fmt.Sprintf(`kubectl patch distlock ledger --subresource=status --type=merge -p '{"status": {"fencingToken": %d}}'`, before-1))
-	shell(t, ns, env.Commands(t, operations, "raise"))
+	shell(t, ns, env.Commands(t, "docs/operations/backup.md", "raise"))
 	for _, name := range []string{"ledger", "reports"} {
 		l := &v1alpha1.DistLock{}
 		if err := testEnv.Client().Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l); err != nil {

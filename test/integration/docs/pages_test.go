@@ -109,17 +109,10 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// anchors returns what the fragment of a link can name: the headings of a page, or the
-// tests in a Go file.
+// anchors returns the anchors of the headings of a page.
 func anchors(t *testing.T, page string) []string {
 	t.Helper()
 	var all []string
-	if strings.HasSuffix(page, ".go") {
-		for _, m := range regexp.MustCompile(`(?m)^func (Test\w+)\(`).FindAllStringSubmatch(read(t, page), -1) {
-			all = append(all, m[1])
-		}
-		return all
-	}
 	for _, m := range regexp.MustCompile(`(?m)^#+ (.+)$`).FindAllStringSubmatch(read(t, page), -1) {
 		all = append(all, anchor(m[1]))
 	}
@@ -134,11 +127,11 @@ func anchor(heading string) string {
 
 func pages(t *testing.T) []string {
 	t.Helper()
-	all, err := filepath.Glob(path(t, "docs/*.md"))
+	all, err := filepath.Glob(path(t, "docs/*/*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(all, path(t, "README.md"), path(t, "CONTRIBUTING.md"))
+	return append(all, path(t, operations), path(t, "README.md"), path(t, "CONTRIBUTING.md"), path(t, "CHANGELOG.md"), path(t, "SECURITY.md"))
 }
 
 func path(t *testing.T, file string) string {

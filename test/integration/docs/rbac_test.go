@@ -68,7 +68,7 @@ func TestTheLabelGuardsTheHoldsOfANamespace(t *testing.T) {
 	wantAccess(t, ns, "holder-of-"+ns, access{verb: "patch", resource: "distlocks", subresource: "status", allowed: true})
 	raise := "kubectl patch distlock ledger --subresource=status --type=merge -p '{\"status\": {\"fencingToken\": 9000000000000000000}}' --dry-run=server --as=holder-of-" + ns
 	shell(t, ns, raise)
-	shell(t, ns, "namespace="+ns+"\n"+env.Commands(t, "docs/rbac.md", "guard"))
+	shell(t, ns, "namespace="+ns+"\n"+env.Commands(t, "docs/operations/rbac.md", "guard"))
 	until(t, ns, "("+raise+" 2>&1 || true) | grep -o 'need the verb oversee'", "need the verb oversee")
 }
 
@@ -98,7 +98,7 @@ func TestTheExampleRoleIsForOneLock(t *testing.T) {
 	} {
 		wantAccess(t, ns, who, want)
 	}
-	question := strings.ReplaceAll(env.Commands(t, "docs/rbac.md", "can"), "serviceaccount:default:", "serviceaccount:"+ns+":")
+	question := strings.ReplaceAll(env.Commands(t, "docs/operations/rbac.md", "can"), "serviceaccount:default:", "serviceaccount:"+ns+":")
 	if out := shell(t, ns, question); out != "yes\n" {
 		t.Errorf("kubectl auth can-i says %q", out)
 	}

@@ -16,7 +16,7 @@ func TestShellsWithTheClaimOfTheDocsTakeTurns(t *testing.T) {
 	testEnv.RunController(t)
 	ns, dir := namespace(t, lock), t.TempDir()
 	const work = "# … the work …\n"
-	commands := env.Commands(t, "docs/locks.md", "claim")
+	commands := env.Commands(t, "docs/tasks/applications.md", "claim")
 	if !strings.Contains(commands, work) {
 		t.Fatalf("no work in\n%s", commands)
 	}

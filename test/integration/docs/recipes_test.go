@@ -12,7 +12,7 @@ import (
 
 // No controller runs, so every Job that is put behind its lock waits.
 func TestEachRecipeIsPutBehindItsLock(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "recipes.md"))
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "recipes.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	// documentedName matches a row of the table in docs/metrics.md.
+	// documentedName matches a row of the table in docs/reference/metrics.md.
 	documentedName = regexp.MustCompile("(?m)^\\| `(distlock_[a-z_]+)` \\|")
 	quoted         = regexp.MustCompile(`"[^"]*"`)
 	metricName     = regexp.MustCompile(`\b(distlock|controller_runtime|leader_election|workqueue|rest_client)_[a-z_]+\b`)
@@ -21,11 +21,11 @@ var (
 func documented(t *testing.T) []string {
 	t.Helper()
 	var names []string
-	for _, row := range documentedName.FindAllSubmatch(read(t, "docs", "metrics.md"), -1) {
+	for _, row := range documentedName.FindAllSubmatch(read(t, "docs", "reference", "metrics.md"), -1) {
 		names = append(names, string(row[1]))
 	}
 	if len(names) == 0 {
-		t.Fatal("no table in docs/metrics.md")
+		t.Fatal("no table in docs/reference/metrics.md")
 	}
 	return names
 }
@@ -97,7 +97,7 @@ func TestAlertsAndDashboardUseMetricsOfTheTable(t *testing.T) {
 			}
 			for _, name := range names {
 				if strings.HasPrefix(name, "distlock_") && !slices.Contains(table, name) {
-					t.Errorf("%s uses %s, which is not in docs/metrics.md", from, name)
+					t.Errorf("%s uses %s, which is not in docs/reference/metrics.md", from, name)
 				}
 			}
 		}
