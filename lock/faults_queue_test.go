@@ -31,7 +31,7 @@ func inPod(t *testing.T, ns, name string) *corev1.Pod {
 }
 
 // The head's pod is deleted, and its claim with it.
-func TestFault16AWaiterWhosePodIsGoneIsPassedOver(t *testing.T) {
+func TestFault16AWaiterWhosePodIsGoneIsPassedOver_Slow(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // nothing expires here
 	startController(t, ns)

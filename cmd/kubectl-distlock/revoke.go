@@ -36,10 +36,9 @@ holder has stopped:
 
 OWNER is the holder's owner, or its name in list and describe: Job/nightly. You can leave it out if there is one holder.
 
---now shortens the waiting, never the order. When the Job is suspended, its pods are told to end within a second instead
-of their grace period. They are never deleted by force: the lock goes on when their kubelets say that they have ended. A
-pod on a node that does not answer stays, and so does the hold; docs/operations/troubleshooting.md says what to do then. For holders
-that are no Job, --now changes nothing: a lease is over soon, and only you can know whether whoever works under a claim
+--now reduces the grace period of a Job's pods to one second. It never force-deletes them: the hold ends only when their
+kubelets report that they have terminated. For pods on an unreachable node, see docs/operations/troubleshooting.md.
+--now has no effect on other holders: a lease expires by itself, and only you can confirm that the work under a claim
 has stopped.
 
 It is no error if the hold has ended meanwhile, or was revoked before.`,

@@ -50,7 +50,7 @@ func (d *demo) install(ctx context.Context, root string) error {
 	}
 	kept("CRDs, RBAC and policies are in effect")
 	binary := filepath.Join(d.cluster.Dir(), "manager")
-	build := exec.CommandContext(ctx, "go", "build", "-o", binary, ".")
+	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", binary, ".")
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("building the controller: %w\n%s", err, out)

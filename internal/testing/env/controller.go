@@ -42,6 +42,9 @@ func (e *Env) RunController(t *testing.T) {
 	c := &pod.Spec.Containers[0]
 	c.Command = []string{BuildController(t)}
 	c.Args = []string{"--leader-elect", "--health-probe-bind-address=0"} // other processes on this machine may use the same port
+	if e.stopGate != nil { // the Env serves the webhook
+		c.Args = append(c.Args, "--webhook-bind-address=0")
+	}
 	c.Env = []corev1.EnvVar{{Name: "KUBECONFIG", Value: kubeconfig}}
 	if err := e.client.Create(t.Context(), pod); client.IgnoreAlreadyExists(err) != nil {
 		t.Fatal(err)
@@ -80,7 +83,7 @@ var BuiltController = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	controllerFolder = folder
-	return faults.BuildController(context.Background(), folder.Path)
+	return faults.BuildController(context.Background(), folder.Path, "-ldflags=-s -w")
 })
 
 // Root returns the top of the source tree.

@@ -35,7 +35,7 @@ const pollInterval = 20 * time.Millisecond
 type Env struct {
 	*cluster.Cluster
 	client   client.WithWatch
-	stopGate func()
+	stopGate func() // nil after StopGate
 }
 
 // Scheme knows Kubernetes' types and DistLock's.
@@ -132,12 +132,14 @@ func (e *Env) install(ctx context.Context) error {
 // controller then has to serve it.
 func (e *Env) StopGate() {
 	e.stopGate()
-	e.stopGate = func() {}
+	e.stopGate = nil
 }
 
 // Stop ends everything.
 func (e *Env) Stop() error {
-	go e.stopGate() // it drains for seconds, which no test needs to wait for
+	if e.stopGate != nil {
+		go e.stopGate() // it drains for seconds, which no test needs to wait for
+	}
 	return e.Cluster.Stop()
 }
 
@@ -171,13 +173,16 @@ func (e *Env) ControllerConfig(ctx context.Context) (*rest.Config, error) {
 	return e.ServiceAccountConfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 }
 
-// Namespace creates a namespace for a test. It is deleted after the test, with everything
-// in it.
+// Namespace creates a namespace for a test. Deleting one is expensive, so it is deleted
+// after the test only where that stops running pods.
 func (e *Env) Namespace(t *testing.T) string {
 	t.Helper()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
 	if err := e.client.Create(t.Context(), ns); err != nil {
 		t.Fatal(err)
+	}
+	if e.Pods == nil {
+		return ns.Name
 	}
 	t.Cleanup(func() {
 		if err := e.client.Delete(context.WithoutCancel(t.Context()), ns); client.IgnoreNotFound(err) != nil {

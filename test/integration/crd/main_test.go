@@ -68,7 +68,8 @@ func broken(err error) ([]string, error) {
 	var rules []string
 	for _, c := range refused.Status().Details.Causes {
 		if !strings.Contains(c.Message, "some validation rules were not checked") { // this comes together with a bound
-			rules = append(rules, strings.TrimPrefix(c.Message, "Invalid value: "))
+			message := strings.TrimPrefix(c.Message, "Invalid value: ")
+			rules = append(rules, strings.TrimPrefix(message, `"object": `)) // older API servers add the type
 		}
 	}
 	return rules, nil
@@ -81,9 +82,9 @@ var bounds = map[error]string{
 }
 
 // refusal returns the API server's message for a write that breaks a rule.
-func refusal(law error) string {
-	if bound, ok := bounds[law]; ok {
+func refusal(rule error) string {
+	if bound, ok := bounds[rule]; ok {
 		return bound
 	}
-	return law.Error()
+	return rule.Error()
 }

@@ -131,7 +131,7 @@ func TestAJobFindsWhatItGotOfEachKindOfLock(t *testing.T) {
 }
 
 // Somebody has applied config/default to an older Kubernetes, which refuses a part of it.
-func TestWhoInstalledTheWrongFolderIsToldWhichToTake(t *testing.T) {
+func TestWhoInstalledTheWrongFolderIsToldWhichToTake_Slow(t *testing.T) {
 	older, err := testEnv.NeedsWebhook()
 	must(t, err)
 	if !older {

@@ -132,7 +132,7 @@ func start(t *testing.T, e *env.Env, program string) *manager {
 	log, err := os.Create(m.log)
 	must(t, err)
 	defer func() { _ = log.Close() }() // the process has its own copy
-	cmd := exec.Command(program, "--leader-elect", "--health-probe-bind-address=0", "--metrics-bind-address="+address)
+	cmd := exec.Command(program, "--leader-elect", "--health-probe-bind-address=0", "--webhook-bind-address=0", "--metrics-bind-address="+address)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	cmd.Stdout, cmd.Stderr = log, log
 	m.Process, err = process.Start(cmd)
