@@ -14,7 +14,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
+	clientevents "k8s.io/client-go/tools/events"
 	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -31,7 +33,18 @@ import (
 // Reconciler keeps the status of each lock, and the Jobs and claims that name it, up to
 // date. It is safe for concurrent use for different locks.
 type Reconciler struct {
+	// Cluster provides Elected and Leads. Its other fields forward to the fields below.
 	*gather.Cluster
+
+	// Client writes, and reads from a cache that includes this process's own writes.
+	// SetupWithManager sets it, like Live and Events; wrap them before the manager starts.
+	Client client.Client
+	// Live reads from the API server.
+	Live client.Reader
+	// Clock provides timestamps and measures observed durations. Defaults to the system clock.
+	Clock clock.PassiveClock
+	// Events records Kubernetes events.
+	Events clientevents.EventRecorder
 
 	// HubsDir is the folder with the kubeconfigs of the hubs (see v1alpha1.Hub), each in a file with the
 	// name of the hub. Set it before SetupWithManager. By default, there are no hubs.
@@ -60,7 +73,7 @@ type Reconciler struct {
 // again when the next deadline is due. Everything else wakes it by a watch.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	var (
-		locks   client.Reader = r.Client
+		locks   client.Reader = r.reader.Client
 		g       gather.Facts
 		effects protocol.Effects
 	)

@@ -41,26 +41,40 @@ import (
 // of their holder has ended.
 const unwantedInASecond = 100
 
-// New returns a Reconciler that has seen nothing yet.
+// New returns a Reconciler that has seen nothing yet. It is equivalent to &Reconciler{Clock: clk}.
 func New(clk clock.PassiveClock) *Reconciler {
-	cluster := &gather.Cluster{Clock: clk}
-	figures := metrics.New(clk, cluster.Leads)
-	reader := gather.NewReader(cluster)
-	teller := &tell.Teller{Reader: reader}
-	return &Reconciler{
-		Cluster: cluster, reader: reader, teller: teller, metrics: figures,
-		applier:  &apply.Applier{Reader: reader, Tell: teller, Metrics: figures},
-		unwanted: rate.NewLimiter(unwantedInASecond, 1),
+	r := &Reconciler{Clock: clk}
+	r.initialize()
+	return r
+}
+
+// initialize creates the internal state on first use, so that a struct literal works like New.
+func (r *Reconciler) initialize() {
+	if r.reader != nil {
+		return
 	}
+	if r.Clock == nil {
+		r.Clock = clock.RealClock{}
+	}
+	r.Cluster = &gather.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
+	r.metrics = metrics.New(r.Clock, r.Leads)
+	r.reader = gather.NewReader(r.Cluster)
+	r.teller = &tell.Teller{Reader: r.reader}
+	r.applier = &apply.Applier{Reader: r.reader, Tell: r.teller, Metrics: r.metrics}
+	r.unwanted = rate.NewLimiter(unwantedInASecond, 1)
 }
 
 // Metrics returns the metrics of this process. Register them once.
-func (r *Reconciler) Metrics() prometheus.Collector { return r.metrics }
+func (r *Reconciler) Metrics() prometheus.Collector {
+	r.initialize()
+	return r.metrics
+}
 
 // CacheOptions returns the cache options for the manager of this Reconciler. Use them for
 // no other one. Of all Jobs and pods, the cache keeps only those that the gate has marked,
 // and only the fields that the controller reads.
 func (r *Reconciler) CacheOptions() cache.Options {
+	r.initialize()
 	gated := labels.NewSelector()
 	if marked, err := labels.NewRequirement(v1alpha1.GatedLabel, selection.Exists, nil); err == nil { // it is valid
 		gated = gated.Add(*marked)
@@ -81,6 +95,7 @@ func ClientOptions() client.Options {
 // SetupWithManager adds the controller to a manager that was made with CacheOptions and
 // ClientOptions. It runs on every replica.
 func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) error {
+	r.initialize()
 	api, err := kubernetes.NewForConfigAndClient(mgr.GetConfig(), mgr.GetHTTPClient())
 	if err != nil {
 		return err
@@ -90,6 +105,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		return err
 	}
 	r.Client, r.Live, r.Events, r.Elected = mgr.GetClient(), mgr.GetAPIReader(), recorder, mgr.Elected()
+	r.Cluster.Client = &clientField{r.Client, r}
 	r.reader.Pods = gather.NewPodEnds(ctx, api)
 	r.reader.Hubs = hub.New(ctx, r.HubsDir, r.reader.Identity, r.Leads, r.reader.HeldFrom)
 	r.metrics.Hubs = r.reader.Hubs.Reachable
@@ -144,6 +160,7 @@ type PolicyWatch = policies.Watch
 // be one that an operator looks at. If it is an ObjectReference, it also says in which
 // namespace the controller runs. Otherwise, this is v1alpha1.ControllerNamespace.
 func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about runtime.Object) (*PolicyWatch, error) {
+	r.initialize()
 	namespace := v1alpha1.ControllerNamespace
 	if self, ok := about.(*corev1.ObjectReference); ok {
 		namespace = self.Namespace

@@ -1,0 +1,69 @@
+package controllers
+
+import (
+	"context"
+	"time"
+
+	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+// These types forward each call to the current value of an exported field of Reconciler. Internal
+// packages use them, so a field that is replaced after SetupWithManager still takes effect.
+type (
+	clockField  struct{ r *Reconciler }
+	liveField   struct{ r *Reconciler }
+	eventsField struct{ r *Reconciler }
+	clientField struct {
+		client.Client // for the methods that the controller doesn't call
+		r             *Reconciler
+	}
+)
+
+func (f clockField) Now() time.Time {
+	return f.r.Clock.Now()
+}
+
+func (f clockField) Since(t time.Time) time.Duration {
+	return f.r.Clock.Since(t)
+}
+
+func (f liveField) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+	return f.r.Live.Get(ctx, key, o, opts...)
+}
+
+func (f liveField) List(ctx context.Context, list client.ObjectList, opts ...client.ListOption) error {
+	return f.r.Live.List(ctx, list, opts...)
+}
+
+func (f eventsField) Eventf(regarding, related runtime.Object, eventType, reason, action, note string, args ...any) {
+	f.r.Events.Eventf(regarding, related, eventType, reason, action, note, args...)
+}
+
+func (f *clientField) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+	return f.r.Client.Get(ctx, key, o, opts...)
+}
+
+func (f *clientField) List(ctx context.Context, list client.ObjectList, opts ...client.ListOption) error {
+	return f.r.Client.List(ctx, list, opts...)
+}
+
+func (f *clientField) Create(ctx context.Context, o client.Object, opts ...client.CreateOption) error {
+	return f.r.Client.Create(ctx, o, opts...)
+}
+
+func (f *clientField) Update(ctx context.Context, o client.Object, opts ...client.UpdateOption) error {
+	return f.r.Client.Update(ctx, o, opts...)
+}
+
+func (f *clientField) Patch(ctx context.Context, o client.Object, patch client.Patch, opts ...client.PatchOption) error {
+	return f.r.Client.Patch(ctx, o, patch, opts...)
+}
+
+func (f *clientField) Delete(ctx context.Context, o client.Object, opts ...client.DeleteOption) error {
+	return f.r.Client.Delete(ctx, o, opts...)
+}
+
+func (f *clientField) Status() client.SubResourceWriter {
+	return f.r.Client.Status()
+}
