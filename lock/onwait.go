@@ -40,7 +40,7 @@ func OnWait(f func(Waiting)) Option {
 		if f == nil {
 			return invalid("lock.OnWait: nil: give it a function")
 		}
-		o.onWait = f
+		o.onWait = &f
 		return nil
 	}
 }
@@ -58,7 +58,7 @@ func (a *acquisition) tellWaiting() bool {
 	}
 	if now != a.told {
 		a.told = now
-		a.onWait(now)
+		(*a.onWait)(now)
 	}
 	return true
 }

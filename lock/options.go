@@ -15,9 +15,9 @@ type options struct {
 	lease   time.Duration // 0: the lock's own
 	mode    *v1alpha1.Mode
 	permits *int32
-	ahead   *int32 // seconds
-	once    string // the work that is done only once
-	onWait  func(Waiting)
+	ahead   *int32         // seconds
+	once    string         // the work that is done only once
+	onWait  *func(Waiting) // a pointer keeps options comparable, which apidiff checks
 
 	localTurns time.Duration // how long to pass a hold on within the process; 0: not at all
 
