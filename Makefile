@@ -29,6 +29,9 @@ run_tests = $(with_control_plane) && $(GOTESTSUM) --format-hide-empty-pkg --raw-
 
 .DEFAULT_GOAL := help
 
+# Trade memory for CPU time in the compiler and the control planes.
+demo assets test test-all compat lint apidiff: export GOGC ?= 300
+
 .PHONY: help
 help: ## List the targets.
 	@awk 'BEGIN { FS = ":.*## " } \

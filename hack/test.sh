@@ -10,7 +10,6 @@ flags=(-json -count=1 -vet=off -timeout=20m -p=3 "$@")
 failed=0
 run() { go test -C "$1" "${flags[@]}" "${@:2}" || failed=1; }
 
-export GOGC=300 # trades memory for CPU time in the compiler and the control planes
 for runtime in "$PWD"/bin/runtimes/*/bin; do PATH=$PATH:$runtime; done
 # Link the controller once for all packages.
 export DISTLOCK_TEST_CONTROLLER=$PWD/bin/test-manager
