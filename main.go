@@ -59,13 +59,13 @@ type options struct {
 
 func main() {
 	var o options
-	flag.BoolVar(&o.leaderElect, "leader-elect", false, "Elect a leader among the replicas. It acts first, and the others do what it has not done a moment later.")
-	flag.StringVar(&o.metricsAddr, "metrics-bind-address", "0", "Address to serve metrics on, such as :8443; 0 serves none.")
+	flag.BoolVar(&o.leaderElect, "leader-elect", false, "Elect a leader among the replicas. Followers also serve locks, after a short delay.")
+	flag.StringVar(&o.metricsAddr, "metrics-bind-address", "0", "Address to serve metrics on, such as :8443; 0 disables it.")
 	flag.BoolVar(&o.metricsSecure, "metrics-secure", true, "Serve metrics over HTTPS, to authenticated and authorized clients only.")
-	flag.StringVar(&o.probeAddr, "health-probe-bind-address", ":8081", "Address to serve /healthz and /readyz on; 0 serves none.")
+	flag.StringVar(&o.probeAddr, "health-probe-bind-address", ":8081", "Address to serve /healthz and /readyz on; 0 disables it.")
 	flag.StringVar(&o.webhookAddr, "webhook-bind-address", "",
-		"Address to serve the gate on where config/older is installed (Kubernetes 1.32 to 1.35), and nowhere else. By default :9443, or as the URL in the webhook's configuration says; 0 serves none.")
-	flag.StringVar(&o.hubs, "hubs", "/etc/distlock/hubs", "Folder with the kubeconfigs of the hubs, the clusters in which locks live that several clusters share. Each file has the name of its hub.")
+		"Address of the webhook, if it is installed (Kubernetes 1.32 to 1.35). Defaults to :9443, or to the URL in the webhook configuration; 0 disables it.")
+	flag.StringVar(&o.hubs, "hubs", "/etc/distlock/hubs", "Directory with one kubeconfig per hub cluster, named after the hub.")
 	showVersion := flag.Bool("version", false, "Print the version and exit.")
 	o.zap.StacktraceLevel = zapcore.PanicLevel // an error says what went wrong; --zap-stacktrace-level adds where
 	o.zap.BindFlags(flag.CommandLine)

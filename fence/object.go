@@ -12,18 +12,15 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Stamp puts the token on an object that is about to be written, in the annotation
-// fence.distlock.dev/token, or refuses a token lower than the one there with a
-// [*StaleTokenError]. It refuses an annotation that is no token, too. A refused
-// object is left as it is.
+// Stamp sets the annotation fence.distlock.dev/token on an object that is about to be written.
+// It returns a [*StaleTokenError] if the stored token is greater, and another error if the
+// annotation is invalid. On error, the object is unchanged.
 //
-// The object must be as the API server returned it, and be written with the
-// resourceVersion it came with: it is the conflict with a write in between that makes
-// the check hold. A patch without resourceVersion is fenced only by the policy in
-// config/fence. On an object that is to be created there is nothing to refuse.
+// Write the object with the resourceVersion that it was read with; the check relies on the
+// resulting conflict. Only the policy in config/fence can fence an unconditional patch.
 //
-// From a write of a custom resource's status the API server drops the annotation. So
-// [Update] the object first, and write the status with the resourceVersion it then has.
+// The API server drops annotations from a custom resource's status update. Call [Update] first,
+// and write the status with the resulting resourceVersion.
 func Stamp(obj metav1.Object, token int64) error {
 	if err := checkToken(token); err != nil {
 		return err
@@ -47,20 +44,16 @@ func Stamp(obj metav1.Object, token int64) error {
 	return nil
 }
 
-// A Client reads and writes the objects of one kind in one namespace. Those of
-// client-go's clientset are Clients.
+// Client reads and writes one kind of object in one namespace. client-go's typed clients
+// implement it.
 type Client[T metav1.Object] interface {
 	Get(ctx context.Context, name string, opts metav1.GetOptions) (T, error)
 	Update(ctx context.Context, obj T, opts metav1.UpdateOptions) (T, error)
 }
 
-// Update reads the object called name, stamps it with the token (see [Stamp]),
-// applies change, and writes it if nobody else wrote it since it was read. After such
-// a conflict it begins again, a few times: a greater token that came in between is seen
-// then. So change may be called more than once, each time on what was read last; it
-// is not called for a stale token. An error of change ends it and is returned as it is.
-//
-// It returns the object as it was written.
+// Update reads the named object, calls [Stamp] and change, writes the object, and returns the
+// result. It retries a few times on conflict, so change can be called more than once, but never
+// for a stale token. An error from change is returned unwrapped.
 func Update[T metav1.Object](ctx context.Context, c Client[T], name string, token int64, change func(T) error) (T, error) {
 	var written T
 	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {

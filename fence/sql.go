@@ -9,10 +9,10 @@ import (
 	"unicode/utf8"
 )
 
-// MaxResourceLength is how long the name of a resource may be, in bytes.
+// MaxResourceLength is the maximum length of a resource name, in bytes.
 const MaxResourceLength = 255
 
-// A Dialect is how one kind of database keeps marks.
+// Dialect stores high-water marks in one kind of database.
 type Dialect int
 
 const (
@@ -69,12 +69,12 @@ ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token) RETURNIN
 	},
 }
 
-// DDL is the definition of the table distlock_fence: one CREATE TABLE statement,
-// without a semicolon. It has to be in the database of the guarded data.
+// DDL returns the CREATE TABLE statement for distlock_fence, without a semicolon. The table
+// must be in the same database as the protected data.
 func (d Dialect) DDL() string { return dialects[d].create }
 
-// CreateTable creates the table distlock_fence unless it is there. Many may do so at
-// once, and where the table is there no right to create one is needed.
+// CreateTable creates distlock_fence if it is missing. It is safe to call concurrently, and
+// needs no CREATE privilege if the table exists.
 func (d Dialect) CreateTable(ctx context.Context, db *sql.DB) error {
 	s, err := d.statements()
 	if err != nil || tableExists(ctx, db) {
@@ -92,21 +92,15 @@ func tableExists(ctx context.Context, db *sql.DB) bool {
 	return err == nil
 }
 
-// Advance raises the resource's mark to token, or refuses a token that is lower than
-// the mark with a [*StaleTokenError]. A token that equals the mark passes. Token is 1
-// to [v1alpha1.MaxToken]; resource is 1 to [MaxResourceLength] bytes of UTF-8 without NUL.
+// Advance raises the resource's mark to token, or returns a [*StaleTokenError] if the mark is
+// greater. token is 1 to [v1alpha1.MaxToken], and resource is 1 to [MaxResourceLength] bytes of
+// UTF-8 without NUL.
 //
-// Call it first in the transaction, before anything is read. From then on, until the
-// transaction ends, no other that guards the same resource gets past its Advance:
-// each waits, sees all that this one did, and the one with the lower token is refused
-// if this one commits. What was read before Advance may be older than that.
+// Call it before any read in the transaction. At every isolation level, other transactions on
+// the resource then block in Advance until this one ends.
 //
-// When Advance returns an error, whichever it is, it has rolled the transaction back:
-// nothing that was done in it can be committed. After an error other than
-// [ErrStaleToken], such as a deadlock, a serialization failure, SQLITE_BUSY, or an
-// elapsed lock timeout, the caller may begin again with the same token.
-//
-// It holds at every isolation level, the default one of each database included.
+// On any error, Advance rolls the transaction back. After an error other than [ErrStaleToken],
+// such as a deadlock or serialization failure, retry with the same token.
 func (d Dialect) Advance(ctx context.Context, tx *sql.Tx, resource string, token int64) error {
 	err := d.advance(ctx, tx, resource, token)
 	if err == nil {

@@ -7,12 +7,11 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// ErrStaleToken means that the resource has seen a greater token: whoever has this
-// one no longer holds the lock, and has to stop. Trying again is of no use. Errors
-// that match it are of type *[StaleTokenError].
+// ErrStaleToken means that the resource has seen a greater token. The caller has lost the lock
+// and must not retry. Matching errors have the type [*StaleTokenError].
 var ErrStaleToken = errors.New("stale fencing token")
 
-// StaleTokenError is the refusal of a token. It matches [ErrStaleToken].
+// StaleTokenError describes a rejected token. It matches [ErrStaleToken].
 type StaleTokenError struct {
 	// Resource is the name given to [Dialect.Advance], or NAMESPACE/NAME of an object.
 	Resource string

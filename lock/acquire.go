@@ -9,10 +9,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// TryAcquire takes the lock if it can have it at once, and fails with a *HeldError
-// if not. It never gets past those that are in the lock's stored queue. It fails
-// with ErrNoLock where there is none, and with ErrNotMade where the controller has to make
-// it first (see spec.perKey), and does not within ten seconds.
+// TryAcquire acquires the lock without waiting and without overtaking the stored queue. It
+// returns a [*HeldError] if the lock is not free, [ErrNoLock] if it does not exist, and
+// [ErrNotMade] if the controller does not create a per-key lock within ten seconds.
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Hold, error) {
 	o, err := c.begin(name, opts)
 	if err != nil {
@@ -25,12 +24,12 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 	return a.end(ctx, ctx, a.tryOnceMade(ctx, a.try(ctx)))
 }
 
-// Acquire waits its turn, first come first served, until it has the lock, ctx ends
-// or Wait is over. Without the lock it leaves the queue before it returns. Where the API
-// server does not answer it returns after up to ten seconds, and goes on leaving in the
-// background. A free lock costs one write. The error tells what happened: ErrHeld (a
-// *HeldError) with ctx's error, ErrNoLock, or another one of the API server's. Where the
-// hold is lost or revoked before this process has seen it, Acquire waits again.
+// Acquire waits in FIFO order until it holds the lock, ctx ends or [Wait] elapses. If a grant
+// is lost or revoked before the client observes it, Acquire queues again.
+//
+// It returns [ErrHeld] joined with the context's error, [ErrNoLock], or an API error. It leaves
+// the queue before returning. If the API server is unavailable, it tries for up to ten seconds
+// and then continues in the background.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Hold, error) {
 	o, err := c.begin(name, opts)
 	if err != nil {

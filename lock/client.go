@@ -27,9 +27,8 @@ const (
 	rememberedLocks = 4096
 )
 
-// Client acquires locks of one namespace. It has two connections to the API server:
-// one for the holds it has, which nothing else can hold up, and one for the rest.
-// Safe for concurrent use.
+// Client acquires locks in one namespace. It uses a dedicated connection for renewals, so other
+// requests cannot delay them. It is safe for concurrent use.
 type Client struct {
 	namespace string
 	me        identity
@@ -52,16 +51,15 @@ type Client struct {
 	holds sets.Set[*Hold]
 }
 
-// ClientOption changes a Client that is made.
+// ClientOption configures a [Client].
 type ClientOption func(*Client)
 
-// Namespace is where the locks are. Without it, it is the pod's own, and outside of
-// a pod that of the kubeconfig's current context.
+// Namespace sets the namespace of the locks. It defaults to the pod's namespace, or to that of
+// the current kubeconfig context.
 func Namespace(name string) ClientOption { return func(c *Client) { c.namespace = name } }
 
-// NewClient makes a Client. Without a config it takes the service account of its
-// pod, and outside of a pod the kubeconfig, as kubectl does. It asks nothing of the
-// API server yet. Close it.
+// NewClient returns a Client without contacting the API server. A nil config selects the pod's
+// service account or the kubeconfig. The caller must call [Client.Close].
 func NewClient(config *rest.Config, opts ...ClientOption) (*Client, error) {
 	c := &Client{me: whoAmI(serviceAccountDir, os.Getenv), now: readClocks, config: config, views: lru.New(rememberedLocks), holds: sets.New[*Hold]()}
 	for _, o := range opts {
@@ -104,9 +102,9 @@ func (c *Client) configure() (err error) {
 	return nil
 }
 
-// Close ends every Acquire that waits, releases the holds that are left, within ctx,
-// ends all that the Client does in the background, and closes its connections. Nothing
-// can be acquired after it.
+// Close cancels pending acquisitions, releases the remaining holds within ctx, and closes the
+// connections. Stop all work under those holds first: Close does not wait for callbacks. The
+// Client cannot be used afterwards.
 func (c *Client) Close(ctx context.Context) error {
 	c.close()
 	c.holding.Load().closed.Store(false) // Close may be called again, to release what is left

@@ -6,12 +6,12 @@ import (
 	"fmt"
 )
 
-// Do acquires the lock, calls f and releases the lock, also when f panics. The context
-// that f gets ends with ctx, and when the hold is lost or revoked (context.Cause says
-// why). Then f has to return before the lease ends, see Hold.ValidUntil. Do's error joins
-// that of f and the loss, if there was one: another holder may have worked at the same
-// time. If the API server cannot be reached at the end that is no error, because the hold
-// ends with its lease.
+// Do acquires the lock, calls f, and releases the lock, even if f panics. The context passed to
+// f is canceled when ctx ends or the hold is lost or revoked; [context.Cause] gives the reason.
+// f must then return by [Hold.ValidUntil].
+//
+// Do returns f's error joined with any loss, in which case another holder might have overlapped
+// f. An unreachable API server during the release is not an error, because the lease expires.
 func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
 	h, err := c.Acquire(ctx, name, opts...)
 	if errors.Is(err, ErrAlreadyDone) {

@@ -1,5 +1,5 @@
-// Package lock is for programs that take a DistLock: a lock in a Kubernetes cluster,
-// kept by its API server, with a fencing token for each holder.
+// Package lock provides distributed mutexes and semaphores with fencing tokens, stored in the
+// Kubernetes API server.
 //
 //	locks, err := lock.NewClient(nil) // in a pod, or with a kubeconfig
 //	...
@@ -7,42 +7,35 @@
 //		return store.Write(ctx, report, h.Token())
 //	}, lock.Wait(time.Minute))
 //
-// Create the lock once, as any other object, with an empty spec:
+// The lock must exist:
 //
 //	apiVersion: distlock.dev/v1alpha1
 //	kind: DistLock
 //	metadata: {name: nightly}
 //
-// # What a hold is
+// # Leases
 //
-// A hold has a lease. It is renewed in the background every third of its lease. When that
-// fails for too long, the hold ends: its context ends a margin (a tenth of the lease, at
-// least 250 ms) before anybody else may take the lock. The holder counts from when it sent
-// the last renewal that succeeded. It counts on its monotonic and on its wall clock, and
-// believes the one that says more. No clock is compared with that of another machine; they
-// only have to go at the same rate, to within the margin.
+// A [Hold] renews its lease in the background, every third of the lease duration. If renewals
+// keep failing, its context is canceled before another client can acquire the lock, with a
+// margin of a tenth of the lease and at least 250 ms. The holder measures the lease from when
+// it sent the last successful renewal, on both its monotonic and wall clocks. Clocks on
+// different machines only need to run at the same rate, within that margin.
 //
-// A lease alone cannot stop a process that stands still (garbage collection, a frozen
-// machine, a signal) and wakes up after its lease: it may write before it looks. So hand
-// Hold.Token to what you write to, and let that refuse lower tokens than it has seen.
-// Package fence does it for databases and for Kubernetes objects.
+// A paused process can resume after its lease has expired and write before it notices. Pass
+// [Hold.Token] to the protected resource and reject stale tokens there; see package fence.
 //
 // # Waiting
 //
-// Acquire takes a free lock with one write. Where the lock is held it takes a place in
-// the queue, a LockClaim, and is woken when its turn comes: first come, first served,
-// across programs, Jobs and LockClaims. It also works while DistLock's controller is
-// away, but then the order may be broken, and waiting may take longer. A request that
-// ends, for whatever reason, gives up its place. The option OnWait tells the program which
-// place that is, and who holds the lock.
+// Acquiring a free lock takes one write. Otherwise the client queues with a LockClaim, in FIFO
+// order with Jobs and other clients. Acquisition also works while the controller is
+// unavailable, but can be slower and out of order. A request that ends leaves the queue.
 //
-// The places of a process that was killed are deleted with its pod. Where there is no pod,
-// the first of them is granted the lock in its turn, and when that lease has run out, all
-// places of the process are gone. The same happens to a process that is cut off for so
-// long; it then waits again.
+// A crashed process's claims are deleted with its pod. Outside a pod, its first claim is
+// granted, and all its claims are removed when that lease expires. A process that was only
+// partitioned then queues again.
 //
 // # Permissions
 //
-// The program's service account needs the ClusterRole distlock-holder-role in its
-// namespace, or a Role for the locks that it takes; see docs/operations/rbac.md.
+// The service account needs the ClusterRole distlock-holder-role in the lock's namespace, or a
+// Role for specific locks; see docs/operations/rbac.md.
 package lock

@@ -18,16 +18,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// ElectionLock lets client-go's leader election, and so a controller-runtime manager
-// (LeaderElectionResourceLockInterface), elect on a DistLock instead of a Lease, for its
-// fencing token and its queue. A candidate never gets past those that wait for the lock in
-// other ways, but has no place of its own among them.
+// ElectionLock runs client-go or controller-runtime leader election on a DistLock, which adds a
+// fencing token. Candidates do not queue, but never overtake other waiters. It is safe for
+// concurrent use.
 //
-// The elector renews. Its RenewDeadline and RetryPeriod together must be at most nine tenths
-// of its LeaseDuration, as they are by default. Then the leader stops before anybody else may
-// take over. But the elector counts on its monotonic clock alone, and after a loss it goes on
-// leading for up to RenewDeadline. So after a machine was suspended there may be two leaders
-// for so long. Where you need no elector use Lead, which ends at once. Safe for concurrent use.
+// RenewDeadline plus RetryPeriod must not exceed 90% of LeaseDuration, which the defaults
+// satisfy. The elector uses only the monotonic clock, so after a machine is suspended, two
+// leaders can overlap for up to RenewDeadline. [Client.Lead] does not have this limitation.
 type ElectionLock struct {
 	c        *Client
 	view     *view
@@ -49,9 +46,8 @@ var errLate = errors.New("the answer came too late to rely on it")
 
 var _ resourcelock.Interface = &ElectionLock{}
 
-// ElectionLock makes one for a lock, which must exist. The name of the candidate is for
-// people. Its Identity is the name with random characters added, so that a process that comes
-// back under the same name is another candidate, with a token of its own.
+// ElectionLock returns a candidate for an existing lock. Its identity is the candidate name
+// plus a random suffix, so a restarted process gets a new token.
 func (c *Client) ElectionLock(name, candidate string) (*ElectionLock, error) {
 	if candidate == "" || len(candidate) > 280 {
 		return nil, fmt.Errorf("candidate: %d characters: must have 1 to 280", len(candidate))
@@ -63,7 +59,7 @@ func (c *Client) ElectionLock(name, candidate string) (*ElectionLock, error) {
 	return &ElectionLock{c: c, view: c.view(name), name: name, identity: candidate + "_" + string(uuid.NewUUID())}, nil
 }
 
-// Token is the fencing token of the term that the candidate has, or had last.
+// Token returns the fencing token of the candidate's current or most recent term.
 func (l *ElectionLock) Token() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,30 +9,27 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// What can be told from other errors, with errors.Is. Where the caller's context
-// ended, its error is in there too.
+// Sentinel errors; test for them with errors.Is. If the caller's context has ended, the
+// returned error also matches the context's error.
 var (
-	// ErrHeld: the lock was not free, or not in time; the error is a *HeldError.
+	// ErrHeld means that the lock was not acquired in time. See HeldError.
 	ErrHeld = errors.New("the lock is held")
-	// ErrLost: the hold could not be renewed in time, or is gone. Somebody else
-	// may hold the lock by now, or soon.
+	// ErrLost means that the hold has ended or could not be renewed. Another client might hold
+	// the lock.
 	ErrLost = errors.New("the hold was lost")
-	// ErrRevoked: an administrator, or spec.maxHoldSeconds, asks the holder to
-	// stop. The hold is still its own until the lease ends, and is not renewed
-	// any more.
+	// ErrRevoked means that an administrator or spec.maxHoldSeconds has revoked the hold. It
+	// stays valid until its lease expires.
 	ErrRevoked = errors.New("the hold was revoked")
-	// ErrNotHeld: there is nothing to release, or the hold was released.
+	// ErrNotHeld means that the hold was already released or lost.
 	ErrNotHeld = errors.New("the lock is not held")
-	// ErrAlreadyDone: the work of the option Once has succeeded before.
+	// ErrAlreadyDone means that the Once work has already succeeded.
 	ErrAlreadyDone = errors.New("the work is done already")
-	// ErrNoLock: there is no DistLock of that name in the namespace. Locks are
-	// not created on demand, because a misspelt name would be another lock; only
-	// a lock with spec.perKey has one for each key.
+	// ErrNoLock means that the DistLock does not exist. Only per-key locks are created on
+	// demand, so a typo cannot create a second lock.
 	ErrNoLock = errors.New("there is no such lock")
-	// ErrInvalid: an option or the name of a lock is wrong, or the option does not go with
-	// this lock. The text says which, and what to do.
+	// ErrInvalid means that a lock name or option is invalid, or unsupported by this lock.
 	ErrInvalid = errors.New("the request is invalid")
-	// ErrNotMade: the lock is for a key, and the controller has not made it in time.
+	// ErrNotMade means that the controller did not create a per-key lock in time.
 	ErrNotMade = errors.New("no controller has made the lock")
 )
 
@@ -53,25 +50,25 @@ var errNoAnswer = errors.New("the API server does not answer")
 // isLoss reports whether an error says that the hold is gone, or has to end.
 func isLoss(err error) bool { return errors.Is(err, ErrLost) || errors.Is(err, ErrRevoked) }
 
-// HeldError says why a lock could not be taken, as it was seen last. It is an
-// ErrHeld.
+// HeldError describes the last observed state of a lock that could not be acquired. It matches
+// [ErrHeld].
 type HeldError struct {
 	// Lock is the DistLock's name.
 	Lock string
-	// Holder is the owner of the hold, or of the first of several. It is empty
-	// where the lock is closed for a while, or others wait for it.
+	// Holder is the owner of the first hold. It is empty if the lock is in cooldown or only
+	// has waiters.
 	Holder string
 	// Token is the holder's fencing token.
 	Token int64
-	// Since is when it was granted, by the clock of whoever granted it.
+	// Since is the time of the grant, on the granting process's clock.
 	Since time.Time
-	// Waiting is how many wait. It may be out of date.
+	// Waiting is the approximate number of waiters.
 	Waiting int
 
 	why error
 }
 
-// Error names the lock, its holder, and who waits.
+// Error names the lock, its holder and the number of waiters.
 func (e *HeldError) Error() string {
 	if e.Holder == "" {
 		return fmt.Sprintf("DistLock %s: %v; %d waiting", e.Lock, e.why, e.Waiting)
@@ -80,7 +77,7 @@ func (e *HeldError) Error() string {
 		e.Lock, e.Holder, e.Token, e.Since.UTC().Format(time.RFC3339), e.Waiting)
 }
 
-// Is makes it an ErrHeld.
+// Is reports whether target is [ErrHeld].
 func (e *HeldError) Is(target error) bool { return target == ErrHeld }
 
 func heldError(l *v1alpha1.DistLock, why error) *HeldError {

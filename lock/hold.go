@@ -15,8 +15,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Hold is one acquisition of a lock: a handle, not a mutex that is used again. It is
-// renewed in the background until Release. Safe for concurrent use.
+// Hold is one acquisition of a lock. It is renewed in the background until it is released, and
+// cannot be reused. It is safe for concurrent use.
 type Hold struct {
 	c            *Client
 	view         *view
@@ -100,7 +100,7 @@ func (h *Hold) watchOver(watch *subscription, mode v1alpha1.Mode) {
 	})
 }
 
-// Name is the lock's. Several are separated by commas.
+// Name returns the lock name, or comma-separated names for a multi-lock hold.
 func (h *Hold) Name() string {
 	names := []string{h.name}
 	for _, other := range h.others {
@@ -109,30 +109,26 @@ func (h *Hold) Name() string {
 	return strings.Join(names, ",")
 }
 
-// Owner is the unique name of this acquisition, as it stands in the lock's status.
+// Owner returns the unique name of this acquisition in the lock's status.
 func (h *Hold) Owner() string { return h.owner }
 
-// Token is the fencing token: greater than every one granted before under the lock's
-// name. Hand it to whatever is written to, and have that refuse a lower one than it
-// has seen (package fence): a process that was paused may wake up after its lease and
-// write before it learns that.
+// Token returns the fencing token, which exceeds every earlier token for this lock name.
+// Validate it in the protected resource; see package fence.
 func (h *Hold) Token() int64 { return h.token }
 
-// Slot is which of the lock's spec.slots the hold has: its name. If it has several, because it
-// asked for several permits or is Exclusive, they are separated by commas. It is empty if the
-// lock has no slots.
+// Slot returns the hold's comma-separated slots, or an empty string if the lock has none.
 func (h *Hold) Slot() string { return h.slot }
 
-// Context ends when the hold is lost, revoked or released; context.Cause says which.
-// It has the values of the context that was acquired with, and not its end.
+// Context returns a context that is canceled when the hold is lost, revoked or released;
+// [context.Cause] gives the reason. It inherits the values of the acquiring context, but not
+// its cancellation.
 func (h *Hold) Context() context.Context { return h.ctx }
 
-// Lost is closed when the hold is lost or revoked, and not when it is released.
+// Lost returns a channel that is closed when the hold is lost or revoked, but not on release.
 func (h *Hold) Lost() <-chan struct{} { return h.lost }
 
-// ValidUntil is when the holder must have stopped if no further renewal succeeds. That is a
-// margin before the lease can end, which counts from when the last renewal that succeeded
-// was sent. The Context ends then, at the latest.
+// ValidUntil returns the time by which the holder must stop unless another renewal succeeds.
+// The hold's context is canceled by then.
 func (h *Hold) ValidUntil() time.Time {
 	now := time.Now() // first: if the process stands still after it, it believes in less
 	left := h.left(h.c.now())
@@ -162,10 +158,9 @@ func leaseLeft(lease time.Duration, start, now instant) time.Duration {
 	return lease - protocol.Margin(lease) - now.elapsed(start)
 }
 
-// Check asks the API server whether the hold is still there and not revoked, and
-// fails with ErrLost or ErrRevoked if not. After another error that is not known. It
-// says what was so a moment ago: where a process stands still between Check and the
-// write that follows, only the token helps.
+// Check verifies the hold with the API server and returns [ErrLost] or [ErrRevoked] if it has
+// ended. After any other error, the state is unknown. Check does not replace fencing, because
+// the process can pause right after it.
 func (h *Hold) Check(ctx context.Context) error {
 	for _, other := range h.others {
 		if err := other.Check(ctx); err != nil {

@@ -5,12 +5,12 @@ import (
 	"errors"
 )
 
-// Lead runs f as the leader, again and again: it waits for the lock, and calls f with a
-// context that ends when the hold is lost or revoked. When f has returned after that, it
-// waits for the lock again. It returns when f returns while it still leads, with f's error,
-// and when ctx ends or the lock cannot be waited for. Once it has led, it also waits for an
-// API server that cannot be reached. Among all who Lead on one lock there is one leader at a
-// time, as long as f obeys its context; each has a greater token than the one before.
+// Lead acquires the lock and calls f with a context that is canceled if leadership is lost.
+// After a loss, it waits for f to return and campaigns again. On a mutex, there is one leader
+// at a time as long as f honors its context, and each has a greater token.
+//
+// Lead returns f's result if f returns while leading. It also returns when ctx ends or
+// acquisition fails. Once it has led, it retries through API server outages.
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
 	led := false
 	for retry := newRetrier(); ; {

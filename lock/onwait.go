@@ -14,27 +14,24 @@ const (
 	newsEvery    = 15 * time.Second
 )
 
-// Waiting says how a request stands that waits for its lock.
+// Waiting describes a queued request.
 type Waiting struct {
-	// Place is its place in the queue, 1 for the next one. It is 0 while that is not known: a
-	// lock shows the first 16 at most.
+	// Place is the queue position, starting at 1. It is 0 if unknown, as it is beyond position 16.
 	Place int
-	// Waiting is how many wait. It may be out of date.
+	// Waiting is the approximate number of waiters.
 	Waiting int
-	// HeldBy is who holds the lock, or the first of several: a Job, LockClaim or Pod, such as
-	// Job/nightly, or a program, such as anna@laptop. It is empty where the lock is closed for
-	// a while, or about to go to the next one.
+	// HeldBy names the first holder, such as Job/nightly or anna@laptop. It is empty during a
+	// cooldown or handover.
 	HeldBy string
-	// Holders is how many hold the lock.
+	// Holders is the number of holders.
 	Holders int
-	// Since is when HeldBy was granted the lock, by the clock of whoever granted it.
+	// Since is when HeldBy acquired the lock, on the granting process's clock.
 	Since time.Time
 }
 
-// OnWait has f called when the request has to wait, and again when its Waiting has changed. This
-// costs hardly any requests, because f hears of what is read anyway, every few seconds. Acquire, Do
-// and Lead call f while they wait, so f must return soon. TryAcquire never calls it. OnWait does not
-// go with LocalTurns and AcquireAll.
+// OnWait calls f when a request is queued and when its [Waiting] state changes, which is
+// checked every few seconds. f runs synchronously and must not block. TryAcquire never calls
+// it, and [LocalTurns] and AcquireAll do not support it.
 func OnWait(f func(Waiting)) Option {
 	return func(o *options) error {
 		if f == nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Option says how to acquire.
+// Option configures an acquisition.
 type Option func(*options) error
 
 type options struct {
@@ -24,8 +24,8 @@ type options struct {
 	renewsItself bool // also if the Client has a session
 }
 
-// Wait bounds how long Do, Acquire and Lead wait for the lock; after it they fail
-// with a *HeldError. Without it they wait until their context ends.
+// Wait sets a timeout for Acquire, Do and Lead, after which they return a [*HeldError]. By
+// default, they wait until the context ends.
 func Wait(d time.Duration) Option {
 	return func(o *options) error {
 		if d <= 0 {
@@ -36,13 +36,10 @@ func Wait(d time.Duration) Option {
 	}
 }
 
-// Lease is how long the hold lasts unless it is renewed, instead of the lock's
-// spec.leaseDurationSeconds: whole seconds, from 3 seconds to an hour. The hold is
-// renewed every third of it. With a short lease the lock is free sooner after a crash;
-// with a long one the hold survives longer stalls of the API server and of this process.
-// If an administrator revokes the hold, its context ends with the next renewal at the latest.
-// A Shared hold beside others gets at least 1.5 seconds for each of them. Otherwise all
-// of them together would renew more often than one lock can be written.
+// Lease overrides the lock's spec.leaseDurationSeconds, in whole seconds from 3 seconds to one
+// hour. A shorter lease frees the lock sooner after a crash and detects revocation sooner. A
+// longer lease survives longer stalls. To limit write contention, a Shared hold gets at least
+// 1.5 seconds per existing holder.
 func Lease(d time.Duration) Option {
 	return func(o *options) error {
 		if d < 3*time.Second || d > time.Hour || d%time.Second != 0 {
@@ -53,9 +50,8 @@ func Lease(d time.Duration) Option {
 	}
 }
 
-// Ahead gives the request its place in the queue as if it had come so much earlier: whole
-// seconds, at most an hour. It is for urgent work. Since everybody else gets older, too, nobody
-// waits for ever.
+// Ahead prioritizes a request by queuing it as if it had arrived earlier, in whole seconds up
+// to one hour. The bound prevents starvation.
 func Ahead(d time.Duration) Option {
 	return func(o *options) error {
 		if d < 0 || d > time.Hour || d%time.Second != 0 {
@@ -66,12 +62,12 @@ func Ahead(d time.Duration) Option {
 	}
 }
 
-// Once names work that is to succeed only once, among all who name it on this lock, such as a
-// migration that each of many replicas starts: with at most 100 letters, digits, -, _ and dots.
-// Do calls its function only if the work has not succeeded yet, and returns nil otherwise.
-// If it can't be noted that the work has succeeded, Do fails, and the work may be done again.
-// Acquire fails with ErrAlreadyDone, and Hold.Complete says that the work has succeeded.
-// The lock must have spec.remember.
+// Once names work that must succeed only once on this lock, which needs spec.remember. The name
+// has at most 100 letters, digits, hyphens, underscores and dots.
+//
+// If the work has already succeeded, Do returns nil without calling its function, and Acquire
+// returns [ErrAlreadyDone]. Do records success itself; after Acquire, call [Hold.Complete]. If
+// recording fails, they return an error and the work can run again.
 func Once(work string) Option {
 	return func(o *options) error {
 		if !protocol.IsWorkName(work) {
@@ -82,12 +78,11 @@ func Once(work string) Option {
 	}
 }
 
-// Shared asks for a hold beside other Shared ones: as a reader, or as one of those
-// that share spec.capacity.
+// Shared requests a read lock or a semaphore permit. It is the default on a lock with a
+// capacity.
 func Shared() Option { return inMode(v1alpha1.Shared) }
 
-// Exclusive asks to be alone. It is the default on a lock without a capacity; on
-// one with a capacity the default is Shared.
+// Exclusive requests sole ownership. It is the default on a lock without a capacity.
 func Exclusive() Option { return inMode(v1alpha1.Exclusive) }
 
 func inMode(m v1alpha1.Mode) Option {
@@ -97,9 +92,8 @@ func inMode(m v1alpha1.Mode) Option {
 	}
 }
 
-// Permits asks for so many of the permits of spec.capacity, in a Shared hold. On a lock
-// without a capacity it is refused, because everybody would get in; unless Shared is asked
-// for, too.
+// Permits requests a Shared hold with this many semaphore permits. On a lock without a
+// capacity, it is an error unless [Shared] is also given.
 func Permits(n int) Option {
 	return func(o *options) error {
 		if n < 1 || n > 1_000_000 {

@@ -11,16 +11,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Quorum acquires locks over several clusters, and survives the loss of a minority of them. A lock
-// is held while it is held in a majority. It is for long holds where no cluster may be the one that
-// all depend on; docs/tasks/multi-cluster.md says when, and what to do before a cluster comes back from a backup.
-// Safe for concurrent use.
+// Quorum acquires locks in a majority of clusters, so a hold survives the loss of a minority.
+// It suits long holds. Read docs/tasks/multi-cluster.md before restoring a cluster. It is safe
+// for concurrent use.
 type Quorum struct{ members []*Client }
 
-// NewQuorum makes a Quorum of 3, 5 or 7 Clients, one for each cluster. The DistLock must exist in
-// all of them, under the same name. All programs that take it must name the same clusters, and
-// should name them in the same order. The caller closes the Clients, after the holds are released.
-// It fails with ErrInvalid.
+// NewQuorum returns a Quorum of 3, 5 or 7 Clients, one per cluster, or [ErrInvalid]. The lock
+// must exist in every cluster. All applications must list the same clusters, preferably in the
+// same order. The caller closes the Clients after releasing the holds.
 func NewQuorum(members ...*Client) (*Quorum, error) {
 	if n := len(members); n != 3 && n != 5 && n != 7 {
 		return nil, invalid("members of the quorum: %d: must be 3, 5 or 7, so that there is a majority when some are away", n)
@@ -39,14 +37,12 @@ func NewQuorum(members ...*Client) (*Quorum, error) {
 	return &Quorum{members}, nil
 }
 
-// Acquire waits until it has the lock in a majority of the clusters, ctx ends or Wait is over. The
-// hold is Exclusive. The options are Wait and Lease; without Lease, the lease is 15 seconds,
-// whatever the locks say. There is a queue in each cluster, and none over all of them, so who came
-// first mostly gets the lock first, but not always.
+// Acquire waits until it holds the lock exclusively in a majority of clusters, ctx ends or
+// [Wait] elapses. It also accepts [Lease], which defaults to 15 seconds regardless of the
+// locks' specs. Order is only approximately FIFO, because each cluster has its own queue.
 //
-// It fails with ErrHeld and ctx's error if it has not got the lock in time, and with the clusters'
-// errors if too many of them do not answer or refuse. Once it waits, it goes on while they do not
-// answer.
+// On a timeout, it returns [ErrHeld] joined with the context's error. If too many clusters fail
+// before it starts waiting, it returns their errors. Once queued, it waits through outages.
 func (q *Quorum) Acquire(ctx context.Context, name string, opts ...Option) (*QuorumHold, error) {
 	o, err := quorumOptions(opts)
 	if err != nil {
@@ -60,8 +56,7 @@ func (q *Quorum) Acquire(ctx context.Context, name string, opts ...Option) (*Quo
 	return (&quorumRequest{Quorum: q, name: name, lease: o.lease}).acquire(ctx)
 }
 
-// Do acquires the lock, calls f and releases the lock, also when f panics. It does what Client.Do
-// does: the context that f gets ends when the hold is lost or revoked.
+// Do is [Client.Do] for a quorum lock.
 func (q *Quorum) Do(ctx context.Context, name string, f func(ctx context.Context, h *QuorumHold) error, opts ...Option) (err error) {
 	h, err := q.Acquire(ctx, name, opts...)
 	if err != nil {

@@ -11,9 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// QuorumHold is one acquisition of a lock over several clusters. It has a hold in each cluster that
-// answers, and lasts while a majority of them does. It takes clusters back that were away. Once it
-// is below a majority, it is lost for good. Safe for concurrent use.
+// QuorumHold is one acquisition of a quorum lock. It reacquires clusters that return, and is
+// permanently lost if it drops below a majority. It is safe for concurrent use.
 type QuorumHold struct {
 	request *quorumRequest
 	token   int64
@@ -106,19 +105,18 @@ func (h *QuorumHold) lose(why error) {
 	}
 }
 
-// Token is the fencing token: greater than that of every QuorumHold before it under the lock's name.
-// Hand it to whatever is written to, as that of a Hold.
+// Token returns the fencing token, which exceeds that of every earlier QuorumHold on this lock.
 func (h *QuorumHold) Token() int64 { return h.token }
 
-// Context ends when the hold is lost, revoked or released; context.Cause says which. A revocation
-// in any cluster is enough, as soon as this program hears of it.
+// Context returns a context that is canceled when the hold is lost, released, or revoked in any
+// cluster; [context.Cause] gives the reason.
 func (h *QuorumHold) Context() context.Context { return h.ctx }
 
-// Lost is closed when the hold is lost or revoked, and not when it is released.
+// Lost returns a channel that is closed when the hold is lost or revoked, but not on release.
 func (h *QuorumHold) Lost() <-chan struct{} { return h.lost }
 
-// ValidUntil is when the holder must have stopped if no further renewal succeeds: until then, the
-// hold is valid in a majority of the clusters.
+// ValidUntil returns the time by which the holder must stop unless a majority of renewals
+// succeeds.
 func (h *QuorumHold) ValidUntil() time.Time {
 	now := time.Now() // first, as in Hold.ValidUntil
 	h.mu.Lock()
@@ -155,8 +153,8 @@ func atLeast(left []time.Duration, n int) time.Duration {
 	return left[len(left)-n]
 }
 
-// Check asks the clusters whether the hold is still there in a majority, and not revoked in any that
-// answers. It fails with ErrLost or ErrRevoked if not. After another error that is not known.
+// Check returns [ErrLost] if the hold has lost its majority, and [ErrRevoked] if a reachable
+// cluster has revoked it. After any other error, the state is unknown.
 func (h *QuorumHold) Check(ctx context.Context) error {
 	if err := h.ended(); err != nil {
 		return err
@@ -204,10 +202,9 @@ func (h *QuorumHold) ended() error {
 	return context.Cause(h.ctx)
 }
 
-// Release gives the lock up in all clusters. Call it when everything has stopped that the lock guards.
-// It may be called again, and then does nothing. It works after ctx was cancelled. It returns when a
-// majority has answered, and goes on with the others in the background; their holds end with their
-// leases. It fails with ErrNotHeld when the hold had been lost.
+// Release releases the lock in all clusters. Stop the protected work first. It returns once a
+// majority has responded and continues in the background. It is idempotent, works with a
+// canceled ctx, and returns [ErrNotHeld] if the hold was lost.
 func (h *QuorumHold) Release(ctx context.Context) error {
 	h.mu.Lock()
 	holds := slices.Clone(h.holds)

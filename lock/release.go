@@ -10,12 +10,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Release gives the lock up, and hands it to the first in its queue in the same
-// write. Call it when everything has stopped that the lock guards. It may be called
-// again, and then does nothing; it fails with ErrNotHeld when the hold had been taken
-// away, and never touches a successor's. It works after ctx was cancelled: the lock
-// must be released all the same. When the API server does not answer for ten seconds it
-// fails, and goes on in the background, until the lock is released or the Client closed.
+// Release releases the lock and grants it to the next waiter in the same write. Stop the
+// protected work first. It is idempotent, works with a canceled ctx, and never affects a
+// successor.
+//
+// It returns [ErrNotHeld] if the hold was lost. If the API server does not respond within ten
+// seconds, Release returns an error and keeps trying in the background.
 func (h *Hold) Release(ctx context.Context) error {
 	if h.turn != nil {
 		return h.releaseTurn(ctx)
@@ -49,8 +49,8 @@ func (h *Hold) giveUpForSure(ctx context.Context) error {
 	return errors.New(err.Error()) // no refusal, which would end the tries
 }
 
-// Complete releases like Release, and has the lock remember that the work of the option Once has
-// succeeded. If it fails, the work may be done again.
+// Complete records that the [Once] work has succeeded and releases the lock. If it returns an
+// error, the work can run again.
 func (h *Hold) Complete(ctx context.Context) error {
 	h.done.Store(true)
 	return h.Release(ctx)

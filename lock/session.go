@@ -21,15 +21,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Sessions is for a program that holds hundreds of locks. Without it, each hold is renewed by a
-// write of its own every third of its lease. With it, the Client renews one hold for all of them:
-// that of a lock for a key, which is made for the Client. name is the DistLock for whose keys such
-// locks are made, so it needs spec.perKey.
+// Sessions renews all of a Client's holds with one write, for processes that hold hundreds of
+// locks. name is a DistLock with spec.perKey, under which the Client gets a session lock. All
+// holds in a session are lost together.
 //
-// A hold joins when it is first renewed, if it is Exclusive and has the same lease as the lock
-// name. Others renew themselves, and so do all while the Client has no session: because there is no
-// such lock or no controller, or because only the holder may end its hold in this namespace. All
-// holds of a session are lost together.
+// An Exclusive hold joins at its first renewal if its lease duration matches the session's.
+// Holds renew individually if the parent lock or the controller is missing, or if the namespace
+// enforces hold ownership.
 func Sessions(name string) ClientOption { return func(c *Client) { c.sessions.parent = name } }
 
 // sessionPause is how long a Client that could not get a session waits before it tries again.

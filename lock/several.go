@@ -15,13 +15,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// AcquireAll waits until it has all of these locks, up to 8, and has none before. So two that
-// want the same locks never wait for each other, and who wants only one of them is hardly held
-// up. The Hold is for all: its token is greater than every earlier one of each lock, and its
-// context ends when one of them is lost or revoked. It needs the controller of DistLock.
+// AcquireAll acquires up to eight locks, all or none, without risk of deadlock. It requires the
+// controller. The Hold's token exceeds every earlier token of each lock, and its context is
+// canceled if any of the locks is lost or revoked.
 //
-// The options are those of Acquire, without Permits, Once and LocalTurns. Without Lease, the lease
-// is 15 seconds, whatever the locks say. The errors are those of Acquire, too.
+// Options and errors are those of [Client.Acquire], except that Permits, Once, OnWait and
+// LocalTurns are not supported. The lease defaults to 15 seconds regardless of the locks'
+// specs.
 func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option) (*Hold, error) {
 	if len(names) == 1 {
 		return c.Acquire(ctx, names[0], opts...)

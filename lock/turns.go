@@ -8,20 +8,17 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// LocalTurns is for programs in which many goroutines want the same lock. Those that ask for it
-// with this option, by Acquire or Do, pass one hold on from one to the next, first come, first
-// served, and the API server is asked nothing. When that has gone on for so long, no other turn
-// begins, and the lock goes to the next in its queue. A turn that has begun is not cut short.
-// Without others in the queue, the goroutines go on.
+// LocalTurns lets a Client's goroutines pass one Exclusive hold to each other in FIFO order,
+// without API requests. After the given duration, the current turn finishes and the lock goes
+// to the next waiter, if there is one.
 //
-// All turns under one hold have the same fencing token. So a resource can't tell a late write of
-// one goroutine from those of the next. Use this only if nothing is under way any more when you
-// release: a write that timed out may still arrive.
+// All turns share one fencing token, so a resource cannot reject a late write from an earlier
+// turn. Use this option only if no write is in flight at release, including writes that timed
+// out.
 //
-// Each turn has a Hold of its own, which ends with the turn. A turn ends, too, when the hold is
-// lost or revoked, and no other one begins under it. Requests of a Client share a hold if they
-// also ask for the same Lease and Ahead. On a lock with spec.minHoldSeconds, each turn takes the
-// lock anew. The hold is Exclusive. TryAcquire does not take part.
+// Each turn has its own Hold, which also ends if the underlying hold is lost or revoked. Calls
+// to Acquire and Do share a hold if their Lease and Ahead match. TryAcquire does not
+// participate. With spec.minHoldSeconds, each turn acquires the lock separately.
 func LocalTurns(atMost time.Duration) Option {
 	return func(o *options) error {
 		if atMost <= 0 {

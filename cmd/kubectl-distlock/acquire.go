@@ -49,35 +49,35 @@ func (p *plugin) acquireCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "acquire NAME",
 		Aliases: []string{"lock"},
-		Short:   "Take a lock for a script, by a LockClaim, and print its token",
-		Long: fmt.Sprintf(`Take a lock for a script: create a LockClaim, wait until it is granted, and print what the shell's eval needs. It sets
-DISTLOCK_CLAIM (for release), DISTLOCK_NAME, DISTLOCK_FENCING_TOKEN and DISTLOCK_SLOT.
+		Short:   "Acquire a lock from a script",
+		Long: fmt.Sprintf(`Create a LockClaim, wait until it is granted, and print shell assignments for DISTLOCK_CLAIM,
+DISTLOCK_NAME, DISTLOCK_FENCING_TOKEN and DISTLOCK_SLOT.
 
-The lock is held until the claim is released, however long that takes and even if the script dies. So release it in a trap.
-Where you can, use run instead: it ends with its command. If acquire is interrupted, or does not get the lock in time, it
-removes its claim. When acquire fails, what it prints makes eval fail with the same code.
+The claim holds the lock until it is released, even if the script crashes. Release it in a trap, or
+use run instead. On a timeout or interruption, acquire deletes the claim. After any failure,
+evaluating its output fails with the same exit code.
 
-Exit codes: %d no such lock, %d held (--no-wait), %d not granted in time (--wait), %d the claim was revoked or deleted while
-it waited, %d plus the number of the signal that interrupted it.`, exitNoLock, exitHeld, exitTimedOut, exitLost, exitSignal),
+Exit codes: %d lock not found, %d lock held (--no-wait), %d timed out (--wait), %d claim revoked or
+deleted while waiting, %d+N interrupted by signal N.`, exitNoLock, exitHeld, exitTimedOut, exitLost, exitSignal),
 		Example: examples(`
-			# In a script: take the lock, and give it back however the script ends
+			# Acquire the lock and release it when the script exits
 			lock=$(kubectl distlock acquire ledger) || exit
 			eval "$lock"
 			trap 'kubectl distlock release "$DISTLOCK_CLAIM"' EXIT
-			# Ten minutes at most; two permits of a semaphore
+			# Wait up to ten minutes for two permits of a semaphore
 			kubectl distlock acquire builders --wait 10m --permits 2
-			# Only if it is free
+			# Fail if the lock is held
 			kubectl distlock acquire ledger --no-wait -o json
-			# Both or none
+			# Acquire both locks or neither
 			kubectl distlock acquire disk,network`),
 		Args:              checkArguments,
 		ValidArgsFunction: p.completeLocks(1),
 		RunE:              p.verb(o.run),
 	}
 	o.add(cmd)
-	cmd.Flags().StringVar(&o.claim, "claim", "", "Name of the LockClaim. By default that of the lock, with something random behind it.")
+	cmd.Flags().StringVar(&o.claim, "claim", "", "Name of the LockClaim. Defaults to the lock name plus a random suffix.")
 	restrict(cmd, "claim", "must be small letters, digits, - and .", func() bool { return o.claim == "" || len(validation.IsDNS1123Subdomain(o.claim)) == 0 })
-	cmd.Flags().StringVarP(&o.format, "output", "o", formatShell, "Output: sh, for eval, or json, yaml or name.")
+	cmd.Flags().StringVarP(&o.format, "output", "o", formatShell, "Output format: sh (for eval), json, yaml or name.")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{formatShell, "json", "yaml", "name"}, noFiles))
 	return cmd
 }

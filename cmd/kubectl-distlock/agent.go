@@ -32,25 +32,25 @@ func (p *plugin) agentCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "agent",
 		SuggestFor: []string{"serve", "server", "daemon", "sidecar"},
-		Short:      "Serve locks to programs in any language, over HTTP",
-		Long: fmt.Sprintf(`Serve locks to programs in any language, over HTTP on this machine or in this pod. A program holds a lock for as long as its
-connection lasts, so its locks are free when it is killed. docs/tasks/agent.md has the API, a sidecar, and examples.
+		Short:      "Serve locks over HTTP",
+		Long: fmt.Sprintf(`Serve locks over HTTP to processes on this machine or in this pod. A client holds a lock for as long
+as its connection stays open. See docs/tasks/agent.md for the API.
 
-Outside of a pod, programs have to send the secret that is in %s. A socket needs none: only
-you can open it.`, agent.SecretEnv),
+Outside a pod, TCP clients must send the secret in %s. A Unix socket needs no secret, because only
+your user can open it.`, agent.SecretEnv),
 		Example: examples(`
 			export DISTLOCK_AGENT_SECRET=$(openssl rand -hex 16)
 			kubectl distlock agent
-			# Without a secret, for programs that can use a Unix socket
+			# Listen on a Unix socket
 			kubectl distlock agent --socket ~/.distlock.sock
-			# In a probe: is the agent there?
+			# Check that the agent is ready
 			kubectl distlock agent --check`),
 		Args: checkArguments,
 		RunE: p.verb(o.run),
 	}
-	cmd.Flags().IntVar(&o.port, "port", 7717, "Port of 127.0.0.1 to listen on. 0 takes a free one, and prints it.")
-	cmd.Flags().StringVar(&o.socket, "socket", "", "Listen on a Unix socket of this name instead.")
-	cmd.Flags().BoolVar(&o.check, "check", false, "Only ask the agent that listens there whether it is ready.")
+	cmd.Flags().IntVar(&o.port, "port", 7717, "Port to listen on at 127.0.0.1. 0 selects a free port and prints it.")
+	cmd.Flags().StringVar(&o.socket, "socket", "", "Listen on this Unix socket instead of a port.")
+	cmd.Flags().BoolVar(&o.check, "check", false, "Check whether a running agent is ready, and exit.")
 	cmd.MarkFlagsMutuallyExclusive("port", "socket")
 	restrict(cmd, "port", "must be from 0 to 65535", func() bool { return o.port >= 0 && o.port <= 65535 })
 	return cmd

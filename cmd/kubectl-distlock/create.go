@@ -25,27 +25,27 @@ func (p *plugin) createCommand() *cobra.Command {
 		Use:        "create NAME",
 		SuggestFor: []string{"new", "add", "make", "apply"},
 		Short:      "Create a lock",
-		Long: `Create a lock. Jobs, programs and people of its namespace then take it in turns. For its other settings write a manifest:
-kubectl explain distlock.spec lists them. To delete a lock, use kubectl delete distlock NAME.`,
+		Long: `Create a mutex or semaphore. For other settings, write a manifest; see kubectl explain
+distlock.spec. To delete a lock, run kubectl delete distlock NAME.`,
 		Example: examples(`
 			kubectl distlock create ledger
-			# A semaphore: up to four hold it at once
+			# Create a semaphore with four permits
 			kubectl distlock create builders --capacity 4
-			# Two test devices: each holder gets one, and learns which
+			# Assign each holder one of two devices
 			kubectl distlock create phones --slots pixel,nexus
-			# A lock for each order: orders.4711 is made when somebody asks for it
+			# Create per-key locks, such as orders.4711, on demand
 			kubectl distlock create orders --per-key
-			# A manifest, to keep it in git
+			# Print the manifest
 			kubectl distlock create ledger --dry-run=client -o yaml`),
 		Args: checkArguments,
 		RunE: p.verb(o.run),
 	}
 	o.AddFlags(cmd)
 	p.addDryRun(cmd)
-	cmd.Flags().Int32Var(&o.capacity, "capacity", 0, "Make the lock a semaphore with this many permits.")
-	cmd.Flags().StringSliceVar(&o.slots, "slots", nil, "Name what the lock guards, if there are several alike: NAME,NAME…. Each holder gets one.")
+	cmd.Flags().Int32Var(&o.capacity, "capacity", 0, "Create a semaphore with this many permits.")
+	cmd.Flags().StringSliceVar(&o.slots, "slots", nil, "Comma-separated resource names. Each holder is assigned one.")
 	cmd.MarkFlagsMutuallyExclusive("capacity", "slots")
-	cmd.Flags().BoolVar(&o.perKey, "per-key", false, "Make a lock for each key: whoever asks for NAME.KEY gets a lock of that name.")
+	cmd.Flags().BoolVar(&o.perKey, "per-key", false, "Create a lock named NAME.KEY when it is first requested.")
 	restrict(cmd, "capacity", fmt.Sprintf("must be from 1 to %d", maxPermits), func() bool { return o.capacity >= 1 && o.capacity <= maxPermits })
 	return cmd
 }

@@ -34,22 +34,21 @@ func (p *plugin) describeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "describe NAME...",
 		SuggestFor: []string{"show", "info", "inspect", "explain"},
-		Short:      "Show a lock's holders, its whole queue with places, and its recent events",
-		Long: fmt.Sprintf(`Show a lock's holders, its whole queue with places, and its recent events.
+		Short:      "Show a lock's holders, queue and recent events",
+		Long: fmt.Sprintf(`Show a lock's holders, queue and recent events.
 
-The lock stores the first %d that wait, in order. Behind them stand the Jobs and claims for which it has no room, first come,
-first served. Of those that came in the same second, the controller may have seen another one first.`, v1alpha1.MaxQueue),
+The lock stores the first %d waiters. Later positions are estimated from creation times.`, v1alpha1.MaxQueue),
 		Example: examples(`
 			kubectl distlock describe ledger
 			kubectl distlock describe ledger --show-events=false
-			# For scripts: the lock as an object, with its whole queue in status.queue
+			# Print the lock with all waiters in status.queue
 			kubectl distlock describe ledger -o json`),
 		Args:              checkArguments,
 		ValidArgsFunction: p.completeLocks(-1),
 		RunE:              p.verb(o.run),
 	}
 	o.AddFlags(cmd)
-	cmd.Flags().BoolVar(&o.showEvents, "show-events", true, "Show the recent events of the lock and of its Jobs.")
+	cmd.Flags().BoolVar(&o.showEvents, "show-events", true, "Show recent events for the lock and its Jobs.")
 	return cmd
 }
 

@@ -22,9 +22,9 @@ import (
 func (p *plugin) fleetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fleet",
-		Short: "Show the clusters whose Jobs take locks of this one",
-		Long: `Show the clusters whose Jobs take locks of this cluster, their hub: which are connected, what each holds, and how many of
-its Jobs and LockClaims wait. docs/tasks/multi-cluster.md has the rest.`,
+		Short: "List a hub's member clusters",
+		Long: `List the member clusters of this hub, with their connection state, holds and waiters. See
+docs/tasks/multi-cluster.md.`,
 		Example: examples(`
 			kubectl distlock fleet --context main
 			# Connect the cluster east

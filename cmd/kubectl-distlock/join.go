@@ -31,18 +31,19 @@ func (p *plugin) joinCommand() *cobra.Command {
 	var address string
 	cmd := &cobra.Command{
 		Use:   "join CLUSTER",
-		Short: "Let another cluster take locks of this one, and print its kubeconfig",
-		Long: `Let another cluster take locks of this one, which becomes its hub. This makes a namespace CLUSTER with a service account
-that may use LockClaims there, and nothing else, and prints a kubeconfig for it. Whoever has that can take the locks that allow
-the namespace. Put it into the Secret distlock-hubs of the other cluster. To take it back, delete the namespace: that ends all
-holds of the other cluster, so stop its Jobs before.`,
+		Short: "Register a member cluster and print its kubeconfig",
+		Long: `Register a member cluster with this hub. The command creates the namespace CLUSTER and a service
+account for its LockClaims, and prints a kubeconfig. Store the kubeconfig in the member's Secret
+distlock-hubs. It can acquire every lock that allows that namespace.
+
+To remove a member, stop its Jobs and then delete the namespace, which ends all its holds.`,
 		Example: examples(`
 			kubectl distlock fleet join east --context main > main
 			kubectl create secret generic distlock-hubs -n distlock-system --context east --from-file=main`),
 		Args: checkArguments,
 		RunE: p.verb(func(ctx context.Context, c *cluster, args []string) error { return c.join(ctx, args[0], address) }),
 	}
-	cmd.Flags().StringVar(&address, "address", "", "URL at which the other cluster reaches this one's API server. By default, that in your kubeconfig.")
+	cmd.Flags().StringVar(&address, "address", "", "URL at which the member reaches the hub's API server. Defaults to the URL in your kubeconfig.")
 	restrict(cmd, "address", "must be a URL such as https://10.0.0.1:6443", func() bool {
 		u, err := url.Parse(address)
 		return err == nil && u.Scheme == "https" && u.Host != ""

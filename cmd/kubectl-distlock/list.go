@@ -26,25 +26,25 @@ func (p *plugin) listCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list [NAME...]",
 		Aliases: []string{"ls", "get", "status"},
-		Short:   "List locks: who holds each, since when, and how many wait",
+		Short:   "List locks with their holders and waiters",
 		Example: examples(`
-			# The locks of the current namespace
+			# List the locks in the current namespace
 			kubectl distlock list
-			# One of them
+			# List one lock
 			kubectl distlock list ledger
-			# Those of all namespaces, with capacity and owners
+			# List the locks in all namespaces, with permits and owners
 			kubectl distlock list -A -o wide
-			# Every change from now on
+			# Watch for changes
 			kubectl distlock list --watch
-			# For scripts
+			# Print JSON
 			kubectl distlock list -o json`),
 		Args:              checkArguments,
 		ValidArgsFunction: p.completeLocks(-1),
 		RunE:              p.verb(o.run),
 	}
 	o.add(cmd)
-	cmd.Flags().BoolVarP(&o.watch, "watch", "w", false, "After the list, print each lock again when it changes, until interrupted.")
-	cmd.Flags().StringVarP(&o.selector, "selector", "l", "", "List only locks with these labels, such as team=billing.")
+	cmd.Flags().BoolVarP(&o.watch, "watch", "w", false, "After listing, watch for changes.")
+	cmd.Flags().StringVarP(&o.selector, "selector", "l", "", "Label selector, such as team=billing.")
 	return cmd
 }
 

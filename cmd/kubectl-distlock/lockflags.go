@@ -28,12 +28,12 @@ type lockFlags struct {
 
 func (f *lockFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.BoolVar(&f.shared, "shared", false, "Share the lock with other Shared holders. The default on a lock with a capacity.")
-	flags.BoolVar(&f.exclusive, "exclusive", false, "Hold the lock alone. The default on a lock without a capacity.")
-	flags.Int32Var(&f.permits, "permits", 0, "Take this many permits of the lock's capacity, beside other Shared holders.")
-	flags.DurationVar(&f.wait, "wait", 0, fmt.Sprintf("Wait this long at most, such as 5m, then end with code %d. 0 waits for ever.", exitTimedOut))
-	flags.BoolVar(&f.noWait, "no-wait", false, fmt.Sprintf("Do not wait: end with code %d if the lock is not free.", exitHeld))
-	flags.DurationVar(&f.ahead, "ahead", 0, "Take the place in the queue as if you had come this much earlier, such as 10m.")
+	flags.BoolVar(&f.shared, "shared", false, "Request a Shared hold. This is the default for a lock with a capacity.")
+	flags.BoolVar(&f.exclusive, "exclusive", false, "Request an Exclusive hold. This is the default for a lock without a capacity.")
+	flags.Int32Var(&f.permits, "permits", 0, "Number of semaphore permits to acquire.")
+	flags.DurationVar(&f.wait, "wait", 0, fmt.Sprintf("Timeout, such as 5m, after which the exit code is %d. 0 waits indefinitely.", exitTimedOut))
+	flags.BoolVar(&f.noWait, "no-wait", false, fmt.Sprintf("Exit with code %d if the lock is not free.", exitHeld))
+	flags.DurationVar(&f.ahead, "ahead", 0, "Priority: queue as if the request had arrived this much earlier, such as 10m.")
 	cmd.MarkFlagsMutuallyExclusive("shared", "exclusive")
 	cmd.MarkFlagsMutuallyExclusive("permits", "exclusive")
 	cmd.MarkFlagsMutuallyExclusive("wait", "no-wait")

@@ -31,8 +31,8 @@ func (f *listFlags) add(cmd *cobra.Command) {
 	f.PrintFlags = genericclioptions.NewPrintFlags("")
 	f.AddFlags(cmd)
 	cmd.Flag("output").Usage += " Or wide."
-	cmd.Flags().BoolVar(&f.noHeaders, "no-headers", false, "Print the table without its header.")
-	cmd.Flags().BoolVarP(&f.allNamespaces, "all-namespaces", "A", false, "List those of all namespaces.")
+	cmd.Flags().BoolVar(&f.noHeaders, "no-headers", false, "Omit the table header.")
+	cmd.Flags().BoolVarP(&f.allNamespaces, "all-namespaces", "A", false, "List across all namespaces.")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(append(f.AllowedFormats(), formatWide), noFiles))
 }
 

@@ -28,11 +28,11 @@ func newPlugin(streams genericiooptions.IOStreams) *plugin {
 func (p *plugin) command() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "kubectl-distlock",
-		Short: "See, take, revoke and mend DistLocks",
-		Long: `See who holds a DistLock and who waits for it, run a command under one, and mend what went wrong. All commands take
+		Short: "Inspect and manage distributed locks",
+		Long: `Inspect and manage distributed locks, and run commands under them. Every subcommand accepts
 kubectl's flags, such as -n and --context.`,
 		Example: examples(`
-			# Create a lock, run a command that nobody else runs meanwhile, and see who holds the lock
+			# Create a lock, run a command while holding it, and list the holders
 			kubectl distlock create ledger
 			kubectl distlock run ledger -- sleep 60
 			kubectl distlock list`),

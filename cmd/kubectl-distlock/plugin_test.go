@@ -26,7 +26,7 @@ func TestEveryVerbHasHelpWithExamples(t *testing.T) {
 		}
 	}
 	distlock(t, "default", "acquire", "--help").ends(t, 0, "kubectl distlock acquire NAME", "trap", "--no-wait", "--context")
-	distlock(t, "default", "describe", "--help").ends(t, 0, fmt.Sprintf("stores the first %d that wait", v1alpha1.MaxQueue))
+	distlock(t, "default", "describe", "--help").ends(t, 0, fmt.Sprintf("stores the first %d waiters", v1alpha1.MaxQueue))
 }
 
 func TestWithoutAVerbThereIsAFirstExample(t *testing.T) {

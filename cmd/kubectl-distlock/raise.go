@@ -24,38 +24,35 @@ func (p *plugin) raiseCommand() *cobra.Command {
 	o := &raiseOptions{}
 	cmd := &cobra.Command{
 		Use:   "raise NAME... | --all",
-		Short: "Raise the fencing token of locks, after a restore or a move to another cluster",
-		Long: fmt.Sprintf(`Raise the fencing token of locks after a restore from a backup, or after a move to another cluster. Every token granted from
-then on is greater than all that were granted before. Do it before the controller and everything else that takes locks start
-again: docs/operations/backup.md has the whole procedure.
+		Short: "Raise fencing tokens after a restore or migration",
+		Long: fmt.Sprintf(`Raise fencing tokens after a restore or a migration to another cluster, so that new tokens exceed
+all earlier ones. Run this before starting the controller or any client. See
+docs/operations/backup.md.
 
-The token becomes the time, in milliseconds since 1970. No lock is granted that often. So the time is greater than every
-token that was granted before, whatever the backup knows of them, as long as this machine's clock is right. On some clusters
-tokens are greater, because resourceVersions there are times of a finer unit. If a lock that you may list has such a token,
-all become the time in that unit. If none has kept it, as when locks were created again on another cluster, say
---nanoseconds. Programs with an earlier version of DistLock, whose tokens end at %d, can then take no lock by
-themselves.
+By default, the token becomes the current Unix time in milliseconds, so this machine's clock must be
+correct. If existing tokens are larger, a finer unit is used. If the old cluster used nanosecond
+resourceVersions and all locks were recreated, pass --nanoseconds. Older clients cannot acquire
+locks with tokens above %d.
 
-With --to, the token becomes that number. A token is never lowered: if the lock's is as high already, nothing is done, and
-the exit code is 1. Those that hold a lock keep their tokens. Tokens end at %d.
+Current holders keep their tokens. The maximum token is %d.
 
-Exit codes: %d no such lock.`, int64(protocol.MaxTokenBefore), int64(v1alpha1.MaxToken), exitNoLock),
+Exit codes: 1 token already as high, %d lock not found.`, int64(protocol.MaxTokenBefore), int64(v1alpha1.MaxToken), exitNoLock),
 		Example: examples(`
-			# After a restore, all locks of the cluster
+			# Raise all locks after a restore
 			kubectl distlock raise --all -A
-			# After a move from a cluster whose resourceVersions are nanoseconds
+			# Raise all locks after migrating from a cluster with nanosecond resourceVersions
 			kubectl distlock raise --all -A --nanoseconds
-			# A lock that was raised, deleted, and made again
+			# Raise a recreated lock
 			kubectl distlock raise ledger`),
 		ValidArgsFunction: p.completeLocks(-1),
 		RunE:              p.verb(o.run),
 	}
-	cmd.Flags().Int64Var(&o.to, "to", 0, "The greatest token that may have been seen. By default the time in milliseconds.")
+	cmd.Flags().Int64Var(&o.to, "to", 0, "The greatest token that might have been issued. Defaults to the time in milliseconds.")
 	restrict(cmd, "to", fmt.Sprintf("must be from 1 to %d", int64(v1alpha1.MaxToken)), func() bool { return o.to >= 0 && o.to <= v1alpha1.MaxToken })
-	cmd.Flags().BoolVar(&o.nanoseconds, "nanoseconds", false, "Raise to the time in nanoseconds. That is above the tokens of clusters whose resourceVersions are nanoseconds.")
+	cmd.Flags().BoolVar(&o.nanoseconds, "nanoseconds", false, "Use the time in nanoseconds.")
 	cmd.MarkFlagsMutuallyExclusive("to", "nanoseconds")
-	cmd.Flags().BoolVar(&o.all, "all", false, "Raise all locks of the namespace.")
-	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "With --all: those of all namespaces.")
+	cmd.Flags().BoolVar(&o.all, "all", false, "Raise all locks in the namespace.")
+	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "With --all, raise the locks in all namespaces.")
 	p.addDryRun(cmd)
 	return cmd
 }

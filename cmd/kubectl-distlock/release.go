@@ -19,17 +19,16 @@ func (p *plugin) releaseCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "release [CLAIM]",
 		Aliases: []string{"unlock"},
-		Short:   "Give back a lock that acquire took",
-		Long: fmt.Sprintf(`Give back a lock that acquire took, or its place in the queue. The LockClaim is deleted, and the lock goes to the next.
+		Short:   "Release a lock held by a script",
+		Long: fmt.Sprintf(`Delete a LockClaim that acquire created, which releases its lock or removes it from the queue.
 
-CLAIM is what acquire printed as DISTLOCK_CLAIM. That variable is also the default. It names one claim exactly, so releasing
-it twice does no harm, even if another claim has its name by then. You can also give the name of a claim that acquire made.
-Other claims are left alone.
+CLAIM defaults to $DISTLOCK_CLAIM. That value includes the claim's UID, so releasing it twice is
+safe. CLAIM can also be the name of a claim that acquire created.
 
-Exit codes: 0 the claim is gone; %d it had lost the lock before, so others may have held it in between.`, exitLost),
+Exit codes: 0 claim deleted, %d hold already lost, so another holder might have overlapped it.`, exitLost),
 		Example: examples(`
 			kubectl distlock release "$DISTLOCK_CLAIM"
-			# One that is left over from a script that died
+			# Release a claim left by a crashed script
 			kubectl distlock release ledger-x7k2pq9d`),
 		Args:              checkArguments,
 		ValidArgsFunction: p.completeClaims,

@@ -24,36 +24,30 @@ func (p *plugin) revokeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "revoke NAME [OWNER]",
 		SuggestFor: []string{"force-unlock", "break", "steal", "kill", "cancel"},
-		Short:      "Ask a holder to stop and give the lock to the next",
-		Long: `Ask a holder to stop and give the lock to the next. The hold is marked and cannot be renewed any more. It ends when its
-holder has stopped:
+		Short:      "Revoke a hold",
+		Long: `Ask a holder to stop. The hold can no longer be renewed, and ends when the holder has stopped:
 
-  a Job          is suspended. Its pods get SIGTERM and their grace period. When they have ended, the next one gets the
-                 lock, and the Job waits again at the end of the queue.
-  a LockClaim    without a lease turns Granted=False, reason Revoked. The hold ends when the claim is deleted.
-  a program      that renews its lease learns of it when it does (run: at once). It loses the hold when its lease is
-                 over at the latest.
+  Job          It is suspended and requeued. The hold ends when its pods have terminated.
+  LockClaim    Its Granted condition becomes False. The hold ends when the claim is deleted.
+  Application  It is notified by its next renewal. The hold ends on release or lease expiry.
 
-OWNER is the holder's owner, or its name in list and describe: Job/nightly. You can leave it out if there is one holder.
+OWNER is the owner string, or a name such as Job/nightly. It is optional if there is one holder.
+Revoking a hold that has ended or is already revoked succeeds.
 
---now reduces the grace period of a Job's pods to one second. It never force-deletes them: the hold ends only when their
-kubelets report that they have terminated. For pods on an unreachable node, see docs/operations/troubleshooting.md.
---now has no effect on other holders: a lease expires by itself, and only you can confirm that the work under a claim
-has stopped.
-
-It is no error if the hold has ended meanwhile, or was revoked before.`,
+--now affects only Jobs and never force-deletes pods. For pods on an unreachable node, see
+docs/operations/troubleshooting.md.`,
 		Example: examples(`
 			kubectl distlock revoke ledger
-			# One of several Shared holders
+			# Revoke one of several Shared holds
 			kubectl distlock revoke builders Job/build-1234
-			# Pods with a long grace period get a second
+			# Shorten a long grace period
 			kubectl distlock revoke ledger --now`),
 		Args:              checkArguments,
 		ValidArgsFunction: p.completeHolders,
 		RunE:              p.verb(o.run),
 	}
-	cmd.Flags().BoolVar(&o.now, "now", false, "End the pods of a Job within a second; never by force.")
-	cmd.Flags().BoolVar(&o.all, "all", false, "Revoke the holds of all holders.")
+	cmd.Flags().BoolVar(&o.now, "now", false, "Reduce the grace period of the Job's pods to one second.")
+	cmd.Flags().BoolVar(&o.all, "all", false, "Revoke all holds.")
 	p.addDryRun(cmd)
 	return cmd
 }

@@ -41,16 +41,16 @@ func (p *plugin) runCommand() *cobra.Command {
 		Short:      "Run a command while holding a lock",
 		Long:       runHelp(),
 		Example: examples(`
-			# Wait for the turn, however long that takes
+			# Wait indefinitely
 			kubectl distlock run ledger -- ./migrate.sh --all
-			# Only if it is free; five minutes at most
+			# Do not wait, or wait up to five minutes
 			kubectl distlock run ledger --no-wait -- ./nightly.sh
 			kubectl distlock run ledger --wait 5m -- ./nightly.sh
-			# Two permits of a semaphore
+			# Acquire two permits of a semaphore
 			kubectl distlock run builders --permits 2 -- make release
-			# Several locks: all of them or none
+			# Acquire both locks or neither
 			kubectl distlock run disk,network -- ./restore.sh
-			# Go on when one of three clusters is lost: kubeconfig contexts
+			# Hold a quorum lock across three kubeconfig contexts
 			kubectl distlock run ledger --contexts east,west,north -- ./controller`),
 		Args:              checkRunArguments,
 		ValidArgsFunction: p.completeLocks(1),
@@ -68,12 +68,12 @@ func (p *plugin) runCommand() *cobra.Command {
 		}
 		return err
 	})
-	cmd.Flags().StringVar(&o.once, "once", "", "Name the work, such as schema-42. If it has succeeded before under this lock, do nothing and end with 0. The lock needs spec.remember.")
+	cmd.Flags().StringVar(&o.once, "once", "", "Name of run-once work, such as schema-42. If it has already succeeded, exit with code 0. Requires spec.remember.")
 	restrict(cmd, "once", protocol.WorkNameRule, func() bool { return protocol.IsWorkName(o.once) })
 	cmd.MarkFlagsMutuallyExclusive("once", "shared")
 	cmd.MarkFlagsMutuallyExclusive("once", "permits")
-	cmd.Flags().DurationVar(&o.lease, "lease", 0, "Lease of the hold, 3s to 1h in whole seconds. By default the lock's spec.leaseDurationSeconds.")
-	cmd.Flags().DurationVar(&o.grace, "grace", 30*time.Second, "Time between SIGTERM and SIGKILL. Less if the lease ends sooner.")
+	cmd.Flags().DurationVar(&o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds.")
+	cmd.Flags().DurationVar(&o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM and SIGKILL. The remaining lease can shorten it.")
 	restrict(cmd, "lease", "must be whole seconds with their unit, from 3s to 1h", func() bool {
 		return o.lease == 0 || o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
 	})
@@ -83,21 +83,19 @@ func (p *plugin) runCommand() *cobra.Command {
 }
 
 func runHelp() string {
-	return fmt.Sprintf(`Run a command while holding a lock: wait for its turn, run it, release the lock, and end with the command's exit code. If a
-signal ended the command, the code is %d plus the signal's number. The command finds DISTLOCK_NAME,
-DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT in its environment.
+	return fmt.Sprintf(`Acquire a lock, run a command, and release the lock. The command receives DISTLOCK_NAME,
+DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 
-The command runs in a process group of its own and gets the signals that run gets. What it leaves running is stopped
-before the lock is released. When the hold is lost or revoked, or cannot be renewed in time, the whole group gets
-SIGTERM, and SIGKILL before the lease ends. On Linux the same happens to groups that its processes made, as timeout does.
-A daemon has a session of its own and is left alone. While run itself is stopped (SIGSTOP, a frozen machine), nothing can
-stop the command: that is what the token is for.
+Signals are forwarded to the command's process group. If the hold is lost or revoked, the group
+receives SIGTERM, then SIGKILL before the lease ends. Background processes are stopped before the
+lock is released, except for daemons with their own session. A paused run cannot stop the command,
+so validate the fencing token in the protected resource.
 
-It can be the entry point of a container, also as process 1, where it reaps orphans.
+run can be a container's entry point, and reaps orphans as PID 1.
 
-Exit codes: those of the command; %d usage, %d no such lock, %d held (--no-wait), %d not granted in time (--wait), %d the
-hold was lost or revoked and the command stopped, %d run failed before the command was started, %d the command cannot be
-started, %d it was not found.`, exitSignal, exitUsage, exitNoLock, exitHeld, exitTimedOut, exitLost, exitRunFailed, exitCannotRun, exitNotFound)
+Exit codes: the command's own code, %d+N command ended by signal N, %d invalid usage, %d lock not
+found, %d lock held (--no-wait), %d timed out (--wait), %d hold lost or revoked, %d failure before
+the command started, %d command not executable, %d command not found.`, exitSignal, exitUsage, exitNoLock, exitHeld, exitTimedOut, exitLost, exitRunFailed, exitCannotRun, exitNotFound)
 }
 
 // withRunCode gives an error that has no exit code the one for a failure of run itself.

@@ -25,7 +25,7 @@ import (
 // addContexts adds the flag with which run takes a lock over several clusters.
 func (o *runOptions) addContexts(p *plugin, cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&o.contexts, "contexts", nil,
-		"Hold the lock in a majority of these 3, 5 or 7 clusters, such as east,west,north: contexts of your kubeconfig. See docs/tasks/multi-cluster.md first.")
+		"Hold a quorum lock across 3, 5 or 7 kubeconfig contexts, such as east,west,north. See docs/tasks/multi-cluster.md.")
 	for _, other := range []string{"once", "permits", "shared", "exclusive", "ahead", "no-wait"} {
 		cmd.MarkFlagsMutuallyExclusive("contexts", other)
 	}

@@ -26,20 +26,20 @@ func (p *plugin) timelineCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "timeline NAME [JOB]",
 		SuggestFor: []string{"history", "log", "why"},
-		Short:      "Show who waited for a lock and who held it, to find out why something started late",
-		Long: `Show who waited for a lock and who held it, in the order in which they got it. While somebody waited, those above held
-the lock. With the name of a Job, or of a CronJob, only those are shown, and the answer in words.
+		Short:      "Show a lock's past waits and holds",
+		Long: `Show a lock's past waits and holds in grant order. Given a Job or CronJob name, explain why it
+waited.
 
-The controller records the turns of the last days; those of a busy lock once a minute. The rest comes from the Jobs, claims
-and events that the cluster still has. Times that nobody recorded are shown as such.`,
+The timeline combines the controller's history with existing Jobs, claims and events. Unrecorded
+periods are marked.`,
 		Example: examples(`
-			# Why did last night's invoices start at 03:40?
+			# Explain why invoices started late
 			kubectl distlock timeline ledger invoices --since 12h
-			# All turns of these hours
+			# Show all holds in the last 12 hours
 			kubectl distlock timeline ledger --since 12h
-			# A picture for a report
+			# Export a chart
 			kubectl distlock timeline ledger --since 12h -o svg > ledger.svg
-			# For scripts
+			# Print JSON
 			kubectl distlock timeline ledger -o json`),
 		Args:              checkArguments,
 		ValidArgsFunction: p.completeLocks(1),

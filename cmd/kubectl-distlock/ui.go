@@ -26,21 +26,21 @@ func (p *plugin) uiCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "ui",
 		SuggestFor: []string{"web", "browser", "dashboard", "top", "open"},
-		Short:      "Show locks, holders and queues in your browser, and why a Job does not start",
-		Long: `Show locks, holders and queues in your browser, and why a Job does not start. The page follows the cluster.
+		Short:      "Show locks in a web browser",
+		Long: `Show a live view of locks, holders and queues in a web browser.
 
-It is served by this program, on this machine alone, and acts as you. Nothing is installed in the cluster. Only who knows the
-whole URL can use it. Ctrl-C ends it.`,
+The page is served on loopback and uses your permissions. Its URL contains a secret, so do not share
+it. Press Ctrl-C to stop.`,
 		Example: examples(`
 			kubectl distlock ui
-			# The locks of all namespaces, on a port of your choice
+			# Show all namespaces on port 8080
 			kubectl distlock ui -A --port 8080`),
 		Args: checkArguments,
 		RunE: p.verb(o.run),
 	}
-	cmd.Flags().IntVar(&o.port, "port", 0, "Port of 127.0.0.1 to listen on. 0 takes a free one.")
-	cmd.Flags().BoolVar(&o.noBrowser, "no-browser", false, "Only print the URL, and open no browser.")
-	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Show the locks of all namespaces.")
+	cmd.Flags().IntVar(&o.port, "port", 0, "Port to listen on at 127.0.0.1. 0 selects a free port.")
+	cmd.Flags().BoolVar(&o.noBrowser, "no-browser", false, "Print the URL without opening a browser.")
+	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Show the locks in all namespaces.")
 	restrict(cmd, "port", "must be from 0 to 65535", func() bool { return o.port >= 0 && o.port <= 65535 })
 	return cmd
 }

@@ -29,15 +29,14 @@ func (p *plugin) waitingCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "waiting [JOB...]",
 		SuggestFor: []string{"queue", "wait", "pending", "blocked"},
-		Short:      "List the Jobs that wait for locks, and start them after an uninstall",
-		Long: `List the Jobs that wait for locks: for which lock, since when, and at which place.
+		Short:      "List waiting Jobs, or resume them after an uninstall",
+		Long: `List waiting Jobs with their locks, queue positions and wait times.
 
-With --resume, start the Jobs that an uninstall of DistLock left suspended. Nobody else does. They all run at once, without a
-lock, and their DISTLOCK_FENCING_TOKEN is empty. This is refused while DistLock is there. The API server refuses it too, as
-long as the policies are there.`,
+After an uninstall, --resume starts the Jobs that were left suspended. They run concurrently,
+without a lock or fencing token. --resume is rejected while DistLock is installed.`,
 		Example: examples(`
 			kubectl distlock waiting -A
-			# After an uninstall: look, then start two of them, or all
+			# After an uninstall, list the Jobs and resume some or all of them
 			kubectl distlock waiting -A
 			kubectl distlock waiting --resume -n reports nightly-29381 weekly-112
 			kubectl distlock waiting --resume --all -A`),
@@ -45,8 +44,8 @@ long as the policies are there.`,
 		RunE:              p.verb(o.run),
 	}
 	o.add(cmd)
-	cmd.Flags().BoolVar(&o.resume, "resume", false, "After an uninstall: start the Jobs that are named, or --all.")
-	cmd.Flags().BoolVar(&o.all, "all", false, "With --resume: all Jobs that are listed without it.")
+	cmd.Flags().BoolVar(&o.resume, "resume", false, "Resume the named Jobs after an uninstall.")
+	cmd.Flags().BoolVar(&o.all, "all", false, "With --resume, resume all waiting Jobs.")
 	return cmd
 }
 
