@@ -25,7 +25,7 @@ var ErrNone = errors.New("no Kubernetes binaries")
 type Source string
 
 const (
-	// FromDownload downloads official releases.
+	// FromDownload downloads an official Kubernetes release and builds etcd.
 	FromDownload Source = "download"
 	// FromConda installs conda-forge's Kubernetes and builds etcd.
 	FromConda Source = "conda-forge"

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -149,6 +150,9 @@ func TestANodesProgramsHaveAFolderOfTheirOwn(t *testing.T) {
 }
 
 func TestANodesProgramsAreDownloadedWhereReleasesCanBeReached(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the kubelet is released only for Linux")
+	}
 	kubelet := []byte("#!/bin/sh\necho Kubernetes v1.37.2\n")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, ".sha256") {

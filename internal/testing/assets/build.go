@@ -49,6 +49,14 @@ func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
 	return nil
 }
 
+// addEtcd completes prebuilt programs with a source build of etcd, if they need one.
+func (c *cache) addEtcd(ctx context.Context, part string, log io.Writer) error {
+	if !slices.Contains(c.what.names, "etcd") {
+		return nil
+	}
+	return borrow(ctx, part, log, etcd, etcd.names)
+}
+
 // borrow links programs of another set into part. The links are hard, so the cache can be moved.
 func borrow(ctx context.Context, part string, log io.Writer, from programs, names []string) error {
 	if len(names) == 0 {

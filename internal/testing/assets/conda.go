@@ -28,12 +28,12 @@ func (c *cache) fromConda(ctx context.Context, part string, log io.Writer) error
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s create: %w: %s", conda, err, bytes.TrimSpace(out))
 	}
-	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kubectl"} {
+	for _, name := range c.what.released {
 		if err := os.Symlink(filepath.Join(environment, "bin", name), filepath.Join(part, name)); err != nil {
 			return err
 		}
 	}
-	return borrow(ctx, part, log, etcd, etcd.names)
+	return c.addEtcd(ctx, part, log)
 }
 
 func findConda() (string, error) {

@@ -10,10 +10,8 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"time"
 )
 
@@ -25,17 +23,10 @@ const (
 	downloadTimeout = 15 * time.Minute
 )
 
-// These are variables so that tests can change them.
-var (
-	releases = "https://dl.k8s.io/release"
-	// envtestIndex is what setup-envtest reads first.
-	envtestIndex = "https://raw.githubusercontent.com/kubernetes-sigs/controller-tools/HEAD/envtest-releases.yaml"
-)
+// releases is a variable so that tests can replace it.
+var releases = "https://dl.k8s.io/release"
 
-// hack/tools/go.mod has the version of setupEnvtest.
-const setupEnvtest = "sigs.k8s.io/controller-runtime/tools/setup-envtest"
-
-// download puts released programs into part.
+// download installs the official Kubernetes binaries of the pinned version into part.
 func (c *cache) download(ctx context.Context, part string, log io.Writer) error {
 	if runtime.GOOS != "linux" {
 		return fmt.Errorf("%s is released for linux only, not for %s", c.what.released[0], runtime.GOOS)
@@ -46,72 +37,18 @@ func (c *cache) download(ctx context.Context, part string, log io.Writer) error 
 	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
 
-	release := c.version
-	if len(c.what.released) < len(c.what.names) {
-		if err := c.fromEnvtest(ctx, part, log); err != nil {
-			return err
-		}
-		// setup-envtest may provide an older patch release than the one in go.mod. Then
-		// take all programs of that version.
-		version, err := versionOf(ctx, filepath.Join(part, "kube-apiserver"))
-		if err != nil {
-			return err
-		}
-		release = "v" + version.String()
-	}
 	for _, name := range c.what.released {
-		url := releaseOf(name, release)
+		url := releaseOf(name, c.version)
 		_, _ = fmt.Fprintf(log, "assets: downloading %s\n", url)
 		if err := fetchVerified(ctx, url, filepath.Join(part, name)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return c.addEtcd(ctx, part, log)
 }
 
 func releaseOf(program, version string) string {
 	return fmt.Sprintf("%s/%s/bin/linux/%s/%s", releases, version, runtime.GOARCH, program)
-}
-
-// fromEnvtest puts etcd, kube-apiserver and kubectl into part.
-func (c *cache) fromEnvtest(ctx context.Context, part string, log io.Writer) error {
-	if err := reachable(ctx, envtestIndex); err != nil {
-		return err
-	}
-	_, _ = fmt.Fprintln(log, "assets: setup-envtest downloads etcd, kube-apiserver and kubectl")
-	store, err := os.MkdirTemp(part, "envtest-")
-	if err != nil {
-		return err
-	}
-	defer removeAll(store)
-	minor := strings.TrimPrefix(c.version[:strings.LastIndex(c.version, ".")], "v")
-	cmd := exec.CommandContext(ctx, "go", "run", "-modfile=hack/tools/go.mod", setupEnvtest,
-		"use", minor+".x", "--bin-dir", store, "-p", "path")
-	cmd.Dir = c.tree
-	cmd.Env = append(os.Environ(), "GOFLAGS=-mod=mod", "GOWORK=off")
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return fmt.Errorf("setup-envtest: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
-	}
-	for _, name := range []string{"etcd", "kube-apiserver", "kubectl"} {
-		if err := os.Rename(filepath.Join(strings.TrimSpace(string(out)), name), filepath.Join(part, name)); err != nil {
-			return fmt.Errorf("setup-envtest came without %s: %w", name, err)
-		}
-	}
-	return nil
-}
-
-// removeAll removes a folder in which setup-envtest may have created read-only folders.
-func removeAll(dir string) {
-	_ = filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-		if err == nil && d.IsDir() {
-			_ = os.Chmod(path, 0o755)
-		}
-		return nil
-	})
-	_ = os.RemoveAll(dir)
 }
 
 func reachable(ctx context.Context, url string) error {

@@ -23,7 +23,7 @@ type programs struct {
 	name     string
 	names    []string
 	checked  []string // programs whose version is checked
-	released []string // programs downloaded individually; the others come with envtest
+	released []string // programs that Kubernetes releases
 
 	conda string // the pinned version on conda-forge; empty if there is none
 
@@ -35,14 +35,14 @@ type programs struct {
 
 var (
 	controlPlane = programs{
-		name: "control plane", names: Names, checked: []string{"kube-apiserver", "etcd"}, released: []string{"kube-controller-manager"},
+		name: "control plane", names: Names, checked: []string{"kube-apiserver", "etcd"}, released: Names[1:],
 		module: ".", pkg: ".", apart: []string{"kubectl"},
 	}
 	node = programs{
 		name: "node", names: []string{"kubelet", "kube-scheduler"}, checked: []string{"kubelet"}, released: []string{"kubelet", "kube-scheduler"},
 		module: ".", pkg: "./node",
 	}
-	// etcd completes a control plane from conda-forge, whose own etcd is too old.
+	// etcd completes a control plane that is prebuilt. conda-forge's and Debian's etcd are too old.
 	etcd = programs{name: "etcd", names: []string{"etcd"}, checked: []string{"etcd"}, module: ".", pkg: "./etcd"}
 )
 

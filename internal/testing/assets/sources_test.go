@@ -1,12 +1,15 @@
 package assets
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -87,5 +90,27 @@ func TestWithoutAPackageManagerTheErrorNamesOne(t *testing.T) {
 	offline(t)
 	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.32"}); err == nil || !strings.Contains(err.Error(), "install micromamba") {
 		t.Errorf("got error %v", err)
+	}
+}
+
+func TestThePinnedReleaseIsPreferredToCondaForge(t *testing.T) {
+	offline(t, "micromamba")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body := []byte("#!/bin/sh\necho Kubernetes " + strings.Split(r.URL.Path, "/")[1])
+		if strings.HasSuffix(r.URL.Path, ".sha256") {
+			body = fmt.Appendf(nil, "%x", sha256.Sum256(body))
+		}
+		_, _ = w.Write(body)
+	}))
+	t.Cleanup(server.Close)
+	releases = server.URL
+	source := FromDownload
+	if runtime.GOOS != "linux" { // Kubernetes releases its servers only for Linux
+		source = FromConda
+	}
+	var log strings.Builder
+	_, err := Ensure(t.Context(), Options{Kubernetes: "1.34", Log: &log})
+	if want := fmt.Sprintf("kube-apiserver 1.34.3, etcd 3.6.0 (source: %s)", source); err != nil || !strings.Contains(log.String(), want) {
+		t.Errorf("error %v, want %q in:\n%s", err, want, &log)
 	}
 }
