@@ -1,19 +1,19 @@
-# Values of the chart. values.schema.json checks them. docs/getting-started/install.md in the repository tells how to install it.
+# values.schema.json validates these values. For installation, see docs/getting-started/install.md in the repository.
 
 image:
   repository: ghcr.io/distlock-dev/distlock
-  tag: ""        # by default, the version of the chart's release
+  tag: ""        # defaults to the chart's appVersion
   digest: ""     # sha256:…, instead of the tag
-  pullPolicy: "" # by default, as Kubernetes decides
+  pullPolicy: "" # defaults to the Kubernetes default
 imagePullSecrets: [] # such as [{name: registry}]
 
-# What holds a Job back until it has its lock. `policy` needs Kubernetes 1.36, and `webhook` needs a way from the API server to
-# the controller's pods. `auto` takes the policy if Kubernetes has it.
+# How new Jobs are suspended. `policy` requires Kubernetes 1.36, and `webhook` requires that the API server can reach
+# the controller's pods. `auto` selects `policy` where it is available.
 gate: auto
 webhook:
   port: 9443 # of the controller's pods
 
-replicas: 2 # one leads, and the other one goes on at once if it dies
+replicas: 2 # every replica serves locks, so failover needs no election
 resources:
   requests: {cpu: 100m, memory: 96Mi}
   limits: {memory: 512Mi}
@@ -31,7 +31,7 @@ podDisruptionBudget:
 labels: {}         # for every object
 podLabels: {}      # for the controller's pods
 podAnnotations: {} # for the controller's pods
-args: []           # more flags of the controller, such as [--zap-log-level=debug]
+args: []           # additional controller flags, such as [--zap-log-level=debug]
 
 # These need the Prometheus operator. The service account of Prometheus must be bound to the ClusterRole
 # distlock-metrics-reader. Set the labels by which your Prometheus or Grafana finds them under `labels` above.

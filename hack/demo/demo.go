@@ -28,7 +28,7 @@ type demo struct {
 
 // setUp starts a control plane with DistLock, and two replicas of the controller.
 func setUp(ctx context.Context) (*demo, error) {
-	heading("A Kubernetes control plane on this machine, with DistLock in it")
+	heading("Starting a local Kubernetes control plane with DistLock")
 	root, err := assets.Root()
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (d *demo) install(ctx context.Context, root string) error {
 	if err := d.cluster.AwaitGate(ctx); err != nil {
 		return err
 	}
-	kept("two replicas of the controller run as %s, and one leads", v1alpha1.ControllerUser)
+	kept("two controller replicas are running as %s", v1alpha1.ControllerUser)
 	d.audience, err = watchPods(ctx, d.cluster.Config())
 	return err
 }

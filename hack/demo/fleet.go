@@ -45,7 +45,7 @@ func playFleet(ctx context.Context) (err error) {
 	if err := d.ranOnce(ctx, first); err != nil {
 		return err
 	}
-	heading("The hub is cut off during the second tick")
+	heading("The hub is unreachable during the second tick")
 	for _, m := range d.Members {
 		m.Link.Cut(true)
 	}
@@ -54,7 +54,7 @@ func playFleet(ctx context.Context) (err error) {
 	if runs, err := d.runsAt(ctx, second); err != nil || len(runs) > 0 {
 		return errors.Join(err, fmt.Errorf("a Job has started without the hub: %v", runs))
 	}
-	kept("nobody has started")
+	kept("no Job has started")
 	for _, m := range d.Members {
 		m.Link.Cut(false)
 	}

@@ -57,7 +57,7 @@ spec:
 
 func (d *demo) scheduleCronJobs(ctx context.Context) error {
 	heading("A lock, and two CronJobs that must not overlap")
-	note("Each bears one annotation, distlock.dev/lock: ledger. Both start with the next minute.")
+	note("Both have the annotation distlock.dev/lock: ledger, and both are due at the next minute.")
 	if err := d.kubectl(ctx, "create", "namespace", namespace); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (d *demo) scheduleCronJobs(ctx context.Context) error {
 }
 
 func (d *demo) contend(ctx context.Context) error {
-	heading("Five Jobs want the lock at once: one at a time, in the order they came")
+	heading("Five Jobs request the lock at once")
 	var manifests, names []string
 	for _, name := range []string{"job-1", "job-2", "job-3", "job-4", "job-5"} {
 		manifests, names = append(manifests, job(name, 1, lockName)), append(names, name)
@@ -93,12 +93,12 @@ func (a *audience) inOrder(names []string) error {
 			return fmt.Errorf("%s ran when it was %s's turn", r.job, names[i])
 		}
 	}
-	kept("in order, one at a time, each with a token of its own")
+	kept("they ran one at a time in FIFO order, each with its own fencing token")
 	return nil
 }
 
 func (d *demo) cheat(ctx context.Context) error {
-	heading("Ways around the lock are refused by the API server itself")
+	heading("The API server rejects attempts to bypass the lock")
 	if err := d.apply(ctx, job("long", 4, lockName)+job("sneaky", 1, lockName)); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (d *demo) cheat(ctx context.Context) error {
 		}
 		note("%s", indent(dim(answer(err))))
 	}
-	kept("each was refused, with the reason")
+	kept("each attempt was rejected with a reason")
 	return d.audience.until(ctx, "sneaky had its turn", func(runs []*run) bool { return ended(runs, "sneaky") == 1 })
 }
 
@@ -136,7 +136,7 @@ func answer(err error) string {
 }
 
 func (d *demo) crash(ctx context.Context) error {
-	heading("The controller is killed in the middle")
+	heading("The leader crashes while a Job holds the lock")
 	if err := d.apply(ctx, job("before", 3, lockName)+job("after", 1, lockName)); err != nil {
 		return err
 	}
@@ -150,27 +150,27 @@ func (d *demo) crash(ctx context.Context) error {
 		return err
 	}
 	leader.kill()
-	happened("kill -9 of replica %d, which led", leader.number)
+	happened("sent SIGKILL to replica %d, the leader", leader.number)
 	if err := d.apply(ctx, job("unrelated", 1, "")); err != nil {
 		return err
 	}
 	if err := d.kubectl(ctx, "wait", "-n", namespace, "job/unrelated", "--for=condition=Complete", "--timeout=30s"); err != nil {
 		return err
 	}
-	kept("Jobs without the annotation run as ever")
+	kept("Jobs without the annotation are not affected")
 	if err := d.audience.until(ctx, "before has run", func(runs []*run) bool { return ended(runs, "before") == 1 }); err != nil {
 		return err
 	}
-	note("   The other replica goes on, and nobody jumps in meanwhile.")
+	note("   The other replica takes over.")
 	if err := d.audience.until(ctx, "after has run", func(runs []*run) bool { return ended(runs, "after") == 1 }); err != nil {
 		return err
 	}
-	kept("the holder ran on, and the next came after it")
+	kept("the holder finished, and then the next Job started")
 	return nil
 }
 
 func (d *demo) awaitCronJobs(ctx context.Context) error {
-	heading("The CronJobs, which started in the same second")
+	heading("The two CronJobs are due in the same second and run one at a time")
 	ctx, cancel := context.WithTimeout(ctx, time.Minute+patience)
 	defer cancel()
 	if err := d.audience.until(ctx, "both CronJobs have run", func(runs []*run) bool {
@@ -191,12 +191,12 @@ func (d *demo) summary(took time.Duration) error {
 		fmt.Printf("   %s %s\n", red("WRONG"), wrong)
 	}
 	if len(a.wrong) > 0 {
-		return errors.New("not everything was as promised")
+		return errors.New("a guarantee was violated")
 	}
 	first, last := a.runs[0].token, a.runs[len(a.runs)-1].token
-	kept("%d runs of Jobs behind the lock, none overlapped", len(a.runs))
-	kept("fencing tokens rose with every run, from %d to %d", first, last)
-	kept("every attempt to get around the lock was refused; a crash of the controller lost nothing")
+	kept("%d gated Jobs ran without overlapping", len(a.runs))
+	kept("fencing tokens increased with every run, from %d to %d", first, last)
+	kept("every bypass attempt was rejected, and the controller crash lost no state")
 	note("   It took %s.", took.Round(time.Second))
 	return nil
 }

@@ -20,7 +20,7 @@ spec:
       annotations:
         summary: No replica of the DistLock controller can be scraped.
         description: >-
-          No gated Job starts and no hold of a Job ends while no controller runs. Holders run on.
+          No Job can acquire or release a lock. Current holders keep running.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockcontrollerdown
     - alert: DistLockNoLeader
       expr: max(leader_election_master_status{name="distlock-controller-manager.distlock.dev"}) == 0
@@ -28,9 +28,9 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: No replica of the DistLock controller leads.
+        summary: The DistLock controller has no leader.
         description: >-
-          Replicas run, but none has the leader's lease. Locks are served a moment later, and nobody is told why a Job waits.
+          Locks are still served, but waiting events and lock metrics have stopped.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknoleader
     - alert: DistLockPoliciesMissing
       expr: max(distlock_missing_policies) > 0
@@ -38,10 +38,9 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: Admission policies of DistLock are missing.
+        summary: DistLock admission policies are missing.
         description: >-
-          {{ `{{` }} $value {{ `}}` }} of DistLock's policies or bindings are absent, are not as this version needs them or do not compile:
-          new Jobs with the annotation may start without their lock.
+          {{ `{{` }} $value {{ `}}` }} of DistLock's policies or bindings are missing, modified or invalid. New Jobs can start without their lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockpoliciesmissing
     - alert: DistLockStalled
       expr: (distlock_waiting > 0 and distlock_holds == 0) unless distlock_closed_seconds unless ignoring(reason) distlock_waiting_for{reason="hub"}
@@ -49,9 +48,9 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} is free, and yet {{ `{{` }} $value {{ `}}` }} wait for it.
+        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} is free but has {{ `{{` }} $value {{ `}}` }} waiters.
         description: >-
-          Nobody has held the lock for five minutes, it is not closed, and the controller has not granted it.
+          The lock is not in cooldown, and the controller has not granted it for five minutes.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockstalled
     - alert: DistLockHubUnreachable
       expr: min by (hub) (distlock_hub_reachable) == 0
@@ -59,9 +58,9 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: The DistLock hub {{ `{{` }} $labels.hub {{ `}}` }} does not answer.
+        summary: The DistLock hub {{ `{{` }} $labels.hub {{ `}}` }} is unreachable.
         description: >-
-          Jobs here that want a lock of this hub do not start. Those that hold one go on.
+          Jobs in this cluster cannot acquire locks from the hub. Current holders keep running.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockhubunreachable
     - alert: DistLockWaitingLong
       expr: time() - distlock_waiting_since_timestamp_seconds > 6 * 3600
@@ -69,7 +68,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The first in the queue of DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has waited for hours.
+        summary: The first waiter for DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has waited for hours.
         description: >-
           It has waited for {{ `{{` }} $value | humanizeDuration {{ `}}` }} and was not granted the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockwaitinglong
@@ -88,9 +87,9 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: Leases of DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} expire again and again.
+        summary: Leases of DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} are expiring repeatedly.
         description: >-
-          Holders lost in the last 15 minutes: {{ `{{` }} printf "%.0f" $value {{ `}}` }}. They died, or could not renew.
+          Expired leases in the last 15 minutes: {{ `{{` }} printf "%.0f" $value {{ `}}` }}. The holders crashed or could not renew.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockleasesexpire
     - alert: DistLockIntruders
       expr: sum(increase(distlock_intruders_total[15m])) > 0
@@ -100,16 +99,16 @@ spec:
         summary: Jobs ran without their lock.
         description: >-
           Gated Jobs found running without their lock in the last 15 minutes: {{ `{{` }} printf "%.0f" $value {{ `}}` }}. The controller
-          suspends them; somebody gets past the policies.
+          suspends them. Check how they bypassed the admission policies.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockintruders
     - alert: DistLockJobUpdatesRefused
       expr: sum(increase(distlock_refused_job_updates_total[15m])) > 0
       labels:
         severity: warning
       annotations:
-        summary: A policy or webhook keeps DistLock from starting or suspending Jobs.
+        summary: A policy or webhook prevents DistLock from resuming or suspending Jobs.
         description: >-
-          Updates of Jobs refused in the last 15 minutes: {{ `{{` }} printf "%.0f" $value {{ `}}` }}.
+          Rejected Job updates in the last 15 minutes: {{ `{{` }} printf "%.0f" $value {{ `}}` }}.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockjobupdatesrefused
     - alert: DistLockReconcileErrors
       expr: sum(rate(controller_runtime_reconcile_errors_total{controller="distlock"}[5m])) > 0.05
@@ -117,8 +116,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The DistLock controller fails again and again.
+        summary: The DistLock controller is failing repeatedly.
         description: >-
-          For 15 minutes, {{ `{{` }} printf "%.2f" $value {{ `}}` }} reconciles a second have failed; its log says why.
+          For 15 minutes, {{ `{{` }} printf "%.2f" $value {{ `}}` }} reconciles per second have failed. Check the controller log.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockreconcileerrors
 {{- end }}

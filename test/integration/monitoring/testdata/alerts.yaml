@@ -47,7 +47,7 @@ tests:
     - exp_labels: {severity: critical}
       exp_annotations:
         summary: No replica of the DistLock controller can be scraped.
-        description: No gated Job starts and no hold of a Job ends while no controller runs. Holders run on.
+        description: No Job can acquire or release a lock. Current holders keep running.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockcontrollerdown
 
 - name: the controller is not scraped at all
@@ -60,7 +60,7 @@ tests:
     - exp_labels: {severity: critical}
       exp_annotations:
         summary: No replica of the DistLock controller can be scraped.
-        description: No gated Job starts and no hold of a Job ends while no controller runs. Holders run on.
+        description: No Job can acquire or release a lock. Current holders keep running.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockcontrollerdown
 
 - name: the leader is lost; one takes over within a minute, then none does
@@ -77,8 +77,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: No replica of the DistLock controller leads.
-        description: Replicas run, but none has the leader's lease. Locks are served a moment later, and nobody is told why a Job waits.
+        summary: The DistLock controller has no leader.
+        description: Locks are still served, but waiting events and lock metrics have stopped.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknoleader
 
 - name: somebody deletes two policies; one replica has not looked yet
@@ -93,10 +93,9 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: Admission policies of DistLock are missing.
+        summary: DistLock admission policies are missing.
         description: >-
-          2 of DistLock's policies or bindings are absent, are not as this version needs them or do not compile: new Jobs
-          with the annotation may start without their lock.
+          2 of DistLock's policies or bindings are missing, modified or invalid. New Jobs can start without their lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockpoliciesmissing
   - {eval_time: 12m, alertname: DistLockPoliciesMissing}
 
@@ -113,8 +112,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, hub: main}
       exp_annotations:
-        summary: The DistLock hub main does not answer.
-        description: Jobs here that want a lock of this hub do not start. Those that hold one go on.
+        summary: The DistLock hub main is unreachable.
+        description: Jobs in this cluster cannot acquire locks from the hub. Current holders keep running.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockhubunreachable
 
 - name: one lock is free and not granted; another is closed; another's holder goes on; another lives in a hub
@@ -142,8 +141,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: books, lock: stuck}
       exp_annotations:
-        summary: DistLock books/stuck is free, and yet 3 wait for it.
-        description: Nobody has held the lock for five minutes, it is not closed, and the controller has not granted it.
+        summary: DistLock books/stuck is free but has 3 waiters.
+        description: The lock is not in cooldown, and the controller has not granted it for five minutes.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockstalled
 
 - name: somebody waits since midnight
@@ -158,7 +157,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: books, lock: ledger}
       exp_annotations:
-        summary: The first in the queue of DistLock books/ledger has waited for hours.
+        summary: The first waiter for DistLock books/ledger has waited for hours.
         description: It has waited for 6h 6m 0s and was not granted the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockwaitinglong
 
@@ -190,8 +189,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: books, lock: ledger}
       exp_annotations:
-        summary: Leases of DistLock books/ledger expire again and again.
-        description: "Holders lost in the last 15 minutes: 8. They died, or could not renew."
+        summary: Leases of DistLock books/ledger are expiring repeatedly.
+        description: "Expired leases in the last 15 minutes: 8. The holders crashed or could not renew."
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockleasesexpire
 
 - name: a Job runs without its lock, and a webhook refuses an update
@@ -209,16 +208,15 @@ tests:
       exp_annotations:
         summary: Jobs ran without their lock.
         description: >-
-          Gated Jobs found running without their lock in the last 15 minutes: 1. The controller suspends them; somebody
-          gets past the policies.
+          Gated Jobs found running without their lock in the last 15 minutes: 1. The controller suspends them. Check how they bypassed the admission policies.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockintruders
   - eval_time: 20m
     alertname: DistLockJobUpdatesRefused
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        summary: A policy or webhook keeps DistLock from starting or suspending Jobs.
-        description: "Updates of Jobs refused in the last 15 minutes: 1."
+        summary: A policy or webhook prevents DistLock from resuming or suspending Jobs.
+        description: "Rejected Job updates in the last 15 minutes: 1."
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockjobupdatesrefused
   - {eval_time: 40m, alertname: DistLockIntruders}
   - {eval_time: 40m, alertname: DistLockJobUpdatesRefused}
@@ -236,6 +234,6 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        summary: The DistLock controller fails again and again.
-        description: For 15 minutes, 0.10 reconciles a second have failed; its log says why.
+        summary: The DistLock controller is failing repeatedly.
+        description: For 15 minutes, 0.10 reconciles per second have failed. Check the controller log.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockreconcileerrors
