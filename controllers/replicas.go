@@ -28,7 +28,7 @@ type replicaQueue struct {
 }
 
 func (r *Reconciler) newQueue(name string, limiter workqueue.TypedRateLimiter[reconcile.Request]) workqueue.TypedRateLimitingInterface[reconcile.Request] {
-	return &replicaQueue{leads: r.Leads, isWanted: r.reader.IsWanted, PriorityQueue: priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = limiter })}
+	return &replicaQueue{leads: r.Leads, isWanted: r.engine.IsWanted, PriorityQueue: priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = limiter })}
 }
 
 // AddWithOpts implements priorityqueue.PriorityQueue. All other ways to add a lock end here.
@@ -60,17 +60,14 @@ func (q *replicaQueue) AddRateLimited(lock reconcile.Request) {
 
 // onElection looks at all locks that somebody wants, once this replica leads. From then on, it is
 // the one that tells people why they wait.
-func (r *Reconciler) onElection(ctx context.Context, q workQueue) error {
+func (r *Reconciler) onElection(ctx context.Context, q workqueue.TypedRateLimitingInterface[reconcile.Request]) error {
 	go func() {
 		select {
 		case <-r.Elected:
 		case <-ctx.Done():
 			return
 		}
-		r.reader.Told.ForgetAll()
-		for _, lock := range r.reader.Contenders.TellAll() {
-			wake(q, lock)
-		}
+		r.engine.OnElection(q)
 	}()
 	return nil
 }

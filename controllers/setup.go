@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/time/rate"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -25,21 +24,15 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/apply"
+	"github.com/distlock-dev/distlock/controllers/internal/engine"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
-	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/policies"
 	"github.com/distlock-dev/distlock/controllers/internal/sweep"
-	"github.com/distlock-dev/distlock/controllers/internal/tell"
 )
-
-// unwantedInASecond is how many locks that nobody wants are looked at in a second, after the session
-// of their holder has ended.
-const unwantedInASecond = 100
 
 // New returns a Reconciler that has seen nothing yet. It is equivalent to &Reconciler{Clock: clk}.
 func New(clk clock.PassiveClock) *Reconciler {
@@ -50,24 +43,20 @@ func New(clk clock.PassiveClock) *Reconciler {
 
 // initialize creates the internal state on first use, so that a struct literal works like New.
 func (r *Reconciler) initialize() {
-	if r.reader != nil {
+	if r.engine != nil {
 		return
 	}
 	if r.Clock == nil {
 		r.Clock = clock.RealClock{}
 	}
 	r.Cluster = &gather.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
-	r.metrics = metrics.New(r.Clock, r.Leads)
-	r.reader = gather.NewReader(r.Cluster)
-	r.teller = &tell.Teller{Reader: r.reader}
-	r.applier = &apply.Applier{Reader: r.reader, Tell: r.teller, Metrics: r.metrics}
-	r.unwanted = rate.NewLimiter(unwantedInASecond, 1)
+	r.engine = engine.New(r.Cluster)
 }
 
 // Metrics returns the metrics of this process. Register them once.
 func (r *Reconciler) Metrics() prometheus.Collector {
 	r.initialize()
-	return r.metrics
+	return r.engine.Metrics
 }
 
 // CacheOptions returns the cache options for the manager of this Reconciler. Use them for
@@ -80,9 +69,9 @@ func (r *Reconciler) CacheOptions() cache.Options {
 		gated = gated.Add(*marked)
 	}
 	return cache.Options{DefaultTransform: policies.StripOther, ByObject: map[client.Object]cache.ByObject{
-		&batchv1.Job{}:        {Label: gated, Transform: r.queueAndStrip},
-		&corev1.Pod{}:         {Label: gated, Transform: r.queueAndStrip},
-		&v1alpha1.LockClaim{}: {Transform: r.queueAndStrip},
+		&batchv1.Job{}:        {Label: gated, Transform: r.engine.Transform},
+		&corev1.Pod{}:         {Label: gated, Transform: r.engine.Transform},
+		&v1alpha1.LockClaim{}: {Transform: r.engine.Transform},
 	}}
 }
 
@@ -101,18 +90,18 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		return err
 	}
 	recorder := events.NewRecorder(api.EventsV1(), mgr.GetScheme(), r.Clock)
-	if err := errors.Join(mgr.Add(recorder), mgr.Add(deletedBeforeStart{r.reader})); err != nil {
+	if err := errors.Join(mgr.Add(recorder), mgr.Add(deletedBeforeStart{r.engine.Reader})); err != nil {
 		return err
 	}
 	r.Client, r.Live, r.Events, r.Elected = mgr.GetClient(), mgr.GetAPIReader(), recorder, mgr.Elected()
 	r.Cluster.Client = &clientField{r.Client, r}
-	r.reader.Pods = gather.NewPodEnds(ctx, api)
-	r.reader.Hubs = hub.New(ctx, r.HubsDir, r.reader.Identity, r.Leads, r.reader.HeldFrom)
-	r.metrics.Hubs = r.reader.Hubs.Reachable
-	if err := mgr.Add(r.reader.Hubs); err != nil {
+	r.engine.Pods = gather.NewPodEnds(ctx, api)
+	r.engine.Hubs = hub.New(ctx, r.HubsDir, r.engine.Identity, r.Leads, r.engine.HeldFrom)
+	r.engine.Metrics.Hubs = r.engine.Hubs.Reachable
+	if err := mgr.Add(r.engine.Hubs); err != nil {
 		return err
 	}
-	if r.reader.Server, err = gather.NewServerClock(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient()); err != nil {
+	if r.engine.Server, err = gather.NewServerClock(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient()); err != nil {
 		return err
 	}
 	if err := mgr.GetFieldIndexer().IndexField(ctx, &corev1.Pod{}, gather.SucceededIndex, objects.SucceededPodOf); err != nil {
@@ -124,18 +113,18 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 	if r.histories, err = history.AddTo(mgr, r.Clock, r.Leads); err != nil {
 		return err
 	}
-	r.metrics.OnHolds = r.histories.Observe
-	if err := r.metrics.Watch(ctx, mgr); err != nil {
+	r.engine.Metrics.OnHolds = r.histories.Observe
+	if err := r.engine.Metrics.Watch(ctx, mgr); err != nil {
 		return err
 	}
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("distlock").
-		Watches(&v1alpha1.DistLock{}, r.onLocks()). //nolint:contextcheck // it reads the cache
-		Watches(&v1alpha1.LockClaim{}, r.onClaims()).
-		Watches(&batchv1.Job{}, r.onJobs()).
-		Watches(&corev1.Pod{}, r.onPods()).
-		WatchesRawSource(source.Channel(r.reader.Pods.Woken, &handler.EnqueueRequestForObject{})).
-		WatchesRawSource(source.Channel(r.reader.Hubs.Woken, &handler.EnqueueRequestForObject{})).
+		Watches(&v1alpha1.DistLock{}, r.engine.OnLocks()). //nolint:contextcheck // it reads the cache
+		Watches(&v1alpha1.LockClaim{}, r.engine.OnClaims()).
+		Watches(&batchv1.Job{}, r.engine.OnJobs()).
+		Watches(&corev1.Pod{}, r.engine.OnPods()).
+		WatchesRawSource(source.Channel(r.engine.Pods.Woken, &handler.EnqueueRequestForObject{})).
+		WatchesRawSource(source.Channel(r.engine.Hubs.Woken, &handler.EnqueueRequestForObject{})).
 		WatchesRawSource(source.Func(r.onElection)).
 		WithOptions(controller.Options{
 			MaxConcurrentReconciles: 4,
@@ -165,7 +154,7 @@ func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about 
 	if self, ok := about.(*corev1.ObjectReference); ok {
 		namespace = self.Namespace
 	}
-	s, err := sweep.New(ctx, mgr, r.applier, namespace, about)
+	s, err := sweep.New(ctx, mgr, r.engine.Applier, namespace, about)
 	if err != nil {
 		return nil, err
 	}

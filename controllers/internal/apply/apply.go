@@ -256,7 +256,7 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 	answer(effects.Aside, v1alpha1.ReasonWaiting, "waits until all its locks exist, and are free at the same time")
 	answer(effects.Barred, v1alpha1.ReasonLockNotFound, tell.MissingToOthers)
 	answer(effects.NeverFit, v1alpha1.ReasonTooManyPermits, "asks for more permits than the capacity of DistLock "+g.Key.Name)
-	for _, c := range g.Claims {
+	for _, c := range queue.ByUID(g.Claims) {
 		lost := objects.ClaimIsLost(c, g.Lock) || g.State.Missing && c.Status.FencingToken != 0
 		if lost && c.Spec.LeaseDurationSeconds != nil && protocol.WantsSeveral(c.Spec.LockName) {
 			errs = append(errs, a.deleteClaim(ctx, c.Namespace, protocol.ClaimRef(c.Name, c.UID)))

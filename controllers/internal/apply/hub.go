@@ -52,7 +52,7 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 			errs = append(errs, a.claimAtHub(ctx, g, w))
 		}
 	}
-	for uid, c := range g.AtHub.Claims {
+	for uid, c := range queue.ByUID(g.AtHub.Claims) {
 		if w, waits := waiting[uid]; !waits || isUseless(g.Jobs[uid], c) || !protocol.FitsAtHub(c, g.Lock.Spec) || a.isBehind(g, w, e.Why) {
 			errs = append(errs, a.giveUpAtHub(ctx, g, uid, c))
 		}
@@ -192,7 +192,7 @@ func (a *Applier) GiveUpElsewhere(ctx context.Context, g *gather.Facts) (time.Du
 			again, errs = gather.UnwatchedPause, append(errs, client.IgnoreNotFound(err))
 			continue
 		}
-		for _, c := range claims {
+		for _, c := range queue.ByUID(claims) {
 			if live.Spec.Hub != nil && live.Spec.Hub.Name == c.Annotations[v1alpha1.HubAnnotation] {
 				continue
 			}

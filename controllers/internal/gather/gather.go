@@ -160,7 +160,7 @@ func (r *Reader) Gather(ctx context.Context, locks client.Reader, key types.Name
 
 // judgeRenewals finds the claims that have to be renewed, and were not.
 func (r *Reader) judgeRenewals(g *Facts) {
-	for _, c := range g.Claims {
+	for _, c := range queue.ByUID(g.Claims) {
 		if c.Spec.RenewSeconds == nil {
 			continue
 		}

@@ -151,7 +151,7 @@ func (r *Reader) tellHubDone(ctx context.Context, g *Facts, ref *v1alpha1.Object
 // addAtHub makes the requests of those that have a claim at the hub, whatever their place here: the hub
 // may have granted them the lock.
 func (rs *requestMaker) addAtHub(ctx context.Context) error {
-	for uid := range rs.g.AtHub.Claims {
+	for uid := range queue.ByUID(rs.g.AtHub.Claims) {
 		if a, known := rs.Contenders.Find(rs.g.Key, uid); known {
 			if _, err := rs.requestOf(ctx, a); err != nil {
 				return err
@@ -166,7 +166,7 @@ func (rs *requestMaker) addAnswers(ctx context.Context) error {
 	if rs.g.Lock.Spec.Hub == nil || rs.g.State.Missing {
 		return nil
 	}
-	for _, request := range rs.made {
+	for _, request := range queue.ByUID(rs.made) {
 		if request == nil || request.Running || request.Barred {
 			continue
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -12,10 +14,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
-	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 )
 
 // greetEvery is how often a replica looks whether the hub answers. Every third time, the leader renews
@@ -56,11 +58,11 @@ func (h *Hub) Trouble() error {
 }
 
 // askable returns the claims, or why the hub can't be asked for a lock. Then the lock is woken when it can.
-func (h *Hub) askable(lock types.NamespacedName) (cache.Cache, error) {
+func (h *Hub) askable(lock types.NamespacedName) (client.Reader, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	why := h.trouble
-	if why == nil && !h.claims.informer.HasSynced() {
+	if why == nil && !h.claims.synced() {
 		why = ErrNew
 	}
 	if why != nil {
@@ -73,20 +75,7 @@ func (h *Hub) askable(lock types.NamespacedName) (cache.Cache, error) {
 // more often.
 func (h *Hub) greet(ctx context.Context) {
 	for ctx.Err() == nil {
-		asked, cancel := context.WithTimeout(ctx, requestTimeout)
-		err := h.renewLease(asked)
-		cancel()
-		if before := h.Trouble(); err == nil && before != nil && !errors.Is(before, ErrNew) {
-			err = h.watch(ctx) // it was away
-		}
-		synced, waiting := h.note(err)
-		for _, lock := range waiting {
-			h.wake(ctx, lock)
-		}
-		pause := greetEvery
-		if err != nil || !synced {
-			pause = greetAgain
-		}
+		pause := h.Probe(ctx)
 		select {
 		case <-time.After(wait.Jitter(pause, 0.2)):
 		case <-h.silent: // until greet has an answer, nobody here is granted a lock of this hub
@@ -96,14 +85,32 @@ func (h *Hub) greet(ctx context.Context) {
 	}
 }
 
+// Probe checks once whether the hub responds, and returns the time until the next check.
+func (h *Hub) Probe(ctx context.Context) time.Duration {
+	asked, cancel := context.WithTimeout(ctx, requestTimeout)
+	err := h.renewLease(asked)
+	cancel()
+	if before := h.Trouble(); err == nil && before != nil && !errors.Is(before, ErrNew) {
+		err = h.watch(ctx) // it was away
+	}
+	synced, waiting := h.note(err)
+	for _, lock := range waiting {
+		h.wake(ctx, lock)
+	}
+	if err != nil || !synced {
+		return greetAgain
+	}
+	return greetEvery
+}
+
 // note notes whether the hub answers. It returns whether the claims are known, and the locks that can be
 // asked for now.
 func (h *Hub) note(trouble error) (synced bool, waiting []types.NamespacedName) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.setTrouble(trouble)
-	if synced = h.claims.informer.HasSynced(); synced && trouble == nil {
-		waiting = h.asked.UnsortedList()
+	if synced = h.claims.synced(); synced && trouble == nil {
+		waiting = slices.SortedFunc(maps.Keys(h.asked), queue.CompareLocks)
 		h.asked.Clear()
 	}
 	return synced, waiting

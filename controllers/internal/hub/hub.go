@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,18 +10,11 @@ import (
 	"sync"
 	"time"
 
-	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/uuid"
-	toolscache "k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/tools/clientcmd"
-	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -41,7 +35,7 @@ type Hub struct {
 	own        member
 	stop       context.CancelFunc
 	client     client.Client // reads at the hub
-	newCache   func() (cache.Cache, error)
+	startWatch WatchFunc
 	wake       func(context.Context, types.NamespacedName)
 	silent     chan struct{} // receives when a request had no answer
 
@@ -55,9 +49,9 @@ type Hub struct {
 
 // watch is a watch on this cluster's claims at a hub.
 type watch struct {
-	cache.Cache
-	informer cache.Informer
-	stop     context.CancelFunc
+	client.Reader
+	synced func() bool
+	stop   context.CancelFunc
 }
 
 // rest is a pause before a lock is asked for again.
@@ -75,92 +69,18 @@ var errOther = errors.New("another cluster")
 // byLock is the index of claims by the lock that they ask for.
 const byLock = "spec.lockName"
 
-// connect makes a connection. It doesn't wait for the hub.
-func connect(ctx context.Context, name string, kubeconfig []byte, own member, wake func(context.Context, types.NamespacedName)) (*Hub, error) {
-	parsed, err := clientcmd.NewClientConfigFromBytes(kubeconfig)
-	if err != nil {
-		return nil, err
-	}
-	config, err := parsed.ClientConfig()
-	if err != nil {
-		return nil, err
-	}
-	namespace, _, err := parsed.Namespace()
-	if err != nil || namespace == metav1.NamespaceDefault {
-		return nil, errors.Join(err, errors.New("its context must name the namespace of this cluster's LockClaims"))
-	}
-	scheme := runtime.NewScheme()
-	if err := errors.Join(v1alpha1.AddToScheme(scheme), coordinationv1.AddToScheme(scheme)); err != nil {
-		return nil, err
-	}
-	mapper := resources()
-	h := &Hub{
-		Name: name, Namespace: namespace, kubeconfig: kubeconfig, own: own, wake: wake, silent: make(chan struct{}, 1),
-		trouble: ErrNew, asked: sets.New[types.NamespacedName](), rests: map[types.NamespacedName]rest{},
-	}
-	if h.client, err = client.New(config, client.Options{Scheme: scheme, Mapper: mapper}); err != nil {
-		return nil, err
-	}
-	h.newCache = func() (cache.Cache, error) {
-		return cache.New(config, cache.Options{Scheme: scheme, Mapper: mapper, DefaultNamespaces: map[string]cache.Config{namespace: {}}})
-	}
-	ctx, h.stop = context.WithCancel(ctx)
-	if err := h.watch(ctx); err != nil {
-		h.stop()
-		return nil, err
-	}
-	go h.greet(ctx)
-	return h, nil
-}
-
-// resources returns where the objects are that a Hub needs. The usual way is to ask the API server, and a
-// hub may not answer.
-func resources() meta.RESTMapper {
-	mapper := meta.NewDefaultRESTMapper(nil)
-	for kind, resource := range map[schema.GroupVersionKind]string{
-		v1alpha1.GroupVersion.WithKind("LockClaim"):         "lockclaims",
-		v1alpha1.GroupVersion.WithKind("LockClaimList"):     "lockclaims",
-		coordinationv1.SchemeGroupVersion.WithKind("Lease"): "leases",
-	} {
-		r := kind.GroupVersion().WithResource(resource)
-		mapper.AddSpecific(kind, r, r, meta.RESTScopeNamespace)
-	}
-	return mapper
-}
-
-// watch watches the claims, in place of an earlier watch: that one may take long to find out that the hub
-// is back. It wakes a lock when one of its claims changes. It doesn't know which claims are gone, so the locks
-// that somebody here holds are woken when the hub answers.
+// watch replaces the watch on the claims, because the previous one may be slow to notice that the hub
+// is back. Deletions may have been missed, so all held locks are woken when the hub responds.
 func (h *Hub) watch(ctx context.Context) error {
-	claims, err := h.newCache()
-	if err != nil {
-		return err
-	}
-	err = claims.IndexField(ctx, &v1alpha1.LockClaim{}, byLock, func(o client.Object) []string { return []string{o.(*v1alpha1.LockClaim).Spec.LockName} })
-	if err != nil {
-		return err
-	}
-	informer, err := claims.GetInformer(ctx, &v1alpha1.LockClaim{}, cache.BlockUntilSynced(false))
-	if err != nil {
-		return err
-	}
 	ctx, stop := context.WithCancel(ctx)
-	changed := func(o any) {
-		if gone, ok := o.(toolscache.DeletedFinalStateUnknown); ok {
-			o = gone.Obj
-		}
-		if c, ok := o.(*v1alpha1.LockClaim); ok {
-			namespace, name, _ := strings.Cut(c.Spec.LockName, "/")
-			h.wake(ctx, types.NamespacedName{Namespace: namespace, Name: name})
-		}
-	}
-	if _, err := informer.AddEventHandler(toolscache.ResourceEventHandlerFuncs{
-		AddFunc: changed, UpdateFunc: func(_, now any) { changed(now) }, DeleteFunc: changed,
-	}); err != nil {
+	claims, synced, err := h.startWatch(ctx, func(before, after *v1alpha1.LockClaim) {
+		namespace, name, _ := strings.Cut(cmp.Or(after, before).Spec.LockName, "/")
+		h.wake(ctx, types.NamespacedName{Namespace: namespace, Name: name})
+	})
+	if err != nil {
 		stop()
 		return err
 	}
-	go func() { _ = claims.Start(ctx) }() // it only ends with ctx
 	held := h.own.held(ctx, h.Name)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -168,7 +88,7 @@ func (h *Hub) watch(ctx context.Context) error {
 	if h.claims.stop != nil {
 		h.claims.stop()
 	}
-	h.claims = watch{claims, informer, stop}
+	h.claims = watch{claims, synced, stop}
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -105,8 +106,11 @@ func (h *Hubs) Others(but string) []*Hub {
 func (h *Hubs) Of(name string) (*Hub, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	kubeconfig, err := os.ReadFile(filepath.Join(h.dir, filepath.Base(name)))
 	now := h.hubs[name]
+	if now != nil && now.kubeconfig == nil { // see Attach
+		return now, nil
+	}
+	kubeconfig, err := os.ReadFile(filepath.Join(h.dir, filepath.Base(name)))
 	if now != nil && bytes.Equal(now.kubeconfig, kubeconfig) {
 		return now, nil
 	}
@@ -120,12 +124,49 @@ func (h *Hubs) Of(name string) (*Hub, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the kubeconfig of hub %s: %w", name, err)
 	}
-	next, err := connect(h.ctx, name, kubeconfig, h.own, h.wake)
+	next, err := h.connect(name, kubeconfig)
 	if err != nil {
 		return nil, fmt.Errorf("the kubeconfig of hub %s: %w", name, err)
 	}
 	h.hubs[name] = next
 	return next, nil
+}
+
+// connect starts watching and probing a hub. It doesn't wait for a response.
+func (h *Hubs) connect(name string, kubeconfig []byte) (*Hub, error) {
+	c, err := dial(kubeconfig)
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(h.ctx)
+	next := h.newHub(name, c, h.wake)
+	next.kubeconfig, next.stop = kubeconfig, stop
+	if err := next.watch(ctx); err != nil {
+		stop()
+		return nil, err
+	}
+	go next.greet(ctx)
+	return next, nil
+}
+
+// Attach adds a hub that has no kubeconfig, and starts no goroutine. The caller must call Probe
+// periodically. The hub calls wake instead of sending to Woken.
+func (h *Hubs) Attach(name string, c Connection, wake func(context.Context, types.NamespacedName)) (*Hub, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	next := h.newHub(name, c, wake)
+	if err := next.watch(h.ctx); err != nil {
+		return nil, err
+	}
+	h.hubs[name] = next
+	return next, nil
+}
+
+func (h *Hubs) newHub(name string, c Connection, wake func(context.Context, types.NamespacedName)) *Hub {
+	return &Hub{
+		Name: name, Namespace: c.Namespace, client: c.Client, startWatch: c.Watch, own: h.own, wake: wake, silent: make(chan struct{}, 1),
+		trouble: ErrNew, asked: sets.New[types.NamespacedName](), rests: map[types.NamespacedName]rest{},
+	}
 }
 
 // Reachable returns for each hub that is in use whether it answers.

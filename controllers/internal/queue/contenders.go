@@ -152,7 +152,7 @@ func (s *Contenders) TellAll() []types.NamespacedName {
 			l.store(next)
 		}
 	}
-	return slices.Collect(maps.Keys(s.locks))
+	return slices.SortedFunc(maps.Keys(s.locks), CompareLocks)
 }
 
 // Remove removes a Job or claim.
@@ -225,6 +225,7 @@ func (s *Contenders) NeedingCheck(lock types.NamespacedName) []Contender {
 	for uid := range l.needCheck {
 		out = append(out, *l.byUID[uid])
 	}
+	slices.SortFunc(out, func(a, b Contender) int { return a.before(&b) })
 	return out
 }
 
@@ -306,6 +307,7 @@ func (s *Contenders) Locks(namespace string, wanted func(name string) bool) []ty
 			found = append(found, lock)
 		}
 	}
+	slices.SortFunc(found, CompareLocks)
 	return found
 }
 

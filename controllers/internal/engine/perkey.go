@@ -1,4 +1,4 @@
-package controllers
+package engine
 
 import (
 	"context"
@@ -22,7 +22,7 @@ const keepUnused = time.Hour
 // makeLock makes a lock for a key if somebody wants it. Then it fails with ErrChanged, because
 // the lock has to be read. If the API server refuses the lock, for example because of a quota,
 // those who want it are told, and it is tried again soon.
-func (r *Reconciler) makeLock(ctx context.Context, g *gather.Facts) error {
+func (r *Engine) makeLock(ctx context.Context, g *gather.Facts) error {
 	if g.Make == nil {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (r *Reconciler) makeLock(ctx context.Context, g *gather.Facts) error {
 // removeUnused removes a lock that was made for a key, when nobody has used it for keepUnused.
 // If somebody uses it meanwhile, it has changed, and the deletion is refused. It returns how
 // long until it has to look again.
-func (r *Reconciler) removeUnused(ctx context.Context, g *gather.Facts) (time.Duration, error) {
+func (r *Engine) removeUnused(ctx context.Context, g *gather.Facts) (time.Duration, error) {
 	parent := protocol.MadeFor(g.Lock)
 	if parent == nil || g.State.Missing {
 		return 0, nil
@@ -54,7 +54,7 @@ func (r *Reconciler) removeUnused(ctx context.Context, g *gather.Facts) (time.Du
 	if err != nil {
 		return 0, err
 	}
-	unused := r.reader.Seen.UnusedFor(g.Lock.UID, !state.IsIdle() || r.reader.IsWanted(g.Key))
+	unused := r.Seen.UnusedFor(g.Lock.UID, !state.IsIdle() || r.IsWanted(g.Key))
 	if unused < keepUnused {
 		return keepUnused - unused, nil
 	}
@@ -74,7 +74,7 @@ func (r *Reconciler) removeUnused(ctx context.Context, g *gather.Facts) (time.Du
 
 // keepToken notes a raised token in the parent of a lock before the lock is removed. The next
 // lock of that name begins above it (see protocol.LockForKey).
-func (r *Reconciler) keepToken(ctx context.Context, parent types.NamespacedName, token int64) error {
+func (r *Engine) keepToken(ctx context.Context, parent types.NamespacedName, token int64) error {
 	if token == 0 {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package controllers
+package engine
 
 import (
 	"testing"
@@ -10,25 +10,26 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/gather"
 )
 
 // After a conflict, the controller reads the lock at the API server. The watch shows the
 // earlier versions only after that.
 func TestWhatWasSeenOfAHoldIsKeptWhenTheWatchShowsAnOlderVersion(t *testing.T) {
 	c := clocktesting.NewFakePassiveClock(time.Now())
-	r := New(c)
+	r := New(&gather.Cluster{Clock: c})
 	free, held := &v1alpha1.DistLock{}, &v1alpha1.DistLock{}
 	free.UID, free.ResourceVersion = "lock", "11"
 	held.UID, held.ResourceVersion = "lock", "12"
 	held.Status.Holders = []v1alpha1.Hold{{Owner: "a", FencingToken: 11}}
-	r.reader.Observe(held)
+	r.Observe(held)
 	c.SetTime(c.Now().Add(time.Minute))
 	q := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[reconcile.Request]())
 	defer q.ShutDown()
 	for _, l := range []*v1alpha1.DistLock{free, held} {
-		r.onLocks().Update(t.Context(), event.UpdateEvent{ObjectOld: free, ObjectNew: l}, q)
+		r.OnLocks().Update(t.Context(), event.UpdateEvent{ObjectOld: free, ObjectNew: l}, q)
 	}
-	if _, d := r.reader.Seen.HoldAge("lock", "a"); d != time.Minute {
+	if _, d := r.Seen.HoldAge("lock", "a"); d != time.Minute {
 		t.Errorf("seen for %v, want a minute", d)
 	}
 }

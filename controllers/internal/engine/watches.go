@@ -1,4 +1,4 @@
-package controllers
+package engine
 
 import (
 	"context"
@@ -47,10 +47,11 @@ func watchOf[T client.Object](onChange func(q workQueue, before, now T), onDelet
 
 func wake(q workQueue, lock types.NamespacedName) { q.Add(reconcile.Request{NamespacedName: lock}) }
 
-func (r *Reconciler) onLocks() handler.EventHandler {
+// OnLocks returns the handler for DistLock events.
+func (r *Engine) OnLocks() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *v1alpha1.DistLock) {
-		if !r.reader.Seen.IsOld(now) { // an old version comes after a live read that showed a newer one
-			r.reader.Observe(now)
+		if !r.Seen.IsOld(now) { // an old version comes after a live read that showed a newer one
+			r.Observe(now)
 		}
 		wake(q, client.ObjectKeyFromObject(now))
 		if now.Spec.PerKey && (before == nil || !before.Spec.PerKey) {
@@ -61,8 +62,8 @@ func (r *Reconciler) onLocks() handler.EventHandler {
 			r.wakeThoseInSession(q, now)
 		}
 	}, func(q workQueue, last *v1alpha1.DistLock, _ bool) {
-		r.reader.Seen.ForgetLock(last.UID)
-		r.reader.Told.Forget(last.UID)
+		r.Seen.ForgetLock(last.UID)
+		r.Told.Forget(last.UID)
 		wake(q, client.ObjectKeyFromObject(last))
 		r.wakeWantedTogether(q, last)
 		r.wakeThoseInSession(q, last)
@@ -72,7 +73,7 @@ func (r *Reconciler) onLocks() handler.EventHandler {
 // wakeThoseInSession wakes the locks whose holds end because a lock was a session, and is not held
 // any more. There may be thousands of them. So those that nobody wants come one after the other, and
 // hold up no other lock.
-func (r *Reconciler) wakeThoseInSession(q workQueue, session *v1alpha1.DistLock) {
+func (r *Engine) wakeThoseInSession(q workQueue, session *v1alpha1.DistLock) {
 	var bound v1alpha1.DistLockList
 	err := r.Client.List(context.Background(), &bound, client.InNamespace(session.Namespace), client.UnsafeDisableDeepCopy,
 		client.MatchingFields{gather.SessionIndex: string(session.UID)}, client.DisableReadYourWritesConsistency)
@@ -81,7 +82,7 @@ func (r *Reconciler) wakeThoseInSession(q workQueue, session *v1alpha1.DistLock)
 	}
 	for i := range bound.Items {
 		lock := client.ObjectKeyFromObject(&bound.Items[i])
-		if r.reader.IsWanted(lock) {
+		if r.IsWanted(lock) {
 			wake(q, lock)
 		} else {
 			q.AddAfter(reconcile.Request{NamespacedName: lock}, r.unwanted.Reserve().Delay())
@@ -91,8 +92,8 @@ func (r *Reconciler) wakeThoseInSession(q workQueue, session *v1alpha1.DistLock)
 
 // wakeWantedTogether wakes the locks that somebody wants together with this one. It may be their
 // turn now, or somebody has got this one and joins the queue of another.
-func (r *Reconciler) wakeWantedTogether(q workQueue, lock *v1alpha1.DistLock) {
-	for _, a := range r.reader.Contenders.Aside(client.ObjectKeyFromObject(lock), gather.MaxAside) {
+func (r *Engine) wakeWantedTogether(q workQueue, lock *v1alpha1.DistLock) {
+	for _, a := range r.Contenders.Aside(client.ObjectKeyFromObject(lock), gather.MaxAside) {
 		for _, name := range protocol.LockNames(a.Several) {
 			wake(q, types.NamespacedName{Namespace: lock.Namespace, Name: name})
 		}
@@ -100,47 +101,49 @@ func (r *Reconciler) wakeWantedTogether(q workQueue, lock *v1alpha1.DistLock) {
 }
 
 // wakeThoseForKeys wakes the locks for keys of a lock that somebody wants. They can be made now.
-func (r *Reconciler) wakeThoseForKeys(q workQueue, parent *v1alpha1.DistLock) {
+func (r *Engine) wakeThoseForKeys(q workQueue, parent *v1alpha1.DistLock) {
 	isForKey := func(name string) bool { return protocol.ParentOf(name) == parent.Name }
-	for _, lock := range r.reader.Contenders.Locks(parent.Namespace, isForKey) {
+	for _, lock := range r.Contenders.Locks(parent.Namespace, isForKey) {
 		wake(q, lock)
 	}
 }
 
-// The caches call queueAndStrip for each object before they store it. It removes what the
+// Transform must see each Job, pod and claim before it is cached. It removes what the
 // controller doesn't read, and notes who asks for which lock.
-func (r *Reconciler) queueAndStrip(obj any) (any, error) {
+func (r *Engine) Transform(obj any) (any, error) {
 	objects.Strip(obj)
 	switch o := obj.(type) {
 	case *batchv1.Job:
 		for _, lock := range objects.LocksOf(o) {
-			r.reader.Contenders.Update(lock, objects.ContenderOfJob(o))
+			r.Contenders.Update(lock, objects.ContenderOfJob(o))
 		}
 	case *v1alpha1.LockClaim:
 		for _, lock := range objects.LocksOfClaim(o) {
-			r.reader.Contenders.Update(lock, objects.ContenderOfClaim(o))
+			r.Contenders.Update(lock, objects.ContenderOfClaim(o))
 		}
 	}
 	return obj, nil
 }
 
-func (r *Reconciler) onClaims() handler.EventHandler {
+// OnClaims returns the handler for LockClaim events.
+func (r *Engine) OnClaims() handler.EventHandler {
 	return watchOf(func(q workQueue, _, now *v1alpha1.LockClaim) {
 		if now.Spec.RenewSeconds != nil {
-			r.reader.Seen.UnrenewedFor(now)
+			r.Seen.UnrenewedFor(now)
 		}
 		wakeAll(q, objects.LocksOfClaim(now))
 	}, func(q workQueue, last *v1alpha1.LockClaim, _ bool) {
 		for _, lock := range objects.LocksOfClaim(last) {
-			r.reader.Contenders.Remove(lock, last.UID)
+			r.Contenders.Remove(lock, last.UID)
 		}
-		r.reader.Seen.ForgetJob(last.UID)
-		r.reader.Told.Forget(last.UID)
+		r.Seen.ForgetJob(last.UID)
+		r.Told.Forget(last.UID)
 		wakeAll(q, objects.LocksOfClaim(last))
 	})
 }
 
-func (r *Reconciler) onJobs() handler.EventHandler {
+// OnJobs returns the handler for Job events.
+func (r *Engine) OnJobs() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *batchv1.Job) {
 		f := objects.FactsOf(now)
 		if before != nil {
@@ -150,12 +153,12 @@ func (r *Reconciler) onJobs() handler.EventHandler {
 			}
 			if was.Lock != f.Lock {
 				for _, lock := range objects.LocksOf(before) {
-					r.reader.Contenders.Remove(lock, before.UID)
+					r.Contenders.Remove(lock, before.UID)
 				}
 				wakeAll(q, objects.LocksOf(before))
 			}
 		}
-		r.reader.Seen.ObserveJob(now.UID, f)
+		r.Seen.ObserveJob(now.UID, f)
 		wakeAll(q, objects.LocksOf(now))
 	}, func(q workQueue, last *batchv1.Job, known bool) {
 		var f objects.JobFacts
@@ -164,10 +167,10 @@ func (r *Reconciler) onJobs() handler.EventHandler {
 		}
 		podsLeft := false
 		for _, lock := range objects.LocksOf(last) {
-			podsLeft = r.reader.Contenders.ObjectDeleted(lock, last.UID) || podsLeft
+			podsLeft = r.Contenders.ObjectDeleted(lock, last.UID) || podsLeft
 		}
-		r.reader.Seen.JobDeleted(last.UID, f, podsLeft)
-		r.reader.Told.Forget(last.UID)
+		r.Seen.JobDeleted(last.UID, f, podsLeft)
+		r.Told.Forget(last.UID)
 		wakeAll(q, objects.LocksOf(last))
 	})
 }
@@ -178,12 +181,18 @@ func wakeAll(q workQueue, locks []types.NamespacedName) {
 	}
 }
 
-// onPods wakes the lock that a pod names when the pod has ended or is gone. The watch may
+// OnPods wakes the lock that a pod names when the pod has ended or is gone. The watch may
 // show a pod for the first time when it has ended already.
-func (r *Reconciler) onPods() handler.EventHandler {
+func (r *Engine) OnPods() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *corev1.Pod) {
 		if objects.Terminal(now) && (before == nil || !objects.Terminal(before)) {
 			wakeAll(q, objects.LocksOf(now))
 		}
 	}, func(q workQueue, last *corev1.Pod, _ bool) { wakeAll(q, objects.LocksOf(last)) })
+}
+
+// OnElection wakes every requested lock when this replica becomes the leader, which reports to waiters.
+func (r *Engine) OnElection(q workQueue) {
+	r.Told.ForgetAll()
+	wakeAll(q, r.Contenders.TellAll())
 }

@@ -1,0 +1,144 @@
+// Package engine is the part of the controller that needs no manager: the reconcile loop and the
+// watch handlers. Package controllers connects it to a cluster, and the simulation to a model of one.
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/time/rate"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/controllers/internal/apply"
+	"github.com/distlock-dev/distlock/controllers/internal/gather"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
+	"github.com/distlock-dev/distlock/controllers/internal/tell"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// unwantedInASecond is how many locks that nobody wants are looked at in a second, after the session
+// of their holder has ended.
+const unwantedInASecond = 100
+
+// Engine reconciles locks for one replica. It is safe for concurrent use for different locks.
+type Engine struct {
+	*gather.Reader
+	Applier *apply.Applier
+	Metrics *metrics.Collector
+	// Backoff blocks for at least d before a conflicting write is retried. By default it adds jitter.
+	Backoff func(d time.Duration)
+
+	teller   *tell.Teller
+	unwanted *rate.Limiter // for locks without waiters whose session has ended
+}
+
+// New returns an Engine that has seen nothing yet. Set Pods, Server and Hubs before using it.
+func New(cluster *gather.Cluster) *Engine {
+	reader, collector := gather.NewReader(cluster), metrics.New(cluster.Clock, cluster.Leads)
+	teller := &tell.Teller{Reader: reader}
+	return &Engine{
+		Reader: reader, Metrics: collector, teller: teller,
+		Applier:  &apply.Applier{Reader: reader, Tell: teller, Metrics: collector},
+		Backoff:  func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
+		unwanted: rate.NewLimiter(unwantedInASecond, 1),
+	}
+}
+
+// Reconcile serves one lock. It returns the time until the next deadline, or zero if there is none.
+func (r *Engine) Reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
+	g, effects, err := r.decide(ctx, r.Client, key)
+	for retries := afterConflict; mustDecideAgain(err) && retries.Steps > 0; {
+		r.Backoff(retries.Step())
+		g, effects, err = r.decide(ctx, r.Live, key) // after a conflict the cache may lag
+	}
+	if err != nil {
+		return 0, err
+	}
+	elsewhere, err := r.Applier.GiveUpElsewhere(ctx, &g)
+	if err != nil {
+		log.FromContext(ctx).Error(err, "can't give up what this cluster had at a hub; trying again soon")
+		elsewhere = gather.UnwatchedPause
+	}
+	if g.Lock == nil {
+		r.Pods.Follow(g.Key, nil) //nolint:contextcheck // it starts nothing
+		return elsewhere, nil
+	}
+	retryAfter, err := r.act(ctx, &g, effects)
+	if err != nil {
+		return 0, err
+	}
+	unused, err := r.removeUnused(ctx, &g)
+	return protocol.Soonest(effects.Next, g.LookAgainIn, retryAfter, unused, elsewhere), err
+}
+
+// decide reads a lock from the given reader, decides, and stores the decision.
+func (r *Engine) decide(ctx context.Context, locks client.Reader, key types.NamespacedName) (gather.Facts, protocol.Effects, error) {
+	g, err := r.Gather(ctx, locks, key)
+	if err != nil || g.Lock == nil {
+		return g, protocol.Effects{}, err
+	}
+	if err := r.makeLock(ctx, &g); err != nil {
+		return g, protocol.Effects{}, err
+	}
+	next, effects := protocol.Decide(g.State, g.Observed, r.Clock.Now())
+	r.Metrics.NoteRevocations(g.Lock, effects.Revoked, g.Observed.Holds)
+	err = r.Metrics.CountConflict(r.write(ctx, &g, next))
+	return g, effects, err
+}
+
+// act applies a stored decision to Jobs and claims, and reports it. It returns when to retry.
+func (r *Engine) act(ctx context.Context, g *gather.Facts, effects protocol.Effects) (time.Duration, error) {
+	tell.LogDecisions(ctx, g.Key, effects)
+	if r.Leads() { // only the leader reports obstacles
+		g.Obstacle = r.FindObstacle(ctx, g, effects)
+	}
+	r.Metrics.RecordDecision(metrics.Decision{
+		Lock: g.Lock, Effects: effects, MoreWaiting: g.Observed.MoreWaiting, WaitingFor: g.Obstacle.Reason,
+		JobExists: func(uid types.UID) bool { return g.Jobs[uid] != nil },
+	})
+	r.FollowPods(g, effects) //nolint:contextcheck // the watches outlive this reconcile
+	retryAfter, err := r.Applier.Apply(ctx, *g, effects)
+	if untold := r.teller.Tell(ctx, *g, effects); untold != nil { // this must not delay a deadline
+		log.FromContext(ctx).Error(untold, "can't tell the Jobs that wait why they wait; trying again soon")
+		retryAfter = protocol.Soonest(retryAfter, gather.UnwatchedPause)
+	}
+	return retryAfter, err
+}
+
+// afterConflict has the pauses before a lock is read and decided again, because somebody
+// else has written it first. A busy lock may change hands every few milliseconds. Then only
+// one write in several gets through. One must get through before the stored queue runs
+// empty, since only the controller refills it.
+var afterConflict = wait.Backoff{Steps: 9, Duration: 2 * time.Millisecond, Factor: 1.5}
+
+func mustDecideAgain(err error) bool {
+	return apierrors.IsConflict(err) || errors.Is(err, gather.ErrChanged)
+}
+
+// write stores the decided status, unless it is stored already. The write fails if the lock
+// has changed since it was read (rule: one way to write). Afterwards, g.Lock is the stored
+// lock.
+func (r *Engine) write(ctx context.Context, g *gather.Facts, next protocol.State) error {
+	if !next.Differs(g.State) {
+		return nil
+	}
+	lock := g.Lock.DeepCopy()
+	lock.Status = next.Status
+	if err := r.Client.Status().Update(ctx, lock); err != nil {
+		if apierrors.IsConflict(err) {
+			return err // as it is, for the retry
+		}
+		if apierrors.IsInvalid(err) {
+			err = protocol.WhyInvalid(next.Status, err)
+		}
+		return fmt.Errorf("writing the status of DistLock %s: %w", g.Key, err)
+	}
+	g.Lock, g.Written = lock, true
+	return nil
+}
