@@ -1,0 +1,12 @@
+// Package simulation tests the controller by deterministic simulation. It contains only tests.
+//
+// Two replicas of the real engine per cluster run against in-memory API servers, in virtual time,
+// one coroutine at a time. A seed determines the configuration, the workload, every latency and
+// every fault, so a failure replays exactly:
+//
+//	go test ./controllers/internal/simulation -run TestRandomSchedules -seeds 10000 -v
+//	go test ./controllers/internal/simulation -run TestRandomSchedules -first-seed 42 -seeds 1 -trace-lines 500
+//
+// The Job controller, the kubelet and users are models. Programs use internal/protocol, but not
+// package lock. Admission policies, sessions, quorum locks and clock skew are not simulated.
+package simulation

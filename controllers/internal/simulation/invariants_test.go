@@ -1,0 +1,184 @@
+package simulation
+
+import (
+	"cmp"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// The safety checks observe the work itself, across clusters, and never a lock's status.
+
+// run is a period in which a pod, script or program works under its locks.
+type run struct {
+	*request
+	token     int64
+	slots     []string
+	until     time.Duration
+	succeeded bool
+}
+
+type specVersion struct {
+	spec
+	since time.Duration
+}
+
+// recordSpec tracks the spec that decides on capacity, which for a hub lock is the hub's.
+func (w *world) recordSpec(l *v1alpha1.DistLock) {
+	history := w.specs[l.Name]
+	if l.Spec.Hub == nil && (len(history) == 0 || !reflect.DeepEqual(history[len(history)-1].spec, l.Spec)) {
+		w.specs[l.Name] = append(history, specVersion{l.Spec, w.now})
+	}
+}
+
+// specsSince returns every spec that a lock has had since a given time.
+func (w *world) specsSince(lock string, since time.Duration) (specs []spec) {
+	for _, v := range slices.Backward(w.specs[lock]) {
+		if specs = append(specs, v.spec); v.since < since {
+			break
+		}
+	}
+	return specs
+}
+
+// capacitySince returns a lock's greatest capacity since a given time, and whether it always had one.
+func (w *world) capacitySince(lock string, since time.Duration) (greatest int32, always bool) {
+	always = true
+	for _, s := range w.specsSince(lock, since) {
+		greatest, always = max(greatest, ptr.Deref(s.Permits(), 0)), always && s.Permits() != nil
+	}
+	return greatest, always
+}
+
+func (r *request) uses(lock string) bool { return slices.Contains(strings.Split(r.locks, ","), lock) }
+
+func (r *request) sameWork(other *request) bool {
+	return r.once != "" && r.once == other.once && r.tick == other.tick && r.locks == other.locks
+}
+
+func (w *world) isExclusive(r *request, lock string) bool {
+	capacity, _ := w.capacitySince(lock, r.created)
+	return r.mode == v1alpha1.Exclusive || r.mode == "" && (r.once != "" || capacity == 0)
+}
+
+func (w *world) begin(r *request, token int64, slots string) *run {
+	w.logf("%s BEGINS with token %d %s", r.name, token, slots)
+	next := &run{request: r, token: token, slots: strings.FieldsFunc(slots, func(c rune) bool { return c == ',' }), until: math.MaxInt64}
+	for lock := range strings.SplitSeq(r.locks, ",") {
+		running := []*run{next}
+		for _, earlier := range w.runs {
+			if earlier.uses(lock) {
+				w.checkPair(lock, earlier, next)
+				if earlier.until > w.now {
+					running = append(running, earlier)
+				}
+			}
+		}
+		w.checkCapacity(lock, running)
+		w.checkSlots(lock, next)
+	}
+	w.runs, r.runs = append(w.runs, next), append(r.runs, next)
+	return next
+}
+
+func (w *world) end(r *run) {
+	w.logf("%s ENDS", r.name)
+	r.until = min(r.until, w.now)
+}
+
+func (w *world) finish(r *request, outcome string) {
+	r.outcome = outcome
+	if outcome == v1alpha1.ReasonAlreadyDone && !slices.ContainsFunc(w.runs, func(earlier *run) bool { return earlier.sameWork(r) }) {
+		w.failf("run-once: %s was skipped, but its work never ran", r.name)
+	}
+}
+
+func (w *world) checkPair(lock string, earlier, next *run) {
+	overlap, exclusive := earlier.until > w.now, w.isExclusive(earlier.request, lock) || w.isExclusive(next.request, lock)
+	switch {
+	case overlap && exclusive:
+		w.failf("exclusion: %s and %s both run under %s", earlier.name, next.name, lock)
+	case exclusive && next.token <= earlier.token:
+		w.failf("fencing: %s has token %d on %s after %s had %d", next.name, next.token, lock, earlier.name, earlier.token)
+	case next.sameWork(earlier.request) && (overlap || earlier.succeeded):
+		w.failf("run-once: %s repeats the work of %s", next.name, earlier.name)
+	case overlap && slices.ContainsFunc(next.slots, func(s string) bool { return slices.Contains(earlier.slots, s) }):
+		w.failf("slots: %s has %v while %s has %v", next.name, next.slots, earlier.name, earlier.slots)
+	}
+}
+
+// checkCapacity allows for spec edits: explicit readers are unlimited while there is no capacity,
+// and a request without a mode then counts as one.
+func (w *world) checkCapacity(lock string, running []*run) {
+	oldest := slices.MinFunc(running, func(a, b *run) int { return cmp.Compare(a.created, b.created) })
+	capacity, always := w.capacitySince(lock, oldest.created)
+	var used int32
+	for _, r := range running {
+		if always || r.mode == "" {
+			used += max(r.permits, 1)
+		}
+	}
+	if len(running) > 1 && used > capacity {
+		w.failf("capacity: %d permits of %s are in use, but it has %d", used, lock, capacity)
+	}
+}
+
+// checkSlots relies on slot names that begin with the first letter of their lock.
+func (w *world) checkSlots(lock string, r *run) {
+	want := len(w.specsSince(lock, w.now)[0].Slots)
+	if want > 0 && !w.isExclusive(r.request, lock) {
+		want = int(max(r.permits, 1))
+	}
+	if got := slices.DeleteFunc(slices.Clone(r.slots), func(s string) bool { return s[0] != lock[0] }); len(got) != want {
+		w.failf("slots: %s has %v of %s, want %d", r.name, got, lock, want)
+	}
+}
+
+// settle stops all faults. Every request must then end, writes must stop, a forced reconcile must
+// change nothing, and no hold, waiter or claim may remain.
+func (w *world) settle() {
+	w.delayRate, w.lossRate, w.extraDelay = 0, 0, nil
+	w.startControllers()
+	deadline := w.now + 30*time.Minute
+	for _, r := range w.requests {
+		if !w.runUntil(deadline-w.now, r.ended) {
+			w.failf("progress: %s never ends", r.name)
+		}
+	}
+	for before := -1; before != w.writes && w.failure == ""; w.runFor(90 * time.Second) {
+		if before = w.writes; w.now > deadline {
+			w.failf("write loop: writes continue after all requests have ended")
+		}
+	}
+	before := w.writes
+	for _, c := range w.clusters() {
+		c.checkNothingRemains()
+		for _, r := range c.liveReplicas() {
+			for _, l := range c.list("DistLock") {
+				r.Add(reconcile.Request{NamespacedName: client.ObjectKeyFromObject(l)})
+			}
+		}
+	}
+	if w.runFor(5 * time.Second); w.writes != before {
+		w.failf("lost wake-up: a forced reconcile caused a write")
+	}
+}
+
+func (c *cluster) checkNothingRemains() {
+	for _, o := range c.list("LockClaim") {
+		c.world.failf("leftover: %s in %s", describe(change{object: o}), c.name)
+	}
+	for _, o := range c.list("DistLock") {
+		if s := o.(*v1alpha1.DistLock).Status; len(s.Holders) > 0 || len(s.Queue) > 0 || s.Waiting > 0 || s.ClosedSeconds > 0 {
+			c.world.failf("leftover: %s in %s, waiting=%d", describe(change{object: o}), c.name, s.Waiting)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"reflect"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+)
+
+// connection is one process's client for one API server. Sending a request, executing it and
+// delivering the response are separate steps, and a request outlives its sender's crash or timeout.
+type connection struct {
+	client.Client // nil: the controller calls only the methods below
+	cluster       *cluster
+	process       *process
+	informers     map[string]*informer // by kind; nil for a client without a cache
+}
+
+var errConnection = errors.New("connection reset")
+
+// latency returns the duration of one network hop.
+func (w *world) latency() time.Duration {
+	if w.chance(w.delayRate) {
+		return w.upTo(pick(w, 100*time.Millisecond, time.Second, 8*time.Second))
+	}
+	return w.upTo(3 * time.Millisecond)
+}
+
+// call executes a request at the server. written is nil for a read.
+func (c *connection) call(ctx context.Context, written client.Object, execute func() error) error {
+	w, result := c.cluster.world, errConnection
+	arrival := w.latency()
+	if w.extraDelay != nil {
+		arrival += w.extraDelay(c, written)
+	}
+	if !w.chance(w.lossRate) {
+		w.after(arrival, nil, func() { result = execute() })
+	}
+	total := arrival + w.latency()
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < total {
+		w.sleep(time.Until(deadline))
+		return context.DeadlineExceeded
+	}
+	if w.sleep(total); w.chance(w.lossRate) {
+		return errConnection
+	}
+	return result
+}
+
+func copyInto(to, from client.Object) {
+	reflect.ValueOf(to).Elem().Set(reflect.ValueOf(clone(from)).Elem())
+}
+
+func (c *connection) write(ctx context.Context, o client.Object, execute func(sent client.Object) (client.Object, error)) error {
+	sent, stored := clone(o), o
+	if err := c.call(ctx, sent, func() (err error) { stored, err = execute(sent); return err }); err != nil {
+		return err
+	}
+	if i := c.informers[kindOf(o)]; i != nil {
+		i.ownWrites[client.ObjectKeyFromObject(o)] = objects.VersionOf(stored)
+	}
+	copyInto(o, stored)
+	return nil
+}
+
+func (c *connection) Get(ctx context.Context, key client.ObjectKey, o client.Object, _ ...client.GetOption) (err error) {
+	var stored client.Object
+	if i := c.informers[kindOf(o)]; i != nil {
+		stored, err = i.read(ctx, key, o)
+	} else {
+		err = c.call(ctx, nil, func() (err error) { stored, err = c.cluster.get(key, o); return err })
+	}
+	if err == nil {
+		copyInto(o, stored)
+	}
+	return err
+}
+
+func (c *connection) List(ctx context.Context, list client.ObjectList, opts ...client.ListOption) error {
+	kind := kindOf(list)
+	if kind == "Event" {
+		return nil // events aren't stored, and client-go's pager lists them from another goroutine
+	}
+	var found []client.Object
+	if i := c.informers[kind]; i != nil {
+		found = i.cache.list(kind, opts...)
+	} else if err := c.call(ctx, nil, func() error { found = c.cluster.list(kind, opts...); return nil }); err != nil {
+		return err
+	}
+	items := make([]runtime.Object, len(found))
+	for i, o := range found {
+		items[i] = clone(o)
+	}
+	return meta.SetList(list, items)
+}
+
+func (c *connection) Create(ctx context.Context, o client.Object, _ ...client.CreateOption) error {
+	return c.write(ctx, o, func(o client.Object) (client.Object, error) { return c.cluster.create(c.process.name, o) })
+}
+
+func (c *connection) Update(ctx context.Context, o client.Object, _ ...client.UpdateOption) error {
+	return c.write(ctx, o, func(o client.Object) (client.Object, error) { return c.cluster.update(c.process.name, o, false) })
+}
+
+func (c *connection) Patch(ctx context.Context, o client.Object, p client.Patch, _ ...client.PatchOption) error {
+	return c.write(ctx, o, func(o client.Object) (client.Object, error) { return c.cluster.patch(c.process.name, o, p, false) })
+}
+
+func (c *connection) Delete(ctx context.Context, o client.Object, opts ...client.DeleteOption) error {
+	sent := clone(o)
+	return c.call(ctx, sent, func() error { _, err := c.cluster.delete(c.process.name, sent, opts...); return err })
+}
+
+func (c *connection) Status() client.SubResourceWriter { return statusWriter{c: c} }
+
+type statusWriter struct {
+	client.SubResourceWriter
+	c *connection
+}
+
+func (s statusWriter) Update(ctx context.Context, o client.Object, _ ...client.SubResourceUpdateOption) error {
+	return s.c.write(ctx, o, func(o client.Object) (client.Object, error) {
+		stored, err := s.c.cluster.update(s.c.process.name, o, true)
+		if apierrors.IsInvalid(err) {
+			s.c.cluster.world.failf("validation: %s sent an invalid status: %v", s.c.process.name, err)
+		}
+		return stored, err
+	})
+}
+
+func (s statusWriter) Patch(ctx context.Context, o client.Object, p client.Patch, _ ...client.SubResourcePatchOption) error {
+	return s.c.write(ctx, o, func(o client.Object) (client.Object, error) { return s.c.cluster.patch(s.c.process.name, o, p, true) })
+}
+
+// RoundTrip serves the request for the API server's time.
+func (c *connection) RoundTrip(r *http.Request) (*http.Response, error) {
+	header := http.Header{}
+	if err := c.call(r.Context(), nil, func() error { header.Set("Date", time.Now().UTC().Format(http.TimeFormat)); return nil }); err != nil {
+		return nil, err
+	}
+	return &http.Response{StatusCode: http.StatusOK, Header: header, Body: http.NoBody}, nil
+}

@@ -1,0 +1,158 @@
+package simulation
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+const (
+	leaseSeconds = 15
+	lease        = leaseSeconds * time.Second
+	pollInterval = time.Second
+)
+
+// attempt is a program's attempt to acquire its locks. It follows the steps of package lock, but
+// polls instead of watching, and leaves the expiry of other holds to the controller.
+type attempt struct {
+	*request
+	api   *connection
+	claim *v1alpha1.LockClaim // stored only once the program has to queue
+	owner string
+	token int64
+	slots []string
+	done  bool // the lock remembers the work
+}
+
+func (r *request) runProgram() {
+	w := r.cluster.world
+	for n := 0; !r.ended(); n++ {
+		a := &attempt{request: r, api: &connection{cluster: r.cluster, process: r.process}, claim: r.asClaim(), owner: fmt.Sprintf("%s-%d", r.name, n)}
+		a.claim.Name, a.claim.Spec.Client, a.claim.Spec.LeaseDurationSeconds = a.owner, r.name, new(int32(leaseSeconds))
+		if r.once != "" {
+			a.claim.Spec.Once, a.claim.Spec.Mode = "", new(v1alpha1.Exclusive)
+		}
+		outcome := ""
+		if a.acquire() && !a.done {
+			outcome = a.work()
+		}
+		if a.done {
+			outcome = v1alpha1.ReasonAlreadyDone
+		}
+		a.release(outcome == succeeded)
+		w.finish(r, outcome)
+	}
+}
+
+// change applies a transition to a lock, retrying until the outcome is known.
+func (a *attempt) change(name string, transition func(protocol.State) (protocol.State, error)) (protocol.State, error) {
+	for w := a.cluster.world; ; w.sleep(w.upTo(20 * time.Millisecond)) {
+		l := &v1alpha1.DistLock{}
+		if err := a.api.Get(w.ctx, lockKey(name), l); apierrors.IsNotFound(err) {
+			return protocol.State{}, err
+		} else if err != nil {
+			continue
+		}
+		before := must(protocol.StateOf(l))
+		next, err := transition(before)
+		if l.Status = next.Status; err != nil || !next.Differs(before) || a.api.Status().Update(w.ctx, l) == nil {
+			return next, err
+		}
+	}
+}
+
+// acquire reports whether the program was granted its locks.
+func (a *attempt) acquire() bool {
+	for w := a.cluster.world; ; w.sleep(pollInterval) {
+		if !protocol.WantsSeveral(a.locks) && a.try() || a.done {
+			return true
+		}
+		if a.claim.UID == "" {
+			_ = a.api.Create(w.ctx, a.claim) // the read below determines the outcome
+		}
+		if err := a.api.Get(w.ctx, client.ObjectKeyFromObject(a.claim), a.claim); apierrors.IsNotFound(err) {
+			return false
+		}
+		if a.claim.UID != "" {
+			a.owner = protocol.ClaimOwner(a.claim.UID)
+		}
+		if a.token = a.claim.Status.FencingToken; a.token != 0 {
+			return true
+		}
+	}
+}
+
+func (a *attempt) try() bool {
+	s, _ := a.change(a.locks, func(s protocol.State) (protocol.State, error) {
+		if a.done = s.HasDone(a.once); a.done {
+			return s, nil
+		}
+		waiter := protocol.ClaimWaiter(s.Spec, a.claim)
+		if a.claim.UID == "" {
+			waiter.Owner, waiter.Ref = a.owner, nil
+		}
+		if next, err := s.Acquire(waiter, time.Now()); err == nil {
+			return next, nil
+		}
+		return s.HandOver(time.Now()), nil
+	})
+	h, holds := s.Hold(a.owner)
+	a.token = h.FencingToken
+	return holds
+}
+
+// renew returns until when the program may work, or zero if a hold was lost or revoked.
+func (a *attempt) renew() time.Duration {
+	sent := a.cluster.world.now
+	a.slots = nil
+	for _, name := range protocol.LockNames(a.locks) {
+		s, err := a.change(name, func(s protocol.State) (protocol.State, error) { return s.Renew(a.owner, a.token, time.Now()) })
+		if err != nil {
+			return 0
+		}
+		a.slots = append(a.slots, protocol.SlotsOf(s.Status, a.owner))
+	}
+	return sent + lease - protocol.Margin(lease)
+}
+
+// work returns the outcome, or "" if the hold ended before the work began.
+func (a *attempt) work() string {
+	w, validUntil := a.cluster.world, a.renew()
+	if validUntil <= w.now {
+		return ""
+	}
+	work := w.begin(a.request, a.token, strings.Join(a.slots, ","))
+	for finish := w.now + a.duration; w.now < min(work.until, validUntil); validUntil = a.renew() {
+		work.until = validUntil
+		if w.sleep(min(finish-w.now, lease/3)); w.now >= finish && w.now < work.until {
+			w.end(work)
+			return succeeded
+		}
+	}
+	w.end(work)
+	return aborted
+}
+
+func (a *attempt) release(success bool) {
+	for _, name := range protocol.LockNames(a.locks) {
+		s, _ := a.change(name, func(s protocol.State) (protocol.State, error) {
+			next, err := s.Release(a.owner, a.token, 0, time.Now())
+			if err == nil && success {
+				next = next.Remember(a.once)
+			}
+			return next, err
+		})
+		if success && s.HasDone(a.once) {
+			a.runs[0].succeeded = true
+		}
+	}
+	for w := a.cluster.world; client.IgnoreNotFound(a.api.Delete(w.ctx, a.claim)) != nil; {
+		w.sleep(pollInterval)
+	}
+}

@@ -1,0 +1,179 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/rest"
+	clientevents "k8s.io/client-go/tools/events"
+	"k8s.io/client-go/util/workqueue"
+	"k8s.io/utils/clock"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/engine"
+	"github.com/distlock-dev/distlock/controllers/internal/gather"
+	"github.com/distlock-dev/distlock/controllers/internal/hub"
+)
+
+// replica is one controller process: the real engine, with a model of the manager and its work queue.
+type replica struct {
+	workqueue.TypedRateLimitingInterface[reconcile.Request] // nil: handlers call only Add and AddAfter
+	*process
+	world     *world
+	engine    *engine.Engine
+	elected   chan struct{}
+	informers map[string]*informer
+
+	due      map[types.NamespacedName]time.Duration
+	ready    []types.NamespacedName
+	active   map[types.NamespacedName]bool
+	failures map[types.NamespacedName]int
+	work     signal
+}
+
+func (c *cluster) startReplica() *replica {
+	w := c.world
+	r := &replica{
+		process: &process{name: fmt.Sprintf("%s-%d", c.name, len(c.replicas))}, world: w, elected: make(chan struct{}), informers: map[string]*informer{},
+		due: map[types.NamespacedName]time.Duration{}, active: map[types.NamespacedName]bool{}, failures: map[types.NamespacedName]int{},
+	}
+	c.replicas = append(c.replicas, r)
+	w.logf("%s starts", r.name)
+	live := &connection{cluster: c, process: r.process}
+	e := engine.New(&gather.Cluster{
+		Client: &connection{cluster: c, process: r.process, informers: r.informers}, Live: live,
+		Clock: clock.RealClock{}, Events: &clientevents.FakeRecorder{}, Elected: r.elected,
+	})
+	r.engine, e.Backoff, e.Pods = e, w.sleep, gather.NewPodEnds(w.ctx, nil)
+	e.Server = must(gather.NewServerClock(e.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live}))
+	e.Hubs = hub.New(w.ctx, "", e.Identity, e.Leads, e.HeldFrom)
+	r.watch(c, "DistLock", e.OnLocks())
+	r.watch(c, "LockClaim", e.OnClaims())
+	r.watch(c, "Job", e.OnJobs())
+	r.watch(c, "Pod", e.OnPods())
+	if w.hub != nil && c != w.hub {
+		r.join(w.hub)
+	}
+	for range 4 {
+		w.spawn(r.process, r.runWorker)
+	}
+	return r
+}
+
+func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
+	ctx := r.world.ctx
+	r.informers[kind] = c.watch(&informer{
+		process: r.process, kind: kind,
+		transform: func(o client.Object) { must(r.engine.Transform(o)) },
+		handle: func(before client.Object, c change) {
+			switch {
+			case c.deleted:
+				h.Delete(ctx, event.DeleteEvent{Object: c.object}, r)
+			case before == nil:
+				h.Create(ctx, event.CreateEvent{Object: c.object}, r)
+			default:
+				h.Update(ctx, event.UpdateEvent{ObjectOld: before, ObjectNew: c.object}, r)
+			}
+		},
+	})
+}
+
+// join connects the replica to a hub.
+func (r *replica) join(c *cluster) {
+	var claims *informer
+	watch := func(_ context.Context, changed func(before, after *v1alpha1.LockClaim)) (client.Reader, func() bool, error) {
+		c.informers = slices.DeleteFunc(c.informers, func(i *informer) bool { return i == claims })
+		claims = c.watch(&informer{process: r.process, kind: "LockClaim", namespace: memberNamespace, handle: func(previous client.Object, c change) {
+			if before, _ := previous.(*v1alpha1.LockClaim); c.deleted {
+				changed(before, nil)
+			} else {
+				changed(before, c.object.(*v1alpha1.LockClaim))
+			}
+		}})
+		return &connection{informers: map[string]*informer{"LockClaim": claims}}, func() bool { return true }, nil
+	}
+	transport := hub.Connection{Namespace: memberNamespace, Client: &connection{cluster: c, process: r.process}, Watch: watch}
+	h := must(r.engine.Hubs.Attach(c.name, transport, func(_ context.Context, key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) }))
+	r.world.spawn(r.process, func() {
+		for {
+			r.world.sleep(h.Probe(r.world.ctx))
+		}
+	})
+}
+
+func (r *replica) Add(lock reconcile.Request) { r.AddAfter(lock, 0) }
+
+// AddAfter keeps only the earliest deadline of a lock, like controller-runtime's priority queue.
+func (r *replica) AddAfter(lock reconcile.Request, d time.Duration) {
+	w, key := r.world, lock.NamespacedName
+	if !r.engine.Leads() {
+		d += w.followerDelay
+	}
+	at := w.now + d
+	if earlier, queued := r.due[key]; queued && earlier <= at {
+		return
+	}
+	r.due[key] = at
+	w.after(d, r.process, func() {
+		if due, queued := r.due[key]; queued && due == at && !slices.Contains(r.ready, key) {
+			r.ready = append(r.ready, key)
+			w.broadcast(&r.work)
+		}
+	})
+}
+
+func (r *replica) runWorker() {
+	inactive := func(key types.NamespacedName) bool { return !r.active[key] }
+	for {
+		r.world.await(&r.work, func() bool { return slices.ContainsFunc(r.ready, inactive) })
+		i := slices.IndexFunc(r.ready, inactive)
+		key := r.ready[i]
+		r.ready, r.active[key] = slices.Delete(r.ready, i, i+1), true
+		delete(r.due, key)
+		after, err := r.engine.Reconcile(r.world.ctx, key)
+		r.active[key] = false
+		if err != nil {
+			after = min(5*time.Millisecond<<min(r.failures[key], 20), gather.MaxBackoff)
+			r.failures[key]++
+		} else {
+			delete(r.failures, key)
+		}
+		if after > 0 {
+			r.AddAfter(reconcile.Request{NamespacedName: key}, after)
+		}
+	}
+}
+
+func (c *cluster) liveReplicas() []*replica {
+	return slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r.crashed })
+}
+
+// elect makes the oldest live replica the leader.
+func (c *cluster) elect() {
+	if live := c.liveReplicas(); len(live) > 0 && !live[0].engine.Leads() {
+		close(live[0].elected)
+		live[0].engine.OnElection(live[0])
+	}
+}
+
+// startControllers brings the cluster to two replicas, one of which leads.
+func (c *cluster) startControllers() {
+	for len(c.liveReplicas()) < 2 {
+		c.startReplica()
+	}
+	c.elect()
+}
+
+func (c *cluster) crashControllers() {
+	for _, r := range c.liveReplicas() {
+		c.world.crash(r.process)
+	}
+}

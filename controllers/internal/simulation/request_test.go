@@ -1,0 +1,148 @@
+package simulation
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+)
+
+type requestKind string
+
+const (
+	job     requestKind = "Job"
+	claim   requestKind = "LockClaim"
+	program requestKind = "program"
+)
+
+// request is a Job, a LockClaim or a program that acquires locks once and works under them.
+type request struct {
+	kind     requestKind
+	locks    string // comma-separated
+	guest    bool   // from guestNamespace
+	mode     v1alpha1.Mode
+	permits  int32
+	once     string
+	tick     int64 // the scheduled time of a CronJob's Job whose owner is gone
+	ahead    int32 // seconds
+	timeout  int32 // seconds
+	skip     bool
+	duration time.Duration // of the work; defaults to one second
+	hasty    bool          // deletes its claim without waiting until the work is recorded
+
+	*process
+	cluster *cluster
+	created time.Duration
+	object  client.Object
+	runs    []*run
+	outcome string // empty until the request has ended
+}
+
+const (
+	succeeded = "Succeeded"
+	aborted   = "Aborted"
+)
+
+func (c *cluster) submit(r request) *request {
+	w := c.world
+	r.process = &process{name: fmt.Sprintf("%.1s%d", strings.ToLower(strings.TrimPrefix(string(r.kind), "Lock")), len(w.requests))}
+	r.cluster, r.created, r.duration = c, w.now, cmp.Or(r.duration, time.Second)
+	w.requests = append(w.requests, &r)
+	w.logf("%s requests %s in %s", r.name, must(json.Marshal(r.asClaim().Spec)), c.name)
+	switch r.kind {
+	case job:
+		r.object = must(c.create(r.name, r.asJob()))
+		w.spawn(nil, r.runJobController)
+	case claim:
+		r.object = must(c.create(r.name, r.asClaim()))
+		w.spawn(r.process, r.runScript)
+	case program:
+		w.spawn(r.process, r.runProgram)
+	}
+	return &r
+}
+
+func (r *request) started() bool { return len(r.runs) > 0 }
+func (r *request) ended() bool   { return r.outcome != "" || r.crashed }
+
+// nonZero returns nil for the zero value.
+func nonZero[T comparable](v T) *T {
+	var zero T
+	if v == zero {
+		return nil
+	}
+	return &v
+}
+
+func (r *request) asClaim() *v1alpha1.LockClaim {
+	c := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: lockNamespace, Name: r.name},
+		Spec: v1alpha1.LockClaimSpec{
+			LockName: r.locks, Mode: nonZero(r.mode), Permits: nonZero(r.permits), Once: r.once,
+			AheadSeconds: nonZero(r.ahead), WaitTimeoutSeconds: nonZero(r.timeout),
+		},
+	}
+	if r.guest {
+		c.Namespace, c.Spec.LockName = guestNamespace, lockNamespace+"/"+r.locks
+	}
+	if r.skip {
+		c.Spec.IfHeld = v1alpha1.SkipIfHeld
+	}
+	return c
+}
+
+// asJob returns the Job as the gate admits it.
+func (r *request) asJob() *batchv1.Job {
+	c := r.asClaim()
+	j := &batchv1.Job{ObjectMeta: c.ObjectMeta, Spec: batchv1.JobSpec{Suspend: new(true), Completions: new(int32(1))}}
+	j.Labels = map[string]string{v1alpha1.GatedLabel: v1alpha1.GatedValue(c.Spec.LockName)}
+	j.Spec.Template.Annotations = map[string]string{v1alpha1.LockAnnotation: c.Spec.LockName}
+	j.Annotations = map[string]string{
+		v1alpha1.LockAnnotation: c.Spec.LockName, v1alpha1.ModeAnnotation: string(r.mode), v1alpha1.PermitsAnnotation: fmt.Sprint(r.permits),
+		v1alpha1.OnceAnnotation: r.once, v1alpha1.IfHeldAnnotation: c.Spec.IfHeld,
+		v1alpha1.AheadAnnotation: fmt.Sprint(r.ahead, "s"), v1alpha1.WaitTimeoutAnnotation: fmt.Sprint(r.timeout, "s"),
+	}
+	maps.DeleteFunc(j.Annotations, func(_, value string) bool { return value == "" || value == "0" || value == "0s" })
+	if r.tick != 0 {
+		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = time.Unix(r.tick, 0).UTC().Format(time.RFC3339)
+	}
+	return j
+}
+
+// runScript models a shell script that waits for its LockClaim, works, and deletes the claim.
+func (r *request) runScript() {
+	c, w := r.cluster, r.cluster.world
+	current := func() *v1alpha1.LockClaim { return latest(c, r.object.(*v1alpha1.LockClaim)) }
+	reason := func() string { return objects.ClaimReason(current()) }
+	w.await(&c.changed, func() bool {
+		return !slices.Contains([]string{"", v1alpha1.ReasonWaiting, v1alpha1.ReasonLockNotFound, v1alpha1.ReasonTooManyPermits}, reason())
+	})
+	outcome := reason()
+	if outcome == v1alpha1.ReasonGranted {
+		work := w.begin(r, current().Status.FencingToken, current().Status.Slot)
+		w.sleep(r.duration)
+		w.end(work)
+		outcome = aborted
+		if reason() == v1alpha1.ReasonGranted {
+			outcome, work.succeeded = succeeded, true
+		}
+	}
+	if outcome == succeeded && r.once != "" {
+		done := clone(current())
+		done.Annotations = map[string]string{v1alpha1.DoneAnnotation: "true"}
+		must(c.update(r.name, done, false))
+		w.await(&c.changed, func() bool { return r.hasty || reason() == v1alpha1.ReasonLost })
+	}
+	must(c.delete(r.name, r.object))
+	w.finish(r, outcome)
+}

@@ -1,0 +1,162 @@
+package simulation
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-logr/logr"
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+var traceLines = flag.Int("trace-lines", 40, "number of trace lines to print for a failure")
+
+const (
+	lockNamespace   = "app"
+	guestNamespace  = "guest"
+	memberNamespace = "east" // represents the local cluster at the hub
+	maxWrites       = 20_000
+)
+
+// world is one simulation.
+type world struct {
+	scheduler
+	ctx        context.Context
+	local, hub *cluster // hub is nil unless addHub was called
+	requests   []*request
+	runs       []*run
+	specs      map[string][]specVersion // by lock name
+	writes     int                      // excluding the member's heartbeat
+
+	delayRate, lossRate float64
+	followerDelay       time.Duration
+	// extraDelay, if set, delays chosen requests on their way to the server. written is nil for a read.
+	extraDelay func(c *connection, written client.Object) time.Duration
+}
+
+type cluster struct {
+	apiServer
+	world     *world
+	name      string
+	replicas  []*replica
+	informers []*informer
+	changed   signal
+}
+
+// simulate runs a scenario in a new world that has one cluster and no controller yet.
+func simulate(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		w = &world{ctx: log.IntoContext(t.Context(), logr.Discard()), specs: map[string][]specVersion{}, followerDelay: 300 * time.Millisecond}
+		w.rand = rand.New(rand.NewPCG(seed, 0))
+		w.local = w.newCluster("local", 100)
+		scenario(w)
+		for _, task := range w.tasks {
+			task.stop()
+		}
+	})
+	if w.failure != "" {
+		t.Errorf("seed %d: %s\n%s", seed, w.failure, strings.Join(w.trace[max(len(w.trace)-*traceLines, 0):], "\n"))
+	}
+	return w
+}
+
+func (w *world) newCluster(name string, version int64) *cluster {
+	c := &cluster{world: w, name: name}
+	c.apiServer = apiServer{store: store{}, version: version, onChange: c.publish}
+	c.apply(change{object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "distlocks.distlock.dev", UID: types.UID(name)}}})
+	return c
+}
+
+func (w *world) addHub() { w.hub = w.newCluster("hub", 50_000) }
+
+func (w *world) clusters() []*cluster {
+	if w.hub == nil {
+		return []*cluster{w.local}
+	}
+	return []*cluster{w.local, w.hub}
+}
+
+func (w *world) startControllers() {
+	for _, c := range w.clusters() {
+		c.startControllers()
+	}
+}
+
+func (c *cluster) publish(actor string, ch change) {
+	w := c.world
+	if kindOf(ch.object) == "Lease" {
+		return
+	}
+	if w.writes++; w.writes > maxWrites {
+		w.failf("write loop: more than %d writes", maxWrites)
+	}
+	if kindOf(ch.object) != "Pod" {
+		w.logf("%-8s %s: %s", actor, c.name, strings.ReplaceAll(describe(ch), uidPrefix+"0000000", ""))
+	}
+	if l, ok := ch.object.(*v1alpha1.DistLock); ok {
+		w.recordSpec(l)
+	}
+	for _, i := range c.informers {
+		i.send(ch)
+	}
+	w.broadcast(&c.changed)
+}
+
+func describe(c change) string {
+	words := []string{kindOf(c.object), c.object.GetName()}
+	if c.deleted {
+		return strings.Join(append(words, "deleted"), " ")
+	}
+	switch o := c.object.(type) {
+	case *v1alpha1.DistLock:
+		for _, h := range o.Status.Holders {
+			words = append(words, fmt.Sprintf("%s=%d/%.1s", protocol.NameOf(h.Owner, h.Ref), h.FencingToken, h.Mode))
+			if h.RevokeTime != nil {
+				words = append(words, "(revoked)")
+			}
+		}
+		for _, waiter := range o.Status.Queue {
+			words = append(words, "<"+waiter.Ref.Name)
+		}
+		words = append(words, fmt.Sprintf("token=%d cooldown=%d done=%v", o.Status.FencingToken, o.Status.ClosedSeconds, o.Status.Done))
+	case *v1alpha1.LockClaim:
+		words = append(words, fmt.Sprintf("%s token=%d done=%t", objects.ClaimReason(o), o.Status.FencingToken, protocol.ClaimIsDone(o)))
+	case *batchv1.Job:
+		f := objects.FactsOf(o)
+		words = append(words, fmt.Sprintf("suspend=%t token=%s revoked=%s active=%d finished=%t", f.Suspended, f.Token, f.Revoked, o.Status.Active, f.Finished))
+	}
+	return strings.Join(words, " ")
+}
+
+func (w *world) crash(p *process) {
+	w.logf("%s crashes", p.name)
+	p.crashed = true
+}
+
+func (w *world) pause(p *process, d time.Duration) {
+	w.logf("%s pauses for %s", p.name, d)
+	p.pausedUntil = w.now + d
+}
+
+// within fails the simulation unless a condition becomes true in time.
+func (w *world) within(limit time.Duration, what string, condition func() bool) {
+	if !w.runUntil(limit, condition) {
+		w.failf("expected within %s: %s", limit, what)
+	}
+}
+
+func pick[T any](w *world, from ...T) T { return from[w.rand.IntN(len(from))] }
