@@ -819,6 +819,15 @@ spec:
                 maximum: 9223372036854775000
                 minimum: 0
                 type: integer
+              revokedToken:
+                description: |-
+                  The greatest fencing token that the controller withdrew before the claim was
+                  granted, for example because another of its locks was held. The claim is only
+                  granted with a greater token.
+                format: int64
+                maximum: 9223372036854775000
+                minimum: 0
+                type: integer
               slot:
                 description: |-
                   The names of the claim's slots, separated by commas, if the lock has slots (see

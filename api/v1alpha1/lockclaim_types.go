@@ -135,6 +135,13 @@ type LockClaimStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9223372036854774784
 	FencingToken int64 `json:"fencingToken,omitempty"`
+	// The greatest fencing token that the controller withdrew before the claim was
+	// granted, for example because another of its locks was held. The claim is only
+	// granted with a greater token.
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=9223372036854774784
+	RevokedToken int64 `json:"revokedToken,omitempty"`
 	// The names of the claim's slots, separated by commas, if the lock has slots (see
 	// DistLockSpec.Slots).
 	// +optional

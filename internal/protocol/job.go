@@ -92,3 +92,9 @@ func JobSince(job metav1.Object) time.Time {
 	}
 	return job.GetCreationTimestamp().Time
 }
+
+// JobRevokedToken returns the last token that was revoked or withdrawn from a Job, or zero.
+func JobRevokedToken(job metav1.Object) int64 {
+	token, _ := strconv.ParseInt(job.GetAnnotations()[v1alpha1.RevokedTokenAnnotation], 10, 64) // only the controller writes it
+	return token
+}

@@ -52,13 +52,19 @@ func RefFor(ref *v1alpha1.ObjectRef, asked, namespace string) *v1alpha1.ObjectRe
 // for all locks is never granted anew, so the slower one can't change what the faster one has
 // stored, and started the work with. Proof: the token was great enough for the newest version of
 // each lock, so it is for every earlier version, too, and the slower one keeps it.
-func TakeAll(locks []State, ask func(v1alpha1.DistLockSpec) v1alpha1.Waiter, now time.Time) ([]State, error) {
+//
+// revoked is the request's revoked token. A release of any hold up to that token may still be in
+// flight, so such holds are granted anew, which makes the late release conflict.
+func TakeAll(locks []State, ask func(v1alpha1.DistLockSpec) v1alpha1.Waiter, revoked int64, now time.Time) ([]State, error) {
 	var kept int64 // the greatest token that it has
 	for _, s := range locks {
 		h, _ := s.Hold(ask(s.Spec).Owner)
 		kept = max(kept, h.FencingToken)
 	}
-	next, lowest, allAnew := slices.Clone(locks), kept, false
+	if revoked >= v1alpha1.MaxToken {
+		return nil, ErrTokensExhausted
+	}
+	next, lowest, allAnew := slices.Clone(locks), max(kept, revoked+1), kept <= revoked
 	for i, s := range locks {
 		w := ask(s.Spec)
 		var err error

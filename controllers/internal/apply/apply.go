@@ -108,7 +108,7 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, h v1alpha1.Ho
 		}
 		a.Tell.Granted(*g, h)
 		return nil
-	case h.RevokeTime != nil && f.Waits() && !f.WasRequeuedAfter(h):
+	case h.RevokeTime != nil && f.Waits() && (!f.Suspended || !f.WasRequeuedAfter(h)):
 		return a.requeueRevokedJob(ctx, g, job, f, h)
 	}
 	return nil

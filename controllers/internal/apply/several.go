@@ -10,7 +10,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -38,6 +37,13 @@ func (p *group) ask(spec v1alpha1.DistLockSpec) v1alpha1.Waiter {
 	return w
 }
 
+func (p *group) revokedToken() int64 {
+	if p.claim != nil {
+		return p.claim.Status.RevokedToken
+	}
+	return protocol.JobRevokedToken(p.job)
+}
+
 // takeAll gives a Job or claim all the locks that it wants, if they are free, and starts it. It
 // writes one lock after the other. If this is interrupted, or somebody else gets one of the locks
 // meanwhile, the next call goes on, or gives back what it has by then.
@@ -52,7 +58,7 @@ func (a *Applier) takeAll(ctx context.Context, g *gather.Facts, uid types.UID) e
 	if err := p.readLocks(ctx, a.Client); err != nil {
 		return err
 	}
-	if _, why := protocol.TakeAll(p.states, p.ask, a.Clock.Now()); why != nil && !p.holdsAny() {
+	if _, why := protocol.TakeAll(p.states, p.ask, p.revokedToken(), a.Clock.Now()); why != nil && !p.holdsAny() {
 		return nil // most tries end here, with the cache
 	}
 	if starts, err := a.readAsker(ctx, g, p); err != nil || !starts {
@@ -61,7 +67,7 @@ func (a *Applier) takeAll(ctx context.Context, g *gather.Facts, uid types.UID) e
 	if err := p.readLocks(ctx, a.Live); err != nil {
 		return err
 	}
-	next, why := protocol.TakeAll(p.states, p.ask, a.Clock.Now())
+	next, why := protocol.TakeAll(p.states, p.ask, p.revokedToken(), a.Clock.Now())
 	switch {
 	case errors.Is(why, protocol.ErrRevoked):
 		return nil // all its holds are being ended
@@ -180,10 +186,9 @@ func (a *Applier) giveBack(ctx context.Context, g *gather.Facts, p *group, uid t
 	}
 	var err error
 	if p.job != nil {
-		err = a.PatchJob(ctx, p.job, append(objects.Unchanged(p.job, true), objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, objects.TokenText(last))))
+		err = a.withdrawFromJob(ctx, p.job, last.FencingToken)
 	} else {
-		err = a.writeGrantedCondition(ctx, p.claim.DeepCopy(), metav1.ConditionFalse, v1alpha1.ReasonWaiting,
-			fmt.Sprintf("stands aside until DistLocks %s are free at the same time; has given back fencing token %d", p.claim.Spec.LockName, last.FencingToken))
+		err = a.withdrawFromClaim(ctx, p.claim, last.FencingToken)
 	}
 	if err != nil {
 		return err

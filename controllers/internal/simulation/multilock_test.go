@@ -1,0 +1,60 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// delayRollback makes the leader acquire a, lose b to a program, and send a release of a that
+// arrives after the given delay. Meanwhile the other replica starts the returned request.
+func delayRollback(w *world, kind requestKind, delay time.Duration) *request {
+	w.withLocks(spec{}, "a", "b")
+	w.local.raise("a", 1_000_000)
+	leader, follower := w.local.replicas[0], w.local.replicas[1]
+	w.pause(follower.process, 5*time.Second)
+	contested, delayed := false, false
+	w.extraDelay = func(c *connection, written client.Object) time.Duration {
+		l, ok := written.(*v1alpha1.DistLock)
+		switch {
+		case !ok || c.process != leader.process:
+		case l.Name == "b":
+			if !contested {
+				w.local.submit(request{kind: program, locks: "b", duration: 3 * time.Second})
+			}
+			contested = true
+			return time.Second
+		case len(l.Status.Holders) == 0:
+			delayed = true
+			w.crash(leader.process)
+			return delay
+		}
+		return 0
+	}
+	both := w.local.start(request{kind: kind, locks: "a,b", duration: 2 * time.Minute})
+	if !delayed {
+		w.failf("the leader never rolled back")
+	}
+	return both
+}
+
+func TestALateRollbackDoesNotReleaseALockThatIsInUse(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		both := delayRollback(w, kind, 20*time.Second)
+		if w.runUntil(time.Minute, func() bool { return len(w.local.lock("a").Status.Holders) == 0 }) {
+			w.failf("a was released while %s was running", both.name)
+		}
+	})
+}
+
+func TestRevokeStopsAJobThatStartedAfterAnInterruptedRollback(t *testing.T) {
+	scenario(t, func(w *world) {
+		both := delayRollback(w, job, 24*time.Hour)
+		w.local.revoke("a")
+		w.local.revoke("b")
+		w.within(20*time.Second, "the pod stops", func() bool { return both.runs[0].until <= w.now })
+	})
+}
