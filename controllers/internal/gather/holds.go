@@ -56,22 +56,13 @@ func (r *Reader) jobHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (facts 
 		}
 		return facts, err
 	}
-	facts.MustStop = f.OutOfSync(h)
 	if f.Stopped && !f.WasResumedFor(h) {
-		judgeBeforeStart(g, job, f, &facts)
+		return g.State.JudgeUnstarted(h, protocol.Unstarted{
+			Work: f.Once, MultiLock: protocol.WantsSeveral(f.Lock), Allowed: protocol.Allows(g.Lock.Spec, g.Key.Namespace, job.Namespace),
+		}), nil
 	}
+	facts.MustStop = f.OutOfSync(h)
 	return facts, nil
-}
-
-// judgeBeforeStart finds out whether a Job that has the lock must not start. Who releases a lock
-// grants it to the stored queue, and doesn't know that the work of a Job is done, or that the lock
-// doesn't allow the Job any more. In the second case, another replica may have seen the lock allow
-// the Job, and be about to start it. So the hold is revoked first.
-func judgeBeforeStart(g *Facts, job *batchv1.Job, f objects.JobFacts, facts *protocol.HoldFacts) {
-	facts.Ended = g.State.HasDone(f.Once)
-	barred := !protocol.Allows(g.Lock.Spec, g.Key.Namespace, job.Namespace)
-	facts.MustStop = facts.MustStop || barred
-	facts.Idle = facts.Idle || facts.Ended || barred
 }
 
 // holdersJob returns the Job of a hold, or nil if it is gone. The cache may still show the
@@ -131,24 +122,11 @@ func (r *Reader) podsOfJobWithoutHoldEnded(ctx context.Context, g *Facts, a queu
 	return ended, err
 }
 
-// claimHold returns the facts about the hold of a claim. A bound hold has ended when its
-// claim is gone.
-func (r *Reader) claimHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (facts protocol.HoldFacts, err error) {
+// claimHold returns the facts about the hold of a claim.
+func (r *Reader) claimHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (protocol.HoldFacts, error) {
 	claim, err := r.findClaim(ctx, g, h.Ref)
 	if err != nil {
-		return facts, err
+		return protocol.HoldFacts{}, err
 	}
-	facts.Claimed = claim != nil && protocol.ClaimWaits(claim)
-	facts.Ended = h.LeaseDurationSeconds == nil && (claim == nil || protocol.ClaimGaveUp(claim))
-	if claim != nil && claim.Status.FencingToken == 0 && !protocol.Allows(g.Lock.Spec, g.Key.Namespace, claim.Namespace) {
-		// Another replica may be about to tell it that it holds the lock (see judgeBeforeStart).
-		facts.MustStop, facts.Idle, facts.Claimed = true, true, false
-		facts.Ended = h.RevokeTime != nil && objects.ClaimReason(claim) == v1alpha1.ReasonRevoked
-		return facts, nil
-	}
-	facts.Idle = claim != nil && protocol.WantsSeveral(claim.Spec.LockName) && claim.Status.FencingToken == 0
-	if claim != nil && h.LeaseDurationSeconds == nil && protocol.ClaimIsDone(claim) {
-		facts.Ended, facts.Done = true, claim.Spec.Once
-	}
-	return facts, nil
+	return g.State.JudgeClaim(h, claim, g.Key.Namespace), nil
 }
