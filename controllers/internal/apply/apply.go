@@ -210,6 +210,10 @@ func (a *Applier) applyToClaim(ctx context.Context, g *gather.Facts, h v1alpha1.
 		}
 		return a.takeAll(ctx, g, claim.UID)
 	}
+	if claim != nil && protocol.WantsSeveral(claim.Spec.LockName) && protocol.ClaimWaits(claim) { // a revoked reservation
+		a.Tell.Revoked(*g, h)
+		return a.withdrawFromClaim(ctx, claim, h.FencingToken)
+	}
 	if claim == nil || h.LeaseDurationSeconds != nil || claim.Spec.LeaseDurationSeconds != nil {
 		return nil
 	}

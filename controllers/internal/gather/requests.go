@@ -293,7 +293,8 @@ func (rs *requestMaker) requestOfClaim(ctx context.Context, a queue.Contender) (
 	}
 	request := objects.ClaimRequest(claim, rs.g.Lock.Spec, a.Seen)
 	_, holds := rs.g.State.Hold(request.Owner)
-	if claim.Spec.LeaseDurationSeconds != nil && !holds && (a.Found == queue.Done || rs.g.Lock.Status.LastGranted == request.Owner) {
+	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
+	if claim.Spec.LeaseDurationSeconds != nil && !request.Aside && !holds && (a.Found == queue.Done || rs.g.Lock.Status.LastGranted == request.Owner) {
 		rs.noteHoldHasEnded(claim)
 		return nil, nil
 	}

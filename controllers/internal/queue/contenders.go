@@ -115,7 +115,7 @@ func (s *Contenders) HoldEnded(lock types.NamespacedName, uid types.UID) {
 	}
 	s.change(lock, uid, func(a *Contender) {
 		switch {
-		case a.Leased || !a.wantsLock():
+		case a.Leased && a.Several == "" || !a.wantsLock():
 			a.Found = Done
 		case a.Found == Nothing:
 			a.Found = HoldOver

@@ -58,3 +58,17 @@ func TestRevokeStopsAJobThatStartedAfterAnInterruptedRollback(t *testing.T) {
 		w.within(20*time.Second, "the pod stops", func() bool { return both.runs[0].until <= w.now })
 	})
 }
+
+func TestRevokingAReservationReleasesIt(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "a", "b")
+		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
+		w.local.start(request{kind: claim, locks: "b", duration: time.Minute})
+		both := w.local.submit(request{kind: kind, locks: "a,b", ahead: 600})
+		w.runFor(10 * time.Second)
+		w.within(time.Second, "a is reserved", func() bool { return len(w.local.lock("a").Status.Holders) == 1 })
+		w.local.revoke("a")
+		w.local.start(request{kind: claim, locks: "a"})
+		w.within(2*time.Minute, "the waiter acquires both locks", both.started)
+	})
+}
