@@ -30,6 +30,9 @@ func (rs *requestMaker) addAside(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if a, found := rs.Contenders.Find(rs.g.Key, reserver); found && len(aside) == MaxAside {
+		aside = append(aside, a) // it may be behind requests that can never be granted
+	}
 	for _, a := range aside {
 		request, err := rs.requestOf(ctx, a)
 		if err != nil {
@@ -63,6 +66,8 @@ func (r *Reader) reserver(ctx context.Context, g *Facts) (types.UID, error) {
 			g.LookAgainIn = protocol.Soonest(g.LookAgainIn, left)
 			return "", nil
 		}
+		// The turn to reserve can pass on without any event for this lock.
+		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, UnwatchedPause)
 		if locks, err := r.cachedLocks(ctx, g.Key.Namespace, first.Several); err != nil || locks != nil {
 			return first.UID, err
 		}

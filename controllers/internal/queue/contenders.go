@@ -261,7 +261,7 @@ func (s *Contenders) AnyFrom(lock types.NamespacedName, wanted func(namespace st
 	return l != nil && (len(l.aside) > 0 || slices.ContainsFunc(l.waiting, func(a *Contender) bool { return wanted(cmp.Or(a.From, lock.Namespace)) }))
 }
 
-// Aside returns the first n that want a lock together with others, in order.
+// Aside returns the first n multi-lock requests that are waiting for a lock, in order.
 func (s *Contenders) Aside(lock types.NamespacedName, n int) []Contender {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -269,17 +269,30 @@ func (s *Contenders) Aside(lock types.NamespacedName, n int) []Contender {
 	if l == nil {
 		return nil
 	}
-	return valuesOf(l.aside[:min(n, len(l.aside))])
+	return l.unstartedAside(n)
 }
 
-// AllAside returns all in a namespace that want several locks, in order.
+// unstartedAside returns the first n multi-lock requests, excluding Jobs that have pods.
+func (l *contendersOfLock) unstartedAside(n int) (found []Contender) {
+	for _, a := range l.aside {
+		if len(found) == n {
+			break
+		}
+		if a.Phase == Waiting {
+			found = append(found, *a)
+		}
+	}
+	return found
+}
+
+// AllAside returns all waiting multi-lock requests of a namespace, in order.
 func (s *Contenders) AllAside(namespace string) []Contender {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var all []Contender
 	for lock, l := range s.locks {
 		if lock.Namespace == namespace {
-			all = append(all, valuesOf(l.aside)...)
+			all = append(all, l.unstartedAside(len(l.aside))...)
 		}
 	}
 	slices.SortFunc(all, func(a, b Contender) int { return a.before(&b) })

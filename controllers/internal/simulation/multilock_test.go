@@ -72,3 +72,16 @@ func TestRevokingAReservationReleasesIt(t *testing.T) {
 		w.within(2*time.Minute, "the waiter acquires both locks", both.started)
 	})
 }
+
+func TestARunningMultiLockJobDoesNotPreventReservations(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "a", "b", "p", "q")
+		w.local.start(request{kind: job, locks: "p,q", ahead: 600, duration: 10 * time.Minute})
+		for range 10 {
+			w.local.submit(request{kind: claim, locks: "a", duration: 10 * time.Second})
+			w.local.submit(request{kind: claim, locks: "b", duration: 11 * time.Second})
+		}
+		w.runFor(2 * time.Second)
+		w.within(40*time.Second, "the waiter reserves both locks", w.local.submit(request{kind: kind, locks: "a,b", ahead: 600}).started)
+	})
+}
