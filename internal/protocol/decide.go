@@ -52,6 +52,8 @@ type HoldFacts struct {
 	Idle bool
 	// Done is the work that has succeeded under this hold, if it is to be done only once.
 	Done string
+	// Work is the run-once work that is in progress under this hold.
+	Work string
 	// Claimed: the LockClaim behind the hold still exists, and would join the queue again
 	// if the hold ended.
 	Claimed bool
@@ -80,6 +82,8 @@ type Effects struct {
 	// Free are those that stand aside, and for whom this lock is free now. Aside are the
 	// others that do.
 	Free, Aside []Request
+	// Deferred are passed over for now, and keep their position (see Request.Deferred).
+	Deferred []Request
 	// Barred are those that are never granted the lock.
 	Barred []Request
 	// GaveUp are the requests that don't wait any longer, and were not granted the lock: also
@@ -113,9 +117,9 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 		e.Abandoned = slices.DeleteFunc(slices.Clone(o.Requests), func(r Request) bool { return !abandoned(r) })
 		o.Requests = slices.DeleteFunc(slices.Clone(o.Requests), abandoned)
 	}
-	q := grantInOrder(next, inOrder(s.Status.Queue, o.Requests), now)
+	q := grantInOrder(next, next.deferDuplicates(inOrder(s.Status.Queue, o.Requests), o.Holds), now)
 	e.Granted, e.Waiting, e.NeverFit, e.GaveUp, e.Why = q.granted, q.waiting, q.neverFit, q.gaveUp, q.why
-	e.Free, e.Aside, e.Barred = q.free, q.aside, q.barred
+	e.Free, e.Aside, e.Barred, e.Deferred = q.free, q.aside, q.barred, q.deferred
 	for _, h := range e.Granted {
 		_, due := judge(s.Spec, h, HoldFacts{})
 		e.Next = Soonest(e.Next, due)
@@ -213,91 +217,6 @@ func judge(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (verdict, t
 		return revokeHold, stale
 	}
 	return keepHold, Soonest(stale, tooLong)
-}
-
-type grants struct {
-	state    State
-	granted  []v1alpha1.Hold
-	waiting  []Request
-	neverFit []Request
-	gaveUp   []Request
-	free     []Request
-	aside    []Request
-	barred   []Request
-	why      error // why the first of waiting isn't granted the lock
-}
-
-// grantInOrder grants the lock to the first requests while there is room. If one doesn't
-// fit, nobody behind it is granted the lock either (rule: order). One that gives up leaves, and
-// holds up nobody.
-func grantInOrder(s State, ordered []Request, now time.Time) grants {
-	g := grants{state: s}
-	for _, r := range ordered {
-		if _, holds := s.Hold(r.Owner); holds {
-			continue
-		}
-		if r.Barred && r.GivesUp {
-			g.gaveUp = append(g.gaveUp, r)
-			continue
-		}
-		if r.Barred {
-			g.barred = append(g.barred, r)
-			continue
-		}
-		if (r.AtHub.Done || g.state.HasDone(r.Once)) && !r.Running {
-			g.gaveUp = append(g.gaveUp, r)
-			continue
-		}
-		if r.Aside && !r.Running {
-			g.aside = append(g.aside, r)
-			continue
-		}
-		givesUp := r.GivesUp && !r.Running
-		if s.NeverFits(r.Waiter) && !givesUp {
-			if !r.Running {
-				g.neverFit = append(g.neverFit, r)
-				continue
-			}
-			r.Permits = *s.Spec.Permits() // nobody may run beside it, so it gets all permits
-		}
-		next, err := g.grant(r, now)
-		if err != nil && givesUp {
-			g.gaveUp = append(g.gaveUp, r)
-			continue
-		}
-		if err != nil {
-			if g.why == nil {
-				g.why = err
-			}
-			g.waiting = append(g.waiting, r)
-			continue
-		}
-		if r.Running {
-			next, _ = next.Revoke(r.Owner, now)
-		}
-		g.state = next
-		h, _ := next.Hold(r.Owner)
-		g.granted = append(g.granted, h)
-	}
-	return g.judgeAside()
-}
-
-// judgeAside finds out for whom of those that stand aside the lock is free: nobody waits for it,
-// and there is room.
-func (g grants) judgeAside() grants {
-	all := g.aside
-	g.aside = nil
-	for _, r := range all {
-		switch {
-		case len(g.waiting) == 0 && g.state.checkRoom(r.Waiter) == nil:
-			g.free = append(g.free, r)
-		case r.GivesUp:
-			g.gaveUp = append(g.gaveUp, r)
-		default:
-			g.aside = append(g.aside, r)
-		}
-	}
-	return g
 }
 
 // staleCountAllowed is how long status.waiting may be wrong. However many requests come and

@@ -275,6 +275,7 @@ func (w *world) control(t *rapid.T) {
 			Claimed:   rapid.Bool().Draw(t, "claimed"),
 			Done:      rapid.SampledFrom([]string{"", workOf(h.Owner)}).Draw(t, "done"),
 		}
+		f.Work = workOf(h.Owner)
 		f.SessionOver = protocol.InSession(h) && rapid.Bool().Draw(t, "session over")
 		if o.Holds[h.Owner] = f; f.Ended && !f.Claimed {
 			w.ended = append(w.ended, f.Done)
@@ -329,7 +330,11 @@ func (w *world) checkDecision(t *rapid.T, before protocol.State, o protocol.Obse
 			t.Fatalf("%s runs without the lock and was granted it for good", r.Owner)
 		}
 	}
-	again, _ := protocol.Decide(w.read(), protocol.Observed{Requests: w.line}, noon)
+	inProgress := map[string]protocol.HoldFacts{}
+	for _, h := range after.Holders {
+		inProgress[h.Owner] = protocol.HoldFacts{Work: workOf(h.Owner)}
+	}
+	again, _ := protocol.Decide(w.read(), protocol.Observed{Requests: w.line, Holds: inProgress}, noon)
 	if again.Differs(w.read()) {
 		t.Fatalf("deciding again made %s of %s", show(again.Status), show(after))
 	}

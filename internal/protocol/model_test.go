@@ -28,8 +28,18 @@ func serve(spec v1alpha1.DistLockSpec, st v1alpha1.DistLockStatus, line []protoc
 			}
 		}
 	}
+	var sharedWork []string // in progress, or earlier in line
+	for _, h := range st.Holders {
+		if h.Mode == v1alpha1.Shared {
+			sharedWork = append(sharedWork, workOf(h.Owner))
+		}
+	}
 	for _, w := range line {
 		impossible := w.Mode == v1alpha1.Shared && int(w.Permits) > capacity
+		if w.Mode == v1alpha1.Shared && w.Once != "" && !impossible {
+			impossible = !w.Running && slices.Contains(sharedWork, w.Once)
+			sharedWork = append(sharedWork, w.Once)
+		}
 		room := len(holds) == 0 || (w.Mode == v1alpha1.Shared && !alone && used+int(w.Permits) <= capacity && len(holds) < 256)
 		free := room && !impossible && len(waiting) == 0 && st.ClosedSeconds == 0
 		switch {

@@ -62,3 +62,31 @@ func JobWork(job metav1.Object) string {
 	}
 	return name + "@" + strconv.FormatInt(at.Unix(), 10)
 }
+
+// sharesWork reports whether the lock's mode alone would let a request's run-once work run twice.
+func (r Request) sharesWork() bool { return r.Once != "" && r.Mode == v1alpha1.Shared }
+
+// deferDuplicates defers each Shared request whose work a holder or an earlier Shared request is
+// doing (rule: once). For a hub lock, the hub does this.
+func (s State) deferDuplicates(ordered []Request, holds map[string]HoldFacts) []Request {
+	if s.Spec.Hub != nil || s.Missing || !slices.ContainsFunc(ordered, Request.sharesWork) {
+		return ordered
+	}
+	taken := map[string]bool{}
+	for _, h := range s.Status.Holders {
+		if h.Mode == v1alpha1.Shared {
+			taken[holds[h.Owner].Work] = true
+		}
+	}
+	ordered = slices.Clone(ordered)
+	for i, r := range ordered {
+		if !r.sharesWork() || r.Barred || r.Deferred != "" || s.NeverFits(r.Waiter) && !r.Running {
+			continue
+		}
+		if taken[r.Once] && !r.Running {
+			ordered[i].Deferred = "an earlier request is doing the work " + r.Once
+		}
+		taken[r.Once] = true
+	}
+	return ordered
+}

@@ -39,6 +39,9 @@ type Request struct {
 	// Barred: it is never granted the lock, because this doesn't allow its namespace, or because
 	// it asks for something impossible. It holds up nobody.
 	Barred bool
+	// Deferred is why the request is passed over for now, or empty. A deferred request blocks no one
+	// and stays out of the stored queue, so a handover can't grant it the lock either.
+	Deferred string
 	// GivesUp: it doesn't wait any longer. If it isn't granted the lock now, it leaves.
 	GivesUp bool
 	// AtHub is what the hub says, if the lock lives in one.
@@ -72,7 +75,7 @@ func inOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
 // BlocksLaterRequests reports whether a request stays in the queue unless it is granted now.
 func (s State) BlocksLaterRequests(r Request) bool {
 	_, holds := s.Hold(r.Owner)
-	return !holds && !r.Barred && !r.GivesUp && !s.HasDone(r.Once) && !s.NeverFits(r.Waiter)
+	return !holds && !r.Barred && r.Deferred == "" && !r.sharesWork() && !r.GivesUp && !s.HasDone(r.Once) && !s.NeverFits(r.Waiter)
 }
 
 func boolToInt(b bool) int {

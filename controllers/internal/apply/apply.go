@@ -258,6 +258,7 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 		answer(effects.Waiting, v1alpha1.ReasonWaiting, "waits in the queue of DistLock "+g.Key.Name+": "+tell.WhyWaiting(*g, effects.Why))
 	}
 	answer(effects.Aside, v1alpha1.ReasonWaiting, "waits until all its locks exist, and are free at the same time")
+	answer(effects.Deferred, v1alpha1.ReasonWaiting, "")
 	answer(effects.Barred, v1alpha1.ReasonLockNotFound, tell.MissingToOthers)
 	answer(effects.NeverFit, v1alpha1.ReasonTooManyPermits, "asks for more permits than the capacity of DistLock "+g.Key.Name)
 	for _, c := range queue.ByUID(g.Claims) {
@@ -274,6 +275,8 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 // whyRefused returns what a claim is told that doesn't hold the lock. message is for most.
 func whyRefused(g *gather.Facts, w protocol.Request, c *v1alpha1.LockClaim, message string) string {
 	switch {
+	case w.Deferred != "" && !w.Barred:
+		return "waiting for DistLock " + c.Spec.LockName + ": " + w.Deferred
 	case w.Aside && g.InHub[c.UID] != "":
 		return "never gets all its locks: DistLock " + g.InHub[c.UID] + " lives in a hub, and can't be taken together with others"
 	case gather.IsPassedOn(c, g.Lock):

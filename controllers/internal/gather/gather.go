@@ -218,6 +218,7 @@ func (r *Reader) gatherHolds(ctx context.Context, g *Facts) error {
 		if err != nil {
 			return err
 		}
+		facts.Work = g.workOf(h.Ref)
 		facts.Ended = facts.Ended || r.Pods.hasEnded(g.Key, h)
 		facts.Unchanged, facts.Held = r.Seen.HoldAge(g.Lock.UID, h.Owner)
 		if err := r.judgeAtHub(ctx, g, h, &facts); err != nil {

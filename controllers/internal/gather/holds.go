@@ -130,3 +130,15 @@ func (r *Reader) claimHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (prot
 	}
 	return g.State.JudgeClaim(h, claim, g.Key.Namespace), nil
 }
+
+// workOf returns the run-once work of a Job or claim that was read, or "".
+func (g *Facts) workOf(ref *v1alpha1.ObjectRef) string {
+	switch {
+	case ref == nil:
+	case g.Jobs[ref.UID] != nil:
+		return protocol.JobWork(g.Jobs[ref.UID])
+	case g.Claims[ref.UID] != nil:
+		return g.Claims[ref.UID].Spec.Once
+	}
+	return ""
+}

@@ -3,6 +3,8 @@ package simulation
 import (
 	"testing"
 	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
 func TestAHandoverDoesNotRepeatFinishedWork(t *testing.T) {
@@ -18,5 +20,16 @@ func TestAMemberDoesNotRepeatWorkThatAProgramFinishedAtTheHub(t *testing.T) {
 		w.withHubLock(spec{Remember: 10})
 		w.hub.start(request{kind: program, locks: "a", once: "w", duration: 5 * time.Second})
 		w.local.submit(request{kind: kind, locks: "a", once: "w"})
+	})
+}
+
+func TestSharedClaimsRunTheSameWorkOnceAndDifferentWorkConcurrently(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		w.local.start(request{kind: program, locks: "a", duration: 5 * time.Second})
+		for _, work := range []string{"w", "w", "x"} {
+			w.local.submit(request{kind: claim, locks: "a", once: work, mode: v1alpha1.Shared, duration: time.Minute})
+		}
+		w.within(10*time.Second, "w and x run", func() bool { return len(w.runs) == 3 })
 	})
 }

@@ -1,0 +1,87 @@
+package protocol
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+type grants struct {
+	state    State
+	granted  []v1alpha1.Hold
+	waiting  []Request
+	neverFit []Request
+	gaveUp   []Request
+	free     []Request
+	aside    []Request
+	barred   []Request
+	deferred []Request
+	why      error // why the first of waiting isn't granted the lock
+}
+
+// grantInOrder grants the lock to the first requests while there is room. A request that doesn't
+// fit blocks all later ones (rule: order), unless it gives up.
+func grantInOrder(s State, ordered []Request, now time.Time) grants {
+	g := grants{state: s}
+	for _, r := range ordered {
+		switch _, holds := s.Hold(r.Owner); {
+		case holds:
+		case r.GivesUp && (r.Barred || r.Deferred != ""):
+			g.gaveUp = append(g.gaveUp, r)
+		case r.Barred:
+			g.barred = append(g.barred, r)
+		case r.Running:
+			if r.GivesUp = false; s.NeverFits(r.Waiter) {
+				r.Permits = *s.Spec.Permits() // nothing may run concurrently with it
+			}
+			g.serve(r, now)
+		case r.AtHub.Done || s.HasDone(r.Once):
+			g.gaveUp = append(g.gaveUp, r)
+		case r.Deferred != "":
+			g.deferred = append(g.deferred, r)
+		case r.Aside:
+			g.aside = append(g.aside, r)
+		case s.NeverFits(r.Waiter) && !r.GivesUp:
+			g.neverFit = append(g.neverFit, r)
+		default:
+			g.serve(r, now)
+		}
+	}
+	return g.judgeAside()
+}
+
+// serve grants the lock to a request, queues the request, or lets it give up.
+func (g *grants) serve(r Request, now time.Time) {
+	next, err := g.grant(r, now)
+	switch {
+	case err != nil && r.GivesUp:
+		g.gaveUp = append(g.gaveUp, r)
+	case err != nil:
+		g.why, g.waiting = cmp.Or(g.why, err), append(g.waiting, r)
+	default:
+		if r.Running {
+			next, _ = next.Revoke(r.Owner, now)
+		}
+		h, _ := next.Hold(r.Owner)
+		g.state, g.granted = next, append(g.granted, h)
+	}
+}
+
+// judgeAside finds out for whom of those that stand aside the lock is free: nobody waits for it,
+// and there is room.
+func (g grants) judgeAside() grants {
+	all := g.aside
+	g.aside = nil
+	for _, r := range all {
+		switch {
+		case len(g.waiting) == 0 && g.state.checkRoom(r.Waiter) == nil:
+			g.free = append(g.free, r)
+		case r.GivesUp:
+			g.gaveUp = append(g.gaveUp, r)
+		default:
+			g.aside = append(g.aside, r)
+		}
+	}
+	return g
+}
