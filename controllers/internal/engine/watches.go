@@ -114,10 +114,14 @@ func (r *Engine) Transform(obj any) (any, error) {
 	objects.Strip(obj)
 	switch o := obj.(type) {
 	case *batchv1.Job:
+		r.Seen.NoteDone(o.UID, objects.FactsOf(o).Done())
 		for _, lock := range objects.LocksOf(o) {
 			r.Contenders.Update(lock, objects.ContenderOfJob(o))
 		}
 	case *v1alpha1.LockClaim:
+		if protocol.ClaimIsDone(o) && o.Status.FencingToken != 0 {
+			r.Seen.NoteDone(o.UID, o.Spec.Once)
+		}
 		for _, lock := range objects.LocksOfClaim(o) {
 			r.Contenders.Update(lock, objects.ContenderOfClaim(o))
 		}

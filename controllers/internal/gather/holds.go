@@ -33,7 +33,7 @@ func (r *Reader) jobHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (facts 
 		} else {
 			facts.Ended, err = r.podsOfDeletedJobEnded(ctx, g, h.Ref.UID, r.Seen.Job(h.Ref.UID).SawAllPodsOf(h))
 		}
-		facts.Done = r.Seen.Job(h.Ref.UID).Done
+		facts.Done = r.Seen.Done(h.Ref.UID)
 		return facts, err
 	}
 	r.Seen.NoteExists(job.UID)
@@ -128,7 +128,11 @@ func (r *Reader) claimHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (prot
 	if err != nil {
 		return protocol.HoldFacts{}, err
 	}
-	return g.State.JudgeClaim(h, claim, g.Key.Namespace), nil
+	facts := g.State.JudgeClaim(h, claim, g.Key.Namespace)
+	if claim == nil {
+		facts.Done = r.Seen.Done(h.Ref.UID)
+	}
+	return facts, nil
 }
 
 // workOf returns the run-once work of a Job or claim that was read, or "".

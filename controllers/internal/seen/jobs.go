@@ -26,9 +26,8 @@ type JobSeen struct {
 	Token            string // of the hold that it was last resumed for
 	Started          bool
 	HasAllPods       bool
-	MostPods         int32  // how many pods it may have at a time; zero: not known
-	HadNoPodUnderWay bool   // when it was deleted, it had no pod under way, so it gets none after that
-	Done             string // the work that has succeeded, if it is to be done only once
+	MostPods         int32 // how many pods it may have at a time; zero: not known
+	HadNoPodUnderWay bool  // when it was deleted, it had no pod under way, so it gets none after that
 }
 
 // SawAllPodsOf reports whether this process has seen all pods that the Job may have under a
@@ -69,6 +68,7 @@ func (o *Observations) ForgetJob(job types.UID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.forget(job)
+	o.expireDone(job)
 	delete(o.renewals, job)
 }
 
@@ -83,7 +83,6 @@ func (o *Observations) ObserveJob(uid types.UID, f objects.JobFacts) {
 		HasAllPods:       f.HasAllPods || f.Deleted && before.HasAllPods,
 		MostPods:         f.MostPods,
 		HadNoPodUnderWay: f.Deleted && (f.Stopped || before.HadNoPodUnderWay),
-		Done:             f.Done(),
 	}
 	if seen == (JobSeen{}) {
 		delete(o.jobs, uid)
@@ -132,8 +131,9 @@ func (o *Observations) JobDeleted(uid types.UID, last objects.JobFacts, podsLeft
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.noteDeleted(uid)
+	o.expireDone(uid)
 	if last.Stopped || last.Finished {
-		o.jobs[uid] = JobSeen{HadNoPodUnderWay: true, Done: last.Done()}
+		o.jobs[uid] = JobSeen{HadNoPodUnderWay: true}
 	}
 	switch {
 	case podsLeft || o.isBehindHold(uid):

@@ -24,6 +24,7 @@ type Observations struct {
 	locks         map[types.UID]lockSeen
 	jobs          map[types.UID]JobSeen
 	renewals      map[types.UID]renewalSeen // of claims
+	finished      finishedWork
 	deletedSince  map[types.UID]time.Time
 	deletedLately []types.UID // Jobs that were not finished when they were deleted, the latest at the end
 }
@@ -59,6 +60,7 @@ func New(c clock.PassiveClock) *Observations {
 		locks:        map[types.UID]lockSeen{},
 		jobs:         map[types.UID]JobSeen{},
 		renewals:     map[types.UID]renewalSeen{},
+		finished:     finishedWork{work: map[types.UID]string{}},
 		deletedSince: map[types.UID]time.Time{},
 	}
 }

@@ -33,3 +33,15 @@ func TestSharedClaimsRunTheSameWorkOnceAndDifferentWorkConcurrently(t *testing.T
 		w.within(10*time.Second, "w and x run", func() bool { return len(w.runs) == 3 })
 	})
 }
+
+func TestWorkIsRecordedIfItsClaimIsDeletedWhileTheControllerIsPaused(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 5 * time.Second, hasty: true})
+		w.local.submit(request{kind: claim, locks: "a", once: "w"})
+		w.runFor(time.Second)
+		for _, r := range w.local.replicas {
+			w.pause(r.process, 10*time.Second)
+		}
+	})
+}
