@@ -183,7 +183,8 @@ spec:
               remember:
                 description: |-
                   How much finished work the lock remembers, 1 to 100, so that it is done only
-                  once: see the annotation distlock.dev/once. The oldest is forgotten first. Set
+                  once: see the annotation distlock.dev/once. The oldest is forgotten first. Named
+                  work and CronJob ticks each have this limit, so neither evicts the other. Set
                   this while nobody of an earlier version of DistLock uses the lock: they can't
                   hold it any more.
                 format: int32
@@ -235,7 +236,7 @@ spec:
                 items:
                   maxLength: 128
                   type: string
-                maxItems: 100
+                maxItems: 200
                 type: array
                 x-kubernetes-list-type: atomic
               fencingToken:
@@ -2099,7 +2100,10 @@ spec:
       variables.does == variables.done || variables.kept.size() < variables.holders.size()
 
         && variables.does.filter(d, !(d in variables.done)).size() == 1
-        && variables.does.size() == [variables.done.size() + 1, int(variables.spec.?remember.orValue(0))].min()
+        && (variables.does.size() == [variables.done.size() + 1, int(variables.spec.?remember.orValue(0))].min()
+          || variables.does.filter(d, d.contains('@')) == variables.done.filter(d, d.contains('@'))
+            && variables.does.filter(d, !d.contains('@')).size()
+              == [variables.done.filter(d, !d.contains('@')).size() + 1, int(variables.spec.?remember.orValue(0))].min())
     message: 'status.done: you add your work only when you end the hold under which
       it was done'
     reason: Forbidden

@@ -99,7 +99,8 @@ type DistLockSpec struct {
 	// +kubebuilder:validation:Maximum=3600
 	LockDelaySeconds int32 `json:"lockDelaySeconds,omitempty"`
 	// How much finished work the lock remembers, 1 to 100, so that it is done only
-	// once: see the annotation distlock.dev/once. The oldest is forgotten first. Set
+	// once: see the annotation distlock.dev/once. The oldest is forgotten first. Named
+	// work and CronJob ticks each have this limit, so neither evicts the other. Set
 	// this while nobody of an earlier version of DistLock uses the lock: they can't
 	// hold it any more.
 	// +optional
@@ -226,7 +227,7 @@ type DistLockStatus struct {
 	// spec.hub, the work that this cluster has done: the hub remembers that of all.
 	// +optional
 	// +listType=atomic
-	// +kubebuilder:validation:MaxItems=100
+	// +kubebuilder:validation:MaxItems=200
 	// +kubebuilder:validation:items:MaxLength=128
 	Done []string `json:"done,omitempty"`
 	// Who has which of spec.slots.

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,11 +23,12 @@ func IsWorkName(name string) bool { return workNames.MatchString(name) }
 // HasDone reports whether the lock remembers that this work has succeeded.
 func (s State) HasDone(work string) bool { return work != "" && slices.Contains(s.Status.Done, work) }
 
-// maxDone is how much work a lock can remember at most.
+// maxDone is the greatest value of spec.remember.
 const maxDone = 100
 
 // Remember notes that work has succeeded, if the lock remembers any. Call it in the write that
 // ends the hold under which it was done: nobody else holds the lock before that is known.
+// Named work and CronJob ticks are counted separately, so neither evicts the other.
 //
 // If the lock lives in a hub, that one remembers the work of all clusters. The lock here remembers what
 // this cluster has done: the hub may be away for longer than the Job exists.
@@ -40,9 +42,19 @@ func (s State) Remember(work string) State {
 	}
 	next := s.clone()
 	next.Status.Done = append(next.Status.Done, work)
-	next.Status.Done = next.Status.Done[max(len(next.Status.Done)-most, 0):]
+	for i, kept := len(next.Status.Done)-1, 0; i >= 0; i-- {
+		if isTick(next.Status.Done[i]) != isTick(work) {
+			continue
+		}
+		if kept++; kept > most {
+			next.Status.Done = slices.Delete(next.Status.Done, i, i+1)
+		}
+	}
 	return next
 }
+
+// isTick reports whether work is one scheduled run of a CronJob (see JobWork).
+func isTick(work string) bool { return strings.Contains(work, "@") }
 
 // scheduledAt is the annotation that says for which time a CronJob has made a Job.
 const scheduledAt = "batch.kubernetes.io/cronjob-scheduled-timestamp"

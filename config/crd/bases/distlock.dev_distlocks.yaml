@@ -173,7 +173,8 @@ spec:
               remember:
                 description: |-
                   How much finished work the lock remembers, 1 to 100, so that it is done only
-                  once: see the annotation distlock.dev/once. The oldest is forgotten first. Set
+                  once: see the annotation distlock.dev/once. The oldest is forgotten first. Named
+                  work and CronJob ticks each have this limit, so neither evicts the other. Set
                   this while nobody of an earlier version of DistLock uses the lock: they can't
                   hold it any more.
                 format: int32
@@ -225,7 +226,7 @@ spec:
                 items:
                   maxLength: 128
                   type: string
-                maxItems: 100
+                maxItems: 200
                 type: array
                 x-kubernetes-list-type: atomic
               fencingToken:

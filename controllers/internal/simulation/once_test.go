@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -42,6 +43,18 @@ func TestWorkIsRecordedIfItsClaimIsDeletedWhileTheControllerIsPaused(t *testing.
 		w.runFor(time.Second)
 		for _, r := range w.local.replicas {
 			w.pause(r.process, 10*time.Second)
+		}
+	})
+}
+
+func TestTicksAndNamedWorkDoNotEvictEachOther(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 2}, "a")
+		for _, work := range []string{"schema-1", "report@60", "report@120", "report@180", "schema-1", "schema-2", "schema-3", "report@120"} {
+			w.local.complete(request{kind: claim, locks: "a", once: work})
+		}
+		if got, want := w.local.lock("a").Status.Done, []string{"report@120", "report@180", "schema-2", "schema-3"}; !slices.Equal(got, want) {
+			w.failf("status.done is %v, want %v", got, want)
 		}
 	})
 }

@@ -553,7 +553,10 @@ spec:
       variables.does == variables.done || variables.kept.size() < variables.holders.size()
 
         && variables.does.filter(d, !(d in variables.done)).size() == 1
-        && variables.does.size() == [variables.done.size() + 1, int(variables.spec.?remember.orValue(0))].min()
+        && (variables.does.size() == [variables.done.size() + 1, int(variables.spec.?remember.orValue(0))].min()
+          || variables.does.filter(d, d.contains('@')) == variables.done.filter(d, d.contains('@'))
+            && variables.does.filter(d, !d.contains('@')).size()
+              == [variables.done.filter(d, !d.contains('@')).size() + 1, int(variables.spec.?remember.orValue(0))].min())
     message: 'status.done: you add your work only when you end the hold under which
       it was done'
     reason: Forbidden

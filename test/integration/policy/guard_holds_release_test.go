@@ -1,0 +1,25 @@
+package policy
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+func TestAGuardedHolderRecordsItsWorkWithoutEvictingTicks(t *testing.T) {
+	ns := guardedNamespace(t)
+	me := newCaller(t, ns, "me", holder)
+	lock := stored(t, ns, v1alpha1.DistLockSpec{Remember: 100}, []v1alpha1.Waiter{me.request(v1alpha1.Exclusive)}, nil)
+	for i := range 100 {
+		lock.Status.Done = append(lock.Status.Done, fmt.Sprintf("%0100d", i), fmt.Sprintf("%0100d@60", i))
+	}
+	must(t, admin.Status().Update(t.Context(), lock))
+	finish := by(t, func(s protocol.State) (protocol.State, error) { return release(me, lock)(s.Remember("w")) })
+	expect(t, try(t, me, lock, finish), "")
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) {
+		finish(l)
+		l.Status.Done = l.Status.Done[1:] // a tick
+	}), doneRule)
+}
