@@ -59,20 +59,25 @@ func isTick(work string) bool { return strings.Contains(work, "@") }
 // scheduledAt is the annotation that says for which time a CronJob has made a Job.
 const scheduledAt = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 
-// JobWork returns the name of the work that a Job does only once, or "". A Job that a CronJob
-// made does the work of its scheduled time. One that somebody made by hand from a CronJob has no
-// such time, and always runs.
+// instantiate is the annotation that kubectl create job --from sets to "manual".
+const instantiate = "cronjob.kubernetes.io/instantiate"
+
+// JobWork returns the name of a Job's run-once work, or "". A CronJob's Job does the work of its
+// scheduled time, and a manual run always runs. Annotations identify both, because an orphaned or
+// restored Job has no owner.
 func JobWork(job metav1.Object) string {
-	name := job.GetAnnotations()[v1alpha1.OnceAnnotation]
-	owner := metav1.GetControllerOfNoCopy(job)
-	if name == "" || owner == nil || owner.Kind != "CronJob" {
-		return name
-	}
-	at, err := time.Parse(time.RFC3339, job.GetAnnotations()[scheduledAt]) // in the time zone of its CronJob
-	if err != nil {
+	annotations := job.GetAnnotations()
+	name := annotations[v1alpha1.OnceAnnotation]
+	if name == "" {
 		return ""
 	}
-	return name + "@" + strconv.FormatInt(at.Unix(), 10)
+	if at, err := time.Parse(time.RFC3339, annotations[scheduledAt]); err == nil { // in the time zone of its CronJob
+		return name + "@" + strconv.FormatInt(at.Unix(), 10)
+	}
+	if owner := metav1.GetControllerOfNoCopy(job); owner != nil && owner.Kind == "CronJob" || annotations[instantiate] == "manual" {
+		return ""
+	}
+	return name
 }
 
 // sharesWork reports whether the lock's mode alone would let a request's run-once work run twice.

@@ -58,3 +58,12 @@ func TestTicksAndNamedWorkDoNotEvictEachOther(t *testing.T) {
 		}
 	})
 }
+
+func TestOrphanedTicksEachRun(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		for _, tick := range []int64{60, 120, 120, 180} {
+			w.local.submit(request{kind: job, locks: "a", once: "report", tick: tick})
+		}
+	})
+}
