@@ -465,6 +465,11 @@ spec:
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: atomic
+              queuedWithCapacity:
+                description: |-
+                  Whether the lock had a capacity or slots when queue was written. If it has neither
+                  now, a handover grants the lock exclusively until the controller rewrites queue.
+                type: boolean
               rules:
                 description: |-
                   Which rules the last writer knows. An earlier version of DistLock leaves this
@@ -2053,7 +2058,8 @@ spec:
 
         variables.pod != '' && !h.owner.startsWith('claim/') && !h.owner.startsWith('job/')
           && (has(h.ref) ? h.ref.kind == 'Pod' && h.ref.uid == variables.pod : h.owner.contains('/' + variables.pod + '/'))
-        || variables.queue.exists(w, w.owner == h.owner && w.mode == h.mode && w.permits == h.permits && w.?ref == h.?ref
+        || variables.queue.exists(w, w.owner == h.owner && w.?ref == h.?ref
+          && (w.mode == h.mode && w.permits == h.permits || variables.capacityRemoved && h.mode == 'Exclusive' && h.permits == 1)
           && !has(h.revokeTime) && has(w.leaseDurationSeconds) == has(h.leaseDurationSeconds)
           && (!has(w.leaseDurationSeconds) || h.leaseDurationSeconds == w.leaseDurationSeconds
             || h.leaseDurationSeconds > w.leaseDurationSeconds && h.leaseDurationSeconds <= variables.new.holders.size() * 3 / 2)))
@@ -2075,6 +2081,10 @@ spec:
         || w.mode == 'Shared' && w.permits > variables.permits)
     message: 'status.queue: others leave it only when they hold the lock; to wait,
       create a LockClaim'
+    reason: Forbidden
+  - expression: variables.old.?queuedWithCapacity.orValue(false) || !variables.new.?queuedWithCapacity.orValue(false)
+    message: 'status.queuedWithCapacity: only the controller sets it to true; write
+      it back as it was read'
     reason: Forbidden
   - expression: |
       variables.new.?fencingToken.orValue(0) <= [variables.token + 1, int(oldObject.metadata.resourceVersion),
@@ -2161,6 +2171,9 @@ spec:
     name: waiting
   - expression: 'has(variables.spec.slots) ? variables.spec.slots.size() : variables.spec.?capacity.orValue(1000000)'
     name: permits
+  - expression: variables.old.?queuedWithCapacity.orValue(false) && !has(variables.spec.capacity)
+      && !has(variables.spec.slots)
+    name: capacityRemoved
   - expression: variables.old.?closedSeconds.orValue(0)
     name: closed
   - expression: variables.new.?closedSeconds.orValue(0)

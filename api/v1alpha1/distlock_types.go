@@ -199,6 +199,10 @@ type DistLockStatus struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
 	Queue []Waiter `json:"queue,omitempty"`
+	// Whether the lock had a capacity or slots when queue was written. If it has neither
+	// now, a handover grants the lock exclusively until the controller rewrites queue.
+	// +optional
+	QueuedWithCapacity bool `json:"queuedWithCapacity,omitempty"`
 	// How many wait, including those for which queue has no room. Written by the
 	// controller; may be some seconds old.
 	// +optional

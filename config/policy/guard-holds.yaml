@@ -63,6 +63,8 @@ spec:
     expression: variables.new.?queue.orValue([]).map(w, w.owner)
   - name: permits
     expression: "has(variables.spec.slots) ? variables.spec.slots.size() : variables.spec.?capacity.orValue(1000000)"
+  - name: capacityRemoved
+    expression: variables.old.?queuedWithCapacity.orValue(false) && !has(variables.spec.capacity) && !has(variables.spec.slots)
   - name: closed
     expression: variables.old.?closedSeconds.orValue(0)
   - name: closes
@@ -88,7 +90,8 @@ spec:
       variables.granted.all(h,
         variables.pod != '' && !h.owner.startsWith('claim/') && !h.owner.startsWith('job/')
           && (has(h.ref) ? h.ref.kind == 'Pod' && h.ref.uid == variables.pod : h.owner.contains('/' + variables.pod + '/'))
-        || variables.queue.exists(w, w.owner == h.owner && w.mode == h.mode && w.permits == h.permits && w.?ref == h.?ref
+        || variables.queue.exists(w, w.owner == h.owner && w.?ref == h.?ref
+          && (w.mode == h.mode && w.permits == h.permits || variables.capacityRemoved && h.mode == 'Exclusive' && h.permits == 1)
           && !has(h.revokeTime) && has(w.leaseDurationSeconds) == has(h.leaseDurationSeconds)
           && (!has(w.leaseDurationSeconds) || h.leaseDurationSeconds == w.leaseDurationSeconds
             || h.leaseDurationSeconds > w.leaseDurationSeconds && h.leaseDurationSeconds <= variables.new.holders.size() * 3 / 2)))
@@ -107,6 +110,10 @@ spec:
         || variables.new.?holders.orValue([]).exists(h, h.owner == w.owner)
         || w.mode == 'Shared' && w.permits > variables.permits)
     message: "status.queue: others leave it only when they hold the lock; to wait, create a LockClaim"
+    reason: Forbidden
+  # Earlier clients drop this field, so removing it is allowed.
+  - expression: variables.old.?queuedWithCapacity.orValue(false) || !variables.new.?queuedWithCapacity.orValue(false)
+    message: "status.queuedWithCapacity: only the controller sets it to true; write it back as it was read"
     reason: Forbidden
   # As in nextToken of internal/protocol/grant.go. So no write uses up more tokens than there are writes.
   - expression: >

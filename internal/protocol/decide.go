@@ -232,7 +232,7 @@ func updateQueue(before, next State, waiting []Request, o Observed) (State, time
 		return before, 0
 	}
 	all := int32(min(len(waiting)+o.MoreWaiting, math.MaxInt32)) //nolint:gosec // bounded here
-	if sameApartFromQueue(before.Status, next.Status) && !queueIsOutdated(before.Status.Queue, waiting) {
+	if sameApartFromQueue(before.Status, next.Status) && !before.queuedModesAreStale() && !queueIsOutdated(before.Status.Queue, waiting) {
 		if all == before.Status.Waiting {
 			return before, 0
 		}
@@ -242,6 +242,7 @@ func updateQueue(before, next State, waiting []Request, o Observed) (State, time
 	}
 	next = next.clone()
 	next.Status.Queue = queueOf(waiting)
+	next.Status.QueuedWithCapacity = len(waiting) > 0 && next.Spec.Permits() != nil
 	next.Status.Waiting = all
 	return next, 0
 }

@@ -40,6 +40,9 @@ func (s State) Expire(owner string, token int64, heldFor time.Duration, now time
 func (s State) HandOver(now time.Time) State {
 	for len(s.Status.Queue) > 0 {
 		head := s.Status.Queue[0]
+		if s.queuedModesAreStale() {
+			head.Mode, head.Permits = v1alpha1.Exclusive, 1
+		}
 		next, err := s.Grant(head, now)
 		if err != nil && !errors.Is(err, ErrTooManyPermits) {
 			return s
@@ -47,6 +50,12 @@ func (s State) HandOver(now time.Time) State {
 		s = next.dequeue(head.Owner)
 	}
 	return s
+}
+
+// queuedModesAreStale reports whether the capacity was removed after the queue was stored. A waiter
+// that is Shared only by default is then Exclusive, and the queue doesn't show which waiters those are.
+func (s State) queuedModesAreStale() bool {
+	return s.Status.QueuedWithCapacity && s.Spec.Permits() == nil
 }
 
 // ClosedLeft returns how much longer the lock stays closed. The caller says for how long it
@@ -108,6 +117,7 @@ func (s State) dequeue(owner string) State {
 	}
 	next := s.clone()
 	next.Status.Queue = slices.Delete(next.Status.Queue, i, i+1)
+	next.Status.QueuedWithCapacity = next.Status.QueuedWithCapacity && len(next.Status.Queue) > 0
 	next.Status.Waiting = max(next.Status.Waiting-1, 0)
 	return next
 }

@@ -114,6 +114,8 @@ func scribble(v reflect.Value) {
 		for _, field := range v.Fields() {
 			scribble(field)
 		}
+	case reflect.Bool:
+		v.SetBool(!v.Bool())
 	case reflect.String:
 		v.SetString(v.String() + " scribbled")
 	case reflect.Int32, reflect.Int64:

@@ -23,3 +23,20 @@ func TestAGuardedHolderRecordsItsWorkWithoutEvictingTicks(t *testing.T) {
 		l.Status.Done = l.Status.Done[1:] // a tick
 	}), doneRule)
 }
+
+func TestAGuardedHolderHandsOverExclusivelyOnlyAfterTheCapacityWasRemoved(t *testing.T) {
+	ns := guardedNamespace(t)
+	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
+	lock := stored(t, ns, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{me.request(v1alpha1.Shared)},
+		[]v1alpha1.Waiter{other.claim("a", v1alpha1.Shared), other.claim("b", v1alpha1.Shared)})
+	mark := func(l *v1alpha1.DistLock) { l.Status.QueuedWithCapacity = true }
+	handOver := func(l *v1alpha1.DistLock) {
+		mark(l)
+		by(t, release(me, l))(l)
+	}
+	expect(t, try(t, me, lock, mark), "status.queuedWithCapacity")
+	expect(t, try(t, me, lock, handOver), takeRule)
+	mark(lock)
+	must(t, admin.Status().Update(t.Context(), lock))
+	expect(t, try(t, me, lock, handOver), "")
+}

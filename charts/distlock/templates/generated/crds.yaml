@@ -459,6 +459,11 @@ spec:
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: atomic
+              queuedWithCapacity:
+                description: |-
+                  Whether the lock had a capacity or slots when queue was written. If it has neither
+                  now, a handover grants the lock exclusively until the controller rewrites queue.
+                type: boolean
               rules:
                 description: |-
                   Which rules the last writer knows. An earlier version of DistLock leaves this

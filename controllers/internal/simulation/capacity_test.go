@@ -1,0 +1,19 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRemovingTheCapacityWithoutAControllerAdmitsOneWaiterAtATime(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Capacity: new(int32(1))}, "a")
+		for range 4 {
+			w.local.submit(request{kind: program, locks: "a", duration: 10 * time.Second})
+		}
+		w.runFor(5 * time.Second)
+		w.local.crashControllers()
+		w.local.editSpec("a", func(s *spec) { s.Capacity = nil })
+		w.within(time.Minute, "all programs run", func() bool { return len(w.runs) == 4 })
+	})
+}
