@@ -114,7 +114,7 @@ func (rs *requestMaker) addHoldersAndQueue(ctx context.Context) error {
 		}
 		a, known := rs.Contenders.Find(rs.g.Key, ref.UID)
 		if !known {
-			a = queue.Contender{Kind: kind, UID: ref.UID, Name: ref.Name, Seen: math.MaxInt64}
+			a = queue.Contender{Kind: kind, UID: ref.UID, Name: ref.Name, Seen: math.MaxInt64, From: protocol.NamespaceOf(ref, "")}
 		}
 		if _, err := rs.requestOf(ctx, a); err != nil {
 			return err
