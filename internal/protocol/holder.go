@@ -22,7 +22,7 @@ type Unstarted struct {
 // ends when it has been withdrawn.
 func (s State) JudgeUnstarted(h v1alpha1.Hold, u Unstarted) HoldFacts {
 	ended := s.HasDone(u.Work) || h.RevokeTime != nil && u.Withdrawn
-	return HoldFacts{Ended: ended, MustStop: !u.Allowed, Idle: ended || u.MultiLock || !u.Allowed}
+	return HoldFacts{Ended: ended, MustStop: !u.Allowed || u.Withdrawn && !u.MultiLock, Idle: ended || u.MultiLock || !u.Allowed}
 }
 
 // JudgeClaim returns the facts about the hold of a LockClaim, which is nil if it is gone. A bound

@@ -159,6 +159,12 @@ func IsOverAtHub(c *v1alpha1.LockClaim) bool {
 	return ClaimGaveUp(c) || hasReason(c, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost)
 }
 
+// IsWithdrawnAtHub reports whether the token of a hub claim is unusable for a Job or claim with the
+// given revoked token. Such a hub claim is about to be deleted.
+func IsWithdrawnAtHub(c *v1alpha1.LockClaim, revoked int64) bool {
+	return c.Status.FencingToken != 0 && c.Status.FencingToken <= revoked
+}
+
 // NameAtHub returns the name of the LockClaim at the hub for a Job or LockClaim.
 func NameAtHub(ref *v1alpha1.ObjectRef) string {
 	const most = 200 // of 253, with the uid

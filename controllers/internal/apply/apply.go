@@ -217,7 +217,7 @@ func (a *Applier) applyToClaim(ctx context.Context, g *gather.Facts, h v1alpha1.
 	if claim == nil || h.LeaseDurationSeconds != nil || claim.Spec.LeaseDurationSeconds != nil {
 		return nil
 	}
-	if h.RevokeTime != nil && objects.ClaimReason(claim) == v1alpha1.ReasonRevoked {
+	if claim.Status.RevokedToken >= h.FencingToken || h.RevokeTime != nil && objects.ClaimReason(claim) == v1alpha1.ReasonRevoked {
 		return nil
 	}
 	if h.RevokeTime != nil {

@@ -1,16 +1,13 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -53,7 +50,7 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 		}
 	}
 	for uid, c := range queue.ByUID(g.AtHub.Claims) {
-		if w, waits := waiting[uid]; !waits || isUseless(g.Jobs[uid], c) || !protocol.FitsAtHub(c, g.Lock.Spec) || a.isBehind(g, w, e.Why) {
+		if w, waits := waiting[uid]; !waits || a.isBehind(g, w, e.Why) || g.IsWithdrawn(uid, c) || protocol.IsOverAtHub(c) || !protocol.FitsAtHub(c, g.Lock.Spec) {
 			errs = append(errs, a.giveUpAtHub(ctx, g, uid, c))
 		}
 	}
@@ -62,6 +59,11 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 
 // claimAtHub asks the hub for the lock, for one that waits here.
 func (a *Applier) claimAtHub(ctx context.Context, g *gather.Facts, w protocol.Request) error {
+	// Another replica may have withdrawn a token that was too low before this one saw it.
+	revoked := g.RevokedToken(w.Ref.UID)
+	if revoked != 0 && revoked < g.State.Status.FencingToken && !a.Seen.AllowRetry(w.Ref.UID, restAtHub) {
+		return nil
+	}
 	now, err := a.Server.Time(ctx)
 	if err != nil {
 		return err
@@ -75,11 +77,6 @@ func (a *Applier) claimAtHub(ctx context.Context, g *gather.Facts, w protocol.Re
 		grace = time.Duration(ptr.Deref(job.Spec.Template.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)) * time.Second
 	}
 	return g.AtHub.Create(ctx, protocol.ClaimAtHub(g.Key, g.Lock.Spec, w, now.Sub(w.Since), grace, g.PatienceOf(w) == 0))
-}
-
-// isUseless reports whether a claim at the hub gets the lock for nobody any more.
-func isUseless(job *batchv1.Job, c *v1alpha1.LockClaim) bool {
-	return gather.HasUsed(job, c) || protocol.IsOverAtHub(c)
 }
 
 // isBehind reports whether the hub's token can't be used, because a greater one was granted here. The hub
@@ -118,7 +115,8 @@ func (a *Applier) giveUpAtHub(ctx context.Context, g *gather.Facts, uid types.UI
 	if err := a.proveUnchanged(ctx, g); err != nil {
 		return err
 	}
-	return deleteAtHub(ctx, g, g.AtHub.Hub, c)
+	// A concurrent renewal defeats the deletion without waking the lock, so check again.
+	return cmp.Or(deleteAtHub(ctx, g, g.AtHub.Hub, c), gather.ErrChanged)
 }
 
 // deleteAtHub deletes a claim at a hub. If the lock here remembers that its work has succeeded, it tells the
@@ -141,7 +139,7 @@ func deleteAtHub(ctx context.Context, g *gather.Facts, h *hub.Hub, c *v1alpha1.L
 func (a *Applier) keepJobFromStarting(ctx context.Context, lock types.NamespacedName, ref *v1alpha1.ObjectRef, namespace string, c *v1alpha1.LockClaim) (stays bool, err error) {
 	job, err := a.LiveJob(ctx, ref, namespace)
 	switch {
-	case err != nil || job == nil || !objects.CanStart(job) || gather.HasUsed(job, c) || protocol.ClaimGaveUp(c):
+	case err != nil || job == nil || !objects.CanStart(job) || protocol.IsWithdrawnAtHub(c, protocol.JobRevokedToken(job)) || protocol.ClaimGaveUp(c):
 		return false, err
 	case !objects.FactsOf(job).Suspended:
 		known, _ := a.Contenders.Find(lock, ref.UID)
@@ -149,8 +147,7 @@ func (a *Applier) keepJobFromStarting(ctx context.Context, lock types.Namespaced
 	case c.Status.FencingToken == 0: // nobody was told of a hold
 		return !protocol.IsOverAtHub(c), nil
 	}
-	err = a.PatchJob(ctx, job, append(objects.Unchanged(job, true),
-		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, strconv.FormatInt(c.Status.FencingToken, 10))))
+	err = a.withdrawFromJob(ctx, job, c.Status.FencingToken)
 	if err != nil { // an event on the Job says why, and others need not wait for it
 		err = errors.Join(gather.ErrChanged, err)
 	}
@@ -167,8 +164,7 @@ func (a *Applier) keepClaimFromStarting(ctx context.Context, ref *v1alpha1.Objec
 	case c.Status.FencingToken == 0: // nobody was told of a hold
 		return !protocol.IsOverAtHub(c), nil
 	}
-	return false, a.writeGrantedCondition(ctx, claim.DeepCopy(), metav1.ConditionFalse, v1alpha1.ReasonWaiting,
-		fmt.Sprintf("asks the hub again, and has given back fencing token %d", c.Status.FencingToken))
+	return false, a.withdrawFromClaim(ctx, claim, c.Status.FencingToken)
 }
 
 // GiveUpElsewhere deletes the claims for a lock at the hubs where it does not live: it may have moved, or it
@@ -197,9 +193,7 @@ func (a *Applier) GiveUpElsewhere(ctx context.Context, g *gather.Facts) (time.Du
 				continue
 			}
 			works, err := a.mayWork(ctx, c)
-			if works {
-				again = gather.UnwatchedPause
-			} else if err == nil {
+			if again = gather.UnwatchedPause; !works && err == nil {
 				err = deleteAtHub(ctx, g, other, c)
 			}
 			errs = append(errs, err)

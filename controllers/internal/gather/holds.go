@@ -146,3 +146,14 @@ func (g *Facts) workOf(ref *v1alpha1.ObjectRef) string {
 	}
 	return ""
 }
+
+// RevokedToken returns the revoked token of a Job or claim that was read, or zero.
+func (g *Facts) RevokedToken(uid types.UID) int64 {
+	if job := g.Jobs[uid]; job != nil {
+		return protocol.JobRevokedToken(job)
+	}
+	if claim := g.Claims[uid]; claim != nil {
+		return claim.Status.RevokedToken
+	}
+	return 0
+}

@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -101,7 +99,7 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 		return err
 	}
 	age, lost := max(now.Sub(h.RenewTime.Time), facts.Unchanged), protocol.LostAfter(g.Lock.Spec, h.Ref)
-	if g.AtHub.Trouble == nil && (!protocol.HoldsAtHub(c) || lost > 0 && age >= lost/3) {
+	if g.AtHub.Trouble == nil && (!protocol.HoldsAtHub(c) || g.IsWithdrawn(h.Ref.UID, c) || lost > 0 && age >= lost/3) {
 		switch held, err := r.askHub(ctx, g, h.Ref, now); {
 		case err != nil:
 			g.AtHub.Trouble = err
@@ -125,7 +123,7 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 // askHub asks the hub whether somebody holds the lock there now, and renews the claim.
 func (r *Reader) askHub(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef, now time.Time) (held bool, err error) {
 	live, err := g.AtHub.Renew(ctx, protocol.NameAtHub(ref), now)
-	if err != nil || !protocol.HoldsAtHub(live) || HasUsed(g.Jobs[ref.UID], live) {
+	if err != nil || !protocol.HoldsAtHub(live) || g.IsWithdrawn(ref.UID, live) {
 		return false, err
 	}
 	g.AtHub.proven[ref.UID] = live
@@ -192,7 +190,9 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 		answer.Why = g.AtHub.Trouble.Error()
 	case reason == v1alpha1.ReasonAlreadyDone:
 		answer.Done = true
-	case protocol.HoldsAtHub(c) && !HasUsed(g.Jobs[request.Ref.UID], c) && protocol.FitsAtHub(c, g.Lock.Spec):
+	case protocol.HoldsAtHub(c) && protocol.IsBehind(request.Mode, c.Status.FencingToken, g.State.Status.FencingToken):
+		answer.Token = c.Status.FencingToken // never granted, and a renewal would make the claim's deletion conflict
+	case protocol.HoldsAtHub(c) && !g.IsWithdrawn(request.Ref.UID, c) && protocol.FitsAtHub(c, g.Lock.Spec):
 		now, err := rs.Server.Time(ctx)
 		if err != nil {
 			return err
@@ -233,14 +233,9 @@ func (r *Reader) renewIfDue(ctx context.Context, g *Facts, c *v1alpha1.LockClaim
 	}
 }
 
-// HasUsed reports whether a Job has lost the hold that its claim at the hub stands for. That claim is
-// about to be deleted.
-func HasUsed(job *batchv1.Job, c *v1alpha1.LockClaim) bool {
-	if job == nil || c.Status.FencingToken == 0 {
-		return false
-	}
-	revoked, err := strconv.ParseInt(job.Annotations[v1alpha1.RevokedTokenAnnotation], 10, 64)
-	return err == nil && revoked >= c.Status.FencingToken
+// IsWithdrawn reports whether the Job or claim with this UID must not use the grant of its hub claim.
+func (g *Facts) IsWithdrawn(uid types.UID, atHub *v1alpha1.LockClaim) bool {
+	return protocol.IsWithdrawnAtHub(atHub, g.RevokedToken(uid))
 }
 
 func reasonOf(c *v1alpha1.LockClaim) string {

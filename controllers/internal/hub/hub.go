@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -74,6 +75,9 @@ const byLock = "spec.lockName"
 func (h *Hub) watch(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	claims, synced, err := h.startWatch(ctx, func(before, after *v1alpha1.LockClaim) {
+		if isRenewal(before, after) {
+			return
+		}
 		namespace, name, _ := strings.Cut(cmp.Or(after, before).Spec.LockName, "/")
 		h.wake(ctx, types.NamespacedName{Namespace: namespace, Name: name})
 	})
@@ -90,6 +94,13 @@ func (h *Hub) watch(ctx context.Context) error {
 	}
 	h.claims = watch{claims, synced, stop}
 	return nil
+}
+
+// isRenewal reports whether a change carries no news from the hub. A reconcile can renew a claim, so
+// waking the lock for a renewal would loop.
+func isRenewal(before, after *v1alpha1.LockClaim) bool {
+	return before != nil && after != nil && before.UID == after.UID && after.DeletionTimestamp == nil &&
+		protocol.ClaimIsDone(before) == protocol.ClaimIsDone(after) && equality.Semantic.DeepEqual(before.Status, after.Status)
 }
 
 // Claims returns the claims of this cluster for a lock, by the uid of the Job or claim that each stands

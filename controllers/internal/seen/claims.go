@@ -1,7 +1,10 @@
 package seen
 
 import (
+	"maps"
 	"time"
+
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -24,4 +27,16 @@ func (o *Observations) UnrenewedFor(c *v1alpha1.LockClaim) time.Duration {
 		o.renewals[c.UID] = seen
 	}
 	return o.clock.Since(seen.first)
+}
+
+// AllowRetry reports whether a Job or claim may get another hub claim. It allows one per interval.
+func (o *Observations) AllowRetry(object types.UID, interval time.Duration) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.DeleteFunc(o.retried, func(_ types.UID, at time.Time) bool { return o.clock.Since(at) >= interval })
+	_, recently := o.retried[object]
+	if !recently {
+		o.retried[object] = o.clock.Now()
+	}
+	return !recently
 }

@@ -25,6 +25,7 @@ type Observations struct {
 	jobs          map[types.UID]JobSeen
 	renewals      map[types.UID]renewalSeen // of claims
 	finished      finishedWork
+	retried       map[types.UID]time.Time
 	deletedSince  map[types.UID]time.Time
 	deletedLately []types.UID // Jobs that were not finished when they were deleted, the latest at the end
 }
@@ -61,6 +62,7 @@ func New(c clock.PassiveClock) *Observations {
 		jobs:         map[types.UID]JobSeen{},
 		renewals:     map[types.UID]renewalSeen{},
 		finished:     finishedWork{work: map[types.UID]string{}},
+		retried:      map[types.UID]time.Time{},
 		deletedSince: map[types.UID]time.Time{},
 	}
 }
