@@ -47,24 +47,30 @@ func (g *grants) grant(r Request, now time.Time) (State, error) {
 	case g.why != nil:
 		return g.state, g.why
 	}
-	return g.state.Grant(r.Waiter, now)
+	next, err := g.state.Grant(r.Waiter, now)
+	if err == nil && r.FromMember && slices.ContainsFunc(g.granted, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.APIVersion == r.Ref.APIVersion }) {
+		return g.state, errNextWrite // a member learns of its grants one by one, and can use each token only once
+	}
+	return next, err
 }
 
-// grantFromHub grants the lock to a request that holds it at the hub. Each such hold has a token of
-// its own, and so a write of its own.
+// errNextWrite means that there is room for a request, but it needs a token of its own. The current
+// write triggers the reconcile that grants it.
+var errNextWrite = fmt.Errorf("%w", ErrQueued)
+
+// grantFromHub grants the lock to a request that holds it at the hub. The hold has exactly the
+// hub's token (rule: fencing). A write can store only one token, so the lowest goes first.
 func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
-	s, last := g.state, g.state.Status.FencingToken
+	s := g.state
 	switch {
 	case r.Running || len(g.waiting) > 0 && g.waiting[0].Running:
 		return s, ErrHeld // by pods that run without it
 	case r.AtHub.Token == 0:
 		return s, fmt.Errorf("%w: %s", ErrAtHub, cmp.Or(r.AtHub.Why, "it has yet to answer"))
-	case len(g.granted) > 0:
-		return s, ErrQueued
-	case IsBehind(r.Mode, r.AtHub.Token, last):
-		return s, fmt.Errorf("%w: the hub has granted %d, and here %d was granted before; raise the tokens there, with kubectl distlock raise --to %d", ErrTokenBehind, r.AtHub.Token, last, last)
+	case r.AtHub.Token != g.hubToken:
+		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNextWrite)
 	}
-	s.hubToken = max(r.AtHub.Token, last+1) // Shared holds that are granted in one write share theirs
+	s.hubToken = g.hubToken
 	next, err := s.Grant(r.Waiter, now)
 	if err != nil {
 		return g.state, err
@@ -74,13 +80,22 @@ func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
 	return next, nil
 }
 
-// IsBehind reports whether a token of the hub is too low for a lock whose last token here is this one.
-// Shared holds that the hub has granted in one write share their token, and get greater ones here.
-func IsBehind(mode v1alpha1.Mode, token, last int64) bool {
-	if mode == v1alpha1.Shared {
-		token += v1alpha1.MaxHolders
+// CheckHubToken fails with ErrTokenBehind unless a token of the hub is above the last local token.
+func (s State) CheckHubToken(token int64) error {
+	if last := s.Status.FencingToken; token <= last {
+		return fmt.Errorf("%w: the hub has granted %d, and here %d was granted before; raise the tokens there, with kubectl distlock raise --to %d", ErrTokenBehind, token, last, last)
 	}
-	return token <= last
+	return nil
+}
+
+// lowestHubToken returns the lowest usable token that the hub has granted to a request, or zero.
+func (s State) lowestHubToken(requests []Request) (lowest int64) {
+	for _, r := range requests {
+		if token := r.AtHub.Token; token > s.Status.FencingToken && (lowest == 0 || token < lowest) {
+			lowest = token
+		}
+	}
+	return lowest
 }
 
 // renewAtHub notes that the hub has renewed a hold. So each replica knows for how long the hold is
@@ -146,6 +161,9 @@ func FitsAtHub(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec) bool {
 	}
 	return time.Duration(*c.Spec.RenewSeconds)*time.Second >= lost+Margin(lost)+StopTime
 }
+
+// IsFromMember reports whether a member cluster created a claim, with ClaimAtHub.
+func IsFromMember(c *v1alpha1.LockClaim) bool { return c.Annotations[v1alpha1.ForAnnotation] != "" }
 
 // HoldsAtHub reports whether a claim at the hub has a hold that was not revoked.
 func HoldsAtHub(c *v1alpha1.LockClaim) bool {

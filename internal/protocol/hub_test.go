@@ -32,8 +32,10 @@ func TestALockOfAHubIsGrantedToWhoeverHoldsItThere(t *testing.T) {
 			want: "free < a b", effects: "waiting a b" + notYet},
 		"the second here, if the hub says so, with its token": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 7)},
 			want: "b=7 < a", effects: "granted b=7; waiting a" + notYet},
-		"one in each write, since each has a token of its own": {spec: ofHub, waiting: []protocol.Request{granted(s1, 7), granted(s2, 7)},
-			want: "a~7 < b", effects: "granted a~7; waiting b; because others wait for the lock"},
+		"all with the same token in one write": {spec: ofHub, waiting: []protocol.Request{granted(s1, 7), granted(s2, 7)},
+			want: "a~7 b~7", effects: "granted a~7; granted b~7"},
+		"one token in each write, the lowest first": {spec: ofHub, waiting: []protocol.Request{granted(s1, 8), granted(s2, 7)},
+			want: "b~7 < a", effects: "granted b~7; waiting a; because others wait for the lock"},
 		"nobody beside pods that run without it": {spec: ofHub, waiting: []protocol.Request{granted(runs, 0), granted(b, 7)},
 			want: "free < a b", effects: "waiting a b" + heldBecause},
 	})
@@ -48,13 +50,13 @@ func TestTokensOfAHubHaveToRise(t *testing.T) {
 	if err := hold(granted(ask(bound(shared("b", 1)), 1, 1), 500)); err != nil { // the hub has granted both in one write
 		t.Fatal(err)
 	}
-	if got := show(s.lock.Status); got != "a~500 b~501" {
+	if got := show(s.lock.Status); got != "a~500 < b" { // 501 may be the token of the hub's next writer
 		t.Errorf("Shared holds with the same token at the hub: %s", got)
 	}
 	ended := protocol.HoldFacts{Ended: true}
 	next := granted(ask(bound(exclusive("c")), 1, 1), 499)
 	after, e := protocol.Decide(s.read(), protocol.Observed{Requests: []protocol.Request{next}, Holds: map[string]protocol.HoldFacts{"a": ended, "b": ended}}, noon)
-	if len(after.Status.Holders) > 0 || e.Why == nil || !strings.Contains(e.Why.Error(), "--to 501") {
+	if len(after.Status.Holders) > 0 || e.Why == nil || !strings.Contains(e.Why.Error(), "--to 500") {
 		t.Errorf("a lower token was granted, or nobody is told what to do: %v, %v", after.Status.Holders, e.Why)
 	}
 }

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -9,6 +10,7 @@ import (
 
 type grants struct {
 	state    State
+	hubToken int64 // the only token that this write can grant on a hub lock
 	granted  []v1alpha1.Hold
 	waiting  []Request
 	neverFit []Request
@@ -23,7 +25,7 @@ type grants struct {
 // grantInOrder grants the lock to the first requests while there is room. A request that doesn't
 // fit blocks all later ones (rule: order), unless it gives up.
 func grantInOrder(s State, ordered []Request, now time.Time) grants {
-	g := grants{state: s}
+	g := grants{state: s, hubToken: s.lowestHubToken(ordered)}
 	for _, r := range ordered {
 		switch _, holds := s.Hold(r.Owner); {
 		case holds:
@@ -55,7 +57,7 @@ func grantInOrder(s State, ordered []Request, now time.Time) grants {
 func (g *grants) serve(r Request, now time.Time) {
 	next, err := g.grant(r, now)
 	switch {
-	case err != nil && r.GivesUp:
+	case err != nil && r.GivesUp && !errors.Is(err, errNextWrite):
 		g.gaveUp = append(g.gaveUp, r)
 	case err != nil:
 		g.why, g.waiting = cmp.Or(g.why, err), append(g.waiting, r)

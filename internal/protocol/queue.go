@@ -44,6 +44,8 @@ type Request struct {
 	Deferred string
 	// GivesUp: it doesn't wait any longer. If it isn't granted the lock now, it leaves.
 	GivesUp bool
+	// FromMember: this cluster is the hub, and the request represents one in a member cluster.
+	FromMember bool
 	// AtHub is what the hub says, if the lock lives in one.
 	AtHub AtHub
 }

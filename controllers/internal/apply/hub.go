@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -50,7 +51,7 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 		}
 	}
 	for uid, c := range queue.ByUID(g.AtHub.Claims) {
-		if w, waits := waiting[uid]; !waits || a.isBehind(g, w, e.Why) || g.IsWithdrawn(uid, c) || protocol.IsOverAtHub(c) || !protocol.FitsAtHub(c, g.Lock.Spec) {
+		if w, waits := waiting[uid]; !waits || a.isBehind(g, w) || g.IsWithdrawn(uid, c) || protocol.IsOverAtHub(c) || !protocol.FitsAtHub(c, g.Lock.Spec) {
 			errs = append(errs, a.giveUpAtHub(ctx, g, uid, c))
 		}
 	}
@@ -79,17 +80,18 @@ func (a *Applier) claimAtHub(ctx context.Context, g *gather.Facts, w protocol.Re
 	return g.AtHub.Create(ctx, protocol.ClaimAtHub(g.Key, g.Lock.Spec, w, now.Sub(w.Since), grace, g.PatienceOf(w) == 0))
 }
 
-// isBehind reports whether the hub's token can't be used, because a greater one was granted here. The hub
-// is asked again only after a pause.
-func (a *Applier) isBehind(g *gather.Facts, w protocol.Request, why error) bool {
-	last := g.State.Status.FencingToken
-	if w.AtHub.Token == 0 || !protocol.IsBehind(w.Mode, w.AtHub.Token, last) {
+// isBehind reports whether a request's hub token is too low to use. If the hub has not reached the
+// last local token at all, it needs a raise, and the next attempt follows after a pause.
+func (a *Applier) isBehind(g *gather.Facts, w protocol.Request) bool {
+	if w.AtHub.Token == 0 {
 		return false
 	}
-	if errors.Is(why, protocol.ErrTokenBehind) && w.AtHub.Token < last {
+	why := g.State.CheckHubToken(w.AtHub.Token)
+	reached := func(c *v1alpha1.LockClaim) bool { return c.Status.FencingToken >= g.State.Status.FencingToken }
+	if why != nil && !slices.ContainsFunc(slices.Collect(maps.Values(g.AtHub.Claims)), reached) {
 		g.AtHub.Rest(g.Key, a.Clock.Now().Add(restAtHub), why)
 	}
-	return true
+	return why != nil
 }
 
 // giveUpAtHub deletes a claim at the hub, unless somebody here holds the lock with it.

@@ -190,7 +190,7 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 		answer.Why = g.AtHub.Trouble.Error()
 	case reason == v1alpha1.ReasonAlreadyDone:
 		answer.Done = true
-	case protocol.HoldsAtHub(c) && protocol.IsBehind(request.Mode, c.Status.FencingToken, g.State.Status.FencingToken):
+	case protocol.HoldsAtHub(c) && g.State.CheckHubToken(c.Status.FencingToken) != nil:
 		answer.Token = c.Status.FencingToken // never granted, and a renewal would make the claim's deletion conflict
 	case protocol.HoldsAtHub(c) && !g.IsWithdrawn(request.Ref.UID, c) && protocol.FitsAtHub(c, g.Lock.Spec):
 		now, err := rs.Server.Time(ctx)

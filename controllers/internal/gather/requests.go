@@ -274,7 +274,7 @@ func (rs *requestMaker) requestAsAnnotated(job *batchv1.Job, seen int64, running
 // IsPassedOn reports whether a claim of another cluster asks for a lock that does not live here either. To
 // pass it on could go on for ever, if the hub names itself, or two clusters name each other.
 func IsPassedOn(c *v1alpha1.LockClaim, l *v1alpha1.DistLock) bool {
-	return l.Spec.Hub != nil && c.Annotations[v1alpha1.ForAnnotation] != ""
+	return l.Spec.Hub != nil && protocol.IsFromMember(c)
 }
 
 // NoRemember is for somebody whose work is to succeed only once, if the lock remembers none.

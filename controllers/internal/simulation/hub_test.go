@@ -3,6 +3,8 @@ package simulation
 import (
 	"testing"
 	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
 func TestAMemberWhoseTokensAreAheadOfTheHubBlocksNoOtherCluster(t *testing.T) {
@@ -16,5 +18,19 @@ func TestAMemberWhoseTokensAreAheadOfTheHubBlocksNoOtherCluster(t *testing.T) {
 		w.hub.start(request{kind: claim, locks: "a"})
 		w.hub.raise("a", 900_000)
 		w.within(time.Minute, "the waiter starts after the raise", waiter.started)
+	})
+}
+
+func TestReadersInAMemberNeverGetTokensAboveTheNextWriter(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, firstWriter requestKind) {
+		w.withHubLock(spec{})
+		w.hub.raise("a", 1_000_000)
+		w.hub.start(request{kind: firstWriter, locks: "a", duration: 5 * time.Second})
+		for i := range 6 {
+			w.local.submit(request{kind: boundKinds[i%2], locks: "a", mode: v1alpha1.Shared, duration: time.Minute})
+		}
+		w.within(15*time.Second, "all readers run together", func() bool { return len(w.runs) == 7 })
+		w.hub.submit(request{kind: claim, locks: "a"})
+		w.local.submit(request{kind: claim, locks: "a"})
 	})
 }
