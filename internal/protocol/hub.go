@@ -32,6 +32,8 @@ type AtHub struct {
 	Token int64
 	// Proven is when the hub was asked, by the clock of this cluster's API server.
 	Proven time.Time
+	// HasSlots: the hub has granted slots with the token.
+	HasSlots bool
 	// Done: the hub remembers that its work has succeeded.
 	Done bool
 	// Why it is not granted the lock.
@@ -71,6 +73,9 @@ func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
 		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNextWrite)
 	}
 	s.hubToken = g.hubToken
+	if r.AtHub.HasSlots && r.modeDependsOnHub() {
+		r.Waiter = *r.OnSemaphore
+	}
 	next, err := s.Grant(r.Waiter, now)
 	if err != nil {
 		return g.state, err
@@ -139,6 +144,9 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 			c.Spec.Mode = nil
 		}
 	}
+	if r.modeDependsOnHub() {
+		c.Spec.Mode, c.Spec.Permits = nil, &r.OnSemaphore.Permits
+	}
 	if ahead := int32(min(max(waited, 0)+r.Ahead, maxAhead) / time.Second); ahead > 0 { //nolint:gosec // at most an hour
 		c.Spec.AheadSeconds = &ahead
 	}
@@ -150,6 +158,12 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 	}
 	return c
 }
+
+// AnySemaphore returns a spec for computing Request.OnSemaphore.
+func AnySemaphore() v1alpha1.DistLockSpec { return v1alpha1.DistLockSpec{Capacity: new(int32(1))} }
+
+// modeDependsOnHub reports whether a request is Exclusive only because the local lock has no capacity.
+func (r Request) modeDependsOnHub() bool { return r.OnSemaphore != nil && r.OnSemaphore.Mode != r.Mode }
 
 // FitsAtHub reports whether a claim at the hub lasts for as long as the lock asks for now: at least until
 // this cluster has stopped the Job, if it is cut off.

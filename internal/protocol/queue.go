@@ -44,6 +44,9 @@ type Request struct {
 	Deferred string
 	// GivesUp: it doesn't wait any longer. If it isn't granted the lock now, it leaves.
 	GivesUp bool
+	// OnSemaphore is what Waiter would be on a semaphore. It is set only for a hub lock. A member
+	// needs it because only the hub knows whether the lock has slots.
+	OnSemaphore *v1alpha1.Waiter
 	// FromMember: this cluster is the hub, and the request represents one in a member cluster.
 	FromMember bool
 	// AtHub is what the hub says, if the lock lives in one.

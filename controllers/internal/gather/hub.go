@@ -172,11 +172,21 @@ func (rs *requestMaker) addAnswers(ctx context.Context) error {
 			continue
 		}
 		rs.g.LookAgainIn = protocol.Soonest(rs.g.LookAgainIn, lookAtHubAgain)
+		request.OnSemaphore = new(rs.g.waiterOn(protocol.AnySemaphore(), request.Ref.UID))
 		if err := rs.addAnswer(ctx, request); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// waiterOn returns what a Job or claim that was read requests of a lock with this spec.
+func (g *Facts) waiterOn(spec v1alpha1.DistLockSpec, uid types.UID) v1alpha1.Waiter {
+	if claim := g.Claims[uid]; claim != nil {
+		return protocol.ClaimWaiter(spec, claim)
+	}
+	w, _ := protocol.JobWaiter(spec, g.Jobs[uid]) // a Job with invalid annotations is barred
+	return w
 }
 
 // addAnswer adds to a request what the hub says. One that skips a lock that is held has to wait for
@@ -202,7 +212,8 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 			answer.Why = err.Error()
 		}
 		if held {
-			answer.Token, answer.Proven = g.AtHub.proven[request.Ref.UID].Status.FencingToken, now
+			status := g.AtHub.proven[request.Ref.UID].Status
+			answer.Token, answer.HasSlots, answer.Proven = status.FencingToken, status.Slot != "", now
 		}
 	case g.AtHub.Rests(g.Key, rs.Clock.Now()) != nil:
 		answer.Why = g.AtHub.Rests(g.Key, rs.Clock.Now()).Error()

@@ -34,3 +34,12 @@ func TestReadersInAMemberNeverGetTokensAboveTheNextWriter(t *testing.T) {
 		w.local.submit(request{kind: claim, locks: "a"})
 	})
 }
+
+func TestSlotsAreSharedAsBeforeAfterAMoveToAHub(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withHubLock(spec{Slots: []string{"a1", "a2", "a3"}})
+		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		w.local.start(request{kind: kind, locks: "a", permits: 2})
+		w.local.submit(request{kind: kind, locks: "a", mode: v1alpha1.Exclusive})
+	})
+}
