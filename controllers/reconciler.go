@@ -43,7 +43,7 @@ type Reconciler struct {
 	sweeper   *sweep.Sweeper // nil without WatchPolicies
 }
 
-// +kubebuilder:rbac:groups=distlock.dev,resources=distlocks,verbs=get;list;watch;create;delete
+// +kubebuilder:rbac:groups=distlock.dev,resources=distlocks,verbs=get;list;watch;create;update;delete
 // +kubebuilder:rbac:groups=distlock.dev,resources=distlocks/status,verbs=update
 // +kubebuilder:rbac:groups=distlock.dev,resources=lockclaims,verbs=get;list;watch;delete
 // +kubebuilder:rbac:groups=distlock.dev,resources=lockclaims/status,verbs=update

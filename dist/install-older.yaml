@@ -179,6 +179,7 @@ spec:
                   Makes a lock for each key: whoever asks for the lock orders.4711 gets it, if
                   there is a lock orders with perKey. The controller makes it on first use, with
                   the settings of orders, and removes it when it has not been used for a while.
+                  Later changes to allowedNamespaces and hub also apply to existing keys.
                 type: boolean
               remember:
                 description: |-
@@ -1187,6 +1188,7 @@ rules:
   - delete
   - get
   - list
+  - update
   - watch
 - apiGroups:
   - distlock.dev
@@ -2290,6 +2292,7 @@ spec:
       - '*'
       operations:
       - CREATE
+      - UPDATE
       - DELETE
       resources:
       - distlocks
@@ -2299,11 +2302,11 @@ spec:
 
         o.apiVersion.startsWith('distlock.dev/') && o.kind == 'DistLock' && o.?controller.orValue(false)
         && variables.metadata.name.startsWith(o.name + '.') && !variables.metadata.name.substring(size(o.name) + 1).contains('.'))
-    message: DistLock creates and deletes only locks for a key, which belong to a
-      lock with spec.perKey
+    message: DistLock creates, updates and deletes only locks for a key, which belong
+      to a lock with spec.perKey
     reason: Forbidden
   variables:
-  - expression: 'request.operation == ''DELETE'' ? oldObject.metadata : object.metadata'
+  - expression: 'request.operation == ''CREATE'' ? object.metadata : oldObject.metadata'
     name: metadata
 ---
 apiVersion: admissionregistration.k8s.io/v1

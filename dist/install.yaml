@@ -179,6 +179,7 @@ spec:
                   Makes a lock for each key: whoever asks for the lock orders.4711 gets it, if
                   there is a lock orders with perKey. The controller makes it on first use, with
                   the settings of orders, and removes it when it has not been used for a while.
+                  Later changes to allowedNamespaces and hub also apply to existing keys.
                 type: boolean
               remember:
                 description: |-
@@ -1152,6 +1153,7 @@ rules:
   - delete
   - get
   - list
+  - update
   - watch
 - apiGroups:
   - distlock.dev
@@ -2440,6 +2442,7 @@ spec:
       - '*'
       operations:
       - CREATE
+      - UPDATE
       - DELETE
       resources:
       - distlocks
@@ -2449,11 +2452,11 @@ spec:
 
         o.apiVersion.startsWith('distlock.dev/') && o.kind == 'DistLock' && o.?controller.orValue(false)
         && variables.metadata.name.startsWith(o.name + '.') && !variables.metadata.name.substring(size(o.name) + 1).contains('.'))
-    message: DistLock creates and deletes only locks for a key, which belong to a
-      lock with spec.perKey
+    message: DistLock creates, updates and deletes only locks for a key, which belong
+      to a lock with spec.perKey
     reason: Forbidden
   variables:
-  - expression: 'request.operation == ''DELETE'' ? oldObject.metadata : object.metadata'
+  - expression: 'request.operation == ''CREATE'' ? object.metadata : oldObject.metadata'
     name: metadata
 ---
 apiVersion: admissionregistration.k8s.io/v1

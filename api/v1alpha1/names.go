@@ -45,6 +45,10 @@ const (
 	HubAnnotation = "distlock.dev/hub"
 )
 
+// InheritedHubAnnotation is set by the controller on a per-key lock whose spec.hub comes from its
+// parent. Its value is the name of that hub.
+const InheritedHubAnnotation = "distlock.dev/inherited-hub"
+
 // SkipIfHeld is the value of IfHeldAnnotation, and of LockClaimSpec.IfHeld, for those that do
 // not wait.
 const SkipIfHeld = "Skip"

@@ -1,5 +1,5 @@
 # The controller makes a lock when somebody asks for a key of one with spec.perKey, and removes it when nobody uses it.
-# It may create and delete only such locks: orders.4711, if it belongs to orders.
+# It may create, update and delete only such locks: orders.4711, if it belongs to orders.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -10,20 +10,20 @@ spec:
     resourceRules:
     - apiGroups: [distlock.dev]
       apiVersions: ["*"]
-      operations: [CREATE, DELETE]
+      operations: [CREATE, UPDATE, DELETE]
       resources: [distlocks]
   matchConditions:
   - name: the-controller
     expression: request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
   variables:
   - name: metadata
-    expression: "request.operation == 'DELETE' ? oldObject.metadata : object.metadata"
+    expression: "request.operation == 'CREATE' ? object.metadata : oldObject.metadata"
   validations:
   - expression: >
       variables.metadata.?ownerReferences.orValue([]).exists(o,
         o.apiVersion.startsWith('distlock.dev/') && o.kind == 'DistLock' && o.?controller.orValue(false)
         && variables.metadata.name.startsWith(o.name + '.') && !variables.metadata.name.substring(size(o.name) + 1).contains('.'))
-    message: DistLock creates and deletes only locks for a key, which belong to a lock with spec.perKey
+    message: DistLock creates, updates and deletes only locks for a key, which belong to a lock with spec.perKey
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

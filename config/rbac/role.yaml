@@ -62,6 +62,7 @@ rules:
   - delete
   - get
   - list
+  - update
   - watch
 - apiGroups:
   - distlock.dev

@@ -1,8 +1,10 @@
 package protocol
 
 import (
+	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -31,8 +33,12 @@ func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	if token := parent.Status.FencingToken; token > before.Version && spec.Hub == nil {
 		spec.MinFencingToken = max(spec.MinFencingToken, token+1)
 	}
+	var annotations map[string]string
+	if spec.Hub != nil {
+		annotations = map[string]string{v1alpha1.InheritedHubAnnotation: spec.Hub.Name}
+	}
 	return &v1alpha1.DistLock{
-		ObjectMeta: metav1.ObjectMeta{Namespace: parent.Namespace, Name: name, OwnerReferences: []metav1.OwnerReference{{
+		ObjectMeta: metav1.ObjectMeta{Namespace: parent.Namespace, Name: name, Annotations: annotations, OwnerReferences: []metav1.OwnerReference{{
 			APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock", Name: parent.Name, UID: parent.UID, Controller: new(true),
 		}}},
 		Spec: spec,
@@ -72,5 +78,32 @@ func (s State) Raise(token int64) State {
 	}
 	next := s.clone()
 	next.Status.FencingToken = token
+	return next
+}
+
+// FollowParent returns a key's lock updated to its parent's allowedNamespaces and hub, or nil if it
+// is up to date or wasn't created for this parent. A hub that a user set on the key itself stays.
+// The API server accepts a change of hub only while the lock is free.
+func FollowParent(key, parent *v1alpha1.DistLock) *v1alpha1.DistLock {
+	if owner := MadeFor(key); owner == nil || owner.UID != parent.UID {
+		return nil
+	}
+	inherits := key.Spec.Hub == nil || key.Generation == 1 || key.Annotations[v1alpha1.InheritedHubAnnotation] == key.Spec.Hub.Name
+	moves := inherits && !equality.Semantic.DeepEqual(key.Spec.Hub, parent.Spec.Hub)
+	if !moves && slices.Equal(key.Spec.AllowedNamespaces, parent.Spec.AllowedNamespaces) {
+		return nil
+	}
+	next, from := key.DeepCopy(), parent.Spec.DeepCopy()
+	next.Spec.AllowedNamespaces = from.AllowedNamespaces
+	if moves {
+		next.Spec.Hub, next.Spec.Slots, next.Spec.Remember, next.Spec.Capacity = from.Hub, from.Slots, from.Remember, from.Capacity
+		if fresh := LockForKey(parent, key.Name); fresh != nil {
+			next.Spec.MinFencingToken = max(next.Spec.MinFencingToken, fresh.Spec.MinFencingToken)
+		}
+	}
+	delete(next.Annotations, v1alpha1.InheritedHubAnnotation)
+	if inherits && from.Hub != nil {
+		metav1.SetMetaDataAnnotation(&next.ObjectMeta, v1alpha1.InheritedHubAnnotation, from.Hub.Name)
+	}
 	return next
 }

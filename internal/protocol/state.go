@@ -29,6 +29,8 @@ var (
 	ErrDeleted = errors.New("the lock is being deleted")
 	// ErrMissing: there is no such lock.
 	ErrMissing = errors.New("the lock does not exist")
+	// ErrOutdated: a per-key lock has yet to take over a change to its parent.
+	ErrOutdated = errors.New("the lock grants nothing until it is free and has the spec.hub and spec.allowedNamespaces of its parent")
 	// ErrQueued: others wait, and the request is not the first of them.
 	ErrQueued = errors.New("others wait for the lock")
 	// ErrTooManyPermits: the request asks for more than the lock's capacity.
@@ -56,6 +58,8 @@ type State struct {
 	Deleted bool
 	// Missing: there is no such lock. Nothing is granted, and there is nothing to write.
 	Missing bool
+	// Outdated: a change from FollowParent can't be stored yet. Nothing is granted or queued for a handover.
+	Outdated bool
 
 	issuedToken int64 // the token of the write that is being prepared; 0: it has none yet
 	leastToken  int64 // the next token is at least this

@@ -169,6 +169,7 @@ spec:
                   Makes a lock for each key: whoever asks for the lock orders.4711 gets it, if
                   there is a lock orders with perKey. The controller makes it on first use, with
                   the settings of orders, and removes it when it has not been used for a while.
+                  Later changes to allowedNamespaces and hub also apply to existing keys.
                 type: boolean
               remember:
                 description: |-

@@ -87,6 +87,12 @@ func (r *Engine) decide(ctx context.Context, locks client.Reader, key types.Name
 		return g, protocol.Effects{}, err
 	}
 	next, effects := protocol.Decide(g.State, g.Observed, r.Clock.Now())
+	if g.State.Outdated, err = r.followParent(ctx, &g, effects); err != nil {
+		return g, effects, err
+	}
+	if g.State.Outdated {
+		next, effects = protocol.Decide(g.State, g.Observed, r.Clock.Now())
+	}
 	r.Metrics.NoteRevocations(g.Lock, effects.Revoked, g.Observed.Holds)
 	err = r.Metrics.CountConflict(r.write(ctx, &g, next))
 	return g, effects, err

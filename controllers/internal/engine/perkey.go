@@ -3,8 +3,10 @@ package engine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -40,6 +42,44 @@ func (r *Engine) makeLock(ctx context.Context, g *gather.Facts) error {
 		return nil
 	}
 	return fmt.Errorf("making DistLock %s: %w", g.Key, err)
+}
+
+// followParent applies changes of a parent to its per-key lock, and then fails with ErrChanged. It
+// reports whether the lock is outdated but can't be updated yet.
+func (r *Engine) followParent(ctx context.Context, g *gather.Facts, planned protocol.Effects) (outdated bool, err error) {
+	if protocol.MadeFor(g.Lock) == nil {
+		return false, nil
+	}
+	next, err := inherit(ctx, r.Client, g.Lock)
+	// A write to the key doesn't conflict with an edit of the parent, so the cache can't justify a
+	// grant to a Job or a bound claim, nor an update.
+	if err != nil || next != nil || slices.ContainsFunc(planned.Granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil }) {
+		next, err = inherit(ctx, r.Live, g.Lock)
+	}
+	if err != nil || next == nil {
+		return false, err
+	}
+	if len(g.Lock.Status.Holders) > 0 && !equality.Semantic.DeepEqual(next.Spec.Hub, g.Lock.Spec.Hub) {
+		return true, nil
+	}
+	switch err := r.Client.Update(ctx, next); {
+	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err):
+		log.FromContext(ctx).Error(err, "can't update a per-key lock from its parent; retrying soon", "lock", g.Key.String())
+		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, gather.UnwatchedPause)
+		return true, nil
+	case err != nil:
+		return false, fmt.Errorf("updating DistLock %s from its parent: %w", g.Key, err)
+	}
+	return false, gather.ErrChanged
+}
+
+// inherit reads the parent of a per-key lock, and returns the result of protocol.FollowParent.
+func inherit(ctx context.Context, from client.Reader, key *v1alpha1.DistLock) (*v1alpha1.DistLock, error) {
+	parent, name := &v1alpha1.DistLock{}, types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}
+	if err := from.Get(ctx, name, parent, client.DisableReadYourWritesConsistency); client.IgnoreNotFound(err) != nil {
+		return nil, fmt.Errorf("reading DistLock %s: %w", name, err)
+	}
+	return protocol.FollowParent(key, parent), nil
 }
 
 // removeUnused removes a lock that was made for a key, when nobody has used it for keepUnused.

@@ -54,8 +54,12 @@ func (r *Engine) OnLocks() handler.EventHandler {
 			r.Observe(now)
 		}
 		wake(q, client.ObjectKeyFromObject(now))
-		if now.Spec.PerKey && (before == nil || !before.Spec.PerKey) {
+		edited := before != nil && before.Generation != now.Generation
+		if now.Spec.PerKey && before == nil || edited {
 			r.wakeThoseForKeys(q, now)
+		}
+		if edited {
+			r.wakeExistingKeys(q, now)
 		}
 		r.wakeWantedTogether(q, now)
 		if before != nil && len(before.Status.Holders) > 0 && len(now.Status.Holders) == 0 {
@@ -105,6 +109,20 @@ func (r *Engine) wakeThoseForKeys(q workQueue, parent *v1alpha1.DistLock) {
 	isForKey := func(name string) bool { return protocol.ParentOf(name) == parent.Name }
 	for _, lock := range r.Contenders.Locks(parent.Namespace, isForKey) {
 		wake(q, lock)
+	}
+}
+
+// wakeExistingKeys wakes the locks that were created for a parent's keys, so that they follow it.
+func (r *Engine) wakeExistingKeys(q workQueue, parent *v1alpha1.DistLock) {
+	var locks v1alpha1.DistLockList
+	err := r.Client.List(context.Background(), &locks, client.InNamespace(parent.Namespace), client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	if err != nil { // the cache is not there yet, and will show all locks when it is
+		return
+	}
+	for i := range locks.Items {
+		if owner := protocol.MadeFor(&locks.Items[i]); owner != nil && owner.UID == parent.UID {
+			wake(q, client.ObjectKeyFromObject(&locks.Items[i]))
+		}
 	}
 }
 

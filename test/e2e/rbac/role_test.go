@@ -94,6 +94,10 @@ END
 		kubectl wait --for=delete lockclaim/leased --timeout=1m
 		done`)
 
+	t.Log("a key follows its parent")
+	run(`kubectl patch distlock orders --type=merge -p '{"spec": {"allowedNamespaces": ["guest"]}}'
+		kubectl wait --for=jsonpath='{.spec.allowedNamespaces[0]}'=guest distlock/orders.4711 --timeout=1m`)
+
 	t.Log("somebody asks for metrics")
 	scrape(t, e, ns, metrics)
 

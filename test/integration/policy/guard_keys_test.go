@@ -37,9 +37,12 @@ func TestTheControllerMakesAndRemovesOnlyLocksForKeys(t *testing.T) {
 	} {
 		t.Run(c.lock, func(t *testing.T) {
 			l := newLock(namespace, c.lock)
-			l.OwnerReferences = c.owners
+			l.OwnerReferences, l.Finalizers = c.owners, []string{"example.com/keep"} // from the garbage collector, if its owner is missing
 			expect(t, controller.Create(t.Context(), l.DeepCopy(), client.DryRunAll), c.want)
 			must(t, author.Create(t.Context(), l))
+			adopted := l.DeepCopy()
+			adopted.OwnerReferences, adopted.Spec.AllowedNamespaces = []metav1.OwnerReference{owner}, []string{"guest"}
+			expect(t, controller.Patch(t.Context(), adopted, client.MergeFrom(l), client.DryRunAll), c.want)
 			expect(t, controller.Delete(t.Context(), l), c.want)
 		})
 	}

@@ -738,6 +738,7 @@ spec:
       - '*'
       operations:
       - CREATE
+      - UPDATE
       - DELETE
       resources:
       - distlocks
@@ -747,11 +748,11 @@ spec:
 
         o.apiVersion.startsWith('distlock.dev/') && o.kind == 'DistLock' && o.?controller.orValue(false)
         && variables.metadata.name.startsWith(o.name + '.') && !variables.metadata.name.substring(size(o.name) + 1).contains('.'))
-    message: DistLock creates and deletes only locks for a key, which belong to a
-      lock with spec.perKey
+    message: DistLock creates, updates and deletes only locks for a key, which belong
+      to a lock with spec.perKey
     reason: Forbidden
   variables:
-  - expression: 'request.operation == ''DELETE'' ? oldObject.metadata : object.metadata'
+  - expression: 'request.operation == ''CREATE'' ? object.metadata : oldObject.metadata'
     name: metadata
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -165,6 +165,7 @@ rules:
   - delete
   - get
   - list
+  - update
   - watch
 - apiGroups:
   - distlock.dev
