@@ -1145,6 +1145,14 @@ rules:
   verbs:
   - patch
 - apiGroups:
+  - coordination.k8s.io
+  resourceNames:
+  - distlock-member
+  resources:
+  - leases
+  verbs:
+  - get
+- apiGroups:
   - distlock.dev
   resources:
   - distlocks

@@ -113,7 +113,7 @@ func (a *Applier) deleteClaim(ctx context.Context, namespace string, ref *v1alph
 
 // expireClaim deletes a claim that nobody has renewed. If somebody does that now, the deletion is
 // refused.
-func (a *Applier) expireClaim(ctx context.Context, g *gather.Facts, c *v1alpha1.LockClaim) error {
+func (a *Applier) expireClaim(ctx context.Context, g *gather.Facts, c gather.ExpiredClaim) error {
 	err := a.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return gather.ErrChanged
@@ -121,6 +121,6 @@ func (a *Applier) expireClaim(ctx context.Context, g *gather.Facts, c *v1alpha1.
 	if err != nil {
 		return fmt.Errorf("deleting LockClaim %s/%s, which was not renewed: %w", c.Namespace, c.Name, err)
 	}
-	a.Events.Eventf(g.Lock, nil, corev1.EventTypeWarning, events.Expired, "Expire", "LockClaim %s was not renewed within %d seconds", c.Name, *c.Spec.RenewSeconds)
+	a.Events.Eventf(g.Lock, nil, corev1.EventTypeWarning, events.Expired, "Expire", "LockClaim %s %s", c.Name, c.Why)
 	return nil
 }

@@ -94,7 +94,7 @@ type Facts struct {
 	Observed       protocol.Observed
 	BadRequests    []BadRequest
 	ClaimsToDelete []*v1alpha1.LockClaim       // which their holders should have deleted
-	ClaimsExpired  []*v1alpha1.LockClaim       // which nobody has renewed
+	ClaimsExpired  []ExpiredClaim              // which nobody has renewed
 	LookAgainIn    time.Duration               // how long until another look may find more; zero: only a watch can tell
 	PodsLeft       map[types.UID]string        // by Job: the name of a pod that has to end before the hold does
 	LatePods       map[types.UID]time.Duration // by deleted Job: for how much longer another pod may be created
@@ -129,6 +129,12 @@ func (g *Facts) IsElsewhere(r protocol.Request) bool {
 	return protocol.NamespaceOf(r.Ref, g.Key.Namespace) != g.Key.Namespace
 }
 
+// ExpiredClaim is a claim to delete unless it is renewed first.
+type ExpiredClaim struct {
+	*v1alpha1.LockClaim
+	Why string
+}
+
 // BadRequest is a Job whose annotations ask for something impossible.
 type BadRequest struct {
 	Job *batchv1.Job
@@ -155,6 +161,7 @@ func (r *Reader) Gather(ctx context.Context, locks client.Reader, key types.Name
 		return g, err
 	}
 	r.judgeRenewals(&g)
+	r.findUnusedGrants(ctx, &g)
 	return g, nil
 }
 
@@ -168,7 +175,7 @@ func (r *Reader) judgeRenewals(g *Facts) {
 		if left := lasts + protocol.Margin(lasts) - r.Seen.UnrenewedFor(c); left > 0 {
 			g.LookAgainIn = protocol.Soonest(g.LookAgainIn, left)
 		} else {
-			g.ClaimsExpired = append(g.ClaimsExpired, c)
+			g.ClaimsExpired = append(g.ClaimsExpired, ExpiredClaim{c, fmt.Sprintf("was not renewed within %d seconds", *c.Spec.RenewSeconds)})
 		}
 	}
 }

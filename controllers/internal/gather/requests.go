@@ -299,6 +299,9 @@ func (rs *requestMaker) requestOfClaim(ctx context.Context, a queue.Contender) (
 		return nil, nil
 	}
 	request.Barred = request.Once != "" && rs.forgets() || IsPassedOn(claim, rs.g.Lock)
+	if protocol.ClaimPatience(claim) != 0 && rs.isFromLostMember(ctx, rs.g, claim) { // a free lock is never skipped
+		request.Deferred = protocol.MemberLost
+	}
 	return &request, nil
 }
 

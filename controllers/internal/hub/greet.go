@@ -21,7 +21,7 @@ import (
 )
 
 // greetEvery is how often a replica looks whether the hub answers. Every third time, the leader renews
-// this cluster's Lease there, which shows people when the cluster was last there. No hold depends on it.
+// this cluster's Lease there, without which the hub passes over this cluster's waiters.
 const greetEvery = 10 * time.Second
 
 const (

@@ -26,6 +26,7 @@ type Observations struct {
 	renewals      map[types.UID]renewalSeen // of claims
 	finished      finishedWork
 	retried       map[types.UID]time.Time
+	members       map[string]memberSeen // by namespace
 	deletedSince  map[types.UID]time.Time
 	deletedLately []types.UID // Jobs that were not finished when they were deleted, the latest at the end
 }
@@ -63,6 +64,7 @@ func New(c clock.PassiveClock) *Observations {
 		renewals:     map[types.UID]renewalSeen{},
 		finished:     finishedWork{work: map[types.UID]string{}},
 		retried:      map[types.UID]time.Time{},
+		members:      map[string]memberSeen{},
 		deletedSince: map[types.UID]time.Time{},
 	}
 }

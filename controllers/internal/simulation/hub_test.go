@@ -43,3 +43,28 @@ func TestSlotsAreSharedAsBeforeAfterAMoveToAHub(t *testing.T) {
 		w.local.submit(request{kind: kind, locks: "a", mode: v1alpha1.Exclusive})
 	})
 }
+
+func TestAWaiterInALostClusterBlocksNoOne(t *testing.T) {
+	for name, held := range map[string]time.Duration{"lost before its turn": 90 * time.Second, "granted before it counts as lost": 10 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			forKinds(t, allKinds, func(w *world, holder requestKind) {
+				w.withHubLock(spec{})
+				w.hub.start(request{kind: holder, locks: "a", duration: held})
+				w.local.submit(request{kind: job, locks: "a"})
+				w.runFor(5 * time.Second)
+				w.local.crashControllers()
+				w.within(90*time.Second, "the next waiter starts", w.hub.submit(request{kind: claim, locks: "a"}).started)
+			})
+		})
+	}
+}
+
+func TestAHolderInALostClusterKeepsItsLock(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withHubLock(spec{})
+		w.local.start(request{kind: kind, locks: "a", duration: 10 * time.Minute})
+		w.local.crashControllers()
+		w.hub.submit(request{kind: claim, locks: "a"})
+		w.runFor(5 * time.Minute)
+	})
+}

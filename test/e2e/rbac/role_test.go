@@ -98,6 +98,9 @@ END
 	run(`kubectl patch distlock orders --type=merge -p '{"spec": {"allowedNamespaces": ["guest"]}}'
 		kubectl wait --for=jsonpath='{.spec.allowedNamespaces[0]}'=guest distlock/orders.4711 --timeout=1m`)
 
+	t.Log("a member cluster requests a lock")
+	run(apply(claim("member, annotations: {distlock.dev/for: Job/app/report}", "")) + "kubectl wait --for=condition=Granted lockclaim/member --timeout=1m")
+
 	t.Log("somebody asks for metrics")
 	scrape(t, e, ns, metrics)
 
