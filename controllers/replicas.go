@@ -28,7 +28,11 @@ type replicaQueue struct {
 }
 
 func (r *Reconciler) newQueue(name string, limiter workqueue.TypedRateLimiter[reconcile.Request]) workqueue.TypedRateLimitingInterface[reconcile.Request] {
-	return &replicaQueue{leads: r.Leads, isWanted: r.engine.IsWanted, PriorityQueue: priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = limiter })}
+	q := &replicaQueue{leads: r.Leads, isWanted: r.engine.IsWanted, PriorityQueue: priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = limiter })}
+	r.engine.Wake = func(lock types.NamespacedName) {
+		q.PriorityQueue.AddWithOpts(priorityqueue.AddOpts{Priority: new(1)}, reconcile.Request{NamespacedName: lock})
+	}
+	return q
 }
 
 // AddWithOpts implements priorityqueue.PriorityQueue. All other ways to add a lock end here.

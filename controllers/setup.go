@@ -127,7 +127,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		WatchesRawSource(source.Channel(r.engine.Hubs.Woken, &handler.EnqueueRequestForObject{})).
 		WatchesRawSource(source.Func(r.onElection)).
 		WithOptions(controller.Options{
-			MaxConcurrentReconciles: 4,
+			MaxConcurrentReconciles: engine.Workers,
 			RateLimiter:             workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, gather.MaxBackoff),
 			NewQueue:                r.newQueue,
 			NeedLeaderElection:      new(false),

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -33,29 +34,40 @@ type Engine struct {
 	Metrics *metrics.Collector
 	// Backoff blocks for at least d before a conflicting write is retried. By default it adds jitter.
 	Backoff func(d time.Duration)
+	// Wake queues a reconcile of a lock without delay. It must not block.
+	Wake func(lock types.NamespacedName)
 
-	teller   *tell.Teller
-	unwanted *rate.Limiter // for locks without waiters whose session has ended
+	hubWorkers hubWorkers
+	teller     *tell.Teller
+	unwanted   *rate.Limiter // for locks without waiters whose session has ended
 }
 
-// New returns an Engine that has seen nothing yet. Set Pods, Server and Hubs before using it.
+// New returns an Engine that has seen nothing yet. Set Pods, Server, Hubs and Wake before using it.
 func New(cluster *gather.Cluster) *Engine {
 	reader, collector := gather.NewReader(cluster), metrics.New(cluster.Clock, cluster.Leads)
 	teller := &tell.Teller{Reader: reader}
 	return &Engine{
 		Reader: reader, Metrics: collector, teller: teller,
-		Applier:  &apply.Applier{Reader: reader, Tell: teller, Metrics: collector},
-		Backoff:  func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
-		unwanted: rate.NewLimiter(unwantedInASecond, 1),
+		Applier:    &apply.Applier{Reader: reader, Tell: teller, Metrics: collector},
+		Backoff:    func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
+		hubWorkers: hubWorkers{admitted: sets.New[types.NamespacedName]()},
+		unwanted:   rate.NewLimiter(unwantedInASecond, 1),
 	}
 }
 
 // Reconcile serves one lock. It returns the time until the next deadline, or zero if there is none.
 func (r *Engine) Reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
+	if r.needsHub(ctx, key) && !r.hubWorkers.admit(key) {
+		return 0, nil
+	}
+	defer r.hubWorkers.release(key, r.Wake)
 	g, effects, err := r.decide(ctx, r.Client, key)
 	for retries := afterConflict; mustDecideAgain(err) && retries.Steps > 0; {
 		r.Backoff(retries.Step())
 		g, effects, err = r.decide(ctx, r.Live, key) // after a conflict the cache may lag
+	}
+	if err == nil && g.AtHub.Hub != nil && !r.hubWorkers.admit(key) {
+		return 0, nil // the lock was created or moved just now, so it has no hold or hub claim to act on
 	}
 	if err != nil {
 		return 0, err

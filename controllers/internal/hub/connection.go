@@ -40,6 +40,7 @@ func dial(kubeconfig []byte) (Connection, error) {
 	if err != nil {
 		return Connection{}, err
 	}
+	config.QPS = -1 // the number of workers and the hub's API Priority and Fairness limit the load
 	namespace, _, err := parsed.Namespace()
 	if err != nil || namespace == metav1.NamespaceDefault {
 		return Connection{}, errors.Join(err, errors.New("its context must name the namespace of this cluster's LockClaims"))

@@ -1,8 +1,12 @@
 package simulation
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -66,5 +70,23 @@ func TestAHolderInALostClusterKeepsItsLock(t *testing.T) {
 		w.local.crashControllers()
 		w.hub.submit(request{kind: claim, locks: "a"})
 		w.runFor(5 * time.Minute)
+	})
+}
+
+func TestASlowHubDoesNotDelayALocalLock(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{PerKey: true})
+		w.withLocks(spec{}, "b")
+		w.extraDelay = func(c *connection, _ client.Object) time.Duration {
+			if c.cluster == w.hub && strings.HasPrefix(c.process.name, w.local.name) {
+				return 1500 * time.Millisecond
+			}
+			return 0
+		}
+		for i := range 30 {
+			w.local.submit(request{kind: claim, locks: fmt.Sprint("a.", i)})
+		}
+		w.runFor(500 * time.Millisecond)
+		w.within(100*time.Millisecond, "the local lock is granted", w.local.submit(request{kind: claim, locks: "b"}).started)
 	})
 }

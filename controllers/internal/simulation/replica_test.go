@@ -54,6 +54,7 @@ func (c *cluster) startReplica() *replica {
 	})
 	r.engine, e.Backoff, e.Pods = e, w.sleep, gather.NewPodEnds(w.ctx, nil)
 	e.Server = must(gather.NewServerClock(e.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live}))
+	e.Wake = func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) }
 	e.Hubs = hub.New(w.ctx, "", e.Identity, e.Leads, e.HeldFrom)
 	r.watch(c, "DistLock", e.OnLocks())
 	r.watch(c, "LockClaim", e.OnClaims())
@@ -62,7 +63,7 @@ func (c *cluster) startReplica() *replica {
 	if w.hub != nil && c != w.hub {
 		r.join(w.hub)
 	}
-	for range 4 {
+	for range engine.Workers {
 		w.spawn(r.process, r.runWorker)
 	}
 	return r

@@ -1,0 +1,34 @@
+package hub
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// A client-side rate limiter fails a request that it can't admit before the deadline. This deadline
+// has passed but never fires, so only a client without a limiter sends the request.
+type overdue struct{ context.Context }
+
+func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
+
+func TestRequestsToAHubAreNotThrottled(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	c, err := dial(fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "hub", "clusters": [{"name": "hub", "cluster": {"server": %q}}],
+		"contexts": [{"name": "hub", "context": {"cluster": "hub", "namespace": "east"}}]}`, server.URL))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Client.Get(overdue{t.Context()}, client.ObjectKey{Namespace: "east", Name: "a"}, &v1alpha1.LockClaim{}); !apierrors.IsNotFound(err) {
+		t.Errorf("got %v, want the hub's response", err)
+	}
+}
