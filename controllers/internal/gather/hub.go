@@ -34,11 +34,12 @@ func isUnanswered(c *v1alpha1.LockClaim, now time.Time) bool {
 
 // AtHub is what the hub shows of a lock that lives there.
 type AtHub struct {
-	*hub.Hub                                   // nil: the lock lives here, or there is no such hub
-	Trouble  error                             // why the hub can't be asked; nil: it can
-	Claims   map[types.UID]*v1alpha1.LockClaim // by the Job or claim here for which it stands
-	proven   map[types.UID]*v1alpha1.LockClaim // those that the hub has shown to hold the lock since they were read
-	stops    map[string]string                 // by holder: why the hub makes it stop
+	*hub.Hub                                    // nil: the lock lives here, or there is no such hub
+	Trouble   error                             // why the hub can't be asked; nil: it can
+	Claims    map[types.UID]*v1alpha1.LockClaim // by the Job or claim here for which it stands
+	proven    map[types.UID]*v1alpha1.LockClaim // those that the hub has shown to hold the lock since they were read
+	unrenewed map[types.UID]time.Duration       // by UID at the hub: the time since the last renewal
+	stops     map[string]string                 // by holder: why the hub makes it stop
 }
 
 // WhyStopped returns why a holder has to stop because of the hub, or "" if it has not.
@@ -62,6 +63,9 @@ func (r *Reader) gatherHub(ctx context.Context, g *Facts) {
 	g.AtHub.proven, g.AtHub.stops = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}
 	if g.AtHub.Hub, g.AtHub.Trouble = r.Hubs.Of(g.Lock.Spec.Hub.Name); g.AtHub.Hub != nil {
 		g.AtHub.Claims, g.AtHub.Trouble = g.AtHub.Hub.Claims(ctx, g.Key)
+	}
+	if g.AtHub.Answers() {
+		g.AtHub.unrenewed = r.Seen.ObserveHubClaims(g.Lock.UID, g.AtHub.Claims)
 	}
 }
 
@@ -236,7 +240,7 @@ func (r *Reader) renewIfDue(ctx context.Context, g *Facts, c *v1alpha1.LockClaim
 		return
 	}
 	g.LookAgainIn = protocol.Soonest(g.LookAgainIn, lookAtHubAgain)
-	if r.Seen.UnrenewedFor(c) < time.Duration(*c.Spec.RenewSeconds)*time.Second/4 {
+	if g.AtHub.unrenewed[c.UID] < time.Duration(*c.Spec.RenewSeconds)*time.Second/4 {
 		return
 	}
 	if now, err := r.Server.Time(ctx); err == nil {

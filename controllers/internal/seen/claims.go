@@ -20,11 +20,39 @@ type renewalSeen struct {
 func (o *Observations) UnrenewedFor(c *v1alpha1.LockClaim) time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	return o.unrenewedFor(o.renewals, c)
+}
+
+// ObserveHubClaims notes a lock's claims at its hub, and returns how long each was seen without a
+// renewal, by its UID at the hub. Claims that are no longer listed are forgotten.
+func (o *Observations) ObserveHubClaims(lock types.UID, claims map[types.UID]*v1alpha1.LockClaim) map[types.UID]time.Duration {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	seen, known := o.locks[lock]
+	if !known {
+		return nil
+	}
+	if seen.hubRenewals == nil {
+		seen.hubRenewals = map[types.UID]renewalSeen{}
+		o.locks[lock] = seen
+	}
+	ages := make(map[types.UID]time.Duration, len(claims))
+	for _, c := range claims {
+		ages[c.UID] = o.unrenewedFor(seen.hubRenewals, c)
+	}
+	maps.DeleteFunc(seen.hubRenewals, func(uid types.UID, _ renewalSeen) bool {
+		_, listed := ages[uid]
+		return !listed
+	})
+	return ages
+}
+
+func (o *Observations) unrenewedFor(renewals map[types.UID]renewalSeen, c *v1alpha1.LockClaim) time.Duration {
 	value := c.Annotations[v1alpha1.RenewedAnnotation]
-	seen, known := o.renewals[c.UID]
+	seen, known := renewals[c.UID]
 	if !known || seen.value != value {
 		seen = renewalSeen{value, o.clock.Now()}
-		o.renewals[c.UID] = seen
+		renewals[c.UID] = seen
 	}
 	return o.clock.Since(seen.first)
 }

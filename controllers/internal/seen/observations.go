@@ -39,6 +39,8 @@ type lockSeen struct {
 	countSince time.Time // when this value was first seen
 	usedAt     time.Time // when it was last wanted, or changed
 	obstacle   obstacleSeen
+
+	hubRenewals map[types.UID]renewalSeen // of its claims at a hub
 }
 
 type holdSeen struct {

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -88,5 +89,25 @@ func TestASlowHubDoesNotDelayALocalLock(t *testing.T) {
 		}
 		w.runFor(500 * time.Millisecond)
 		w.within(100*time.Millisecond, "the local lock is granted", w.local.submit(request{kind: claim, locks: "b"}).started)
+	})
+}
+
+func TestAMemberRenewsItsHubClaimsAndThenForgetsThem(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{})
+		w.local.editSpec("a", func(s *spec) { s.Hub.LostAfterSeconds = new(int32(300)) })
+		w.hub.start(request{kind: claim, locks: "a", duration: 15 * time.Minute})
+		w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(time.Second)
+		atHub := w.hub.list("LockClaim", client.InNamespace(memberNamespace))[0].(*v1alpha1.LockClaim)
+		if w.runUntil(14*time.Minute, func() bool { return latest(w.hub, atHub) == nil }) {
+			w.failf("the waiter's hub claim expired")
+		}
+		w.settle()
+		observations := reflect.ValueOf(w.local.replicas[0].engine.Seen).Elem()
+		lock := observations.FieldByName("locks").MapIndex(reflect.ValueOf(w.local.lock("a").UID))
+		if observations.FieldByName("renewals").Len() > 0 || lock.FieldByName("hubRenewals").Len() > 0 {
+			w.failf("the renewal of a deleted hub claim is still in memory")
+		}
 	})
 }
