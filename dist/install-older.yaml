@@ -2451,6 +2451,81 @@ spec:
       'nothing has changed: the Job ' + (oldObject.spec.?suspend.orValue(false) ? 'waits for' : 'holds') + ' DistLock ' + oldObject.metadata.annotations['distlock.dev/lock'] + ', which alone starts and suspends it'
 ---
 apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-warn-locks
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    name: not-the-controller
+  - expression: '!dyn(oldObject).?spec.?hub.hasValue()'
+    name: issues-its-own-tokens
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - distlock.dev
+      apiVersions:
+      - '*'
+      operations:
+      - DELETE
+      resources:
+      - distlocks
+  validations:
+  - expression: variables.token <= int(dyn(oldObject).metadata.resourceVersion)
+    messageExpression: |
+      'status.fencingToken: ' + string(variables.token) + ' is lost with this lock, and a new lock with the same name can issue' + ' lower tokens; before it is used again, ' + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
+
+        : 'recreate it and run: kubectl distlock raise ' + oldObject.metadata.name)
+      + ' -n ' + request.namespace + ' --to ' + string(variables.token)
+  variables:
+  - expression: int(dyn(oldObject).?status.?fencingToken.orValue(0))
+    name: token
+  - expression: dyn(oldObject).metadata.?ownerReferences.orValue([]).filter(o, o.kind
+      == 'DistLock' && o.?controller.orValue(false))
+    name: parents
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-warn-once
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - cronjobs
+    - apiGroups:
+      - distlock.dev
+      apiVersions:
+      - '*'
+      operations:
+      - DELETE
+      resources:
+      - lockclaims
+  validations:
+  - expression: |
+      request.operation == 'DELETE' || dyn(object).spec.?successfulJobsHistoryLimit.orValue(3) > 0 || !('distlock.dev/once' in dyn(object).spec.jobTemplate.?metadata.?annotations.orValue({}))
+    message: 'spec.successfulJobsHistoryLimit: 0 deletes a Job as soon as it succeeds,
+      so with distlock.dev/once a tick can run twice if the DistLock controller is
+      unavailable at that moment; set it to 1 or more'
+  - expression: |
+      request.operation != 'DELETE' || !has(dyn(oldObject).spec.once) || oldObject.metadata.?annotations[?'distlock.dev/done'].orValue('') != 'true' || !dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type == 'Granted' && c.reason in ['Granted', 'Revoked'])
+    messageExpression: |
+      'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is' + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false before deleting a LockClaim'
+---
+apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   labels:
@@ -2601,6 +2676,28 @@ metadata:
   name: distlock-warn-jobs
 spec:
   policyName: distlock-warn-jobs
+  validationActions:
+  - Warn
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-warn-locks
+spec:
+  policyName: distlock-warn-locks
+  validationActions:
+  - Warn
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-warn-once
+spec:
+  policyName: distlock-warn-once
   validationActions:
   - Warn
 ---

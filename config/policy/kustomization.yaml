@@ -20,3 +20,5 @@ resources:
 - guard-claims.yaml
 - warn-jobs.yaml
 - warn-cronjobs.yaml
+- warn-once.yaml
+- warn-locks.yaml

@@ -1,0 +1,72 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// expectWarning checks that a request succeeds with one warning that contains want, or with none if
+// want is empty.
+func expectWarning(t *testing.T, want string, request func(client.Client) error) {
+	t.Helper()
+	said := &warnings{}
+	c, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, said)
+	must(t, err)
+	must(t, request(client.NewDryRunClient(c)))
+	if got := said.all(); want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want)) {
+		t.Errorf("got the warnings %q, want %q", got, want)
+	}
+}
+
+func TestDeletingALockWithARaisedTokenWarnsWithTheRaiseCommand(t *testing.T) {
+	ns := newNamespace(t)
+	parent, key := newLock(ns, "orders"), newLock(ns, "orders.1")
+	for _, l := range []*v1alpha1.DistLock{parent, key} {
+		must(t, admin.Create(t.Context(), l))
+		remove := func(c client.Client) error { return c.Delete(t.Context(), l.DeepCopy()) }
+		l.Status.FencingToken = 1
+		must(t, admin.Status().Update(t.Context(), l))
+		expectWarning(t, "", remove)
+		l.Status.FencingToken = v1alpha1.MaxToken
+		must(t, admin.Status().Update(t.Context(), l))
+		expectWarning(t, "kubectl distlock raise orders -n "+ns+" --to 9223372036854774784", remove)
+		key.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(parent, v1alpha1.GroupVersion.WithKind("DistLock"))}
+	}
+}
+
+func TestARunOnceCronJobWithoutHistoryIsWarnedAbout(t *testing.T) {
+	cron := newCronJob(newNamespace(t))
+	create := func(c client.Client) error { return c.Create(t.Context(), cron.DeepCopy()) }
+	cron.Annotations, cron.Spec.SuccessfulJobsHistoryLimit = map[string]string{v1alpha1.LockAnnotation: "nightly"}, new(int32(0))
+	expectWarning(t, "", create)
+	cron.Annotations[v1alpha1.OnceAnnotation] = "report"
+	expectWarning(t, "spec.successfulJobsHistoryLimit: 0", create)
+	cron.Spec.SuccessfulJobsHistoryLimit = new(int32(1))
+	expectWarning(t, "", create)
+}
+
+func TestDeletingAClaimBeforeItsWorkIsRecordedWarns(t *testing.T) {
+	claim := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: newNamespace(t), Name: "migration", Annotations: map[string]string{v1alpha1.DoneAnnotation: "true"}},
+		Spec:       v1alpha1.LockClaimSpec{LockName: "db", Once: "schema-42"},
+	}
+	must(t, admin.Create(t.Context(), claim))
+	for _, c := range []struct {
+		status       metav1.ConditionStatus
+		reason, want string
+	}{
+		{metav1.ConditionTrue, v1alpha1.ReasonGranted, "spec.once: schema-42 may not be recorded yet"},
+		{metav1.ConditionFalse, v1alpha1.ReasonLost, ""},
+	} {
+		meta.SetStatusCondition(&claim.Status.Conditions, metav1.Condition{Type: v1alpha1.GrantedCondition, Status: c.status, Reason: c.reason})
+		must(t, admin.Status().Update(t.Context(), claim))
+		expectWarning(t, c.want, func(c client.Client) error { return c.Delete(t.Context(), claim.DeepCopy()) })
+	}
+}
