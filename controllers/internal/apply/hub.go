@@ -61,8 +61,7 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 // claimAtHub asks the hub for the lock, for one that waits here.
 func (a *Applier) claimAtHub(ctx context.Context, g *gather.Facts, w protocol.Request) error {
 	// Another replica may have withdrawn a token that was too low before this one saw it.
-	revoked := g.RevokedToken(w.Ref.UID)
-	if revoked != 0 && revoked < g.State.Status.FencingToken && !a.Seen.AllowRetry(w.Ref.UID, restAtHub) {
+	if w.RevokedToken != 0 && w.RevokedToken < g.State.Status.FencingToken && !a.Seen.AllowRetry(w.Ref.UID, restAtHub) {
 		return nil
 	}
 	now, err := a.Server.Time(ctx)

@@ -190,6 +190,7 @@ func (rs *requestMaker) requestOf(ctx context.Context, a queue.Contender) (*prot
 		rs.Contenders.ObjectDeleted(rs.g.Key, a.UID) // the API server says that it is gone
 	}
 	if request != nil {
+		request.RevokedToken = rs.g.RevokedToken(a.UID)
 		request.Barred = request.Barred || !rs.allows(a)
 	}
 	rs.made[a.UID] = request

@@ -111,3 +111,15 @@ func TestAMemberRenewsItsHubClaimsAndThenForgetsThem(t *testing.T) {
 		}
 	})
 }
+
+func TestAWaiterWithAWithdrawnHubTokenStartsOnARecreatedLocalLock(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withHubLock(spec{})
+		w.local.raise("a", 900_000)
+		waiter := w.local.submit(request{kind: kind, locks: "a"})
+		w.runFor(10 * time.Second)
+		must(w.local.delete("admin", w.local.lock("a")))
+		w.local.createLock("a", spec{})
+		w.within(5*time.Second, "the waiter starts", waiter.started)
+	})
+}
