@@ -113,7 +113,7 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 		next = next.Open()
 	}
 	if client := s.lastClientOf(e.Expired); client != "" {
-		abandoned := func(r Request) bool { return r.Client == client && r.LeaseDurationSeconds != nil }
+		abandoned := func(r Request) bool { return r.isAbandonedBy(client) }
 		e.Abandoned = slices.DeleteFunc(slices.Clone(o.Requests), func(r Request) bool { return !abandoned(r) })
 		o.Requests = slices.DeleteFunc(slices.Clone(o.Requests), abandoned)
 	}

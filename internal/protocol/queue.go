@@ -79,10 +79,21 @@ func inOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
 	return ordered
 }
 
-// BlocksLaterRequests reports whether a request stays in the queue unless it is granted now.
-func (s State) BlocksLaterRequests(r Request) bool {
-	_, holds := s.Hold(r.Owner)
-	return !holds && !r.Barred && r.Deferred == "" && !r.sharesWork() && !r.GivesUp && !s.HasDone(r.Once) && !s.NeverFits(r.Waiter)
+// BlocksLaterRequests returns a predicate that reports whether a request is certain to stay in the
+// queue unless it is granted now. It accounts for the holds that the next decision ends.
+func (s State) BlocksLaterRequests(holds map[string]HoldFacts) func(Request) bool {
+	next, e := judgeHolds(s, holds, time.Time{})
+	expiredClient := s.lastClientOf(e.Expired)
+	return func(r Request) bool {
+		_, isHolder := s.Hold(r.Owner)
+		leaves := r.GivesUp || next.HasDone(r.Once) || r.isAbandonedBy(expiredClient)
+		return !isHolder && !leaves && !r.Barred && r.Deferred == "" && !r.sharesWork() && !s.NeverFits(r.Waiter)
+	}
+}
+
+// isAbandonedBy reports whether a request ends because a hold of the given client has expired.
+func (r Request) isAbandonedBy(client string) bool {
+	return client != "" && r.Client == client && r.LeaseDurationSeconds != nil
 }
 
 func boolToInt(b bool) int {

@@ -140,6 +140,7 @@ func (rs *requestMaker) addQueueHead(ctx context.Context) error {
 // Nobody behind an Exclusive request can be granted the lock.
 func (rs *requestMaker) addFirstWaiting(ctx context.Context) error {
 	var last queue.Contender
+	blocks := rs.g.State.BlocksLaterRequests(rs.g.Observed.Holds)
 	for wanted, blocked := 0, 0; blocked <= v1alpha1.MaxQueue && wanted < v1alpha1.MaxQueue+v1alpha1.MaxHolders; {
 		next := rs.Contenders.WaitingAfter(rs.g.Key, last, v1alpha1.MaxQueue)
 		if len(next) == 0 {
@@ -153,7 +154,7 @@ func (rs *requestMaker) addFirstWaiting(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if request == nil || !rs.g.State.BlocksLaterRequests(*request) {
+			if request == nil || !blocks(*request) {
 				continue
 			}
 			wanted++

@@ -67,3 +67,18 @@ func TestOrphanedTicksEachRun(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitersForFinishedWorkDoNotHideTheNextWaiter(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 10 * time.Second})
+		for range 4 * v1alpha1.MaxQueue {
+			w.local.submit(request{kind: claim, locks: "a", once: "w"})
+		}
+		next := w.local.submit(request{kind: claim, locks: "a"})
+		w.within(time.Minute, "w is recorded", func() bool { return len(w.local.lock("a").Status.Done) > 0 })
+		if holders := w.local.lock("a").Status.Holders; len(holders) != 1 || holders[0].Ref.Name != next.name {
+			w.failf("the release did not hand over to %s", next.name)
+		}
+	})
+}
