@@ -285,7 +285,8 @@ func (l *contendersOfLock) unstartedAside(n int) (found []Contender) {
 	return found
 }
 
-// AllAside returns all waiting multi-lock requests of a namespace, in order.
+// AllAside returns all waiting multi-lock requests of a namespace, in an order on which all
+// replicas agree. Seen can't break ties, because it differs after a restart.
 func (s *Contenders) AllAside(namespace string) []Contender {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -295,7 +296,9 @@ func (s *Contenders) AllAside(namespace string) []Contender {
 			all = append(all, l.unstartedAside(len(l.aside))...)
 		}
 	}
-	slices.SortFunc(all, func(a, b Contender) int { return a.before(&b) })
+	slices.SortFunc(all, func(a, b Contender) int {
+		return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID))
+	})
 	return slices.CompactFunc(all, func(a, b Contender) bool { return a.UID == b.UID })
 }
 

@@ -85,3 +85,22 @@ func TestARunningMultiLockJobDoesNotPreventReservations(t *testing.T) {
 		w.within(40*time.Second, "the waiter reserves both locks", w.local.submit(request{kind: kind, locks: "a,b", ahead: 600}).started)
 	})
 }
+
+func TestARestartedReplicaAgreesOnWhichRequestReserves(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a", "b")
+		w.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
+		first := w.local.submit(request{kind: claim, locks: "a,b", ahead: 600})
+		w.local.submit(request{kind: claim, locks: "a,b", ahead: 600})
+		w.runFor(5 * time.Second)
+		edited := clone(latest(w.local, first.object))
+		edited.SetLabels(map[string]string{"edited": "true"})
+		must(w.local.update("admin", edited, false))
+		w.crash(w.local.replicas[1].process)
+		w.local.startControllers()
+		before := w.writes
+		if w.runFor(time.Minute); w.writes != before {
+			w.failf("%d writes while nothing changed", w.writes-before)
+		}
+	})
+}
