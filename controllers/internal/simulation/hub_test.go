@@ -3,7 +3,6 @@ package simulation
 import (
 	"fmt"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
@@ -79,7 +78,7 @@ func TestASlowHubDoesNotDelayALocalLock(t *testing.T) {
 		w.withHubLock(spec{PerKey: true})
 		w.withLocks(spec{}, "b")
 		w.extraDelay = func(c *connection, _ client.Object) time.Duration {
-			if c.cluster == w.hub && strings.HasPrefix(c.process.name, w.local.name) {
+			if c.remote {
 				return 1500 * time.Millisecond
 			}
 			return 0

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // The safety checks observe the work itself, across clusters, and never a lock's status.
@@ -31,8 +32,15 @@ type specVersion struct {
 	since time.Duration
 }
 
-// recordSpec tracks the spec that decides on capacity, which for a hub lock is the hub's.
+// recordSpec tracks who may use a lock, and its capacity, which for a hub lock is the hub's.
 func (w *world) recordSpec(l *v1alpha1.DistLock) {
+	if w.local.lock(l.Name) == l && protocol.MadeFor(l) == nil {
+		if _, barred := w.guestBarredSince[l.Name]; slices.Contains(l.Spec.AllowedNamespaces, guestNamespace) {
+			delete(w.guestBarredSince, l.Name)
+		} else if !barred {
+			w.guestBarredSince[l.Name] = w.now
+		}
+	}
 	history := w.specs[l.Name]
 	if l.Spec.Hub == nil && (len(history) == 0 || !reflect.DeepEqual(history[len(history)-1].spec, l.Spec)) {
 		w.specs[l.Name] = append(history, specVersion{l.Spec, w.now})
@@ -85,6 +93,8 @@ func (w *world) begin(r *request, token int64, slots string) *run {
 		w.checkCapacity(lock, running)
 		w.checkSlots(lock, next)
 	}
+	w.checkNamespace(r)
+	w.checkOrder(r)
 	w.runs, r.runs = append(w.runs, next), append(r.runs, next)
 	return next
 }
@@ -110,7 +120,7 @@ func (w *world) checkPair(lock string, earlier, next *run) {
 		w.failf("fencing: %s has token %d on %s after %s had %d", next.name, next.token, lock, earlier.name, earlier.token)
 	case next.sameWork(earlier.request) && (overlap || earlier.succeeded):
 		w.failf("run-once: %s repeats the work of %s", next.name, earlier.name)
-	case overlap && slices.ContainsFunc(next.slots, func(s string) bool { return slices.Contains(earlier.slots, s) }):
+	case overlap && slices.ContainsFunc(next.slots, func(s string) bool { return s[0] == lock[0] && slices.Contains(earlier.slots, s) }):
 		w.failf("slots: %s has %v while %s has %v", next.name, next.slots, earlier.name, earlier.slots)
 	}
 }
@@ -142,12 +152,38 @@ func (w *world) checkSlots(lock string, r *run) {
 	}
 }
 
+// checkNamespace allows a request to start if its namespace was removed only after its creation.
+func (w *world) checkNamespace(r *request) {
+	parent, _, _ := strings.Cut(r.locks, ".")
+	if since, barred := w.guestBarredSince[parent]; r.guest && barred && since < r.created {
+		w.failf("namespaces: %s runs although %s doesn't allow its namespace", r.name, parent)
+	}
+}
+
+// checkOrder checks FIFO with priorities among single-lock requests. The tolerance covers timestamps
+// in whole seconds, and the time from a grant to the start of the work.
+func (w *world) checkOrder(r *request) {
+	const tolerance = 3 * time.Second
+	position := func(r *request) time.Duration { return r.created - time.Duration(r.ahead)*time.Second }
+	if !w.strictOrder || protocol.WantsSeveral(r.locks) {
+		return
+	}
+	for _, other := range w.requests {
+		waiting := other.locks == r.locks && !other.started() && !other.ended() && other.created < w.now-tolerance
+		mayBePassed := other.once != "" || other.timeout > 0 || other.skip || other.permits > 1
+		if waiting && !mayBePassed && position(other) < position(r)-tolerance && (w.isExclusive(r, r.locks) || w.isExclusive(other, r.locks)) {
+			w.failf("order: %s overtook %s", r.name, other.name)
+		}
+	}
+}
+
 // settle stops all faults. Every request must then end, writes must stop, a forced reconcile must
 // change nothing, and no hold, waiter or claim may remain.
 func (w *world) settle() {
 	w.delayRate, w.lossRate, w.extraDelay = 0, 0, nil
 	w.startControllers()
-	deadline := w.now + 30*time.Minute
+	w.runFor(w.partitionedUntil - w.now)
+	deadline := w.now + time.Hour
 	for _, r := range w.requests {
 		if !w.runUntil(deadline-w.now, r.ended) {
 			w.failf("progress: %s never ends", r.name)

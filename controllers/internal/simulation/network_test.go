@@ -21,6 +21,7 @@ type connection struct {
 	client.Client // nil: the controller calls only the methods below
 	cluster       *cluster
 	process       *process
+	remote        bool                 // from a member to its hub
 	informers     map[string]*informer // by kind; nil for a client without a cache
 }
 
@@ -37,6 +38,10 @@ func (w *world) latency() time.Duration {
 // call executes a request at the server. written is nil for a read.
 func (c *connection) call(ctx context.Context, written client.Object, execute func() error) error {
 	w, result := c.cluster.world, errConnection
+	if c.remote && w.now < w.partitionedUntil {
+		w.sleep(2 * time.Second)
+		return context.DeadlineExceeded
+	}
 	arrival := w.latency()
 	if w.extraDelay != nil {
 		arrival += w.extraDelay(c, written)
@@ -129,7 +134,7 @@ type statusWriter struct {
 func (s statusWriter) Update(ctx context.Context, o client.Object, _ ...client.SubResourceUpdateOption) error {
 	return s.c.write(ctx, o, func(o client.Object) (client.Object, error) {
 		stored, err := s.c.cluster.update(s.c.process.name, o, true)
-		if apierrors.IsInvalid(err) {
+		if apierrors.IsInvalid(err) && !s.c.cluster.world.allowInvalid {
 			s.c.cluster.world.failf("validation: %s sent an invalid status: %v", s.c.process.name, err)
 		}
 		return stored, err

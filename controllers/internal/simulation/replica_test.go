@@ -101,7 +101,7 @@ func (r *replica) join(c *cluster) {
 		}})
 		return &connection{informers: map[string]*informer{"LockClaim": claims}}, func() bool { return true }, nil
 	}
-	transport := hub.Connection{Namespace: memberNamespace, Client: &connection{cluster: c, process: r.process}, Watch: watch}
+	transport := hub.Connection{Namespace: memberNamespace, Client: &connection{cluster: c, process: r.process, remote: true}, Watch: watch}
 	h := must(r.engine.Hubs.Attach(c.name, transport, func(_ context.Context, key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) }))
 	r.world.spawn(r.process, func() {
 		for {

@@ -41,6 +41,11 @@ type world struct {
 	specs      map[string][]specVersion // by lock name
 	writes     int                      // excluding the member's heartbeat
 
+	guestBarredSince map[string]time.Duration // by lock name
+	allowInvalid     bool                     // a rejected status is not a failure
+	strictOrder      bool                     // no fault in this simulation can reorder waiters
+
+	partitionedUntil    time.Duration // between the local cluster and the hub
 	delayRate, lossRate float64
 	followerDelay       time.Duration
 	// extraDelay, if set, delays chosen requests on their way to the server. written is nil for a read.
@@ -62,6 +67,7 @@ func simulate(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
 	synctest.Test(t, func(t *testing.T) {
 		w = &world{ctx: log.IntoContext(t.Context(), logr.Discard()), specs: map[string][]specVersion{}, followerDelay: 300 * time.Millisecond}
 		w.rand = rand.New(rand.NewPCG(seed, 0))
+		w.guestBarredSince = map[string]time.Duration{}
 		w.local = w.newCluster("local", 100)
 		scenario(w)
 		for _, task := range w.tasks {
@@ -150,6 +156,16 @@ func (w *world) crash(p *process) {
 func (w *world) pause(p *process, d time.Duration) {
 	w.logf("%s pauses for %s", p.name, d)
 	p.pausedUntil = w.now + d
+}
+
+func (w *world) partition(d time.Duration) {
+	w.logf("the hub is unreachable for %s", d)
+	w.partitionedUntil = w.now + d
+	for _, i := range w.hub.informers {
+		if i.namespace == memberNamespace {
+			i.busyUntil = max(i.busyUntil, w.partitionedUntil)
+		}
+	}
 }
 
 // within fails the simulation unless a condition becomes true in time.

@@ -1,0 +1,70 @@
+package simulation
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// monitorProgress fails the simulation if a stall that would eventually resolve itself persists for
+// longer than any pause or outage of a random schedule.
+func (w *world) monitorProgress() {
+	const limit = 4 * time.Minute
+	for _, findStall := range []func() string{w.missingReservation, w.unusedHubGrant} {
+		w.spawn(nil, func() {
+			for last, since := "", w.now; ; w.sleep(10 * time.Second) {
+				if stall := findStall(); stall == "" || stall != last {
+					last, since = stall, w.now
+				} else if w.now-since > limit {
+					w.failf("progress: %s for %s", stall, limit)
+				}
+			}
+		})
+	}
+}
+
+// missingReservation reports a multi-lock request that has waited five minutes while none reserves.
+func (w *world) missingReservation() (stall string) {
+	for _, r := range w.requests {
+		running := r.started() && r.runs[len(r.runs)-1].until > w.now
+		if !protocol.WantsSeveral(r.locks) || r.outcome != "" || running {
+			continue
+		}
+		if w.local.holdsOrQueues(r) {
+			return ""
+		}
+		// A revoked Job, and a program that retries, start waiting again.
+		if r.kind == claim && w.now-r.created+time.Duration(r.ahead)*time.Second > 5*time.Minute {
+			stall = "no request reserves although " + r.name + " is overdue"
+		}
+	}
+	return stall
+}
+
+func (c *cluster) holdsOrQueues(r *request) bool {
+	matches := func(ref *v1alpha1.ObjectRef) bool { return ref != nil && strings.HasPrefix(ref.Name+"-", r.name+"-") }
+	return slices.ContainsFunc(protocol.LockNames(r.locks), func(name string) bool {
+		l := c.lock(name)
+		return l != nil && (int(l.Status.Waiting) > len(l.Status.Queue) ||
+			slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return matches(h.Ref) }) ||
+			slices.ContainsFunc(l.Status.Queue, func(w v1alpha1.Waiter) bool { return matches(w.Ref) }))
+	})
+}
+
+// unusedHubGrant reports a grant that a partitioned member has never acknowledged.
+func (w *world) unusedHubGrant() string {
+	if w.now >= w.partitionedUntil {
+		return ""
+	}
+	for _, o := range w.hub.list("LockClaim", client.InNamespace(memberNamespace)) {
+		if c := o.(*v1alpha1.LockClaim); protocol.HoldsAtHub(c) && c.Annotations[v1alpha1.RenewedAnnotation] == "" {
+			return "the hub keeps a lock for the lost waiter " + c.Name
+		}
+	}
+	return ""
+}
