@@ -2,8 +2,8 @@ package protocol
 
 import "github.com/distlock-dev/distlock/api/v1alpha1"
 
-// Unstarted describes a Job or LockClaim that has a hold but has not started under it.
-type Unstarted struct {
+// Holder describes the Job or LockClaim behind a hold, in the terms that apply to both.
+type Holder struct {
 	// Work is its run-once work, if any.
 	Work string
 	// MultiLock reports whether it requests other locks too.
@@ -14,13 +14,13 @@ type Unstarted struct {
 	Withdrawn bool
 }
 
-// JudgeUnstarted decides whether a holder may still start. A handover follows the stored queue,
-// without checking for finished work or a removed namespace.
+// judgeUnstarted decides whether a holder that has not started may still do so. A handover follows
+// the stored queue, without checking for finished work or a removed namespace.
 //
 // Work is recorded no later than the handover, so no replica starts it, and its hold ends at once.
 // In the other cases a replica may be about to start the holder, so the hold is revoked first, and
 // ends when it has been withdrawn.
-func (s State) JudgeUnstarted(h v1alpha1.Hold, u Unstarted) HoldFacts {
+func (s State) judgeUnstarted(h v1alpha1.Hold, u Holder) HoldFacts {
 	ended := s.HasDone(u.Work) || h.RevokeTime != nil && u.Withdrawn
 	return HoldFacts{Ended: ended, MustStop: !u.Allowed || u.Withdrawn && !u.MultiLock, Idle: ended || u.MultiLock || !u.Allowed}
 }
@@ -38,11 +38,62 @@ func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace stri
 		return HoldFacts{}
 	}
 	allowed := Allows(s.Spec, namespace, c.Namespace)
-	facts := s.JudgeUnstarted(h, Unstarted{
+	facts := s.judgeUnstarted(h, Holder{
 		Work: c.Spec.Once, MultiLock: WantsSeveral(c.Spec.LockName), Allowed: allowed,
 		Withdrawn: c.Status.RevokedToken >= h.FencingToken || !allowed && hasReason(c, v1alpha1.ReasonRevoked),
 	})
 	facts.Ended = facts.Ended || bound && ClaimGaveUp(c)
 	facts.Claimed = !facts.Ended && ClaimWaits(c)
 	return facts
+}
+
+// JobHolder describes the Job behind a hold.
+type JobHolder struct {
+	Holder
+	// Deleted reports whether the Job is gone, or is being deleted before it has finished.
+	Deleted bool
+	// Stopped reports whether the Job controller is known to create no more pods.
+	Stopped bool
+	// Suspended is spec.suspend.
+	Suspended bool
+	// Resumed reports whether the Job was last resumed for this hold.
+	Resumed bool
+	// Finished reports whether the Job is Complete or Failed.
+	Finished bool
+	// OnlyPodSucceeded reports whether the Job needs one pod, which has succeeded under this hold.
+	OnlyPodSucceeded bool
+	// Done is the run-once work that the Job has completed, if any.
+	Done string
+}
+
+// EndsEarly reports whether the hold can end before the Job is marked Complete. Run-once work waits
+// for that condition, because a Job can still fail after its pod has succeeded.
+func (j JobHolder) EndsEarly() bool { return j.OnlyPodSucceeded && j.Work == "" }
+
+// PodCheck is the evidence that ends a Job's hold (rule: pods before the next).
+type PodCheck int
+
+const (
+	// NoPodCheck means that the pods don't affect the decision.
+	NoPodCheck PodCheck = iota
+	// EndsWithPods means that the hold has ended if a live list shows no pod that may run.
+	EndsWithPods
+	// EndsWithLatePods is EndsWithPods after a grace period, because a pod may still be created.
+	EndsWithLatePods
+)
+
+// JudgeJob returns the facts about the hold of a Job. Unless the check is NoPodCheck, the caller
+// performs it and stores the result in Ended.
+func (s State) JudgeJob(h v1alpha1.Hold, j JobHolder) (HoldFacts, PodCheck) {
+	facts := HoldFacts{Idle: j.MultiLock && j.Suspended && !j.Resumed, Done: j.Done}
+	switch {
+	case j.Deleted && !j.Stopped:
+		return facts, EndsWithLatePods
+	case j.Deleted, j.Finished, j.EndsEarly(), h.RevokeTime != nil && j.Withdrawn && j.Stopped:
+		return facts, EndsWithPods
+	case j.Stopped && !j.Resumed:
+		return s.judgeUnstarted(h, j.Holder), NoPodCheck
+	}
+	facts.MustStop = j.Suspended == j.Resumed // something else has suspended or started it
+	return facts, NoPodCheck
 }

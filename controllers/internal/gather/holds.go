@@ -14,55 +14,48 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// jobHold returns the facts about the hold of a Job. The hold has ended when two things are
-// true: the Job is finished or gone, or has given up the hold; and a live list shows none
-// of its pods that may still run (rule: pods before the next).
-func (r *Reader) jobHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (facts protocol.HoldFacts, err error) {
+// jobHold returns the facts about the hold of a Job, including the check of its pods.
+func (r *Reader) jobHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (protocol.HoldFacts, error) {
+	holder, err := r.jobHolder(ctx, g, h)
+	if err != nil {
+		return protocol.HoldFacts{}, err
+	}
+	facts, check := g.State.JudgeJob(h, holder)
+	switch check {
+	case protocol.EndsWithPods:
+		facts.Ended, err = r.podsEnded(ctx, g, h.Ref.UID)
+	case protocol.EndsWithLatePods:
+		facts.Ended, err = r.podsOfDeletedJobEnded(ctx, g, h.Ref.UID, r.Seen.Job(h.Ref.UID).SawAllPodsOf(h))
+	case protocol.NoPodCheck:
+	}
+	if facts.Ended && holder.EndsEarly() {
+		r.Contenders.Note(g.Key, h.Ref.UID, queue.Done)
+	}
+	return facts, err
+}
+
+// jobHolder reads the Job behind a hold.
+func (r *Reader) jobHolder(ctx context.Context, g *Facts, h v1alpha1.Hold) (protocol.JobHolder, error) {
 	job, err := r.holdersJob(ctx, g, h)
 	if err != nil {
-		return facts, err
+		return protocol.JobHolder{}, err
 	}
-	var f objects.JobFacts
+	f := objects.JobFacts{Deleted: true}
 	if job != nil {
 		f = objects.FactsOf(job)
-		facts.Idle = f.IsIdle(h)
 	}
-	if job == nil || (f.Deleted && !f.Finished) {
-		if f.Stopped || r.Seen.Job(h.Ref.UID).HadNoPodUnderWay {
-			facts.Ended, err = r.podsEnded(ctx, g, h.Ref.UID)
-		} else {
-			facts.Ended, err = r.podsOfDeletedJobEnded(ctx, g, h.Ref.UID, r.Seen.Job(h.Ref.UID).SawAllPodsOf(h))
-		}
-		facts.Done = r.Seen.Done(h.Ref.UID)
-		return facts, err
+	holder := f.AsHolder(h)
+	if holder.Deleted {
+		holder.Stopped, holder.Done = holder.Stopped || r.Seen.Job(h.Ref.UID).HadNoPodUnderWay, r.Seen.Done(h.Ref.UID)
+		return holder, nil
 	}
 	r.Seen.NoteExists(job.UID)
-	succeeded, err := r.hasSucceeded(ctx, job, f, h)
-	if err != nil {
-		return facts, err
-	}
-	if f.Once != "" {
-		succeeded = false // a pod that ends well may belong to a Job that fails, so the Job's own word counts
-	}
-	if !slices.Contains(objects.LocksOf(job), g.Key) {
-		// The Job names another lock now, or none. So its changes don't wake this one.
+	if !slices.Contains(objects.LocksOf(job), g.Key) { // its changes no longer wake this lock
 		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, UnwatchedPause)
 	}
-	if succeeded || f.Finished || f.HasStoppedFor(h) {
-		facts.Ended, err = r.podsEnded(ctx, g, h.Ref.UID)
-		facts.Done = f.Done()
-		if succeeded && facts.Ended {
-			r.Contenders.Note(g.Key, h.Ref.UID, queue.Done)
-		}
-		return facts, err
-	}
-	if f.Stopped && !f.WasResumedFor(h) {
-		return g.State.JudgeUnstarted(h, protocol.Unstarted{
-			Work: f.Once, MultiLock: protocol.WantsSeveral(f.Lock), Allowed: protocol.Allows(g.Lock.Spec, g.Key.Namespace, job.Namespace),
-		}), nil
-	}
-	facts.MustStop = f.OutOfSync(h)
-	return facts, nil
+	holder.Allowed = protocol.Allows(g.Lock.Spec, g.Key.Namespace, job.Namespace)
+	holder.OnlyPodSucceeded, err = r.hasSucceeded(ctx, job, f, h)
+	return holder, err
 }
 
 // holdersJob returns the Job of a hold, or nil if it is gone. The cache may still show the

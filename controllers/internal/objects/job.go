@@ -131,10 +131,13 @@ func (f JobFacts) WasRequeuedAfter(h v1alpha1.Hold) bool {
 	return err == nil && revoked >= h.FencingToken // greater if it has lost several locks
 }
 
-// IsIdle reports whether a hold is one of several that the Job wants, and the Job has not been
-// started under it.
-func (f JobFacts) IsIdle(h v1alpha1.Hold) bool {
-	return protocol.WantsSeveral(f.Lock) && f.Suspended && !f.WasResumedFor(h)
+// AsHolder returns what the Job itself shows about a hold. Allowed and OnlyPodSucceeded stay unset.
+func (f JobFacts) AsHolder(h v1alpha1.Hold) protocol.JobHolder {
+	return protocol.JobHolder{
+		Holder:  protocol.Holder{Work: f.Once, MultiLock: protocol.WantsSeveral(f.Lock), Withdrawn: f.WasRequeuedAfter(h)},
+		Deleted: f.Deleted && !f.Finished, Stopped: f.Stopped, Suspended: f.Suspended, Resumed: f.WasResumedFor(h),
+		Finished: f.Finished, Done: f.Done(),
+	}
 }
 
 // TokenText returns the fencing token of a hold, as annotations have it.
@@ -149,12 +152,6 @@ func (f JobFacts) CanResume(h v1alpha1.Hold) bool {
 // although it was resumed for this hold, or it runs although it was not.
 func (f JobFacts) OutOfSync(h v1alpha1.Hold) bool {
 	return f.Waits() && f.Suspended == f.WasResumedFor(h)
-}
-
-// HasStoppedFor reports whether the Job has given up this revoked hold: it was put back
-// into the queue, and the Job controller has acknowledged that it is suspended.
-func (f JobFacts) HasStoppedFor(h v1alpha1.Hold) bool {
-	return h.RevokeTime != nil && f.WasRequeuedAfter(h) && f.Stopped
 }
 
 // JobRequest returns what a Job asks of its lock. running says that it may have pods
