@@ -44,6 +44,8 @@ type Request struct {
 	// Deferred is why the request is passed over for now, or empty. A deferred request blocks no one
 	// and stays out of the stored queue, so a handover can't grant it the lock either.
 	Deferred string
+	// Skips: it doesn't wait for a held lock at all.
+	Skips bool
 	// GivesUp: it doesn't wait any longer. If it isn't granted the lock now, it leaves.
 	GivesUp bool
 	// OnSemaphore is what Waiter would be on a semaphore. It is set only for a hub lock. A member

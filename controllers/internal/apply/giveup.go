@@ -28,12 +28,12 @@ func (a *Applier) giveUp(ctx context.Context, g *gather.Facts, r protocol.Reques
 	if err := a.proveUnchanged(ctx, g); err != nil {
 		return err
 	}
-	var reason string
+	reason := protocol.State{Status: g.Lock.Status}.GiveUpReason(r)
 	var err error
 	if claim != nil {
-		reason, err = a.claimGivesUp(ctx, g, claim, r)
+		err = a.refuseClaim(ctx, claim, reason, whyClaimGaveUp(g, claim, r, reason))
 	} else {
-		reason, err = a.jobGivesUp(ctx, g, job, r)
+		err = a.jobGivesUp(ctx, g, job, reason, whyJobGaveUp(g, job, r, reason))
 	}
 	if err == nil {
 		a.Contenders.NotWaiting(g.Key, r.Ref.UID) // the watch may lag
@@ -42,42 +42,37 @@ func (a *Applier) giveUp(ctx context.Context, g *gather.Facts, r protocol.Reques
 	return err
 }
 
-// claimGivesUp tells a claim that it is not granted the lock, and returns the reason.
-func (a *Applier) claimGivesUp(ctx context.Context, g *gather.Facts, claim *v1alpha1.LockClaim, r protocol.Request) (reason string, err error) {
-	if isDone(g, r) {
-		return v1alpha1.ReasonAlreadyDone, a.refuseClaim(ctx, claim, v1alpha1.ReasonAlreadyDone, "has nothing to do: the lock remembers that "+r.Once+" has succeeded")
+func whyClaimGaveUp(g *gather.Facts, claim *v1alpha1.LockClaim, r protocol.Request, reason string) string {
+	switch reason {
+	case v1alpha1.ReasonAlreadyDone:
+		return "has nothing to do: the lock remembers that " + r.Once + " has succeeded"
+	case v1alpha1.ReasonLockHeld:
+		return "does not wait for DistLock " + claim.Spec.LockName + ": " + tell.WhyNotGranted(*g, r)
 	}
-	reason, message := v1alpha1.ReasonLockHeld, "does not wait for DistLock "+claim.Spec.LockName
-	if limit := claim.Spec.WaitTimeoutSeconds; limit != nil {
-		reason, message = v1alpha1.ReasonWaitTimeout, fmt.Sprintf("waited %d seconds for DistLock %s", *limit, claim.Spec.LockName)
-	}
-	return reason, a.refuseClaim(ctx, claim, reason, message+": "+tell.WhyNotGranted(*g, r))
+	return fmt.Sprintf("waited %.0f seconds for DistLock %s: %s", protocol.ClaimPatience(claim).Seconds(), claim.Spec.LockName, tell.WhyNotGranted(*g, r))
 }
 
-// isDone reports whether a request gives up because its work has succeeded before.
-func isDone(g *gather.Facts, r protocol.Request) bool {
-	return !r.Barred && (r.AtHub.Done || (protocol.State{Status: g.Lock.Status}).HasDone(r.Once))
+func whyJobGaveUp(g *gather.Facts, job *batchv1.Job, r protocol.Request, reason string) string {
+	switch reason {
+	case v1alpha1.ReasonAlreadyDone:
+		return fmt.Sprintf("has nothing to do: DistLock %s remembers that %s has succeeded", g.Key.Name, r.Once)
+	case v1alpha1.ReasonLockHeld:
+		return "does not wait for DistLock " + objects.LockAnnotation(job) + ": " + tell.WhyNotGranted(*g, r)
+	}
+	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], objects.LockAnnotation(job), tell.WhyNotGranted(*g, r))
 }
 
-// jobGivesUp ends a Job, and returns the reason. The Job has no pod, and gets none. If a CronJob
+// jobGivesUp ends a Job. The Job has no pod, and gets none. If a CronJob
 // has just made it, it is deleted: with concurrencyPolicy Forbid, the CronJob would not have made
 // it either. Any other Job fails, or succeeds if its work is done already.
-func (a *Applier) jobGivesUp(ctx context.Context, g *gather.Facts, job *batchv1.Job, r protocol.Request) (reason string, err error) {
-	reason, message := v1alpha1.ReasonWaitTimeout, fmt.Sprintf("waited %s for DistLock %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], objects.LockAnnotation(job))
-	if protocol.JobPatience(job) == 0 {
-		reason, message = v1alpha1.ReasonLockHeld, "does not wait for DistLock "+objects.LockAnnotation(job)
-	}
-	message += ": " + tell.WhyNotGranted(*g, r)
-	if isDone(g, r) {
-		reason, message = v1alpha1.ReasonAlreadyDone, fmt.Sprintf("has nothing to do: DistLock %s remembers that %s has succeeded", g.Key.Name, r.Once)
-	}
+func (a *Applier) jobGivesUp(ctx context.Context, g *gather.Facts, job *batchv1.Job, reason, message string) error {
 	switch {
 	case reason != v1alpha1.ReasonWaitTimeout && isNewTick(job):
-		return reason, a.deleteTick(ctx, g, job, message)
+		return a.deleteTick(ctx, g, job, message)
 	case reason == v1alpha1.ReasonAlreadyDone:
-		return reason, a.endJob(ctx, job, batchv1.JobSuccessCriteriaMet, reason, message)
+		return a.endJob(ctx, job, batchv1.JobSuccessCriteriaMet, reason, message)
 	}
-	return reason, a.endJob(ctx, job, batchv1.JobFailureTarget, reason, message)
+	return a.endJob(ctx, job, batchv1.JobFailureTarget, reason, message)
 }
 
 // proveUnchanged makes sure that the lock is still as it was when the decision was made, unless

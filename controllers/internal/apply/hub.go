@@ -76,7 +76,7 @@ func (a *Applier) claimAtHub(ctx context.Context, g *gather.Facts, w protocol.Re
 		}
 		grace = time.Duration(ptr.Deref(job.Spec.Template.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)) * time.Second
 	}
-	return g.AtHub.Create(ctx, protocol.ClaimAtHub(g.Key, g.Lock.Spec, w, now.Sub(w.Since), grace, g.PatienceOf(w) == 0))
+	return g.AtHub.Create(ctx, protocol.ClaimAtHub(g.Key, g.Lock.Spec, w, now.Sub(w.Since), grace, w.Skips))
 }
 
 // isBehind reports whether a request's hub token is too low to use. If the hub has not reached the

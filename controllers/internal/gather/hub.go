@@ -228,7 +228,7 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 	case reason != "" && reason != v1alpha1.ReasonRevoked && reason != v1alpha1.ReasonLost: // after these, it asks again
 		answer.Why = fmt.Sprintf("hub %s says to namespace %s of DistLock %s: %s", g.AtHub.Name, g.AtHub.Namespace, g.Key, lastPart(c))
 	}
-	if request.GivesUp && g.PatienceOf(*request) == 0 {
+	if request.GivesUp && request.Skips {
 		request.GivesUp = reason == v1alpha1.ReasonLockHeld || g.AtHub.Hub != nil && g.AtHub.IsAway()
 	}
 	return nil

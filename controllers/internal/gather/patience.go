@@ -35,29 +35,10 @@ func (rs *requestMaker) addGivingUp(ctx context.Context) error {
 			return err
 		}
 		if request != nil {
-			request.GivesUp = rs.mayGiveUp(*request)
+			request.GivesUp = rs.g.State.MayGiveUp(*request)
 		}
 	}
 	return nil
-}
-
-// mayGiveUp reports whether a request may leave without the lock. One that skips a lock that is
-// held still waits for a lock that doesn't exist, or that never has enough permits: somebody has
-// to correct that, and is told.
-func (rs *requestMaker) mayGiveUp(r protocol.Request) bool {
-	return rs.g.PatienceOf(r) > 0 || !r.Barred && !rs.g.State.Missing && !rs.g.State.NeverFits(r.Waiter)
-}
-
-// PatienceOf returns how long somebody waits. It is zero for one that doesn't wait at all, and negative
-// for one that waits as long as it takes.
-func (g *Facts) PatienceOf(r protocol.Request) time.Duration {
-	if job := g.Jobs[r.Ref.UID]; job != nil {
-		return protocol.JobPatience(job)
-	}
-	if claim := g.Claims[r.Ref.UID]; claim != nil {
-		return protocol.ClaimPatience(claim)
-	}
-	return 0
 }
 
 // ServerClock is the API server's clock: the local one, and the difference between the two. It

@@ -191,7 +191,6 @@ func (rs *requestMaker) requestOf(ctx context.Context, a queue.Contender) (*prot
 		rs.Contenders.ObjectDeleted(rs.g.Key, a.UID) // the API server says that it is gone
 	}
 	if request != nil {
-		request.RevokedToken = rs.g.RevokedToken(a.UID)
 		request.Barred = request.Barred || !rs.allows(a)
 	}
 	rs.made[a.UID] = request
@@ -301,7 +300,7 @@ func (rs *requestMaker) requestOfClaim(ctx context.Context, a queue.Contender) (
 		return nil, nil
 	}
 	request.Barred = request.Once != "" && rs.forgets() || IsPassedOn(claim, rs.g.Lock)
-	if protocol.ClaimPatience(claim) != 0 && rs.isFromLostMember(ctx, rs.g, claim) { // a free lock is never skipped
+	if !request.Skips && rs.isFromLostMember(ctx, rs.g, claim) { // a free lock is never skipped
 		request.Deferred = protocol.MemberLost
 	}
 	return &request, nil

@@ -10,13 +10,15 @@ import (
 // ClaimRequest returns what a claim asks of its lock.
 func ClaimRequest(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec, seen int64) protocol.Request {
 	return protocol.Request{
-		Waiter:     protocol.ClaimWaiter(spec, c),
-		Since:      c.CreationTimestamp.Time,
-		Ahead:      protocol.ClaimAhead(c),
-		Once:       c.Spec.Once,
-		FromMember: protocol.IsFromMember(c),
-		Seen:       seen,
-		Aside:      protocol.WantsSeveral(c.Spec.LockName),
+		Waiter:       protocol.ClaimWaiter(spec, c),
+		Since:        c.CreationTimestamp.Time,
+		Ahead:        protocol.ClaimAhead(c),
+		Once:         c.Spec.Once,
+		FromMember:   protocol.IsFromMember(c),
+		Skips:        protocol.ClaimPatience(c) == 0,
+		RevokedToken: c.Status.RevokedToken,
+		Seen:         seen,
+		Aside:        protocol.WantsSeveral(c.Spec.LockName),
 	}
 }
 

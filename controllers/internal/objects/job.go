@@ -161,7 +161,7 @@ func JobRequest(job *batchv1.Job, spec v1alpha1.DistLockSpec, seen int64, runnin
 	w, err := protocol.JobWaiter(spec, job)
 	return protocol.Request{
 		Waiter: w, Since: protocol.JobSince(job), Ahead: protocol.JobAhead(job), Once: protocol.JobWork(job), Seen: seen, Running: running,
-		Aside: protocol.WantsSeveral(LockAnnotation(job)),
+		Aside: protocol.WantsSeveral(LockAnnotation(job)), Skips: protocol.JobPatience(job) == 0, RevokedToken: protocol.JobRevokedToken(job),
 	}, err
 }
 

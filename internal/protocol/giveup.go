@@ -1,0 +1,20 @@
+package protocol
+
+import "github.com/distlock-dev/distlock/api/v1alpha1"
+
+// MayGiveUp reports whether a request whose timeout has passed leaves without the lock. A request
+// that skips a held lock still waits for a missing or too small lock, which needs fixing.
+func (s State) MayGiveUp(r Request) bool {
+	return !r.Skips || !r.Barred && !s.Missing && !s.NeverFits(r.Waiter)
+}
+
+// GiveUpReason returns the condition reason for a request in Effects.GaveUp. s is the decided state.
+func (s State) GiveUpReason(r Request) string {
+	switch {
+	case !r.Barred && (r.AtHub.Done || s.HasDone(r.Once)):
+		return v1alpha1.ReasonAlreadyDone
+	case r.Skips:
+		return v1alpha1.ReasonLockHeld
+	}
+	return v1alpha1.ReasonWaitTimeout
+}
