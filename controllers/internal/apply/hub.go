@@ -51,7 +51,7 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 		}
 	}
 	for uid, c := range queue.ByUID(g.AtHub.Claims) {
-		if w, waits := waiting[uid]; !waits || a.isBehind(g, w) || g.IsWithdrawn(uid, c) || protocol.IsOverAtHub(c) || !protocol.FitsAtHub(c, g.Lock.Spec) {
+		if w, waits := waiting[uid]; !waits || a.isBehind(g, w) || !g.State.CanServe(c, w) {
 			errs = append(errs, a.giveUpAtHub(ctx, g, uid, c))
 		}
 	}

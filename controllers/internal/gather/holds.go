@@ -140,8 +140,8 @@ func (g *Facts) workOf(ref *v1alpha1.ObjectRef) string {
 	return ""
 }
 
-// RevokedToken returns the revoked token of a Job or claim that was read, or zero.
-func (g *Facts) RevokedToken(uid types.UID) int64 {
+// revokedToken returns the revoked token of a Job or claim that was read, or zero.
+func (g *Facts) revokedToken(uid types.UID) int64 {
 	if job := g.Jobs[uid]; job != nil {
 		return protocol.JobRevokedToken(job)
 	}

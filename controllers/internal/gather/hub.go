@@ -103,8 +103,8 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 		return err
 	}
 	age, lost := max(now.Sub(h.RenewTime.Time), facts.Unchanged), protocol.LostAfter(g.Lock.Spec, h.Ref)
-	if g.AtHub.Trouble == nil && (!protocol.HoldsAtHub(c) || g.IsWithdrawn(h.Ref.UID, c) || lost > 0 && age >= lost/3) {
-		switch held, err := r.askHub(ctx, g, h.Ref, now); {
+	if g.AtHub.Trouble == nil && (!protocol.BacksHold(c, h.FencingToken, g.revokedToken(h.Ref.UID)) || lost > 0 && age >= lost/3) {
+		switch held, err := r.askHub(ctx, g, h.Ref, h.FencingToken, now); {
 		case err != nil:
 			g.AtHub.Trouble = err
 		case held:
@@ -124,10 +124,10 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 	return nil
 }
 
-// askHub asks the hub whether somebody holds the lock there now, and renews the claim.
-func (r *Reader) askHub(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef, now time.Time) (held bool, err error) {
+// askHub renews a hub claim, and reports whether it still holds the lock with this token.
+func (r *Reader) askHub(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef, token int64, now time.Time) (held bool, err error) {
 	live, err := g.AtHub.Renew(ctx, protocol.NameAtHub(ref), now)
-	if err != nil || !protocol.HoldsAtHub(live) || g.IsWithdrawn(ref.UID, live) {
+	if err != nil || !protocol.BacksHold(live, token, g.revokedToken(ref.UID)) {
 		return false, err
 	}
 	g.AtHub.proven[ref.UID] = live
@@ -206,12 +206,12 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 		answer.Done = true
 	case protocol.HoldsAtHub(c) && g.State.CheckHubToken(c.Status.FencingToken) != nil:
 		answer.Token = c.Status.FencingToken // never granted, and a renewal would make the claim's deletion conflict
-	case protocol.HoldsAtHub(c) && !g.IsWithdrawn(request.Ref.UID, c) && protocol.FitsAtHub(c, g.Lock.Spec):
+	case protocol.HoldsAtHub(c) && g.State.CanServe(c, *request):
 		now, err := rs.Server.Time(ctx)
 		if err != nil {
 			return err
 		}
-		held, err := rs.askHub(ctx, g, request.Ref, now)
+		held, err := rs.askHub(ctx, g, request.Ref, c.Status.FencingToken, now)
 		if err != nil {
 			answer.Why = err.Error()
 		}
@@ -248,11 +248,6 @@ func (r *Reader) renewIfDue(ctx context.Context, g *Facts, c *v1alpha1.LockClaim
 	}
 }
 
-// IsWithdrawn reports whether the Job or claim with this UID must not use the grant of its hub claim.
-func (g *Facts) IsWithdrawn(uid types.UID, atHub *v1alpha1.LockClaim) bool {
-	return protocol.IsWithdrawnAtHub(atHub, g.RevokedToken(uid))
-}
-
 func reasonOf(c *v1alpha1.LockClaim) string {
 	if c == nil {
 		return ""
@@ -281,7 +276,7 @@ func (r *Reader) ProveAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold) (slo
 		if err != nil {
 			return "", err
 		}
-		if held, err := r.askHub(ctx, g, h.Ref, now); err != nil || !held {
+		if held, err := r.askHub(ctx, g, h.Ref, h.FencingToken, now); err != nil || !held {
 			return "", errors.Join(ErrChanged, err)
 		}
 	}

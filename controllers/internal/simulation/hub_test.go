@@ -122,3 +122,18 @@ func TestAWaiterWithAWithdrawnHubTokenStartsOnARecreatedLocalLock(t *testing.T) 
 		w.within(5*time.Second, "the waiter starts", waiter.started)
 	})
 }
+
+func TestAJobDoesNotKeepItsOldTokenUnderALaterGrantAtTheHub(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{})
+		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Minute})
+		w.runFor(time.Second)
+		w.local.crashControllers()
+		again := clone(must(w.hub.delete("admin", w.hub.list("LockClaim")[0]))).(*v1alpha1.LockClaim)
+		again.Status = v1alpha1.LockClaimStatus{}
+		must(w.hub.create("late", again)) // a replica's delayed request
+		w.runFor(time.Second)
+		w.local.startControllers()
+		w.within(time.Minute, "the Job restarts with a new token", func() bool { return len(holder.runs) == 2 })
+	})
+}

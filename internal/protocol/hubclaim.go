@@ -1,0 +1,118 @@
+package protocol
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// BacksHold reports whether a hub claim, which may be nil, justifies a local hold with this token for
+// a Job or claim with this revoked token. A greater token at the hub is a later grant, and another
+// cluster may have held the lock in between. Earlier versions stored local tokens above the hub's.
+func BacksHold(c *v1alpha1.LockClaim, token, revoked int64) bool {
+	return HoldsAtHub(c) && !IsWithdrawnAtHub(c, revoked) && c.Status.FencingToken <= token
+}
+
+// CanServe reports whether a waiting request can still acquire the lock through its hub claim.
+func (s State) CanServe(c *v1alpha1.LockClaim, r Request) bool {
+	return !IsWithdrawnAtHub(c, r.RevokedToken) && !IsOverAtHub(c) && FitsAtHub(c, s.Spec)
+}
+
+// ClaimAtHub returns the LockClaim with which a request asks the hub for a lock. waited is for how
+// long it has waited here, and grace how long its pods may take to end. skips: it doesn't wait there.
+func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request, waited, grace time.Duration, skips bool) *v1alpha1.LockClaim {
+	c := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{
+			Name:        NameAtHub(r.Ref),
+			Annotations: map[string]string{v1alpha1.ForAnnotation: r.Ref.Kind + "/" + NamespaceOf(r.Ref, lock.Namespace) + "/" + r.Ref.Name},
+		},
+		Spec: v1alpha1.LockClaimSpec{LockName: lock.Namespace + "/" + lock.Name, Mode: &r.Mode, Once: r.Once},
+	}
+	if r.Mode == v1alpha1.Shared {
+		c.Spec.Permits = &r.Permits
+		if spec.Capacity != nil { // without a capacity there, it is for one at a time
+			c.Spec.Mode = nil
+		}
+	}
+	if r.modeDependsOnHub() {
+		c.Spec.Mode, c.Spec.Permits = nil, &r.OnSemaphore.Permits
+	}
+	if ahead := int32(min(max(waited, 0)+r.Ahead, maxAhead) / time.Second); ahead > 0 { //nolint:gosec // at most an hour
+		c.Spec.AheadSeconds = &ahead
+	}
+	if skips {
+		c.Spec.IfHeld = v1alpha1.SkipIfHeld
+	}
+	if lost := LostAfter(spec, r.Ref); lost > 0 {
+		c.Spec.RenewSeconds = new(int32((lost + Margin(lost) + grace + StopTime) / time.Second)) //nolint:gosec // some days at most
+	}
+	return c
+}
+
+// AnySemaphore returns a spec for computing Request.OnSemaphore.
+func AnySemaphore() v1alpha1.DistLockSpec { return v1alpha1.DistLockSpec{Capacity: new(int32(1))} }
+
+// modeDependsOnHub reports whether a request is Exclusive only because the local lock has no capacity.
+func (r Request) modeDependsOnHub() bool { return r.OnSemaphore != nil && r.OnSemaphore.Mode != r.Mode }
+
+// FitsAtHub reports whether a claim at the hub lasts for as long as the lock asks for now: at least until
+// this cluster has stopped the Job, if it is cut off.
+func FitsAtHub(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec) bool {
+	holder, _ := StandsFor(c)
+	lost := LostAfter(spec, holder)
+	if lost == 0 || c.Spec.RenewSeconds == nil {
+		return lost == 0 && c.Spec.RenewSeconds == nil
+	}
+	return time.Duration(*c.Spec.RenewSeconds)*time.Second >= lost+Margin(lost)+StopTime
+}
+
+// IsFromMember reports whether a member cluster created a claim, with ClaimAtHub.
+func IsFromMember(c *v1alpha1.LockClaim) bool { return c.Annotations[v1alpha1.ForAnnotation] != "" }
+
+// HoldsAtHub reports whether a claim at the hub has a hold that was not revoked.
+func HoldsAtHub(c *v1alpha1.LockClaim) bool {
+	return c != nil && c.DeletionTimestamp == nil && slices.ContainsFunc(c.Status.Conditions, func(c metav1.Condition) bool {
+		return c.Type == v1alpha1.GrantedCondition && c.Status == metav1.ConditionTrue
+	})
+}
+
+// IsOverAtHub reports whether the hub never grants a claim the lock again.
+func IsOverAtHub(c *v1alpha1.LockClaim) bool {
+	return ClaimGaveUp(c) || hasReason(c, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost)
+}
+
+// IsWithdrawnAtHub reports whether the token of a hub claim is unusable for a Job or claim with the
+// given revoked token. Such a hub claim is about to be deleted.
+func IsWithdrawnAtHub(c *v1alpha1.LockClaim, revoked int64) bool {
+	return c.Status.FencingToken != 0 && c.Status.FencingToken <= revoked
+}
+
+// NameAtHub returns the name of the LockClaim at the hub for a Job or LockClaim.
+func NameAtHub(ref *v1alpha1.ObjectRef) string {
+	const most = 200 // of 253, with the uid
+	return strings.TrimRight(ref.Name[:min(len(ref.Name), most)], "-.") + "-" + string(ref.UID)
+}
+
+// uidLength is the length of the uid at the end of a name from NameAtHub.
+const uidLength = 36
+
+// StandsFor returns the Job or LockClaim for which a claim at the hub was made by ClaimAtHub, and its
+// namespace. It returns nil for any other claim.
+func StandsFor(c *v1alpha1.LockClaim) (ref *v1alpha1.ObjectRef, namespace string) {
+	who, start := c.Annotations[v1alpha1.ForAnnotation], len(c.Name)-uidLength
+	if who == "" || start <= 0 {
+		return nil, ""
+	}
+	kind, rest, _ := strings.Cut(who, "/")
+	namespace, name, _ := strings.Cut(rest, "/")
+	uid := types.UID(c.Name[start:])
+	if kind == "Job" {
+		return JobRef(name, uid), namespace
+	}
+	return ClaimRef(name, uid), namespace
+}
