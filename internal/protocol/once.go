@@ -46,7 +46,8 @@ func (s State) Remember(work string) State {
 		if isTick(next.Status.Done[i]) != isTick(work) {
 			continue
 		}
-		if kept++; kept > most {
+		kept++
+		if kept > most {
 			next.Status.Done = slices.Delete(next.Status.Done, i, i+1)
 		}
 	}

@@ -45,7 +45,8 @@ func (h *hubWorkers) admit(lock types.NamespacedName) bool {
 func (h *hubWorkers) release(lock types.NamespacedName, wake func(types.NamespacedName)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.admitted.Delete(lock); len(h.admitted) < maxHubWorkers && len(h.waiting) > 0 {
+	h.admitted.Delete(lock)
+	if len(h.admitted) < maxHubWorkers && len(h.waiting) > 0 {
 		h.admitted.Insert(h.waiting[0])
 		wake(h.waiting[0])
 		h.waiting = h.waiting[1:]

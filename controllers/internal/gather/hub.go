@@ -219,19 +219,29 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 			status := g.AtHub.proven[request.Ref.UID].Status
 			answer.Token, answer.HasSlots, answer.Proven = status.FencingToken, status.Slot != "", now
 		}
-	case g.AtHub.Rests(g.Key, rs.Clock.Now()) != nil:
-		answer.Why = g.AtHub.Rests(g.Key, rs.Clock.Now()).Error()
-	case isUnanswered(c, rs.Clock.Now()):
-		answer.Why = fmt.Sprintf("hub %s has not answered: see whether DistLock's controller runs there", g.AtHub.Name)
-	case reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld:
-		answer.Why = lastPart(c)
-	case reason != "" && reason != v1alpha1.ReasonRevoked && reason != v1alpha1.ReasonLost: // after these, it asks again
-		answer.Why = fmt.Sprintf("hub %s says to namespace %s of DistLock %s: %s", g.AtHub.Name, g.AtHub.Namespace, g.Key, lastPart(c))
+	default:
+		answer.Why = g.AtHub.whyWaiting(g.Key, c, rs.Clock.Now())
 	}
 	if request.GivesUp && request.Skips {
 		request.GivesUp = reason == v1alpha1.ReasonLockHeld || g.AtHub.Hub != nil && g.AtHub.IsAway()
 	}
 	return nil
+}
+
+// whyWaiting explains why a hub claim, which may be nil, has no usable grant. It returns "" if the
+// hub has yet to respond.
+func (h *AtHub) whyWaiting(lock types.NamespacedName, c *v1alpha1.LockClaim, now time.Time) string {
+	switch reason, backoff := reasonOf(c), h.Rests(lock, now); {
+	case backoff != nil:
+		return backoff.Error()
+	case isUnanswered(c, now):
+		return fmt.Sprintf("hub %s has not answered: see whether DistLock's controller runs there", h.Name)
+	case reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld:
+		return lastPart(c)
+	case reason != "" && reason != v1alpha1.ReasonRevoked && reason != v1alpha1.ReasonLost: // these are retried
+		return fmt.Sprintf("hub %s says to namespace %s of DistLock %s: %s", h.Name, h.Namespace, lock, lastPart(c))
+	}
+	return ""
 }
 
 // renewIfDue renews the claim of somebody who waits, or whose hold was revoked and has yet to end.

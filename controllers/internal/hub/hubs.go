@@ -124,7 +124,7 @@ func (h *Hubs) Of(name string) (*Hub, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the kubeconfig of hub %s: %w", name, err)
 	}
-	next, err := h.connect(name, kubeconfig)
+	next, err := h.connect(h.ctx, name, kubeconfig)
 	if err != nil {
 		return nil, fmt.Errorf("the kubeconfig of hub %s: %w", name, err)
 	}
@@ -133,12 +133,12 @@ func (h *Hubs) Of(name string) (*Hub, error) {
 }
 
 // connect starts watching and probing a hub. It doesn't wait for a response.
-func (h *Hubs) connect(name string, kubeconfig []byte) (*Hub, error) {
+func (h *Hubs) connect(ctx context.Context, name string, kubeconfig []byte) (*Hub, error) {
 	c, err := dial(kubeconfig)
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := context.WithCancel(h.ctx)
+	ctx, stop := context.WithCancel(ctx)
 	next := h.newHub(name, c, h.wake)
 	next.kubeconfig, next.stop = kubeconfig, stop
 	if err := next.watch(ctx); err != nil {

@@ -16,7 +16,8 @@ func TestAMemberWhoseTokensAreAheadOfTheHubBlocksNoOtherCluster(t *testing.T) {
 		w.withHubLock(spec{})
 		w.local.raise("a", 900_000)
 		waiter := w.local.submit(request{kind: kind, locks: "a"})
-		if w.runFor(10 * time.Second); w.writes > 50 {
+		w.runFor(10 * time.Second)
+		if w.writes > 50 {
 			w.failf("%d writes in 10 seconds", w.writes)
 		}
 		w.hub.start(request{kind: claim, locks: "a"})

@@ -203,7 +203,8 @@ func (w *world) settle() {
 			}
 		}
 	}
-	if w.runFor(5 * time.Second); w.writes != before {
+	w.runFor(5 * time.Second)
+	if w.writes != before {
 		w.failf("lost wake-up: a forced reconcile caused a write")
 	}
 }

@@ -30,7 +30,8 @@ func (r *request) runJobController() {
 			w.finish(r, aborted)
 			return
 		}
-		next, outcome := clone(snapshot), ""
+		next := clone(snapshot)
+		var outcome string
 		pod, outcome = r.syncJob(next, pod)
 		if _, err := c.update("kube", next, true); err == nil && outcome != "" {
 			if outcome == succeeded {
@@ -60,7 +61,8 @@ func (r *request) syncJob(j *batchv1.Job, pod *corev1.Pod) (*corev1.Pod, string)
 		setCondition(j, batchv1.JobComplete, true)
 		return pod, succeeded
 	case *j.Spec.Suspend:
-		if r.terminate(pod); pod != nil {
+		r.terminate(pod)
+		if pod != nil {
 			j.Status.Terminating = new(int32(1))
 		}
 	default:

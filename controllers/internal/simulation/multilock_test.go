@@ -99,7 +99,8 @@ func TestARestartedReplicaAgreesOnWhichRequestReserves(t *testing.T) {
 		w.crash(w.local.replicas[1].process)
 		w.local.startControllers()
 		before := w.writes
-		if w.runFor(time.Minute); w.writes != before {
+		w.runFor(time.Minute)
+		if w.writes != before {
 			w.failf("%d writes while nothing changed", w.writes-before)
 		}
 	})

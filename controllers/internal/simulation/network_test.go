@@ -54,7 +54,8 @@ func (c *connection) call(ctx context.Context, written client.Object, execute fu
 		w.sleep(time.Until(deadline))
 		return context.DeadlineExceeded
 	}
-	if w.sleep(total); w.chance(w.lossRate) {
+	w.sleep(total)
+	if w.chance(w.lossRate) {
 		return errConnection
 	}
 	return result

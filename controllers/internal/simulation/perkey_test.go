@@ -40,7 +40,8 @@ func TestARemovedNamespaceGetsNoNewGrantOnAnExistingKey(t *testing.T) {
 		for _, key := range []string{"a.1", "a.2"} {
 			w.local.submit(request{kind: kind, locks: key, guest: true, timeout: 60})
 		}
-		if w.runFor(2 * time.Minute); len(w.runs) != 2 || holder.outcome != succeeded {
+		w.runFor(2 * time.Minute)
+		if len(w.runs) != 2 || holder.outcome != succeeded {
 			w.failf("%d runs, holder %s; want the holder to finish and no new run", len(w.runs), holder.outcome)
 		}
 	})

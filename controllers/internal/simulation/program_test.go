@@ -130,7 +130,8 @@ func (a *attempt) work() string {
 	work := w.begin(a.request, a.token, strings.Join(a.slots, ","))
 	for finish := w.now + a.duration; w.now < min(work.until, validUntil); validUntil = a.renew() {
 		work.until = validUntil
-		if w.sleep(min(finish-w.now, lease/3)); w.now >= finish && w.now < work.until {
+		w.sleep(min(finish-w.now, lease/3))
+		if w.now >= finish && w.now < work.until {
 			w.end(work)
 			return succeeded
 		}

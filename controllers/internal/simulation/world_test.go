@@ -107,7 +107,8 @@ func (c *cluster) publish(actor string, ch change) {
 	if kindOf(ch.object) == "Lease" {
 		return
 	}
-	if w.writes++; w.writes > maxWrites {
+	w.writes++
+	if w.writes > maxWrites {
 		w.failf("write loop: more than %d writes", maxWrites)
 	}
 	if kindOf(ch.object) != "Pod" {
