@@ -151,6 +151,7 @@ func TestFault27MinHoldSecondsCountAsTheyAreWhenTheHoldEnds(t *testing.T) {
 	setSpec(t, ns, "raised", map[string]any{"minHoldSeconds": 3600})
 	must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "raised", "closed", isClosed)
+	look(t, ns, "raised") // the cooldown counts from when the controller observes it
 	clk.step(time.Minute)
 	if l := look(t, ns, "raised"); !isClosed(l) {
 		t.Errorf("the lock was opened: %+v", l.Status)
