@@ -72,7 +72,11 @@ func JobPatience(job metav1.Object) time.Duration {
 // durationIn returns the duration in an annotation. The gate refuses one that isn't valid. If
 // it got past the gate, it counts as zero.
 func durationIn(job metav1.Object, annotation string) time.Duration {
-	d, err := time.ParseDuration(job.GetAnnotations()[annotation])
+	text := job.GetAnnotations()[annotation]
+	if text == "" {
+		return 0
+	}
+	d, err := time.ParseDuration(text)
 	if err != nil {
 		return 0
 	}

@@ -39,6 +39,8 @@ type Request struct {
 	// Barred: it is never granted the lock, because this doesn't allow its namespace, or because
 	// it asks for something impossible. It holds up nobody.
 	Barred bool
+	// Invalid is what is wrong with the annotations of a Job that the gate missed, or nil.
+	Invalid error
 	// RevokedToken is the greatest token under which it can no longer start.
 	RevokedToken int64
 	// Deferred is why the request is passed over for now, or empty. A deferred request blocks no one

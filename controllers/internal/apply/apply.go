@@ -279,10 +279,10 @@ func whyRefused(g *gather.Facts, w protocol.Request, c *v1alpha1.LockClaim, mess
 		return "waiting for DistLock " + c.Spec.LockName + ": " + w.Deferred
 	case w.Aside && g.InHub[c.UID] != "":
 		return "never gets all its locks: DistLock " + g.InHub[c.UID] + " lives in a hub, and can't be taken together with others"
-	case gather.IsPassedOn(c, g.Lock):
+	case errors.Is(g.WhyBarred(w), protocol.ErrNotTheHub):
 		return "this is no hub for DistLock " + c.Spec.LockName + ": its spec.hub names hub " + g.Lock.Spec.Hub.Name
-	case w.Barred && w.Once != "" && protocol.Allows(g.Lock.Spec, g.Key.Namespace, c.Namespace):
-		return "spec.once: " + gather.NoRemember
+	case errors.Is(g.WhyBarred(w), protocol.ErrNoRemember):
+		return "spec.once: " + protocol.ErrNoRemember.Error()
 	case g.IsElsewhere(w):
 		return "waits for DistLock " + c.Spec.LockName + ": " + tell.WhyNotGranted(*g, w)
 	}

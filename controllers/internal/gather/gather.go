@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/seen"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -129,6 +130,29 @@ func (g *Facts) IsElsewhere(r protocol.Request) bool {
 	return protocol.NamespaceOf(r.Ref, g.Key.Namespace) != g.Key.Namespace
 }
 
+// WhyBarred returns why the lock is never granted to a request, or nil.
+func (g *Facts) WhyBarred(r protocol.Request) error { return g.State.WhyBarred(r, g.Key.Namespace) }
+
+// requester returns the Job or claim behind a ref, or nil if none was read.
+func (g *Facts) requester(ref *v1alpha1.ObjectRef) objects.Requester {
+	switch {
+	case ref == nil:
+	case g.Jobs[ref.UID] != nil:
+		return objects.Job{Job: g.Jobs[ref.UID]}
+	case g.Claims[ref.UID] != nil:
+		return objects.Claim{LockClaim: g.Claims[ref.UID]}
+	}
+	return nil
+}
+
+// requestOf returns the request of the Job or claim behind a ref, or the zero value.
+func (g *Facts) requestOf(ref *v1alpha1.ObjectRef) protocol.Request {
+	if r := g.requester(ref); r != nil {
+		return r.Request(g.Lock.Spec)
+	}
+	return protocol.Request{}
+}
+
 // ExpiredClaim is a claim to delete unless it is renewed first.
 type ExpiredClaim struct {
 	*v1alpha1.LockClaim
@@ -225,7 +249,7 @@ func (r *Reader) gatherHolds(ctx context.Context, g *Facts) error {
 		if err != nil {
 			return err
 		}
-		facts.Work = g.workOf(h.Ref)
+		facts.Work = g.requestOf(h.Ref).Once
 		facts.Ended = facts.Ended || r.Pods.hasEnded(g.Key, h)
 		facts.Unchanged, facts.Held = r.Seen.HoldAge(g.Lock.UID, h.Owner)
 		if err := r.judgeAtHub(ctx, g, h, &facts); err != nil {

@@ -127,26 +127,3 @@ func (r *Reader) claimHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (prot
 	}
 	return facts, nil
 }
-
-// workOf returns the run-once work of a Job or claim that was read, or "".
-func (g *Facts) workOf(ref *v1alpha1.ObjectRef) string {
-	switch {
-	case ref == nil:
-	case g.Jobs[ref.UID] != nil:
-		return protocol.JobWork(g.Jobs[ref.UID])
-	case g.Claims[ref.UID] != nil:
-		return g.Claims[ref.UID].Spec.Once
-	}
-	return ""
-}
-
-// revokedToken returns the revoked token of a Job or claim that was read, or zero.
-func (g *Facts) revokedToken(uid types.UID) int64 {
-	if job := g.Jobs[uid]; job != nil {
-		return protocol.JobRevokedToken(job)
-	}
-	if claim := g.Claims[uid]; claim != nil {
-		return claim.Status.RevokedToken
-	}
-	return 0
-}

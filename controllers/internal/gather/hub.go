@@ -103,7 +103,7 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 		return err
 	}
 	age, lost := max(now.Sub(h.RenewTime.Time), facts.Unchanged), protocol.LostAfter(g.Lock.Spec, h.Ref)
-	if g.AtHub.Trouble == nil && (!protocol.BacksHold(c, h.FencingToken, g.revokedToken(h.Ref.UID)) || lost > 0 && age >= lost/3) {
+	if g.AtHub.Trouble == nil && (!protocol.BacksHold(c, h.FencingToken, g.requestOf(h.Ref).RevokedToken) || lost > 0 && age >= lost/3) {
 		switch held, err := r.askHub(ctx, g, h.Ref, h.FencingToken, now); {
 		case err != nil:
 			g.AtHub.Trouble = err
@@ -127,7 +127,7 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 // askHub renews a hub claim, and reports whether it still holds the lock with this token.
 func (r *Reader) askHub(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef, token int64, now time.Time) (held bool, err error) {
 	live, err := g.AtHub.Renew(ctx, protocol.NameAtHub(ref), now)
-	if err != nil || !protocol.BacksHold(live, token, g.revokedToken(ref.UID)) {
+	if err != nil || !protocol.BacksHold(live, token, g.requestOf(ref).RevokedToken) {
 		return false, err
 	}
 	g.AtHub.proven[ref.UID] = live
@@ -176,21 +176,12 @@ func (rs *requestMaker) addAnswers(ctx context.Context) error {
 			continue
 		}
 		rs.g.LookAgainIn = protocol.Soonest(rs.g.LookAgainIn, lookAtHubAgain)
-		request.OnSemaphore = new(rs.g.waiterOn(protocol.AnySemaphore(), request.Ref.UID))
+		request.OnSemaphore = new(rs.g.requester(request.Ref).Request(protocol.AnySemaphore()).Waiter)
 		if err := rs.addAnswer(ctx, request); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// waiterOn returns what a Job or claim that was read requests of a lock with this spec.
-func (g *Facts) waiterOn(spec v1alpha1.DistLockSpec, uid types.UID) v1alpha1.Waiter {
-	if claim := g.Claims[uid]; claim != nil {
-		return protocol.ClaimWaiter(spec, claim)
-	}
-	w, _ := protocol.JobWaiter(spec, g.Jobs[uid]) // a Job with invalid annotations is barred
-	return w
 }
 
 // addAnswer adds to a request what the hub says. One that skips a lock that is held has to wait for

@@ -2,6 +2,7 @@ package gather
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -191,7 +192,7 @@ func (rs *requestMaker) requestOf(ctx context.Context, a queue.Contender) (*prot
 		rs.Contenders.ObjectDeleted(rs.g.Key, a.UID) // the API server says that it is gone
 	}
 	if request != nil {
-		request.Barred = request.Barred || !rs.allows(a)
+		request.Seen, request.Barred = a.Seen, rs.g.WhyBarred(*request) != nil
 	}
 	rs.made[a.UID] = request
 	if a.Waits() && a.Several == "" {
@@ -225,7 +226,7 @@ func (rs *requestMaker) requestOfJob(ctx context.Context, a queue.Contender) (*p
 		}
 		rs.g.Jobs[a.UID] = job
 	}
-	return rs.requestAsAnnotated(job, a.Seen, running), nil
+	return rs.requestAsAnnotated(job, running), nil
 }
 
 // requestOfDeletedJob keeps others from the lock while a deleted Job still has pods that
@@ -252,39 +253,22 @@ func (rs *requestMaker) requestToKeepOthersOut(owner string, ref *v1alpha1.Objec
 	}
 }
 
-// requestAsAnnotated returns what a Job asks for in its annotations. If that is impossible,
-// the Job gets no place in the queue, and only its time-out counts. But if it may have pods
-// all the same, its request keeps others from the lock.
-func (rs *requestMaker) requestAsAnnotated(job *batchv1.Job, seen int64, running bool) *protocol.Request {
-	request, err := objects.JobRequest(job, rs.g.Lock.Spec, seen, running)
-	allowed := protocol.Allows(rs.g.Lock.Spec, rs.g.Key.Namespace, job.Namespace) // others must not learn anything about the lock
-	if err == nil && allowed && request.Once != "" && rs.forgets() {
-		err = fmt.Errorf("annotation %s: %s", v1alpha1.OnceAnnotation, NoRemember)
+// requestAsAnnotated returns what a Job requests in its annotations, and notes if that is impossible.
+// An impossible request of a Job that may have pods still keeps others from the lock.
+func (rs *requestMaker) requestAsAnnotated(job *batchv1.Job, running bool) *protocol.Request {
+	request := objects.Job{Job: job}.Request(rs.g.Lock.Spec)
+	request.Running = running
+	err := request.Invalid
+	if why := rs.g.WhyBarred(request); errors.Is(why, protocol.ErrNoRemember) {
+		err = fmt.Errorf("annotation %s: %w", v1alpha1.OnceAnnotation, why)
 	}
-	if err == nil {
-		return &request
+	if err != nil {
+		rs.g.BadRequests = append(rs.g.BadRequests, BadRequest{job, err})
 	}
-	rs.g.BadRequests = append(rs.g.BadRequests, BadRequest{job, err})
-	if !running {
-		request.Barred = true
-		return &request
+	if err != nil && running {
+		return rs.requestToKeepOthersOut(request.Owner, request.Ref)
 	}
-	return rs.requestToKeepOthersOut(request.Owner, request.Ref)
-}
-
-// IsPassedOn reports whether a claim of another cluster asks for a lock that does not live here either. To
-// pass it on could go on for ever, if the hub names itself, or two clusters name each other.
-func IsPassedOn(c *v1alpha1.LockClaim, l *v1alpha1.DistLock) bool {
-	return l.Spec.Hub != nil && protocol.IsFromMember(c)
-}
-
-// NoRemember is for somebody whose work is to succeed only once, if the lock remembers none.
-const NoRemember = "the lock has no spec.remember: set it to how much work the lock has to remember"
-
-// forgets reports whether the lock doesn't remember any work. If it lives in a hub, the lock there
-// does.
-func (rs *requestMaker) forgets() bool {
-	return rs.g.Lock.Spec.Remember == 0 && rs.g.Lock.Spec.Hub == nil && !rs.g.State.Missing
+	return &request
 }
 
 func (rs *requestMaker) requestOfClaim(ctx context.Context, a queue.Contender) (*protocol.Request, error) {
@@ -292,14 +276,13 @@ func (rs *requestMaker) requestOfClaim(ctx context.Context, a queue.Contender) (
 	if err != nil || claim == nil || !protocol.ClaimWaits(claim) {
 		return nil, err
 	}
-	request := objects.ClaimRequest(claim, rs.g.Lock.Spec, a.Seen)
+	request := objects.Claim{LockClaim: claim}.Request(rs.g.Lock.Spec)
 	_, holds := rs.g.State.Hold(request.Owner)
 	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
 	if claim.Spec.LeaseDurationSeconds != nil && !request.Aside && !holds && (a.Found == queue.Done || rs.g.Lock.Status.LastGranted == request.Owner) {
 		rs.noteHoldHasEnded(claim)
 		return nil, nil
 	}
-	request.Barred = request.Once != "" && rs.forgets() || IsPassedOn(claim, rs.g.Lock)
 	if !request.Skips && rs.isFromLostMember(ctx, rs.g, claim) { // a free lock is never skipped
 		request.Deferred = protocol.MemberLost
 	}

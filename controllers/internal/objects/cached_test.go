@@ -40,7 +40,9 @@ func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
 			"ref":     protocol.JobRef(j.Name, j.UID),
 			"gated":   j.Labels[v1alpha1.GatedLabel],
 		}
-		request, err := objects.JobRequest(j, v1alpha1.DistLockSpec{}, 1, false)
+		request := objects.Job{Job: j}.Request(v1alpha1.DistLockSpec{})
+		err := request.Invalid
+		request.Invalid = nil // compared separately
 		says["request"], says["bad"] = request, fmt.Sprint(err)
 		for fact := range reflect.TypeFor[objects.JobFacts]().Fields() {
 			says[fact.Name] = fmt.Sprint(reflect.ValueOf(f).FieldByIndex(fact.Index))
@@ -59,7 +61,7 @@ func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
 			"lost":    objects.ClaimIsLost(c, &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{FencingToken: 1}}),
 			"pod":     objects.PodOfClaim(c),
 			"reason":  objects.ClaimReason(c),
-			"request": objects.ClaimRequest(c, v1alpha1.DistLockSpec{}, 1),
+			"request": objects.Claim{LockClaim: c}.Request(v1alpha1.DistLockSpec{}),
 			"waits":   protocol.ClaimWaits(c),
 		}
 	})

@@ -7,21 +7,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// ClaimRequest returns what a claim asks of its lock.
-func ClaimRequest(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec, seen int64) protocol.Request {
-	return protocol.Request{
-		Waiter:       protocol.ClaimWaiter(spec, c),
-		Since:        c.CreationTimestamp.Time,
-		Ahead:        protocol.ClaimAhead(c),
-		Once:         c.Spec.Once,
-		FromMember:   protocol.IsFromMember(c),
-		Skips:        protocol.ClaimPatience(c) == 0,
-		RevokedToken: c.Status.RevokedToken,
-		Seen:         seen,
-		Aside:        protocol.WantsSeveral(c.Spec.LockName),
-	}
-}
-
 // ClaimIsGranted reports whether the claim's status says that it holds the lock with this
 // token.
 func ClaimIsGranted(c *v1alpha1.LockClaim, token int64) bool {

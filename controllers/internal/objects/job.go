@@ -154,17 +154,6 @@ func (f JobFacts) OutOfSync(h v1alpha1.Hold) bool {
 	return f.Waits() && f.Suspended == f.WasResumedFor(h)
 }
 
-// JobRequest returns what a Job asks of its lock. running says that it may have pods
-// although it doesn't hold the lock. If the gate let a bad value through, the error names
-// the annotation.
-func JobRequest(job *batchv1.Job, spec v1alpha1.DistLockSpec, seen int64, running bool) (protocol.Request, error) {
-	w, err := protocol.JobWaiter(spec, job)
-	return protocol.Request{
-		Waiter: w, Since: protocol.JobSince(job), Ahead: protocol.JobAhead(job), Once: protocol.JobWork(job), Seen: seen, Running: running,
-		Aside: protocol.WantsSeveral(LockAnnotation(job)), Skips: protocol.JobPatience(job) == 0, RevokedToken: protocol.JobRevokedToken(job),
-	}, err
-}
-
 // JobOwner returns the owner name of a Job's hold.
 func JobOwner(job *batchv1.Job) string { return protocol.JobOwner(job.Name, job.UID) }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // +kubebuilder:rbac:groups=batch,resources=cronjobs,verbs=list;patch
@@ -217,6 +218,6 @@ func whyRefused(job *batchv1.Job) error {
 			return fmt.Errorf("%s: %q: %s", v1alpha1.LockAnnotation, objects.LockAnnotation(job), strings.Join(bad, ", "))
 		}
 	}
-	_, err := objects.JobRequest(job, v1alpha1.DistLockSpec{}, 0, false)
+	_, err := protocol.JobWaiter(v1alpha1.DistLockSpec{}, job)
 	return err
 }

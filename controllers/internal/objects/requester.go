@@ -1,0 +1,59 @@
+package objects
+
+import (
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Requester is a Job or a LockClaim. Rules see both only through this interface, so a check can't
+// exist for one and be missing for the other.
+type Requester interface {
+	// Request returns what it requests of a lock with this spec.
+	Request(spec v1alpha1.DistLockSpec) protocol.Request
+	// Locks returns the locks that it names.
+	Locks() []types.NamespacedName
+	// AwaitsStart reports whether it is waiting and can be started.
+	AwaitsStart() bool
+}
+
+// Job is the Requester for a Job.
+type Job struct{ *batchv1.Job }
+
+// Request implements Requester.
+func (j Job) Request(spec v1alpha1.DistLockSpec) protocol.Request {
+	w, invalid := protocol.JobWaiter(spec, j)
+	return protocol.Request{
+		Waiter: w, Invalid: invalid, Since: protocol.JobSince(j), Ahead: protocol.JobAhead(j), Once: protocol.JobWork(j),
+		Aside: protocol.WantsSeveral(LockAnnotation(j)), Skips: protocol.JobPatience(j) == 0, RevokedToken: protocol.JobRevokedToken(j),
+	}
+}
+
+// Locks implements Requester.
+func (j Job) Locks() []types.NamespacedName { return LocksOf(j) }
+
+// AwaitsStart implements Requester.
+func (j Job) AwaitsStart() bool {
+	f := FactsOf(j.Job)
+	return f.Waits() && f.Stopped
+}
+
+// Claim is the Requester for a LockClaim.
+type Claim struct{ *v1alpha1.LockClaim }
+
+// Request implements Requester.
+func (c Claim) Request(spec v1alpha1.DistLockSpec) protocol.Request {
+	return protocol.Request{
+		Waiter: protocol.ClaimWaiter(spec, c.LockClaim), Since: c.CreationTimestamp.Time, Ahead: protocol.ClaimAhead(c.LockClaim), Once: c.Spec.Once,
+		Aside: protocol.WantsSeveral(c.Spec.LockName), Skips: protocol.ClaimPatience(c.LockClaim) == 0, RevokedToken: c.Status.RevokedToken,
+		FromMember: protocol.IsFromMember(c.LockClaim),
+	}
+}
+
+// Locks implements Requester.
+func (c Claim) Locks() []types.NamespacedName { return LocksOfClaim(c.LockClaim) }
+
+// AwaitsStart implements Requester.
+func (c Claim) AwaitsStart() bool { return protocol.ClaimWaits(c.LockClaim) }

@@ -1,0 +1,30 @@
+package protocol
+
+import "errors"
+
+// Reasons why a request is barred.
+var (
+	// ErrNamespaceNotAllowed means that the request's namespace is not in spec.allowedNamespaces.
+	ErrNamespaceNotAllowed = errors.New("the lock does not allow this namespace")
+	// ErrNoRemember means that the request names run-once work, which the lock can't record.
+	ErrNoRemember = errors.New("the lock has no spec.remember: set it to how much work the lock has to remember")
+	// ErrNotTheHub means that a member requests a lock that lives in yet another cluster. Forwarding
+	// the request could loop.
+	ErrNotTheHub = errors.New("this cluster is not the lock's hub")
+)
+
+// WhyBarred returns why a lock with its current spec is never granted to a request, or nil.
+// namespace is the lock's. A namespace that isn't allowed learns nothing about spec.remember.
+func (s State) WhyBarred(r Request, namespace string) error {
+	switch {
+	case r.Invalid != nil || s.Missing:
+		return r.Invalid
+	case r.FromMember && s.Spec.Hub != nil:
+		return ErrNotTheHub
+	case !Allows(s.Spec, namespace, NamespaceOf(r.Ref, namespace)):
+		return ErrNamespaceNotAllowed
+	case r.Once != "" && s.Spec.Remember == 0 && s.Spec.Hub == nil:
+		return ErrNoRemember
+	}
+	return nil
+}
