@@ -51,7 +51,6 @@ func (a *Applier) Apply(ctx context.Context, g gather.Facts, effects protocol.Ef
 	errs = append(errs, a.tellClaimsWhy(ctx, &g, effects), a.applyToHub(ctx, &g, effects))
 	for _, r := range effects.Free {
 		a.Contenders.NoteTold(g.Key, r.Ref.UID, true) // the lock that is not free says why
-		errs = append(errs, a.takeAll(ctx, &g, r.Ref.UID))
 	}
 	for _, r := range effects.GaveUp {
 		errs = append(errs, a.giveUp(ctx, &g, r))
@@ -69,12 +68,12 @@ func (a *Applier) Apply(ctx context.Context, g gather.Facts, effects protocol.Ef
 	for _, c := range g.ClaimsExpired {
 		errs = append(errs, a.expireClaim(ctx, &g, c))
 	}
-	return splitChanged(errs)
+	return SplitChanged(errs)
 }
 
-// splitChanged separates the errors that only mean that a Job has changed since it was
+// SplitChanged separates the errors that only mean that a Job has changed since it was
 // read. For these it returns when to try again.
-func splitChanged(errs []error) (time.Duration, error) {
+func SplitChanged(errs []error) (time.Duration, error) {
 	var again time.Duration
 	var others []error
 	for _, err := range errs {
@@ -97,7 +96,7 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, h v1alpha1.Ho
 	f := objects.FactsOf(job)
 	switch {
 	case f.CanResume(h) && protocol.WantsSeveral(f.Lock):
-		return a.takeAll(ctx, g, job.UID)
+		return nil // see StartMultiLock
 	case f.CanResume(h):
 		slots, err := a.proveHold(ctx, g, h)
 		if err != nil {
@@ -205,10 +204,7 @@ func (a *Applier) suspendStartedJob(ctx context.Context, job *batchv1.Job) error
 func (a *Applier) applyToClaim(ctx context.Context, g *gather.Facts, h v1alpha1.Hold) error {
 	claim := g.Claims[h.Ref.UID]
 	if claim != nil && protocol.WantsSeveral(claim.Spec.LockName) && h.RevokeTime == nil {
-		if !protocol.ClaimWaits(claim) {
-			return nil
-		}
-		return a.takeAll(ctx, g, claim.UID)
+		return nil // see StartMultiLock
 	}
 	if claim != nil && protocol.WantsSeveral(claim.Spec.LockName) && protocol.ClaimWaits(claim) { // a revoked reservation
 		a.Tell.Revoked(*g, h)

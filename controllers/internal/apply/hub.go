@@ -31,7 +31,7 @@ func (a *Applier) applyToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 	if !g.AtHub.Answers() {
 		return nil
 	}
-	again, err := splitChanged(a.writeToHub(ctx, g, e))
+	again, err := SplitChanged(a.writeToHub(ctx, g, e))
 	if again == 0 && err == nil {
 		return nil
 	}

@@ -17,6 +17,14 @@ import (
 // owner. Another replica may be about to start the owner under that hold. If that replica read the
 // owner earlier, its write conflicts. If it reads the owner later, it sees the revoked token.
 
+// Withdraw prevents a Job or claim that has not started from starting with this token or a lower one.
+func (a *Applier) Withdraw(ctx context.Context, requester objects.Requester, token int64) error {
+	if claim, ok := requester.(objects.Claim); ok {
+		return a.withdrawFromClaim(ctx, claim.LockClaim, token)
+	}
+	return a.withdrawFromJob(ctx, requester.(objects.Job).Job, token)
+}
+
 // withdrawFromJob prevents a suspended Job from starting with this token or a lower one.
 func (a *Applier) withdrawFromJob(ctx context.Context, job *batchv1.Job, token int64) error {
 	token = max(token, protocol.JobRevokedToken(job))

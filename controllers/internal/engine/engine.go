@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/apply"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
@@ -106,8 +107,9 @@ func (r *Engine) decide(ctx context.Context, locks client.Reader, key types.Name
 		next, effects = protocol.Decide(g.State, g.Observed, r.Clock.Now())
 	}
 	r.Metrics.NoteRevocations(g.Lock, effects.Revoked, g.Observed.Holds)
-	err = r.Metrics.CountConflict(r.write(ctx, &g, next))
-	return g, effects, err
+	stored, err := r.store(ctx, g.Lock, next)
+	g.Lock, g.Written = stored, stored != g.Lock
+	return g, effects, r.Metrics.CountConflict(err)
 }
 
 // act applies a stored decision to Jobs and claims, and reports it. It returns when to retry.
@@ -122,11 +124,12 @@ func (r *Engine) act(ctx context.Context, g *gather.Facts, effects protocol.Effe
 	})
 	r.FollowPods(g, effects) //nolint:contextcheck // the watches outlive this reconcile
 	retryAfter, err := r.Applier.Apply(ctx, *g, effects)
+	retryMultiLock, multiLockErr := r.advanceMultiLocks(ctx, g, effects.Free)
 	if untold := r.teller.Tell(ctx, *g, effects); untold != nil { // this must not delay a deadline
 		log.FromContext(ctx).Error(untold, "can't tell the Jobs that wait why they wait; trying again soon")
 		retryAfter = protocol.Soonest(retryAfter, gather.UnwatchedPause)
 	}
-	return retryAfter, err
+	return protocol.Soonest(retryAfter, retryMultiLock), errors.Join(err, multiLockErr)
 }
 
 // afterConflict has the pauses before a lock is read and decided again, because somebody
@@ -139,24 +142,20 @@ func mustDecideAgain(err error) bool {
 	return apierrors.IsConflict(err) || errors.Is(err, gather.ErrChanged)
 }
 
-// write stores the decided status, unless it is stored already. The write fails if the lock
-// has changed since it was read (rule: one way to write). Afterwards, g.Lock is the stored
-// lock.
-func (r *Engine) write(ctx context.Context, g *gather.Facts, next protocol.State) error {
-	if !next.Differs(g.State) {
-		return nil
+// store is the controller's only writer of a lock's status. It fails if the lock has changed since it
+// was read (rule: one way to write). It returns the stored lock, or read itself if nothing was written.
+func (r *Engine) store(ctx context.Context, read *v1alpha1.DistLock, next protocol.State) (*v1alpha1.DistLock, error) {
+	if !next.Differs(protocol.State{Status: read.Status}) {
+		return read, nil
 	}
-	lock := g.Lock.DeepCopy()
+	lock := read.DeepCopy()
 	lock.Status = next.Status
-	if err := r.Client.Status().Update(ctx, lock); err != nil {
-		if apierrors.IsConflict(err) {
-			return err // as it is, for the retry
-		}
-		if apierrors.IsInvalid(err) {
-			err = protocol.WhyInvalid(next.Status, err)
-		}
-		return fmt.Errorf("writing the status of DistLock %s: %w", g.Key, err)
+	err := r.Client.Status().Update(ctx, lock)
+	if apierrors.IsInvalid(err) {
+		err = protocol.WhyInvalid(next.Status, err)
 	}
-	g.Lock, g.Written = lock, true
-	return nil
+	if err != nil {
+		return read, fmt.Errorf("writing the status of DistLock %s/%s: %w", read.Namespace, read.Name, err)
+	}
+	return lock, nil
 }

@@ -126,13 +126,6 @@ func (r *Engine) keepToken(ctx context.Context, parent types.NamespacedName, tok
 	if err != nil {
 		return err
 	}
-	next := before.Raise(token)
-	if !next.Differs(before) {
-		return nil
-	}
-	lock.Status = next.Status
-	if err := r.Client.Status().Update(ctx, lock); err != nil {
-		return fmt.Errorf("noting the fencing token %d in DistLock %s: %w", token, parent, err)
-	}
-	return nil
+	_, err = r.store(ctx, lock, before.Raise(token))
+	return err
 }

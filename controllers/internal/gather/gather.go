@@ -103,6 +103,7 @@ type Facts struct {
 	Obstacle       Obstacle
 	AtHub          AtHub
 	elsewhere      map[types.UID]string // by Job: its namespace, if it is not that of the lock
+	reserver       types.UID            // the multi-lock request that may reserve locks, if any
 	podsOfSessions map[types.UID]*v1alpha1.ObjectRef
 	Make           *v1alpha1.DistLock // the lock to make, because somebody wants it and it is for a key; nil: none
 	Remedy         string             // what people can do if the lock does not exist

@@ -93,10 +93,11 @@ func shared[T ~string](text T) T { return unique.Make(text).Value() }
 
 // LocksOfClaim returns the names of the locks that a claim wants.
 func LocksOfClaim(c *v1alpha1.LockClaim) []types.NamespacedName {
-	return locksIn(c.Namespace, c.Spec.LockName)
+	return LocksIn(c.Namespace, c.Spec.LockName)
 }
 
-func locksIn(namespace, asked string) []types.NamespacedName {
+// LocksIn returns the locks in a comma-separated list that a request in this namespace names.
+func LocksIn(namespace, asked string) []types.NamespacedName {
 	names := protocol.LockNames(asked)
 	locks := make([]types.NamespacedName, len(names))
 	for i, name := range names {
@@ -151,7 +152,7 @@ func LocksOf(o client.Object) []types.NamespacedName {
 	if LockAnnotation(o) == "" {
 		return nil
 	}
-	return locksIn(o.GetNamespace(), LockAnnotation(o))
+	return LocksIn(o.GetNamespace(), LockAnnotation(o))
 }
 
 // ContenderOfJob returns a Job's entry for the queue.

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,6 +40,44 @@ func RefFor(ref *v1alpha1.ObjectRef, asked, namespace string) *v1alpha1.ObjectRe
 	return ref
 }
 
+// MultiLockPlan is the next step of a multi-lock acquisition. The zero value means to keep waiting.
+type MultiLockPlan struct {
+	// Withdraw is a token to record in the Job or claim before any lock is written, or zero.
+	Withdraw int64
+	// Next has the state to store for each lock, in order.
+	Next []State
+	// Start reports whether the request holds every lock once Next is stored.
+	Start bool
+}
+
+// PlanMultiLock acquires all locks for a request that has not started. If that is impossible, it
+// rolls back the request's holds, unless the request reserves them. request returns what it requests
+// of a lock with the given spec, and must have been read before the locks.
+func PlanMultiLock(locks []State, request func(v1alpha1.DistLockSpec) Request, reserves bool, now time.Time) MultiLockPlan {
+	r := request(v1alpha1.DistLockSpec{})
+	next, err := TakeAll(locks, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return request(spec).Waiter }, r.RevokedToken, now)
+	if err == nil {
+		return MultiLockPlan{Next: next, Start: true}
+	}
+	plan := MultiLockPlan{Withdraw: GreatestToken(locks, r.Owner)}
+	if plan.Withdraw == 0 || reserves || errors.Is(err, ErrRevoked) { // Decide ends a revoked hold
+		return MultiLockPlan{}
+	}
+	for _, s := range locks {
+		plan.Next = append(plan.Next, s.GiveBack(r.Owner, now))
+	}
+	return plan
+}
+
+// GreatestToken returns the greatest token with which an owner holds any of the locks, or zero.
+func GreatestToken(locks []State, owner string) (token int64) {
+	for _, s := range locks {
+		h, _ := s.Hold(owner)
+		token = max(token, h.FencingToken)
+	}
+	return token
+}
+
 // TakeAll decides about a request for several locks. If each of them is free for it, or it
 // holds the lock already, TakeAll returns the next state of each lock. In these, it holds all
 // of them, with one token, which is greater than every earlier one of each lock. If they are as
@@ -56,11 +95,7 @@ func RefFor(ref *v1alpha1.ObjectRef, asked, namespace string) *v1alpha1.ObjectRe
 // revoked is the request's revoked token. A release of any hold up to that token may still be in
 // flight, so such holds are granted anew, which makes the late release conflict.
 func TakeAll(locks []State, ask func(v1alpha1.DistLockSpec) v1alpha1.Waiter, revoked int64, now time.Time) ([]State, error) {
-	var kept int64 // the greatest token that it has
-	for _, s := range locks {
-		h, _ := s.Hold(ask(s.Spec).Owner)
-		kept = max(kept, h.FencingToken)
-	}
+	kept := GreatestToken(locks, ask(v1alpha1.DistLockSpec{}).Owner)
 	if revoked >= v1alpha1.MaxToken {
 		return nil, ErrTokensExhausted
 	}
@@ -115,33 +150,6 @@ func (s State) roomFor(w v1alpha1.Waiter) (State, error) {
 func (s State) holdsWith(w v1alpha1.Waiter, token int64) bool {
 	h, holds := s.Hold(w.Owner)
 	return holds && h.FencingToken == token && (h.LeaseDurationSeconds == nil) == (w.LeaseDurationSeconds == nil)
-}
-
-// Queued returns a request for several locks as one that stands in the queue of one of them, and
-// keeps it while it waits for the others. Nobody renews its hold, so this has no lease.
-func (r Request) Queued() Request {
-	r.Aside, r.LeaseDurationSeconds = false, nil
-	return r
-}
-
-// NextToReserve returns which of several locks a request queues for, while it keeps those that it
-// has, or -1. It stays in a queue that it has joined. Otherwise it takes the lock whose holder has
-// had it for longest, because that one will probably be free first. If all that it lacks are free,
-// it queues for none: it can take them at once.
-func NextToReserve(locks []State, owner string) int {
-	next := -1
-	for i, s := range locks {
-		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner }) {
-			return i
-		}
-		if _, holds := s.Hold(owner); holds || len(s.Status.Holders) == 0 {
-			continue
-		}
-		if next < 0 || s.Status.Holders[0].AcquireTime.Before(&locks[next].Status.Holders[0].AcquireTime) {
-			next = i
-		}
-	}
-	return next
 }
 
 // GiveBack ends a hold whose owner has not started, because it wants other locks, too. It does

@@ -1,0 +1,143 @@
+package gather
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// MaxAside is how many multi-lock requests each decision considers.
+const MaxAside = 64
+
+// LockSet has the locks of a multi-lock request, in the order in which it names them. A lock that
+// doesn't exist has a Missing state. They may share memory with the cache, so don't modify them.
+type LockSet struct {
+	Objects []*v1alpha1.DistLock
+	States  []protocol.State
+}
+
+// MultiLock is what a decision about a multi-lock request needs.
+type MultiLock struct {
+	objects.Requester
+	LockSet
+	// Reserves reports whether the request keeps its holds while it waits for its other locks.
+	Reserves bool
+}
+
+// Plan decides the request's next step.
+func (m *MultiLock) Plan(now time.Time) protocol.MultiLockPlan {
+	return protocol.PlanMultiLock(m.States, m.Request, m.Reserves, now)
+}
+
+// GatherMultiLock reads a multi-lock request and its locks from the API server. It returns nil if the
+// request has started or ended, or if the cache shows nothing to do.
+//
+// A request that has started may already have released some locks, so it is read before them.
+func (r *Reader) GatherMultiLock(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef) (m *MultiLock, err error) {
+	m = &MultiLock{Requester: g.requester(ref), Reserves: g.reserver == ref.UID}
+	if m.Requester == nil || !m.AwaitsStart() {
+		return nil, nil
+	}
+	if m.LockSet, err = readLocks(ctx, r.Client, m.Locks()); err != nil || m.Plan(r.Clock.Now()).Next == nil {
+		return nil, err
+	}
+	if m.Requester, err = r.liveRequester(ctx, ref, g.Key.Namespace); err != nil || m.Requester == nil || !m.AwaitsStart() {
+		return nil, err
+	}
+	m.LockSet, err = readLocks(ctx, r.Live, m.Locks())
+	return m, err
+}
+
+// liveRequester reads a Job or claim from the API server. It returns nil if the object is gone.
+func (r *Reader) liveRequester(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (objects.Requester, error) {
+	if queue.KindOf(ref) == queue.Job {
+		job, err := r.LiveJob(ctx, ref, namespace)
+		if job == nil {
+			return nil, err
+		}
+		return objects.Job{Job: job}, nil
+	}
+	claim, err := r.LiveClaim(ctx, ref, namespace)
+	if claim == nil {
+		return nil, err
+	}
+	return objects.Claim{LockClaim: claim}, nil
+}
+
+func readLocks(ctx context.Context, from client.Reader, names []types.NamespacedName) (set LockSet, err error) {
+	for _, name := range names {
+		lock, state := &v1alpha1.DistLock{}, protocol.State{Missing: true}
+		if err = from.Get(ctx, name, lock, client.UnsafeDisableDeepCopy); err == nil {
+			state, err = protocol.StateOf(lock)
+		}
+		if client.IgnoreNotFound(err) != nil {
+			return set, fmt.Errorf("reading DistLock %s: %w", name, err)
+		}
+		set.Objects, set.States = append(set.Objects, lock), append(set.States, state)
+	}
+	return set, nil
+}
+
+// addAside adds the multi-lock requests. They block no one, except for the one that reserves.
+func (rs *requestMaker) addAside(ctx context.Context) (err error) {
+	aside := rs.Contenders.Aside(rs.g.Key, MaxAside)
+	if len(aside) == 0 {
+		return nil
+	}
+	if rs.g.reserver, err = rs.findReserver(ctx, rs.g); err != nil {
+		return err
+	}
+	if a, found := rs.Contenders.Find(rs.g.Key, rs.g.reserver); found && len(aside) == MaxAside {
+		aside = append(aside, a) // it may be behind requests that can never be granted
+	}
+	for _, a := range aside {
+		request, err := rs.requestOf(ctx, a)
+		if err != nil {
+			return err
+		}
+		names := objects.LocksIn(rs.g.Key.Namespace, a.Several)
+		set, err := readLocks(ctx, rs.Client, names) // a lagging cache only makes it join another queue
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(set.States, func(s protocol.State) bool { return s.Spec.Hub != nil }); i >= 0 {
+			rs.g.InHub[a.UID] = names[i].Name
+		}
+		if request == nil || a.UID != rs.g.reserver {
+			continue
+		}
+		if next := protocol.NextToReserve(set.States, request.Owner); next >= 0 && names[next] == rs.g.Key {
+			*request = request.Queued()
+		}
+	}
+	return nil
+}
+
+// findReserver returns the Job or claim of the lock's namespace that may reserve locks now, or "".
+func (r *Reader) findReserver(ctx context.Context, g *Facts) (types.UID, error) {
+	now, err := r.Server.Time(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, oldest := range r.Contenders.AllAside(g.Key.Namespace) {
+		if left := protocol.UntilReservation(oldest.Since, now); left > 0 {
+			g.LookAgainIn = protocol.Soonest(g.LookAgainIn, left)
+			return "", nil
+		}
+		// The turn to reserve can pass on without any event for this lock.
+		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, UnwatchedPause)
+		if set, err := readLocks(ctx, r.Client, objects.LocksIn(g.Key.Namespace, oldest.Several)); err != nil || protocol.CanReserve(set.States) {
+			return oldest.UID, err
+		}
+	}
+	return "", nil
+}

@@ -1,0 +1,51 @@
+package protocol
+
+import (
+	"slices"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// reserveAfter is how long a multi-lock request waits without blocking others. After that, it may
+// join the queue of one lock after another, and keep what it acquires.
+const reserveAfter = 5 * time.Minute
+
+// UntilReservation returns how long a multi-lock request must still wait before it may reserve. since
+// includes its priority. Both times are by the API server's clock. Only the oldest waiting request
+// of a namespace that CanReserve does so, which prevents deadlock (rule: all or none).
+func UntilReservation(since, now time.Time) time.Duration {
+	return max(since.Add(reserveAfter).Sub(now), 0)
+}
+
+// CanReserve reports whether a request for these locks can ever acquire all of them.
+func CanReserve(locks []State) bool {
+	return !slices.ContainsFunc(locks, func(s State) bool { return s.Missing || s.Deleted || s.Spec.Hub != nil })
+}
+
+// Queued returns a request for several locks as one that stands in the queue of one of them, and
+// keeps it while it waits for the others. Nobody renews its hold, so this has no lease.
+func (r Request) Queued() Request {
+	r.Aside, r.LeaseDurationSeconds = false, nil
+	return r
+}
+
+// NextToReserve returns which of several locks a request queues for, while it keeps those that it
+// has, or -1. It stays in a queue that it has joined. Otherwise it takes the lock whose holder has
+// had it for longest, because that one will probably be free first. If all that it lacks are free,
+// it queues for none: it can take them at once.
+func NextToReserve(locks []State, owner string) int {
+	next := -1
+	for i, s := range locks {
+		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner }) {
+			return i
+		}
+		if _, holds := s.Hold(owner); holds || len(s.Status.Holders) == 0 {
+			continue
+		}
+		if next < 0 || s.Status.Holders[0].AcquireTime.Before(&locks[next].Status.Holders[0].AcquireTime) {
+			next = i
+		}
+	}
+	return next
+}
