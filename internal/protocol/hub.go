@@ -127,3 +127,27 @@ func LostAfter(spec v1alpha1.DistLockSpec, holder *v1alpha1.ObjectRef) time.Dura
 // StopTime is how much longer than LostAfter the hub waits before it gives the lock to others, apart
 // from the time that the pods of a Job may take to end. It covers a start that was under way.
 const StopTime = 3 * time.Minute
+
+// HubLease is the state of a local hold under spec.hub.lostAfterSeconds. The zero value means that
+// the hold needs no renewal.
+type HubLease struct {
+	// Limit is the time without a renewal after which the holder must stop.
+	Limit time.Duration
+	// Age is the time since the hub last confirmed the hold.
+	Age time.Duration
+}
+
+// HubLeaseOf returns the lease of a hold that was observed without a renewal for the given time. now
+// is by the clock of this cluster's API server.
+func (s State) HubLeaseOf(h v1alpha1.Hold, unchanged time.Duration, now time.Time) HubLease {
+	return HubLease{Limit: LostAfter(s.Spec, h.Ref), Age: max(now.Sub(h.RenewTime.Time), unchanged)}
+}
+
+// UntilRenewal returns the time until the next renewal, which is negative if that is overdue.
+func (l HubLease) UntilRenewal() time.Duration { return l.Limit/3 - l.Age }
+
+// RenewalIsDue reports whether the hold has to be renewed now.
+func (l HubLease) RenewalIsDue() bool { return l.Limit > 0 && l.UntilRenewal() <= 0 }
+
+// HasExpired reports whether the holder must stop.
+func (l HubLease) HasExpired() bool { return l.Limit > 0 && l.Age >= l.Limit }

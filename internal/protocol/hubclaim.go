@@ -116,3 +116,41 @@ func StandsFor(c *v1alpha1.LockClaim) (ref *v1alpha1.ObjectRef, namespace string
 	}
 	return ClaimRef(name, uid), namespace
 }
+
+// Disposal is what a member does with a hub claim that backs no local hold and serves no waiter.
+type Disposal int
+
+const (
+	// KeepClaim means that its Job or claim may still use it.
+	KeepClaim Disposal = iota
+	// WithdrawFirst means that another replica may be about to use its grant. Withdraw the token, then delete it.
+	WithdrawFirst
+	// DeleteClaim means that nothing can start under it.
+	DeleteClaim
+)
+
+// HubClaimUser is a live read of the Job or claim that a hub claim represents. The zero value means
+// that it is gone or can never start.
+type HubClaimUser struct {
+	// Waiting reports whether it has not started but still can.
+	Waiting bool
+	// Running reports whether it is a resumed Job that may get another pod under this lock.
+	Running bool
+	// RevokedToken is as in Request.
+	RevokedToken int64
+}
+
+// DisposalOf decides what to do with a hub claim that a decision no longer needs.
+func DisposalOf(c *v1alpha1.LockClaim, user HubClaimUser) Disposal {
+	switch {
+	case !user.Waiting && !user.Running, ClaimGaveUp(c), IsWithdrawnAtHub(c, user.RevokedToken):
+		return DeleteClaim
+	case user.Running:
+		return KeepClaim
+	case c.Status.FencingToken != 0:
+		return WithdrawFirst
+	case IsOverAtHub(c):
+		return DeleteClaim
+	}
+	return KeepClaim
+}

@@ -103,15 +103,18 @@ func (a *Applier) giveUpAtHub(ctx context.Context, g *gather.Facts, uid types.UI
 	if holds || c.DeletionTimestamp != nil || protocol.ClaimIsDone(c) && objects.ClaimReason(c) != v1alpha1.ReasonLost { // the hub has yet to note that its work is done
 		return nil
 	}
-	var stays bool
-	var err error
-	if ref, namespace := protocol.StandsFor(c); queue.KindOf(ref) == queue.Job {
-		stays, err = a.keepJobFromStarting(ctx, g.Key, ref, namespace, c)
-	} else {
-		stays, err = a.keepClaimFromStarting(ctx, ref, namespace, c)
-	}
-	if err != nil || stays {
+	requester, user, err := a.UserOfHubClaim(ctx, g.Key, c)
+	if err != nil {
 		return err
+	}
+	switch protocol.DisposalOf(c, user) {
+	case protocol.KeepClaim:
+		return nil
+	case protocol.WithdrawFirst:
+		if err := a.Withdraw(ctx, requester, c.Status.FencingToken); err != nil {
+			return errors.Join(gather.ErrChanged, err) // retried without making other waiters back off
+		}
+	case protocol.DeleteClaim:
 	}
 	if err := a.proveUnchanged(ctx, g); err != nil {
 		return err
@@ -130,42 +133,6 @@ func deleteAtHub(ctx context.Context, g *gather.Facts, h *hub.Hub, c *v1alpha1.L
 		return nil
 	}
 	return h.Done(ctx, c.Name)
-}
-
-// keepJobFromStarting makes sure that a Job is not started any more under a claim at the hub. If the Job
-// still wants the lock, and may get it by this claim, the claim stays.
-//
-// A Job that is not suspended was started before, so any other start is refused. Until its only pod has
-// succeeded, it may get another one.
-func (a *Applier) keepJobFromStarting(ctx context.Context, lock types.NamespacedName, ref *v1alpha1.ObjectRef, namespace string, c *v1alpha1.LockClaim) (stays bool, err error) {
-	job, err := a.LiveJob(ctx, ref, namespace)
-	switch {
-	case err != nil || job == nil || !objects.CanStart(job) || protocol.IsWithdrawnAtHub(c, protocol.JobRevokedToken(job)) || protocol.ClaimGaveUp(c):
-		return false, err
-	case !objects.FactsOf(job).Suspended:
-		known, _ := a.Contenders.Find(lock, ref.UID)
-		return slices.Contains(objects.LocksOf(job), lock) && known.Found != queue.Done, nil
-	case c.Status.FencingToken == 0: // nobody was told of a hold
-		return !protocol.IsOverAtHub(c), nil
-	}
-	err = a.withdrawFromJob(ctx, job, c.Status.FencingToken)
-	if err != nil { // an event on the Job says why, and others need not wait for it
-		err = errors.Join(gather.ErrChanged, err)
-	}
-	return false, err
-}
-
-// keepClaimFromStarting does the same for a LockClaim. It is told that it waits, and a grant that was
-// decided before meets a conflict.
-func (a *Applier) keepClaimFromStarting(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string, c *v1alpha1.LockClaim) (stays bool, err error) {
-	claim, err := a.LiveClaim(ctx, ref, namespace)
-	switch {
-	case err != nil || claim == nil || !protocol.ClaimWaits(claim) || protocol.ClaimGaveUp(c):
-		return false, err
-	case c.Status.FencingToken == 0: // nobody was told of a hold
-		return !protocol.IsOverAtHub(c), nil
-	}
-	return false, a.withdrawFromClaim(ctx, claim, c.Status.FencingToken)
 }
 
 // GiveUpElsewhere deletes the claims for a lock at the hubs where it does not live: it may have moved, or it

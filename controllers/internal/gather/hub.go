@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,24 +103,24 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 	if err != nil {
 		return err
 	}
-	age, lost := max(now.Sub(h.RenewTime.Time), facts.Unchanged), protocol.LostAfter(g.Lock.Spec, h.Ref)
-	if g.AtHub.Trouble == nil && (!protocol.BacksHold(c, h.FencingToken, g.requestOf(h.Ref).RevokedToken) || lost > 0 && age >= lost/3) {
+	lease := g.State.HubLeaseOf(h, facts.Unchanged, now)
+	if g.AtHub.Trouble == nil && (!protocol.BacksHold(c, h.FencingToken, g.requestOf(h.Ref).RevokedToken) || lease.RenewalIsDue()) {
 		switch held, err := r.askHub(ctx, g, h.Ref, h.FencingToken, now); {
 		case err != nil:
 			g.AtHub.Trouble = err
 		case held:
-			facts.RenewedAtHub, age = now, 0
+			facts.RenewedAtHub, lease.Age = now, 0
 		default:
 			facts.MustStop = true
 			g.AtHub.stops[h.Owner] = fmt.Sprintf("hub %s says that it does not hold the lock any more", g.AtHub.Name)
 		}
 	}
-	if lost > 0 {
-		if age >= lost {
-			facts.MustStop = true
-			g.AtHub.stops[h.Owner] = fmt.Sprintf("this cluster has not reached hub %s for %s", g.Lock.Spec.Hub.Name, lost)
-		}
-		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, max(lost/3-age, UnwatchedPause))
+	if lease.HasExpired() {
+		facts.MustStop = true
+		g.AtHub.stops[h.Owner] = fmt.Sprintf("this cluster has not reached hub %s for %s", g.Lock.Spec.Hub.Name, lease.Limit)
+	}
+	if lease.Limit > 0 {
+		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, max(lease.UntilRenewal(), UnwatchedPause))
 	}
 	return nil
 }
@@ -282,4 +283,21 @@ func (r *Reader) ProveAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold) (slo
 		}
 	}
 	return g.AtHub.proven[h.Ref.UID].Status.Slot, nil
+}
+
+// UserOfHubClaim reads the Job or claim that a hub claim represents from the API server.
+func (r *Reader) UserOfHubClaim(ctx context.Context, lock types.NamespacedName, c *v1alpha1.LockClaim) (objects.Requester, protocol.HubClaimUser, error) {
+	ref, namespace := protocol.StandsFor(c)
+	requester, err := r.liveRequester(ctx, ref, namespace)
+	if requester == nil {
+		return nil, protocol.HubClaimUser{}, err
+	}
+	user := protocol.HubClaimUser{Waiting: requester.AwaitsStart(), RevokedToken: requester.Request(v1alpha1.DistLockSpec{}).RevokedToken}
+	if job, ok := requester.(objects.Job); ok {
+		known, _ := r.Contenders.Find(lock, ref.UID)
+		canStart, suspended := objects.CanStart(job.Job), objects.FactsOf(job.Job).Suspended
+		user.Waiting = canStart && suspended
+		user.Running = canStart && !suspended && slices.Contains(job.Locks(), lock) && known.Found != queue.Done
+	}
+	return requester, user, nil
 }
