@@ -142,10 +142,10 @@ func (a *apiServer) update(actor string, o client.Object, status bool) (client.O
 	if field := fieldOf(next, "Status"); field.IsValid() {
 		field.Set(fieldOf(statusFrom, "Status"))
 	}
-	if equality.Semantic.DeepEqual(before, next) {
+	if status && equalField(before, next, "Status") || !status && equalField(before, next, "Spec") && equalField(before, next, "ObjectMeta") {
 		return before, nil
 	}
-	if !status && !equality.Semantic.DeepEqual(fieldOf(before, "Spec").Interface(), fieldOf(next, "Spec").Interface()) {
+	if !status && !equalField(before, next, "Spec") {
 		next.SetGeneration(before.GetGeneration() + 1)
 	}
 	if l, ok := next.(*v1alpha1.DistLock); ok {
@@ -154,6 +154,10 @@ func (a *apiServer) update(actor string, o client.Object, status bool) (client.O
 		}
 	}
 	return a.commit(actor, change{object: next}), nil
+}
+
+func equalField(a, b client.Object, name string) bool {
+	return equality.Semantic.DeepEqual(fieldOf(a, name).Interface(), fieldOf(b, name).Interface())
 }
 
 func validateLock(before, after *v1alpha1.DistLock) error {

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -16,19 +15,45 @@ var features = []string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work",
 	"raise", "revoke", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
-	"delay", "loss", "pause", "crash", "outage", "partition",
+	"delay", "late-write", "loss", "pause", "crash", "outage", "partition",
 }
 
 // reordering lists the features under which a waiter can legitimately lose its position.
-var reordering = []string{"delay", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
+var reordering = []string{"delay", "late-write", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
 
 type generator struct {
 	*world
 	enabled, used sets.Set[string]
+	emphasized    sets.Set[string] // used at almost every opportunity
+	kinds         []requestKind
+	onlyA         bool // all single-lock requests contend for a
+}
+
+func newGenerator(w *world) *generator {
+	g := &generator{
+		world: w, enabled: sets.New[string](), used: sets.New[string](), emphasized: sets.New[string](),
+		kinds: []requestKind{pick(w, allKinds...), pick(w, allKinds...), pick(w, allKinds...)}, onlyA: w.chance(0.5),
+	}
+	density := pick(w, 0.3, 0.5, 0.7)
+	for _, f := range features {
+		if w.chance(density) {
+			g.enabled.Insert(f)
+		}
+		if w.chance(0.4) {
+			g.emphasized.Insert(f)
+		}
+	}
+	if w.strictOrder = w.chance(0.15); w.strictOrder {
+		g.enabled.Delete(reordering...)
+	}
+	return g
 }
 
 // use decides whether to use an enabled feature now, with probability p.
 func (g *generator) use(feature string, p float64) bool {
+	if g.emphasized.Has(feature) && p >= 0.3 {
+		p = max(p, 0.85)
+	}
 	if !g.enabled.Has(feature) || !g.chance(p) {
 		return false
 	}
@@ -38,36 +63,21 @@ func (g *generator) use(feature string, p float64) bool {
 
 // randomSchedule runs a random workload with random faults, and returns the features that it used.
 func randomSchedule(w *world) sets.Set[string] {
-	g := &generator{w, sets.New[string](), sets.New[string]()}
-	density := pick(w, 0.3, 0.5, 0.8)
-	for _, f := range features {
-		if w.chance(density) {
-			g.enabled.Insert(f)
-		}
-	}
-	if w.strictOrder = w.chance(0.15); w.strictOrder {
-		g.enabled.Delete(reordering...)
-	}
+	g := newGenerator(w)
 	g.createLocks()
 	w.monitorProgress()
-	w.followerDelay = pick(w, 0, 300*time.Millisecond)
-	if g.use("delay", 1) {
-		w.delayRate = pick(w, 0.02, 0.1, 0.3)
-	}
-	if g.use("loss", 1) {
-		w.lossRate = pick(w, 0.01, 0.05)
-	}
+	g.degradeNetwork()
 	requests, window := 3+w.rand.IntN(8), pick(w, 100*time.Millisecond, 5*time.Second, 30*time.Second)
-	if g.use("long-queue", 0.2) {
+	if g.use("long-queue", 0.05) {
 		requests += 2 * v1alpha1.MaxQueue
 	}
 	for range requests {
 		w.after(w.upTo(window), nil, g.submitRequest)
 	}
 	for range 8 {
-		w.after(w.upTo(window+20*time.Second), nil, pick(w, g.administer, g.injectFault))
+		w.after(w.upTo(window+pick(w, 3*time.Second, 20*time.Second)), nil, pick(w, g.administer, g.injectFault))
 	}
-	w.runFor(window + time.Minute)
+	w.runFor(window + 40*time.Second)
 	g.makeSatisfiable()
 	w.settle()
 	return g.used
@@ -92,6 +102,9 @@ func (g *generator) createLocks() {
 	}
 	g.local.complete(request{kind: claim, locks: g.keyOfA()})
 	g.moveToHub("a")
+	if g.use("raise", 0.5) {
+		g.hub.raise("a", 1_000_000)
+	}
 	if g.use("lostAfter", 1) {
 		g.local.editSpec("a", func(s *spec) { s.Hub.LostAfterSeconds = new(int32(300)) })
 	}
@@ -128,7 +141,10 @@ func (g *generator) keyOfA() string {
 
 func (g *generator) submitRequest() {
 	w, c, a := g.world, g.local, g.keyOfA()
-	r := request{kind: pick(w, allKinds...), locks: pick(w, a, a, "b"), duration: w.upTo(pick(w, 100*time.Millisecond, 10*time.Second))}
+	r := request{kind: pick(w, g.kinds...), locks: pick(w, a, a, "b"), duration: w.upTo(pick(w, 100*time.Millisecond, 10*time.Second))}
+	if g.onlyA {
+		r.locks = a
+	}
 	switch {
 	case g.use("multi-lock", 0.4):
 		if r.locks = pick(w, "b,c", "c,b"); w.hub == nil {
@@ -140,7 +156,7 @@ func (g *generator) submitRequest() {
 		r.guest = g.use("guest", 0.4)
 	}
 	// A Job that always exceeds maxHoldSeconds is restarted forever.
-	if !g.used.Has("long-work") && (r.kind == claim || r.kind == job && !g.used.Has("maxHold")) && g.use("long-work", 0.1) {
+	if !g.used.Has("long-work") && (r.kind == claim || r.kind == job && !g.used.Has("maxHold")) && g.use("long-work", 0.05) {
 		r.duration = 11 * time.Minute
 	}
 	// Work is recorded after its claim's deletion only if every replica's watch is current.
@@ -171,61 +187,6 @@ func (g *generator) addOptions(r *request) {
 		if r.skip = unrestricted && g.use("skip", 0.2); !r.skip && g.use("timeout", 0.3) {
 			r.timeout = pick[int32](w, 1, 5, 20)
 		}
-	}
-}
-
-func (g *generator) administer() {
-	w := g.world
-	c := pick(w, w.clusters()...)
-	l := pick(w, c.list("DistLock")...).(*v1alpha1.DistLock)
-	authoritative := w.hub == nil || c == w.hub || !strings.HasPrefix(l.Name, "a")
-	switch {
-	case len(l.Status.Holders) > 0 && g.use("revoke", 0.5):
-		c.revoke(l.Name)
-	case authoritative && g.use("raise", 0.3):
-		c.raise(l.Name, l.Status.FencingToken+1_000_000)
-	case authoritative && l.Spec.Slots == nil && g.use("edit-capacity", 0.5):
-		capacity := nonZero(pick[int32](w, 0, 0, 1, 3))
-		c.editSpec(l.Name, func(s *spec) { s.Capacity = capacity })
-	case c == w.local && protocol.MadeFor(l) == nil && g.use("edit-namespaces", 0.5):
-		c.editSpec(l.Name, func(s *spec) { s.AllowedNamespaces = pick(w, nil, nil, []string{guestNamespace}) })
-	case canRecreate(l) && g.use("recreate", 1):
-		c.recreate(l.Name)
-	}
-}
-
-func (g *generator) injectFault() {
-	w := g.world
-	c := pick(w, w.clusters()...)
-	var victims []*process
-	for _, r := range c.liveReplicas() {
-		victims = append(victims, r.process)
-	}
-	for _, r := range w.requests {
-		switch {
-		case r.ended():
-		case r.kind == program:
-			victims = append(victims, r.process)
-		case r.kind == job && g.use("delete-job", 0.1):
-			_, _ = r.cluster.delete("admin", r.object) // it may be gone already
-		}
-	}
-	switch {
-	case w.hub != nil && g.use("partition", 0.2):
-		longest := 15 * time.Minute
-		if g.used.Has("lostAfter") && g.enabled.Has("once") {
-			longest = 4 * time.Minute // a hub that gives up on a member can't know what the member has finished
-		}
-		w.partition(w.upTo(pick(w, 20*time.Second, longest)))
-	case len(victims) == 0:
-	case g.use("pause", 0.4):
-		w.pause(pick(w, victims...), w.upTo(30*time.Second))
-	case g.use("crash", 0.5):
-		w.crash(pick(w, victims...))
-		w.after(w.upTo(20*time.Second), nil, c.startControllers)
-	case g.use("outage", 0.3):
-		c.crashControllers()
-		w.after(w.upTo(90*time.Second), nil, c.startControllers)
 	}
 }
 

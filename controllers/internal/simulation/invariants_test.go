@@ -16,7 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// The safety checks observe the work itself, across clusters, and never a lock's status.
+// The safety checks observe the work itself, across clusters, independently of the controller's decisions.
 
 // run is a period in which a pod, script or program works under its locks.
 type run struct {
@@ -149,6 +149,16 @@ func (w *world) checkSlots(lock string, r *run) {
 	}
 	if got := slices.DeleteFunc(slices.Clone(r.slots), func(s string) bool { return s[0] != lock[0] }); len(got) != want {
 		w.failf("slots: %s has %v of %s, want %d", r.name, got, lock, want)
+	}
+}
+
+// checkWorkIsCovered reports a hold that ends too early, even if no other request takes the lock.
+func (c *cluster) checkWorkIsCovered(l *v1alpha1.DistLock) {
+	for _, r := range c.world.runs {
+		if r.cluster == c && r.until > c.world.now && r.uses(l.Name) &&
+			!slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.FencingToken == r.token }) {
+			c.world.failf("exclusion: %s is running without a hold on %s", r.name, l.Name)
+		}
 	}
 }
 

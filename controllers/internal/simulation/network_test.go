@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"reflect"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -77,14 +78,16 @@ func (c *connection) write(ctx context.Context, o client.Object, execute func(se
 	return nil
 }
 
-func (c *connection) Get(ctx context.Context, key client.ObjectKey, o client.Object, _ ...client.GetOption) (err error) {
+func (c *connection) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) (err error) {
 	var stored client.Object
 	if i := c.informers[kindOf(o)]; i != nil {
 		stored, err = i.read(ctx, key, o)
 	} else {
 		err = c.call(ctx, nil, func() (err error) { stored, err = c.cluster.get(key, o); return err })
 	}
-	if err == nil {
+	if err == nil && slices.Contains(opts, client.GetOption(client.UnsafeDisableDeepCopy)) {
+		reflect.ValueOf(o).Elem().Set(reflect.ValueOf(stored).Elem())
+	} else if err == nil {
 		copyInto(o, stored)
 	}
 	return err

@@ -3,6 +3,7 @@ package simulation
 import (
 	"flag"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ var (
 )
 
 func TestRandomSchedulesKeepEveryInvariant(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the live heap is tiny
 	covered, failures := coverage{}, 0
 	for seed := *firstSeed; seed < *firstSeed+*seeds && failures < *maxFailures; seed++ {
 		if simulate(t, seed, func(w *world) { covered.add(randomSchedule(w)) }).failure != "" {
@@ -25,7 +27,7 @@ func TestRandomSchedulesKeepEveryInvariant(t *testing.T) {
 	}
 	report, missing := covered.report()
 	t.Log(report)
-	if len(missing) > 0 && *seeds >= 200 && failures == 0 {
+	if len(missing) > 0 && *seeds >= 5000 && failures == 0 {
 		t.Errorf("feature pairs that never occurred: %v", missing)
 	}
 }

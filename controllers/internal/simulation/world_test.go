@@ -116,6 +116,7 @@ func (c *cluster) publish(actor string, ch change) {
 	}
 	if l, ok := ch.object.(*v1alpha1.DistLock); ok {
 		w.recordSpec(l)
+		c.checkWorkIsCovered(l)
 	}
 	for _, i := range c.informers {
 		i.send(ch)

@@ -1,0 +1,89 @@
+package simulation
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+func (g *generator) degradeNetwork() {
+	w := g.world
+	w.followerDelay = pick(w, 0, 300*time.Millisecond)
+	if g.use("delay", 1) {
+		w.delayRate = pick(w, 0.02, 0.1, 0.3)
+	}
+	if g.use("loss", 1) {
+		w.lossRate = pick(w, 0.01, 0.05)
+	}
+	if g.use("late-write", 1) {
+		w.extraDelay = func(_ *connection, written client.Object) time.Duration {
+			if written == nil || !w.chance(0.2) {
+				return 0
+			}
+			return w.upTo(pick(w, time.Second, 10*time.Second))
+		}
+	}
+}
+
+func (g *generator) injectFault() {
+	w := g.world
+	c := pick(w, w.clusters()...)
+	var victims []*process
+	for _, r := range c.liveReplicas() {
+		victims = append(victims, r.process)
+	}
+	for _, r := range w.requests {
+		switch {
+		case r.ended():
+		case r.kind == program:
+			victims = append(victims, r.process)
+		case r.kind == job && g.use("delete-job", 0.1):
+			_, _ = r.cluster.delete("admin", r.object) // it may be gone already
+		}
+	}
+	switch {
+	case w.hub != nil && g.use("partition", 0.2):
+		longest := 15 * time.Minute
+		if g.used.Has("lostAfter") && g.enabled.Has("once") {
+			longest = 4 * time.Minute // a hub that gives up on a member can't know what the member has finished
+		}
+		w.partition(w.upTo(pick(w, 20*time.Second, longest)))
+	case len(victims) == 0:
+	case g.use("pause", 0.4):
+		w.pause(pick(w, victims...), w.upTo(30*time.Second))
+	case g.use("crash", 0.5):
+		w.crash(pick(w, victims...))
+		w.after(w.upTo(20*time.Second), nil, c.startControllers)
+	case g.use("outage", 0.3):
+		c.crashControllers()
+		w.after(w.upTo(90*time.Second), nil, c.startControllers)
+	}
+}
+
+func (g *generator) administer() {
+	w := g.world
+	c := pick(w, w.clusters()...)
+	l := pick(w, c.list("DistLock")...).(*v1alpha1.DistLock)
+	if len(w.requests) > 0 && w.chance(0.7) { // prefer a lock that is in use
+		l = cmp.Or(c.lock(pick(w, protocol.LockNames(pick(w, w.requests...).locks)...)), l)
+	}
+	authoritative := w.hub == nil || c == w.hub || !strings.HasPrefix(l.Name, "a")
+	switch {
+	case len(l.Status.Holders) > 0 && g.use("revoke", 0.5):
+		c.revoke(l.Name)
+	case authoritative && g.use("raise", 0.3):
+		c.raise(l.Name, l.Status.FencingToken+1_000_000)
+	case authoritative && l.Spec.Slots == nil && g.use("edit-capacity", 0.5):
+		capacity := nonZero(pick[int32](w, 0, 0, 1, 3))
+		c.editSpec(l.Name, func(s *spec) { s.Capacity = capacity })
+	case c == w.local && protocol.MadeFor(l) == nil && g.use("edit-namespaces", 0.5):
+		c.editSpec(l.Name, func(s *spec) { s.AllowedNamespaces = pick(w, nil, nil, []string{guestNamespace}) })
+	case canRecreate(l) && g.use("recreate", 1):
+		c.recreate(l.Name)
+	}
+}
