@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -43,7 +44,7 @@ func TestTwoClustersRunSideBySideAndStopLeavesNothing(t *testing.T) {
 		t.Errorf("the temporary folder is still there: error %v", err)
 	}
 	for _, part := range []*cluster.Component{first.Etcd, first.APIServer, first.ControllerManager} {
-		if !part.child.Exited() {
+		if syscall.Kill(part.PID(), 0) == nil {
 			t.Errorf("%s still runs", part.Name)
 		}
 	}

@@ -42,7 +42,7 @@ func (e *Env) RunController(t *testing.T) {
 	c := &pod.Spec.Containers[0]
 	c.Command = []string{BuildController(t)}
 	c.Args = []string{"--leader-elect", "--health-probe-bind-address=0"} // other processes on this machine may use the same port
-	if e.stopGate != nil { // the Env serves the webhook
+	if e.stopGate != nil {                                               // the Env serves the webhook
 		c.Args = append(c.Args, "--webhook-bind-address=0")
 	}
 	c.Env = []corev1.EnvVar{{Name: "KUBECONFIG", Value: kubeconfig}}

@@ -31,7 +31,8 @@ func TestAMissingToolFailsOnlyInCI(t *testing.T) {
 	for ci, want := range map[string]string{"": "skip", "true": "fail"} {
 		t.Setenv("CI", ci)
 		got := &outcome{TB: t}
-		if MissingTool(got, "helm", "install it"); got.verdict != want {
+		MissingTool(got, "helm", "install it")
+		if got.verdict != want {
 			t.Errorf("CI=%s: got %q, want %q", ci, got.verdict, want)
 		}
 	}
