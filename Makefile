@@ -30,7 +30,7 @@ run_tests = $(with_control_plane) && $(GOTESTSUM) --format-hide-empty-pkg --raw-
 .DEFAULT_GOAL := help
 
 # Trade memory for CPU time in the compiler and the control planes.
-demo assets test test-all compat lint apidiff: export GOGC ?= 300
+demo assets test test-all compat simulate lint apidiff: export GOGC ?= 300
 
 .PHONY: help
 help: ## List the targets.
@@ -112,6 +112,10 @@ compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 newest)) ## R
 compat-%: override KUBERNETES = $*
 compat-%: $(GOTESTSUM)
 	@$(call run_tests,compat)
+
+.PHONY: simulate
+simulate: ## Simulate SEEDS random schedules (default 10000), starting at FIRST_SEED.
+	@go test ./controllers/internal/simulation -count 1 -timeout 0 -v -run TestRandomSchedules -seeds '$(or $(SEEDS),10000)' $(if $(FIRST_SEED),-first-seed '$(FIRST_SEED)')
 
 .PHONY: e2e
 e2e: ## Test with real containers, on kind or as root on Debian. E2E_ARGS are flags for go test.
