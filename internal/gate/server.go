@@ -172,6 +172,7 @@ func (s *Server) listen(ctx context.Context, address string) error {
 		},
 	}
 	go func() { _ = s.listening.ServeTLS(listener, "", "") }() // ends with stop
+	ctrl.LoggerFrom(ctx).WithName("gate").Info("Serving the webhook", "address", listener.Addr().String())
 	return nil
 }
 

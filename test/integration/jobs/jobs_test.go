@@ -17,6 +17,7 @@ import (
 	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -149,6 +150,19 @@ func TestWhoInstalledTheWrongFolderIsToldWhichToTake_Slow(t *testing.T) {
 	// After the folder is applied again, the gate still works, because the manifests don't
 	// say which certificates to trust.
 	must(t, testEnv.Install(t.Context(), env.Root(t)))
+	jobOn(t, testEnv.Namespace(t), "job", "true")
+}
+
+// The quickstart tells users to wait for these lines before they create Jobs.
+func TestTheLogReportsWhenJobsCanBeCreated(t *testing.T) {
+	testEnv.RunController(t)
+	byWebhook, err := testEnv.NeedsWebhook()
+	must(t, err)
+	pod := until(t, v1alpha1.ControllerNamespace, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+		log, err := os.ReadFile(testEnv.Pods.LogFile(pod, pod.Spec.Containers[0].Name))
+		return strings.Contains(string(log), "Starting workers") && strings.Contains(string(log), "Serving the webhook") == byWebhook, err
+	}))
 	jobOn(t, testEnv.Namespace(t), "job", "true")
 }
 
