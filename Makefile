@@ -114,8 +114,10 @@ compat-%: $(GOTESTSUM)
 	@$(call run_tests,compat)
 
 .PHONY: simulate
+simulate: SEEDS ?= 10000
 simulate: ## Simulate SEEDS random schedules (default 10000), starting at FIRST_SEED.
-	@go test ./controllers/internal/simulation -count 1 -timeout 0 -v -run TestRandomSchedules -seeds '$(or $(SEEDS),10000)' $(if $(FIRST_SEED),-first-seed '$(FIRST_SEED)')
+	@test '$(SEEDS)' -gt 0 2>/dev/null || { echo 'SEEDS is "$(SEEDS)": set it to a positive number' >&2; exit 2; }
+	@go test ./controllers/internal/simulation -count 1 -timeout 0 -v -run TestRandomSchedules -seeds $(SEEDS) $(if $(FIRST_SEED),-first-seed '$(FIRST_SEED)')
 
 .PHONY: e2e
 e2e: ## Test with real containers, on kind or as root on Debian. E2E_ARGS are flags for go test.

@@ -78,10 +78,17 @@ func candidates(kubernetes string) ([]programs, error) {
 	if kubernetes == "" {
 		return []programs{controlPlane, controlPlanes[newestOnConda]}, nil
 	}
-	if p, ok := controlPlanes[kubernetes]; ok {
-		return []programs{p}, nil
+	for name, p := range controlPlanes {
+		c, err := openCache(p)
+		if err != nil {
+			return nil, err
+		}
+		typed := "v" + strings.TrimPrefix(kubernetes, "v")
+		if kubernetes == name || typed == c.version || typed == c.version[:strings.LastIndex(c.version, ".")] {
+			return []programs{p}, nil
+		}
 	}
-	return nil, fmt.Errorf("unsupported Kubernetes version %q: set KUBERNETES to one of %s, or point KUBEBUILDER_ASSETS at your own binaries",
+	return nil, fmt.Errorf("no pinned binaries for Kubernetes %q: set KUBERNETES to one of %s, or unset it and point KUBEBUILDER_ASSETS at your own binaries",
 		kubernetes, strings.Join(slices.Sorted(maps.Keys(controlPlanes)), ", "))
 }
 

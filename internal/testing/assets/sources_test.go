@@ -114,3 +114,15 @@ func TestThePinnedReleaseIsPreferredToCondaForge(t *testing.T) {
 		t.Errorf("error %v, want %q in:\n%s", err, want, &log)
 	}
 }
+
+func TestAPinnedVersionCanBeSpelledInFull(t *testing.T) {
+	offline(t)
+	want := seedCache(t, controlPlane)
+	full, _, _ := strings.Cut(filepath.Base(want), "-")
+	minor := full[:strings.LastIndex(full, ".")]
+	for _, typed := range []string{full, full[1:], minor, minor[1:]} {
+		if got, err := Ensure(t.Context(), Options{Kubernetes: typed}); got != want {
+			t.Errorf("%s: got %q and error %v, want %q", typed, got, err, want)
+		}
+	}
+}
