@@ -34,7 +34,7 @@ func (p *plugin) joinCommand() *cobra.Command {
 		Short: "Register a member cluster and print its kubeconfig",
 		Long: `Register a member cluster with this hub. The command creates the namespace CLUSTER and a service
 account for its LockClaims, and prints a kubeconfig. Store the kubeconfig in the member's Secret
-distlock-hubs. It can acquire every lock that allows that namespace.
+distlock-hubs. The member can acquire every lock that allows that namespace.
 
 To remove a member, stop its Jobs and then delete the namespace, which ends all its holds.`,
 		Example: examples(`

@@ -36,7 +36,7 @@ locks with tokens above %d.
 
 Current holders keep their tokens. The maximum token is %d.
 
-Exit codes: 1 token already as high, %d lock not found.`, int64(protocol.MaxTokenBefore), int64(v1alpha1.MaxToken), exitNoLock),
+Exit codes: 1 token already at or above the target, %d lock not found.`, int64(protocol.MaxTokenBefore), int64(v1alpha1.MaxToken), exitNoLock),
 		Example: examples(`
 			# Raise all locks after a restore
 			kubectl distlock raise --all -A

@@ -25,7 +25,8 @@ func (p *plugin) releaseCommand() *cobra.Command {
 CLAIM defaults to $DISTLOCK_CLAIM. That value includes the claim's UID, so releasing it twice is
 safe. CLAIM can also be the name of a claim that acquire created.
 
-Exit codes: 0 claim deleted, %d hold already lost, so another holder might have overlapped it.`, exitLost),
+Exit codes: %d if the claim still exists but has lost its hold. A revoked or deleted claim gives 0,
+so 0 does not rule out an overlap.`, exitLost),
 		Example: examples(`
 			kubectl distlock release "$DISTLOCK_CLAIM"
 			# Release a claim left by a crashed script
