@@ -54,7 +54,7 @@ func (r *Engine) OnLocks() handler.EventHandler {
 			r.Observe(now)
 		}
 		wake(q, client.ObjectKeyFromObject(now))
-		edited := before != nil && before.Generation != now.Generation
+		edited := before != nil && before.Generation != now.Generation && (before.Spec.PerKey || now.Spec.PerKey)
 		if now.Spec.PerKey && before == nil || edited {
 			r.wakeThoseForKeys(q, now)
 		}
