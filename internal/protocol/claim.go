@@ -34,7 +34,7 @@ func ClaimIsDone(c *v1alpha1.LockClaim) bool { return c.Annotations[v1alpha1.Don
 // ClaimWaiter returns what a LockClaim asks of its lock.
 func ClaimWaiter(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) v1alpha1.Waiter {
 	mode := c.Spec.Mode
-	if c.Spec.Once != "" && mode == nil {
+	if c.Spec.Once != "" && mode == nil && !IsFromMember(c) { // a member has applied this default already
 		mode = new(v1alpha1.Exclusive) // two that do the same must not run at the same time
 	}
 	w := NewWaiter(spec, ClaimOwner(c.UID), mode, c.Spec.Permits, c.Spec.LeaseDurationSeconds, RefFor(ClaimRef(c.Name, c.UID), c.Spec.LockName, c.Namespace))

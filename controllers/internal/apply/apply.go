@@ -48,13 +48,14 @@ func (a *Applier) Apply(ctx context.Context, g gather.Facts, effects protocol.Ef
 		}
 	}
 	errs = append(errs, a.suspendThoseWithoutLock(ctx, &g, effects.Waiting)...)
-	errs = append(errs, a.tellClaimsWhy(ctx, &g, effects), a.applyToHub(ctx, &g, effects))
+	errs = append(errs, a.tellClaimsWhy(ctx, &g, effects))
 	for _, r := range effects.Free {
 		a.Contenders.NoteTold(g.Key, r.Ref.UID, true) // the lock that is not free says why
 	}
 	for _, r := range effects.GaveUp {
 		errs = append(errs, a.giveUp(ctx, &g, r))
 	}
+	errs = append(errs, a.applyToHub(ctx, &g, effects)) // after giveUp, with which a withdrawal would conflict
 	for _, h := range effects.ClaimsToDelete {
 		errs = append(errs, a.deleteClaimFirst(ctx, &g, h))
 	}

@@ -209,13 +209,14 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 		}
 		if held {
 			status := g.AtHub.proven[request.Ref.UID].Status
-			answer.Token, answer.HasSlots, answer.Proven = status.FencingToken, status.Slot != "", now
+			answer.Token, answer.Proven = status.FencingToken, now
+			answer.IsSemaphore = status.Mode == v1alpha1.Shared || status.Slot != "" // an older hub reports no mode
 		}
 	default:
 		answer.Why = g.AtHub.whyWaiting(g.Key, c, rs.Clock.Now())
 	}
 	if request.GivesUp && request.Skips {
-		request.GivesUp = reason == v1alpha1.ReasonLockHeld || g.AtHub.Hub != nil && g.AtHub.IsAway()
+		request.GivesUp = !answer.Proven.IsZero() || reason == v1alpha1.ReasonLockHeld || g.AtHub.Hub != nil && g.AtHub.IsAway()
 	}
 	return nil
 }

@@ -138,3 +138,32 @@ func TestAJobDoesNotKeepItsOldTokenUnderALaterGrantAtTheHub(t *testing.T) {
 		w.within(time.Minute, "the Job restarts with a new token", func() bool { return len(holder.runs) == 2 })
 	})
 }
+
+func TestAMemberWithoutACapacitySharesTheHubsSemaphore(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withHubLock(spec{})
+		w.hub.editSpec("a", func(s *spec) { s.Capacity = new(int32(2)) })
+		for range 2 {
+			w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		}
+		w.within(5*time.Second, "the try-lock fails", w.local.submit(request{kind: kind, locks: "a", skip: true}).ended)
+	})
+}
+
+func TestATryLockThatOnlyTheHubHasRoomForDoesNotWait(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withHubLock(spec{Capacity: new(int32(1))})
+		w.hub.editSpec("a", func(s *spec) { s.Capacity = new(int32(2)) })
+		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		w.within(5*time.Second, "the try-lock fails", w.local.submit(request{kind: kind, locks: "a", skip: true}).ended)
+	})
+}
+
+func TestSharedClaimsForDifferentWorkShareAHubsSemaphore(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{Capacity: new(int32(2)), Remember: 5})
+		for _, work := range []string{"w", "x"} {
+			w.local.start(request{kind: claim, locks: "a", mode: v1alpha1.Shared, once: work, duration: time.Minute})
+		}
+	})
+}
