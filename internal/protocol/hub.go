@@ -38,6 +38,18 @@ type AtHub struct {
 	Why string
 }
 
+func (a AtHub) notGranted() error {
+	return fmt.Errorf("%w: %s", ErrAtHub, cmp.Or(a.Why, "it has yet to answer"))
+}
+
+// WhyWaiting returns why a request in Waiting is not granted. A hub responds to each one separately.
+func (e Effects) WhyWaiting(r Request) error {
+	if errors.Is(e.Why, ErrAtHub) {
+		return r.AtHub.notGranted()
+	}
+	return e.Why
+}
+
 // grant grants the lock to a request, or returns why not. Nobody gets past those that wait, except at
 // a hub, which has its own queue.
 func (g *grants) grant(r Request, now time.Time) (State, error) {
@@ -68,7 +80,7 @@ func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
 	case r.Running || len(g.waiting) > 0 && g.waiting[0].Running:
 		return s, ErrHeld // by pods that run without it
 	case r.AtHub.Token == 0:
-		return s, fmt.Errorf("%w: %s", ErrAtHub, cmp.Or(r.AtHub.Why, "it has yet to answer"))
+		return s, r.AtHub.notGranted()
 	case r.AtHub.Token != g.hubToken:
 		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNextWrite)
 	}

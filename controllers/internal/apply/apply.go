@@ -244,7 +244,7 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 			if c == nil {
 				continue
 			}
-			err := a.refuseClaim(ctx, c, reason, whyRefused(g, w, c, message))
+			err := a.explainToClaim(ctx, g, w, reason, whyRefused(g, w, c, message))
 			a.Contenders.NoteTold(g.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || w.Barred))
 			errs = append(errs, err)
 		}
@@ -252,7 +252,11 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 	if g.State.Missing {
 		answer(effects.Waiting, v1alpha1.ReasonLockNotFound, fmt.Sprintf("there is no DistLock %s in this namespace: %s", g.Key.Name, g.Remedy))
 	} else {
-		answer(effects.Waiting, v1alpha1.ReasonWaiting, "waits in the queue of DistLock "+g.Key.Name+": "+tell.WhyWaiting(*g, effects.Why))
+		for i, w := range effects.Waiting {
+			if c := g.Claims[w.Ref.UID]; c != nil && c.Spec.LeaseDurationSeconds == nil {
+				answer(effects.Waiting[i:i+1], v1alpha1.ReasonWaiting, "waits in the queue of DistLock "+g.Key.Name+": "+tell.WhyWaiting(*g, effects.WhyWaiting(w)))
+			}
+		}
 	}
 	answer(effects.Aside, v1alpha1.ReasonWaiting, "waits until all its locks exist, and are free at the same time")
 	answer(effects.Deferred, v1alpha1.ReasonWaiting, "")

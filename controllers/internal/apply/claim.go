@@ -39,6 +39,17 @@ func (a *Applier) refuseClaim(ctx context.Context, c *v1alpha1.LockClaim, reason
 	return a.setGrantedCondition(ctx, c, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 }
 
+// explainToClaim reports why a claim is waiting. A new message alone normally causes no write. A hub's
+// rejection is the exception, and only the leader reports it, because replicas can disagree.
+func (a *Applier) explainToClaim(ctx context.Context, g *gather.Facts, w protocol.Request, reason, message string) error {
+	c := g.Claims[w.Ref.UID]
+	shown := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
+	if shown != nil && shown.Message != message && w.AtHub.Why != "" && a.Leads() && g.AtHub.Rejects(g.Key, w, a.Clock.Now()) {
+		return a.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
+	}
+	return a.refuseClaim(ctx, c, reason, message)
+}
+
 // setGrantedCondition writes the Granted condition of a claim, if its status, its reason or
 // the token has changed. The holder of a leased claim watches the lock itself, and is only
 // told when it has several locks. The write fails if the claim has changed since it was read.

@@ -49,11 +49,15 @@ func (h *AtHub) WhyStopped(owner string) string { return h.stops[owner] }
 // Answers reports whether the lock lives in a hub that can be asked.
 func (h *AtHub) Answers() bool { return h.Hub != nil && h.Trouble == nil }
 
-// isInTheWay reports whether somebody gets no answer from the hub, or one that people have to deal with.
+// isInTheWay reports whether a request gets no response from the hub, or one that needs attention.
 func (h *AtHub) isInTheWay(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
-	c := h.Claims[r.Ref.UID]
-	reason := reasonOf(c)
-	return isUnanswered(c, now) || h.Trouble != nil && !errors.Is(h.Trouble, hub.ErrNew) || h.Answers() && h.Rests(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted
+	return isUnanswered(h.Claims[r.Ref.UID], now) || h.Trouble != nil && !errors.Is(h.Trouble, hub.ErrNew) || h.Rejects(lock, r, now)
+}
+
+// Rejects reports whether the hub responds, but not with a usable grant or a queue position.
+func (h *AtHub) Rejects(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
+	reason := reasonOf(h.Claims[r.Ref.UID])
+	return h.Answers() && (h.Rests(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted)
 }
 
 // gatherHub reads what the hub shows, if the lock lives in one.

@@ -3,12 +3,14 @@ package simulation
 import (
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 func TestAMemberWhoseTokensAreAheadOfTheHubBlocksNoOtherCluster(t *testing.T) {
@@ -164,6 +166,21 @@ func TestSharedClaimsForDifferentWorkShareAHubsSemaphore(t *testing.T) {
 		w.withHubLock(spec{Capacity: new(int32(2)), Remember: 5})
 		for _, work := range []string{"w", "x"} {
 			w.local.start(request{kind: claim, locks: "a", mode: v1alpha1.Shared, once: work, duration: time.Minute})
+		}
+	})
+}
+
+func TestAHubsRejectionIsShownOnlyOnTheRejectedClaim(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{Slots: []string{"a1", "a2"}})
+		w.hub.start(request{kind: claim, locks: "a", mode: v1alpha1.Exclusive, duration: time.Minute})
+		for _, permits := range []int32{5, 1} {
+			r := w.local.submit(request{kind: claim, locks: "a", permits: permits, timeout: 30})
+			w.runFor(2 * time.Second)
+			message := latest(w.local, r.object.(*v1alpha1.LockClaim)).Status.Conditions[0].Message
+			if strings.Contains(message, protocol.ErrTooManyPermits.Error()) != (permits == 5) {
+				w.failf("the claim for %d permits shows %q", permits, message)
+			}
 		}
 	})
 }

@@ -95,10 +95,10 @@ func (t *Teller) tellWaiting(g gather.Facts, e protocol.Effects) {
 		}
 		if t.Told.IsNew(job.UID, events.Waiting) {
 			place, of := t.placeOf(g.Lock, w)
-			note := WhyWaiting(g, e.Why)
+			note := WhyWaiting(g, e.WhyWaiting(w))
 			switch {
 			case g.IsElsewhere(w):
-				note = fmt.Sprint(e.Why)
+				note = fmt.Sprint(e.WhyWaiting(w))
 			case place > 0: // who wants several locks has none
 				note += fmt.Sprintf("; place %d of %d", place, of)
 			}
@@ -249,7 +249,7 @@ func WhyNotGranted(g gather.Facts, r protocol.Request) string {
 	switch {
 	case g.IsElsewhere(r) && (g.State.Missing || r.Barred):
 		return MissingToOthers
-	case g.IsElsewhere(r):
+	case g.IsElsewhere(r) && !g.State.NeverFits(r.Waiter):
 		return protocol.ErrHeld.Error()
 	case g.State.Missing:
 		return protocol.ErrMissing.Error()
