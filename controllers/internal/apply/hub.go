@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -61,7 +60,7 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 // claimAtHub asks the hub for the lock, for one that waits here.
 func (a *Applier) claimAtHub(ctx context.Context, g *gather.Facts, w protocol.Request) error {
 	// Another replica may have withdrawn a token that was too low before this one saw it.
-	if w.RevokedToken != 0 && w.RevokedToken < g.State.Status.FencingToken && !a.Seen.AllowRetry(w.Ref.UID, restAtHub) {
+	if w.RevokedToken != 0 && w.RevokedToken < g.State.Status.FencingToken && !g.HubHasReachedLocalToken() && !a.Seen.AllowRetry(w.Ref.UID, restAtHub) {
 		return nil
 	}
 	now, err := a.Server.Time(ctx)
@@ -86,8 +85,7 @@ func (a *Applier) isBehind(g *gather.Facts, w protocol.Request) bool {
 		return false
 	}
 	why := g.State.CheckHubToken(w.AtHub.Token)
-	reached := func(c *v1alpha1.LockClaim) bool { return c.Status.FencingToken >= g.State.Status.FencingToken }
-	if why != nil && !slices.ContainsFunc(slices.Collect(maps.Values(g.AtHub.Claims)), reached) {
+	if why != nil && !g.HubHasReachedLocalToken() {
 		g.AtHub.Rest(g.Key, a.Clock.Now().Add(restAtHub), why)
 	}
 	return why != nil

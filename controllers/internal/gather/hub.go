@@ -60,6 +60,16 @@ func (h *AtHub) Rejects(lock types.NamespacedName, r protocol.Request, now time.
 	return h.Answers() && (h.Rests(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted)
 }
 
+// HubHasReachedLocalToken reports whether a claim proves that the hub's next token is usable here.
+func (g *Facts) HubHasReachedLocalToken() bool {
+	for _, c := range g.AtHub.Claims {
+		if c.Status.FencingToken >= g.State.Status.FencingToken {
+			return true
+		}
+	}
+	return false
+}
+
 // gatherHub reads what the hub shows, if the lock lives in one.
 func (r *Reader) gatherHub(ctx context.Context, g *Facts) {
 	if g.Lock.Spec.Hub == nil || g.State.Missing {
