@@ -2618,8 +2618,6 @@ spec:
   matchConditions:
   - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
-  - expression: '!dyn(oldObject).?spec.?hub.hasValue()'
-    name: issues-its-own-tokens
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -2627,17 +2625,29 @@ spec:
       apiVersions:
       - '*'
       operations:
+      - UPDATE
       - DELETE
       resources:
       - distlocks
   validations:
-  - expression: variables.token <= int(dyn(oldObject).metadata.resourceVersion)
+  - expression: '!variables.losesTokens || !variables.hasKeys'
+    messageExpression: |
+      'spec.perKey: the keys of this lock are deleted too; if one was raised, or acquired together with a raised lock, recreate' + ' this lock and run kubectl distlock raise ' + oldObject.metadata.name + ' -n ' + request.namespace + ' before a key is used again'
+  - expression: request.operation != 'UPDATE' || !variables.hasKeys || dyn(object).?spec.?hub.?name
+      == dyn(oldObject).?spec.?hub.?name
+    messageExpression: |
+      'spec.hub: a key of this lock moves only when it is free, and until then it does not exclude holders in the destination;' + ' check with kubectl get distlocks -n ' + request.namespace + ' that no key is held before you use the keys there'
+  - expression: '!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)'
     messageExpression: |
       'status.fencingToken: ' + string(variables.token) + ' is lost with this lock, and a new lock with the same name can issue' + ' lower tokens; before it is used again, ' + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
 
         : 'recreate it and run: kubectl distlock raise ' + oldObject.metadata.name)
       + ' -n ' + request.namespace + ' --to ' + string(variables.token)
   variables:
+  - expression: request.operation == 'DELETE' && !dyn(oldObject).?spec.?hub.hasValue()
+    name: losesTokens
+  - expression: dyn(oldObject).?spec.?perKey.orValue(false)
+    name: hasKeys
   - expression: int(dyn(oldObject).?status.?fencingToken.orValue(0))
     name: token
   - expression: dyn(oldObject).metadata.?ownerReferences.orValue([]).filter(o, o.kind

@@ -1,5 +1,6 @@
 # A new lock derives its tokens from its resourceVersion. Warns when a deleted lock's token is above that: it was raised,
 # inherited from a raised parent, or shared with a raised lock in a multi-lock acquisition.
+# Also warns about changes to a perKey lock that can be unsafe for its keys.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -10,21 +11,32 @@ spec:
     resourceRules:
     - apiGroups: [distlock.dev]
       apiVersions: ["*"]
-      operations: [DELETE]
+      operations: [UPDATE, DELETE]
       resources: [distlocks]
   matchConditions:
   # The controller saves a key's token in the parent before it deletes the key.
   - name: not-the-controller
     expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
-  - name: issues-its-own-tokens
-    expression: "!dyn(oldObject).?spec.?hub.hasValue()"
   variables:
+  - name: losesTokens
+    expression: request.operation == 'DELETE' && !dyn(oldObject).?spec.?hub.hasValue()
+  - name: hasKeys
+    expression: dyn(oldObject).?spec.?perKey.orValue(false)
   - name: token
     expression: int(dyn(oldObject).?status.?fencingToken.orValue(0))
   - name: parents
     expression: dyn(oldObject).metadata.?ownerReferences.orValue([]).filter(o, o.kind == 'DistLock' && o.?controller.orValue(false))
   validations:
-  - expression: variables.token <= int(dyn(oldObject).metadata.resourceVersion)
+  # A policy can't read the keys, and the warnings about them go to the garbage collector.
+  - expression: "!variables.losesTokens || !variables.hasKeys"
+    messageExpression: >
+      'spec.perKey: the keys of this lock are deleted too; if one was raised, or acquired together with a raised lock, recreate'
+      + ' this lock and run kubectl distlock raise ' + oldObject.metadata.name + ' -n ' + request.namespace + ' before a key is used again'
+  - expression: request.operation != 'UPDATE' || !variables.hasKeys || dyn(object).?spec.?hub.?name == dyn(oldObject).?spec.?hub.?name
+    messageExpression: >
+      'spec.hub: a key of this lock moves only when it is free, and until then it does not exclude holders in the destination;'
+      + ' check with kubectl get distlocks -n ' + request.namespace + ' that no key is held before you use the keys there'
+  - expression: "!variables.losesTokens || variables.token <= int(dyn(oldObject).metadata.resourceVersion)"
     messageExpression: >
       'status.fencingToken: ' + string(variables.token) + ' is lost with this lock, and a new lock with the same name can issue'
       + ' lower tokens; before it is used again, '

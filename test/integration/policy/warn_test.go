@@ -70,3 +70,15 @@ func TestDeletingAClaimBeforeItsWorkIsRecordedWarns(t *testing.T) {
 		expectWarning(t, c.want, func(c client.Client) error { return c.Delete(t.Context(), claim.DeepCopy()) })
 	}
 }
+
+func TestDeletingOrMovingAParentWarnsAboutItsKeys(t *testing.T) {
+	parent := newLock(newNamespace(t), "orders")
+	parent.Spec.PerKey = true
+	must(t, admin.Create(t.Context(), parent))
+	update := func(c client.Client) error { return c.Update(t.Context(), parent.DeepCopy()) }
+	parent.Spec.MinHoldSeconds = 1
+	expectWarning(t, "", update)
+	parent.Spec.Hub = &v1alpha1.Hub{Name: "main"}
+	expectWarning(t, "spec.hub: a key of this lock moves only when it is free", update)
+	expectWarning(t, "kubectl distlock raise orders -n ", func(c client.Client) error { return c.Delete(t.Context(), parent) })
+}
