@@ -100,7 +100,8 @@ func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
 // CheckHubToken fails with ErrTokenBehind unless a token of the hub is above the last local token.
 func (s State) CheckHubToken(token int64) error {
 	if last := s.Status.FencingToken; token <= last {
-		return fmt.Errorf("%w: the hub has granted %d, and here %d was granted before; raise the tokens there, with kubectl distlock raise --to %d", ErrTokenBehind, token, last, last)
+		return fmt.Errorf("%w: the hub has granted %d, and here %d was granted before; raise the tokens there, with kubectl distlock raise --to %d -n %s %s",
+			ErrTokenBehind, token, last, last, s.key.Namespace, s.key.Name)
 	}
 	return nil
 }

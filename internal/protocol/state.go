@@ -15,6 +15,7 @@ import (
 	"strconv"
 
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -61,9 +62,10 @@ type State struct {
 	// Outdated: a change from FollowParent can't be stored yet. Nothing is granted or queued for a handover.
 	Outdated bool
 
-	issuedToken int64 // the token of the write that is being prepared; 0: it has none yet
-	leastToken  int64 // the next token is at least this
-	hubToken    int64 // the token of the hold at the hub; 0: there is none
+	key         types.NamespacedName // for messages
+	issuedToken int64                // the token of the write that is being prepared; 0: it has none yet
+	leastToken  int64                // the next token is at least this
+	hubToken    int64                // the token of the hold at the hub; 0: there is none
 }
 
 // StateOf returns the state of a lock, as it was read or as a write returned it. It fails
@@ -78,7 +80,8 @@ func StateOf(l *v1alpha1.DistLock) (State, error) {
 		return State{}, fmt.Errorf("resourceVersion %q of DistLock %s/%s is not an integer: on this cluster DistLock can grant nothing; please report it: %w",
 			l.ResourceVersion, l.Namespace, l.Name, err)
 	}
-	return State{Version: version, Spec: l.Spec, Status: l.Status, Deleted: l.DeletionTimestamp != nil}, nil
+	key := types.NamespacedName{Namespace: l.Namespace, Name: l.Name}
+	return State{key: key, Version: version, Spec: l.Spec, Status: l.Status, Deleted: l.DeletionTimestamp != nil}, nil
 }
 
 // Hold returns the owner's hold.

@@ -177,7 +177,8 @@ func TestAHubsRejectionIsShownOnlyOnTheRejectedClaim(t *testing.T) {
 		for _, permits := range []int32{5, 1} {
 			r := w.local.submit(request{kind: claim, locks: "a", permits: permits, timeout: 30})
 			w.runFor(2 * time.Second)
-			message := latest(w.local, r.object.(*v1alpha1.LockClaim)).Status.Conditions[0].Message
+			conditions := latest(w.local, r.object.(*v1alpha1.LockClaim)).Status.Conditions
+			message := fmt.Sprint(conditions)
 			if strings.Contains(message, protocol.ErrTooManyPermits.Error()) != (permits == 5) {
 				w.failf("the claim for %d permits shows %q", permits, message)
 			}
