@@ -20,14 +20,24 @@ func (g *generator) degradeNetwork() {
 	if g.use("loss", 1) {
 		w.lossRate = pick(w, 0.01, 0.05)
 	}
-	if g.use("late-write", 1) {
-		w.extraDelay = func(_ *connection, written client.Object) time.Duration {
-			if written == nil || !w.chance(0.2) {
-				return 0
-			}
-			return w.upTo(pick(w, time.Second, 10*time.Second))
+	lateRate, rivals := pick(w, 0.1, 0.25, 0.7), 0
+	w.extraDelay = func(c *connection, written client.Object) time.Duration {
+		l, isLock := written.(*v1alpha1.DistLock)
+		switch {
+		case isLock && len(l.Status.Holders) > 0 && g.isAuthoritative(c.cluster, l) && rivals < 3 && g.use("rival", 0.25):
+			rivals++ // a program races with this write
+			c.cluster.submit(request{kind: program, locks: l.Name, duration: w.upTo(3 * time.Second)})
+			return 50 * time.Millisecond
+		case written != nil && (isLock && len(l.Status.Holders) == 0 || w.chance(0.3)) && g.use("late-write", lateRate):
+			return w.upTo(pick(w, time.Second, 10*time.Second)) // releases are the most dangerous writes to delay
 		}
+		return 0
 	}
+}
+
+// isAuthoritative reports whether a lock issues its own tokens, rather than following the hub.
+func (g *generator) isAuthoritative(c *cluster, l *v1alpha1.DistLock) bool {
+	return g.hub == nil || c == g.hub || !strings.HasPrefix(l.Name, "a")
 }
 
 func (g *generator) injectFault() {
@@ -72,7 +82,7 @@ func (g *generator) administer() {
 	if len(w.requests) > 0 && w.chance(0.7) { // prefer a lock that is in use
 		l = cmp.Or(c.lock(pick(w, protocol.LockNames(pick(w, w.requests...).locks)...)), l)
 	}
-	authoritative := w.hub == nil || c == w.hub || !strings.HasPrefix(l.Name, "a")
+	authoritative := g.isAuthoritative(c, l)
 	switch {
 	case len(l.Status.Holders) > 0 && g.use("revoke", 0.5):
 		c.revoke(l.Name)

@@ -15,11 +15,11 @@ var features = []string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work",
 	"raise", "revoke", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
-	"delay", "late-write", "loss", "pause", "crash", "outage", "partition",
+	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }
 
 // reordering lists the features under which a waiter can legitimately lose its position.
-var reordering = []string{"delay", "late-write", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
+var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
 
 type generator struct {
 	*world
@@ -93,7 +93,7 @@ func (g *generator) createLocks() {
 	for _, name := range []string{"a", "b", "c"} {
 		g.local.createLock(name, g.randomSpec(name))
 		if name != "a" && g.use("raise", 0.5) {
-			g.local.raise(name, 1_000_000)
+			g.local.raise(name, 1_000_000*(1+g.rand.Int64N(9)))
 		}
 	}
 	g.startControllers()
