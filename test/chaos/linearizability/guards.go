@@ -74,7 +74,7 @@ var guards = []guard{
 	{
 		"a controller decides again when another has written",
 		[]string{"two leaders", "controller frozen"},
-		[]patch{{"controllers/reconciler.go", "return err // as it is, for the retry", "g.Lock, g.Written = lock, true\n\t\t\treturn nil"}},
+		[]patch{{"controllers/internal/engine/engine.go", "if apierrors.IsInvalid(err) {", "if apierrors.IsConflict(err) {\n\t\treturn lock, nil\n\t}\n\tif apierrors.IsInvalid(err) {"}},
 		false,
 	},
 	{
