@@ -135,9 +135,6 @@ type LockClaimStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9223372036854774784
 	FencingToken int64 `json:"fencingToken,omitempty"`
-	// The mode of the hold; absent until the claim is granted, and if it names several locks.
-	// +optional
-	Mode Mode `json:"mode,omitempty"`
 	// The greatest fencing token that the controller withdrew before the claim was
 	// granted, for example because another of its locks was held. The claim is only
 	// granted with a greater token.

@@ -41,6 +41,9 @@ const (
 	// ForAnnotation is on a claim that another cluster has made: the kind, namespace and
 	// name of the object there that wants the lock.
 	ForAnnotation = "distlock.dev/for"
+	// SlotCountAnnotation is on a member cluster's claim that is Exclusive only by default. If the
+	// hub's lock has slots, the claim is Shared instead and requests this many.
+	SlotCountAnnotation = "distlock.dev/slot-count"
 	// HubAnnotation is on such a claim, too: the name that the other cluster has for this hub.
 	HubAnnotation = "distlock.dev/hub"
 )

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -33,11 +34,16 @@ func ClaimIsDone(c *v1alpha1.LockClaim) bool { return c.Annotations[v1alpha1.Don
 
 // ClaimWaiter returns what a LockClaim asks of its lock.
 func ClaimWaiter(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) v1alpha1.Waiter {
-	mode := c.Spec.Mode
+	mode, permits := c.Spec.Mode, c.Spec.Permits
+	if len(spec.Slots) > 0 && IsFromMember(c) {
+		if n, err := strconv.ParseInt(c.Annotations[v1alpha1.SlotCountAnnotation], 10, 32); err == nil && n > 0 {
+			mode, permits = nil, new(int32(n))
+		}
+	}
 	if c.Spec.Once != "" && mode == nil && !IsFromMember(c) { // a member has applied this default already
 		mode = new(v1alpha1.Exclusive) // two that do the same must not run at the same time
 	}
-	w := NewWaiter(spec, ClaimOwner(c.UID), mode, c.Spec.Permits, c.Spec.LeaseDurationSeconds, RefFor(ClaimRef(c.Name, c.UID), c.Spec.LockName, c.Namespace))
+	w := NewWaiter(spec, ClaimOwner(c.UID), mode, permits, c.Spec.LeaseDurationSeconds, RefFor(ClaimRef(c.Name, c.UID), c.Spec.LockName, c.Namespace))
 	w.Client = c.Spec.Client
 	return w
 }

@@ -30,8 +30,8 @@ type AtHub struct {
 	Token int64
 	// Proven is when the hub was asked, by the clock of this cluster's API server.
 	Proven time.Time
-	// IsSemaphore: the grant shows that a request without a mode is Shared at the hub.
-	IsSemaphore bool
+	// HasSlots: the hub has granted slots with the token.
+	HasSlots bool
 	// Done: the hub remembers that its work has succeeded.
 	Done bool
 	// Why it is not granted the lock.
@@ -85,7 +85,7 @@ func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
 		return s, cmp.Or(s.CheckHubToken(r.AtHub.Token), errNextWrite)
 	}
 	s.hubToken = g.hubToken
-	if r.AtHub.IsSemaphore && r.modeDependsOnHub() {
+	if r.AtHub.HasSlots && r.modeDependsOnHub() {
 		r.Waiter = *r.OnSemaphore
 	}
 	next, err := s.Grant(r.Waiter, now)

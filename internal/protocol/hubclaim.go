@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,7 +41,7 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 		}
 	}
 	if r.modeDependsOnHub() {
-		c.Spec.Mode, c.Spec.Permits = nil, &r.OnSemaphore.Permits
+		c.Annotations[v1alpha1.SlotCountAnnotation] = strconv.Itoa(int(r.OnSemaphore.Permits))
 	}
 	if ahead := int32(min(max(waited, 0)+r.Ahead, maxAhead) / time.Second); ahead > 0 { //nolint:gosec // at most an hour
 		c.Spec.AheadSeconds = &ahead

@@ -24,9 +24,6 @@ import (
 func (a *Applier) grantClaim(ctx context.Context, c *v1alpha1.LockClaim, h v1alpha1.Hold, slots string) error {
 	next := c.DeepCopy()
 	next.Status.FencingToken, next.Status.Slot = h.FencingToken, slots
-	if !protocol.WantsSeveral(c.Spec.LockName) {
-		next.Status.Mode = h.Mode
-	}
 	message := fmt.Sprintf("holds DistLock %s with fencing token %d%s", c.Spec.LockName, h.FencingToken, tell.PermitsUnused(h, "spec.permits", fmt.Sprint(ptr.Deref(c.Spec.Permits, 1))))
 	if c.Spec.Once != "" {
 		message += "; when the work has succeeded, annotate this LockClaim with distlock.dev/done=true, and wait for Granted=False before deleting it"

@@ -223,8 +223,7 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 		}
 		if held {
 			status := g.AtHub.proven[request.Ref.UID].Status
-			answer.Token, answer.Proven = status.FencingToken, now
-			answer.IsSemaphore = status.Mode == v1alpha1.Shared || status.Slot != "" // an older hub reports no mode
+			answer.Token, answer.HasSlots, answer.Proven = status.FencingToken, status.Slot != "", now
 		}
 	default:
 		answer.Why = g.AtHub.whyWaiting(g.Key, c, rs.Clock.Now())

@@ -141,14 +141,14 @@ func TestAJobDoesNotKeepItsOldTokenUnderALaterGrantAtTheHub(t *testing.T) {
 	})
 }
 
-func TestAMemberWithoutACapacitySharesTheHubsSemaphore(t *testing.T) {
+func TestAMemberWithoutACapacityStaysExclusiveOnTheHubsSemaphore(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.hub.editSpec("a", func(s *spec) { s.Capacity = new(int32(2)) })
-		for range 2 {
-			w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		for _, c := range []*cluster{w.local, w.hub} {
+			w.within(5*time.Second, "the try-lock fails", c.submit(request{kind: kind, locks: "a", skip: true, duration: time.Minute}).ended)
 		}
-		w.within(5*time.Second, "the try-lock fails", w.local.submit(request{kind: kind, locks: "a", skip: true}).ended)
 	})
 }
 

@@ -821,13 +821,6 @@ spec:
                 maximum: 9223372036854775000
                 minimum: 0
                 type: integer
-              mode:
-                description: The mode of the hold; absent until the claim is granted,
-                  and if it names several locks.
-                enum:
-                - Exclusive
-                - Shared
-                type: string
               revokedToken:
                 description: |-
                   The greatest fencing token that the controller withdrew before the claim was
