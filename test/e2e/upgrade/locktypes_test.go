@@ -69,12 +69,13 @@ func TestEveryLockTypeSurvivesARollingUpgrade(t *testing.T) {
 	for name, spec := range lockSpecs {
 		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec})
 	}
+	s.awaitLeader(t)
 	if !s.runsOnce(t, "before") {
 		t.Fatal("the run-once work did not run")
 	}
 	history := &v1alpha1.LockHistory{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "once"}}
-	s.until(t, history, func() bool { return len(history.Turns) > 0 })
-	recorded := history.Turns[0]
+	s.until(t, history, func() bool { return len(history.Turns) > 0 && history.Turns[len(history.Turns)-1].FencingToken > 0 })
+	recorded := history.Turns[len(history.Turns)-1]
 	old := s.createJobs(t, "old")
 	s.awaitStart(t, old, nil)
 	mixed := s.createJobs(t, "mixed")
@@ -104,7 +105,7 @@ func TestEveryLockTypeSurvivesARollingUpgrade(t *testing.T) {
 	if slot := last["slots"].Spec.Template.Annotations[v1alpha1.SlotAnnotation]; slot != "pixel" {
 		t.Errorf("got slot %q, want pixel", slot)
 	}
-	s.until(t, history, func() bool { return len(history.Turns) > 1 })
+	s.until(t, history, func() bool { return history.FencingToken > recorded.FencingToken })
 	if !slices.ContainsFunc(history.Turns, func(turn v1alpha1.PastTurn) bool { return turn.FencingToken == recorded.FencingToken }) {
 		t.Errorf("the history has lost %+v: %+v", recorded, history.Turns)
 	}
@@ -120,6 +121,17 @@ func (s *stage) join(t *testing.T, member string) string {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "main"), kubeconfig, 0o600))
 	return "--hubs=" + dir
+}
+
+// awaitLeader waits until history is being recorded. Only the leader reports a missing lock.
+func (s *stage) awaitLeader(t *testing.T) {
+	t.Helper()
+	s.jobOn(t, "without-a-lock")
+	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		var events corev1.EventList
+		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "LockNotFound"})
+		return len(events.Items) > 0, err
+	}))
 }
 
 // createJobs creates a Job for each lock type. The Jobs run until letGo(phase), and fail if

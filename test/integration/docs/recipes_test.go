@@ -25,8 +25,9 @@ func TestEachRecipeIsPutBehindItsLock(t *testing.T) {
 		shell(t, ns, "kubectl create -f - <<'EOF'\n"+m[1]+"EOF\n")
 	}
 	all := strings.Count(string(page), "\nkind: Job\n")
-	waiting := shell(t, ns, `kubectl get jobs -l distlock.dev/gated -o jsonpath='{range .items[?(@.spec.suspend==true)]}{.metadata.name}{"\n"}{end}'`)
-	if got := strings.Count(waiting, "\n"); got != all {
+	waiting := shell(t, ns, `kubectl get jobs -l distlock.dev/gated -o jsonpath='{range .items[?(@.spec.suspend==true)]}{.metadata.name} {.metadata.ownerReferences[*].kind}{"\n"}{end}'`)
+	// A CronJob of the recipes can be due during the test.
+	if got := strings.Count(waiting, "\n") - strings.Count(waiting, " CronJob\n"); got != all {
 		t.Errorf("%d of %d Jobs wait for their lock:\n%s", got, all, waiting)
 	}
 }
