@@ -70,9 +70,6 @@ func BuildController(t *testing.T) string {
 	return program
 }
 
-// controllerFolder is kept, since a folder that nobody refers to any more is free for others to remove.
-var controllerFolder *temporary.Folder //nolint:unused // it is only kept
-
 // BuiltController builds the controller's program once, and returns its path.
 var BuiltController = sync.OnceValues(func() (string, error) {
 	if program := os.Getenv(ControllerProgram); program != "" {
@@ -82,7 +79,6 @@ var BuiltController = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	controllerFolder = folder
 	return faults.BuildController(context.Background(), folder.Path, "-ldflags=-s -w")
 })
 

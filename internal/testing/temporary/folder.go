@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/distlock-dev/distlock/internal/testing/caretaker"
@@ -20,6 +21,9 @@ type Folder struct {
 	Path string
 	lock *os.File
 }
+
+// locks keeps the lock files reachable. The garbage collector would close, and so unlock, them.
+var locks sync.Map
 
 // making is how a folder's name begins until the folder is locked.
 const making = "new-"
@@ -44,6 +48,7 @@ func New(prefix string) (*Folder, error) {
 	if err := caretaker.Remove(path); err != nil {
 		return nil, errors.Join(err, lock.Close(), os.RemoveAll(path))
 	}
+	locks.Store(path, lock)
 	return &Folder{Path: path, lock: lock}, nil
 }
 
@@ -52,6 +57,7 @@ func (f *Folder) Remove() error {
 	if f == nil {
 		return nil
 	}
+	locks.Delete(f.Path)
 	_ = f.lock.Close()
 	return os.RemoveAll(f.Path)
 }

@@ -3,7 +3,9 @@ package temporary
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
+	"weak"
 )
 
 func TestOnlyFoldersOfKilledOwnersAreSwept(t *testing.T) {
@@ -34,5 +36,18 @@ func TestOnlyFoldersOfKilledOwnersAreSwept(t *testing.T) {
 	}
 	if _, err := os.Stat(owned.Path); err == nil {
 		t.Error("it is still there after Remove")
+	}
+}
+
+func TestAFolderOutlivesItsLastReference(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	folder, err := New("kept-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	lock := weak.Make(folder.lock)
+	runtime.GC()
+	if lock.Value() == nil {
+		t.Error("the lock file was collected, so another process can sweep the directory")
 	}
 }
