@@ -2457,7 +2457,7 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-warn-locks
 spec:
-  failurePolicy: Ignore
+  failurePolicy: Fail
   matchConditions:
   - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
@@ -2504,7 +2504,7 @@ metadata:
     app.kubernetes.io/name: distlock
   name: distlock-warn-once
 spec:
-  failurePolicy: Ignore
+  failurePolicy: Fail
   matchConstraints:
     resourceRules:
     - apiGroups:

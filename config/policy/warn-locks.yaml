@@ -6,7 +6,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: distlock-warn-locks
 spec:
-  failurePolicy: Ignore
+  failurePolicy: Fail
   matchConstraints:
     resourceRules:
     - apiGroups: [distlock.dev]

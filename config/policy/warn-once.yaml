@@ -4,7 +4,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: distlock-warn-once
 spec:
-  failurePolicy: Ignore
+  failurePolicy: Fail
   matchConstraints:
     resourceRules:
     - apiGroups: [batch]

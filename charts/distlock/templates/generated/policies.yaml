@@ -895,7 +895,7 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-warn-locks
 spec:
-  failurePolicy: Ignore
+  failurePolicy: Fail
   matchConditions:
   - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
@@ -942,7 +942,7 @@ metadata:
     {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-warn-once
 spec:
-  failurePolicy: Ignore
+  failurePolicy: Fail
   matchConstraints:
     resourceRules:
     - apiGroups:
