@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
@@ -27,6 +28,11 @@ func (c *Cluster) AwaitPolicies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if older && c.ControllerManager != nil {
+		if err := c.awaitTypeChecks(ctx); err != nil {
+			return fmt.Errorf("waiting for policies to be type-checked: %w", err)
+		}
+	}
 	probe := newPolicyProbe(older)
 	err = c.createProbe(ctx, probe)
 	if err == nil {
@@ -38,6 +44,18 @@ func (c *Cluster) AwaitPolicies(ctx context.Context) error {
 		return fmt.Errorf("waiting for policies to be in effect: %w", err)
 	}
 	return nil
+}
+
+// awaitTypeChecks returns when kube-controller-manager has written the status of every policy.
+// Each write makes the API server recompile the policy, and older API servers can crash if they
+// evaluate a policy at the same time (kubernetes/kubernetes#135757).
+func (c *Cluster) awaitTypeChecks(ctx context.Context) error {
+	return wait.PollUntilContextTimeout(ctx, 4*pollInterval, startTimeout, true, func(ctx context.Context) (bool, error) {
+		policies, err := c.client.AdmissionregistrationV1().ValidatingAdmissionPolicies().List(ctx, metav1.ListOptions{})
+		return err == nil && !slices.ContainsFunc(policies.Items, func(p admissionregistrationv1.ValidatingAdmissionPolicy) bool {
+			return p.Status.ObservedGeneration != p.Generation
+		}), err
+	})
 }
 
 const refusal = "the policy probe is in effect"
