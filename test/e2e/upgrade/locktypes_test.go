@@ -161,7 +161,8 @@ func (s *stage) createJobs(t *testing.T, phase string) map[string]*batchv1.Job {
 func (s *stage) handOver(t *testing.T, phase string, holders, waiters map[string]*batchv1.Job) {
 	t.Helper()
 	for _, j := range waiters {
-		if must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(j), j)); tokenOf(j) != 0 {
+		must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))
+		if tokenOf(j) != 0 {
 			t.Errorf("%s started while its lock was held", j.Name)
 		}
 	}
