@@ -37,8 +37,8 @@ func TestShellsWithTheClaimOfTheDocsTakeTurns(t *testing.T) {
 
 // kubectl 1.32 treats a manifest that begins with a brace as JSON.
 func TestNoManifestInAPageBeginsWithABrace(t *testing.T) {
-	for _, page := range pages(t) {
-		if m := regexp.MustCompile("EOF'?\n\\{[a-z].*").FindString(read(t, page)); m != "" {
+	for _, page := range append(pages(t), path(t, "charts/distlock/templates/NOTES.txt")) {
+		if m := regexp.MustCompile("EOF'?\n *\\{[a-z].*").FindString(read(t, page)); m != "" {
 			t.Errorf("%s: %s", page, m)
 		}
 	}

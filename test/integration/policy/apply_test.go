@@ -22,11 +22,14 @@ import (
 // These are three manifests: one without any of DistLock's fields, one with all that a user
 // may set, and one with empty fields, as templates write them.
 const (
-	plainFile = `{apiVersion: batch/v1, kind: Job, metadata: {name: again, annotations: {distlock.dev/lock: nightly}}, spec: {template: {
+	plainFile = `---
+{apiVersion: batch/v1, kind: Job, metadata: {name: again, annotations: {distlock.dev/lock: nightly}}, spec: {template: {
   spec: {restartPolicy: Never, containers: [{name: main, image: example.com/main%s}]}}}}`
-	fullFile = `{apiVersion: batch/v1, kind: Job, metadata: {name: again, annotations: {distlock.dev/lock: nightly}}, spec: {suspend: false,
+	fullFile = `---
+{apiVersion: batch/v1, kind: Job, metadata: {name: again, annotations: {distlock.dev/lock: nightly}}, spec: {suspend: false,
   podReplacementPolicy: TerminatingOrFailed, template: {spec: {restartPolicy: Never, containers: [{name: main, image: example.com/main%s}]}}}}`
-	emptyFile = `{apiVersion: batch/v1, kind: Job, metadata: {name: again, labels: , annotations: {distlock.dev/lock: nightly}}, spec: {template: {
+	emptyFile = `---
+{apiVersion: batch/v1, kind: Job, metadata: {name: again, labels: , annotations: {distlock.dev/lock: nightly}}, spec: {template: {
   metadata: {annotations: }, spec: {restartPolicy: Never, initContainers: [{name: init, image: example.com/init, command: ["true"], env: }],
   containers: [{name: main, image: example.com/main, env: %s}]}}}}`
 )

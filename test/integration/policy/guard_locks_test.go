@@ -43,7 +43,7 @@ func TestAHeldLockIsNotDeleted(t *testing.T) {
 func TestAHeldLockIsNotReplacedByForce(t *testing.T) {
 	lock := heldLock(t, newNamespace(t), "job/nightly/1")
 	manifest := filepath.Join(t.TempDir(), "lock.yaml")
-	if err := os.WriteFile(manifest, []byte("{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: "+lock.Name+"}}"), 0o600); err != nil {
+	if err := os.WriteFile(manifest, []byte("---\n{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: "+lock.Name+"}}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_, err := controlPlane.Kubectl(t.Context(), "replace", "--force", "--namespace", lock.Namespace, "-f", manifest)
