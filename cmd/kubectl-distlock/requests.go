@@ -179,7 +179,7 @@ func (w *wanted) leftUndone(j *batchv1.Job) string {
 func (w *wanted) hasPlaceFor(j *batchv1.Job) bool {
 	asked, err := protocol.JobWaiter(w.lock.Spec, j)
 	place, _ := protocol.PlaceIn(w.lock.Status, asked.Owner)
-	return place == 0 && len(w.lock.Status.Queue) < protocol.MinStoredQueue && err == nil && j.Namespace == w.lock.Namespace &&
+	return place == 0 && len(w.lock.Status.Queue) < protocol.MinStoredQueue() && err == nil && j.Namespace == w.lock.Namespace &&
 		j.Annotations[v1alpha1.OnceAnnotation] == "" && !protocol.State{Spec: w.lock.Spec}.NeverFits(asked)
 }
 

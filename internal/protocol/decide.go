@@ -22,6 +22,8 @@ type Observed struct {
 	MoreWaiting int
 	// Holds has the facts about each hold, by owner.
 	Holds map[string]HoldFacts
+	// MultiLocks are the multi-lock requests that can advance (see State.MultiLockCandidates).
+	MultiLocks []MultiLockFacts
 	// ClosedFor is for how long closedSeconds and fencingToken have not changed.
 	ClosedFor time.Duration
 	// CountedFor is for how long status.waiting has not changed.
@@ -82,6 +84,8 @@ type Effects struct {
 	// Free are those that stand aside, and for whom this lock is free now. Aside are the
 	// others that do.
 	Free, Aside []Request
+	// MultiLocks are the multi-lock acquisitions and rollbacks to store.
+	MultiLocks []MultiLockPlan
 	// Deferred are passed over for now, and keep their position (see Request.Deferred).
 	Deferred []Request
 	// Barred are those that are never granted the lock.
@@ -126,6 +130,7 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	}
 	next, due := updateQueue(s, q.state, q.waiting, o)
 	e.Next = Soonest(e.Next, due)
+	e.MultiLocks = planMultiLocks(s, next, o.MultiLocks, e.Free, now)
 	return next, e
 }
 

@@ -18,3 +18,10 @@ func (s State) GiveUpReason(r Request) string {
 	}
 	return v1alpha1.ReasonWaitTimeout
 }
+
+// GivesUpAtHub returns GivesUp for a hub lock. A try-lock waits for the hub's response to its claim,
+// which may be nil, unless the hub is unavailable.
+func (r Request) GivesUpAtHub(c *v1alpha1.LockClaim, hubUnavailable bool) bool {
+	responded := !r.AtHub.Proven.IsZero() || c != nil && hasReason(c, v1alpha1.ReasonLockHeld)
+	return r.GivesUp && (!r.Skips || responded || hubUnavailable)
+}

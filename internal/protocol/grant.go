@@ -67,7 +67,7 @@ func (s State) checkRoom(r v1alpha1.Waiter) error {
 		return ErrAtHub
 	case s.Status.ClosedSeconds > 0:
 		return ErrClosed
-	case len(s.Status.Holders) >= v1alpha1.MaxHolders:
+	case len(s.Status.Holders) >= Limits.Holders:
 		return ErrHeld
 	case r.Mode == v1alpha1.Exclusive && len(s.Status.Holders) > 0:
 		return ErrHeld

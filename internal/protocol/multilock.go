@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,35 +37,6 @@ func RefFor(ref *v1alpha1.ObjectRef, asked, namespace string) *v1alpha1.ObjectRe
 		ref.APIVersion = v1alpha1.OtherNamespace + namespace
 	}
 	return ref
-}
-
-// MultiLockPlan is the next step of a multi-lock acquisition. The zero value means to keep waiting.
-type MultiLockPlan struct {
-	// Withdraw is a token to record in the Job or claim before any lock is written, or zero.
-	Withdraw int64
-	// Next has the state to store for each lock, in order.
-	Next []State
-	// Start reports whether the request holds every lock once Next is stored.
-	Start bool
-}
-
-// PlanMultiLock acquires all locks for a request that has not started. If that is impossible, it
-// rolls back the request's holds, unless the request reserves them. request returns what it requests
-// of a lock with the given spec, and must have been read before the locks.
-func PlanMultiLock(locks []State, request func(v1alpha1.DistLockSpec) Request, reserves bool, now time.Time) MultiLockPlan {
-	r := request(v1alpha1.DistLockSpec{})
-	next, err := TakeAll(locks, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return request(spec).Waiter }, r.RevokedToken, now)
-	if err == nil {
-		return MultiLockPlan{Next: next, Start: true}
-	}
-	plan := MultiLockPlan{Withdraw: GreatestToken(locks, r.Owner)}
-	if plan.Withdraw == 0 || reserves || errors.Is(err, ErrRevoked) { // Decide ends a revoked hold
-		return MultiLockPlan{}
-	}
-	for _, s := range locks {
-		plan.Next = append(plan.Next, s.GiveBack(r.Owner, now))
-	}
-	return plan
 }
 
 // GreatestToken returns the greatest token with which an owner holds any of the locks, or zero.

@@ -10,10 +10,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// MinStoredQueue is the length below which the stored queue is refilled, although nothing
-// else is written. While the controller is away, releases hand the lock over along this
-// queue, so it must not run empty. But a write for each new waiter would be too many.
-const MinStoredQueue = v1alpha1.MaxQueue / 2
+// MinStoredQueue returns the length below which the stored queue is refilled in a write of its own.
+// Handovers follow this queue during a controller outage, but a write per waiter would cost too much.
+func MinStoredQueue() int { return Limits.StoredQueue / 2 }
 
 // Request is a waiter, and what decides its place in the queue.
 type Request struct {
@@ -110,7 +109,7 @@ func boolToInt(b bool) int {
 // queueOf returns the first waiters, as the lock's status stores them.
 func queueOf(waiting []Request) []v1alpha1.Waiter {
 	var queue []v1alpha1.Waiter
-	for _, r := range waiting[:min(len(waiting), v1alpha1.MaxQueue)] {
+	for _, r := range waiting[:min(len(waiting), Limits.StoredQueue)] {
 		queue = append(queue, r.Waiter)
 	}
 	return queue
@@ -120,7 +119,7 @@ func queueOf(waiting []Request) []v1alpha1.Waiter {
 // changes: it has somebody who doesn't wait any more, is in the wrong order, or is too
 // short.
 func queueIsOutdated(stored []v1alpha1.Waiter, waiting []Request) bool {
-	if len(stored) > len(waiting) || len(stored) < min(MinStoredQueue, len(waiting)) {
+	if len(stored) > len(waiting) || len(stored) < min(MinStoredQueue(), len(waiting)) {
 		return true
 	}
 	for i, w := range stored {

@@ -114,6 +114,7 @@ func (r *Engine) decide(ctx context.Context, locks client.Reader, key types.Name
 
 // act applies a stored decision to Jobs and claims, and reports it. It returns when to retry.
 func (r *Engine) act(ctx context.Context, g *gather.Facts, effects protocol.Effects) (time.Duration, error) {
+	retryMultiLock, multiLockErr := r.commitMultiLocks(ctx, g, effects.MultiLocks)
 	tell.LogDecisions(ctx, g.Key, effects)
 	if r.Leads() { // only the leader reports obstacles
 		g.Obstacle = r.FindObstacle(ctx, g, effects)
@@ -124,7 +125,6 @@ func (r *Engine) act(ctx context.Context, g *gather.Facts, effects protocol.Effe
 	})
 	r.FollowPods(g, effects) //nolint:contextcheck // the watches outlive this reconcile
 	retryAfter, err := r.Applier.Apply(ctx, *g, effects)
-	retryMultiLock, multiLockErr := r.advanceMultiLocks(ctx, g, effects.Free)
 	if untold := r.teller.Tell(ctx, *g, effects); untold != nil { // this must not delay a deadline
 		log.FromContext(ctx).Error(untold, "can't tell the Jobs that wait why they wait; trying again soon")
 		retryAfter = protocol.Soonest(retryAfter, gather.UnwatchedPause)

@@ -92,6 +92,7 @@ type Facts struct {
 	State          protocol.State
 	Jobs           map[types.UID]*batchv1.Job
 	Claims         map[types.UID]*v1alpha1.LockClaim
+	MultiLocks     map[types.UID]MultiLock
 	Observed       protocol.Observed
 	BadRequests    []BadRequest
 	ClaimsToDelete []*v1alpha1.LockClaim       // which their holders should have deleted
@@ -173,7 +174,7 @@ func (r *Reader) Gather(ctx context.Context, locks client.Reader, key types.Name
 	g := Facts{
 		Key: key, Jobs: map[types.UID]*batchv1.Job{}, Claims: map[types.UID]*v1alpha1.LockClaim{},
 		PodsLeft: map[types.UID]string{}, LatePods: map[types.UID]time.Duration{}, InHub: map[types.UID]string{}, elsewhere: map[types.UID]string{},
-		podsOfSessions: map[types.UID]*v1alpha1.ObjectRef{},
+		podsOfSessions: map[types.UID]*v1alpha1.ObjectRef{}, MultiLocks: map[types.UID]MultiLock{},
 	}
 	if err := r.gatherLock(ctx, locks, &g); err != nil || g.Lock == nil {
 		return g, err
@@ -187,7 +188,8 @@ func (r *Reader) Gather(ctx context.Context, locks client.Reader, key types.Name
 	}
 	r.judgeRenewals(&g)
 	r.findUnusedGrants(ctx, &g)
-	return g, nil
+	err := r.gatherMultiLocks(ctx, &g)
+	return g, err
 }
 
 // judgeRenewals finds the claims that have to be renewed, and were not.
@@ -196,8 +198,7 @@ func (r *Reader) judgeRenewals(g *Facts) {
 		if c.Spec.RenewSeconds == nil {
 			continue
 		}
-		lasts := time.Duration(*c.Spec.RenewSeconds) * time.Second
-		if left := lasts + protocol.Margin(lasts) - r.Seen.UnrenewedFor(c); left > 0 {
+		if left := protocol.UntilClaimExpires(c, r.Seen.UnrenewedFor(c)); left > 0 {
 			g.LookAgainIn = protocol.Soonest(g.LookAgainIn, left)
 		} else {
 			g.ClaimsExpired = append(g.ClaimsExpired, ExpiredClaim{c, fmt.Sprintf("was not renewed within %d seconds", *c.Spec.RenewSeconds)})

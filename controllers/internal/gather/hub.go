@@ -122,9 +122,9 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 		switch held, err := r.askHub(ctx, g, h.Ref, h.FencingToken, now); {
 		case err != nil:
 			g.AtHub.Trouble = err
-		case held:
+		case held && lease.RenewalIsDue(): // storing every confirmation would wake this lock in a loop
 			facts.RenewedAtHub, lease.Age = now, 0
-		default:
+		case !held:
 			facts.MustStop = true
 			g.AtHub.stops[h.Owner] = fmt.Sprintf("hub %s says that it does not hold the lock any more", g.AtHub.Name)
 		}
@@ -228,9 +228,7 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 	default:
 		answer.Why = g.AtHub.whyWaiting(g.Key, c, rs.Clock.Now())
 	}
-	if request.GivesUp && request.Skips {
-		request.GivesUp = !answer.Proven.IsZero() || reason == v1alpha1.ReasonLockHeld || g.AtHub.Hub != nil && g.AtHub.IsAway()
-	}
+	request.GivesUp = request.GivesUpAtHub(c, g.AtHub.Hub != nil && g.AtHub.IsAway())
 	return nil
 }
 
@@ -256,7 +254,7 @@ func (r *Reader) renewIfDue(ctx context.Context, g *Facts, c *v1alpha1.LockClaim
 		return
 	}
 	g.LookAgainIn = protocol.Soonest(g.LookAgainIn, lookAtHubAgain)
-	if g.AtHub.unrenewed[c.UID] < time.Duration(*c.Spec.RenewSeconds)*time.Second/4 {
+	if !protocol.ClaimRenewalIsDue(c, g.AtHub.unrenewed[c.UID]) {
 		return
 	}
 	if now, err := r.Server.Time(ctx); err == nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -15,9 +14,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// MaxAside is how many multi-lock requests each decision considers.
-const MaxAside = 64
-
 // LockSet has the locks of a multi-lock request, in the order in which it names them. A lock that
 // doesn't exist has a Missing state. They may share memory with the cache, so don't modify them.
 type LockSet struct {
@@ -25,36 +21,51 @@ type LockSet struct {
 	States  []protocol.State
 }
 
-// MultiLock is what a decision about a multi-lock request needs.
+// MultiLock is a multi-lock request and its locks, as read from the API server.
 type MultiLock struct {
 	objects.Requester
 	LockSet
-	// Reserves reports whether the request keeps its holds while it waits for its other locks.
-	Reserves bool
 }
 
-// Plan decides the request's next step.
-func (m *MultiLock) Plan(now time.Time) protocol.MultiLockPlan {
-	return protocol.PlanMultiLock(m.States, m.Request, m.Reserves, now)
-}
-
-// GatherMultiLock reads a multi-lock request and its locks from the API server. It returns nil if the
-// request has started or ended, or if the cache shows nothing to do.
-//
-// A request that has started may already have released some locks, so it is read before them.
-func (r *Reader) GatherMultiLock(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef) (m *MultiLock, err error) {
-	m = &MultiLock{Requester: g.requester(ref), Reserves: g.reserver == ref.UID}
-	if m.Requester == nil || !m.AwaitsStart() {
-		return nil, nil
+// gatherMultiLocks reads the multi-lock requests that can advance: those that hold this lock, and the
+// first waiting one whose locks are all free. Its acquisition triggers the reconcile for the next.
+func (r *Reader) gatherMultiLocks(ctx context.Context, g *Facts) error {
+	holders, waiters := g.State.MultiLockCandidates(g.Observed.Requests)
+	for _, ref := range holders {
+		if _, err := r.gatherMultiLock(ctx, g, ref); err != nil {
+			return err
+		}
 	}
-	if m.LockSet, err = readLocks(ctx, r.Client, m.Locks()); err != nil || m.Plan(r.Clock.Now()).Next == nil {
-		return nil, err
+	for _, ref := range waiters {
+		if found, err := r.gatherMultiLock(ctx, g, ref); found || err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// gatherMultiLock adds a request to the facts, and reports whether it can advance. It reads from the
+// API server only if the cache shows something to do. A request that has started may already have
+// released some locks, so it is read before them.
+func (r *Reader) gatherMultiLock(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef) (found bool, err error) {
+	m := MultiLock{Requester: g.requester(ref)}
+	facts := func() protocol.MultiLockFacts {
+		return protocol.MultiLockFacts{Locks: m.States, Request: m.Request, Reserves: g.reserver == ref.UID}
+	}
+	if m.Requester == nil || !m.AwaitsStart() {
+		return false, nil
+	}
+	if m.LockSet, err = readLocks(ctx, r.Client, m.Locks()); err != nil || !facts().CanAdvance() {
+		return false, err
 	}
 	if m.Requester, err = r.liveRequester(ctx, ref, g.Key.Namespace); err != nil || m.Requester == nil || !m.AwaitsStart() {
-		return nil, err
+		return false, err
 	}
-	m.LockSet, err = readLocks(ctx, r.Live, m.Locks())
-	return m, err
+	if m.LockSet, err = readLocks(ctx, r.Live, m.Locks()); err != nil || !facts().CanAdvance() {
+		return false, err
+	}
+	g.MultiLocks[ref.UID], g.Observed.MultiLocks = m, append(g.Observed.MultiLocks, facts())
+	return true, nil
 }
 
 // liveRequester reads a Job or claim from the API server. It returns nil if the object is gone.
@@ -89,14 +100,14 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 
 // addAside adds the multi-lock requests. They block no one, except for the one that reserves.
 func (rs *requestMaker) addAside(ctx context.Context) (err error) {
-	aside := rs.Contenders.Aside(rs.g.Key, MaxAside)
+	aside := rs.Contenders.Aside(rs.g.Key, protocol.Limits.MultiLock)
 	if len(aside) == 0 {
 		return nil
 	}
 	if rs.g.reserver, err = rs.findReserver(ctx, rs.g); err != nil {
 		return err
 	}
-	if a, found := rs.Contenders.Find(rs.g.Key, rs.g.reserver); found && len(aside) == MaxAside {
+	if a, found := rs.Contenders.Find(rs.g.Key, rs.g.reserver); found && len(aside) == protocol.Limits.MultiLock {
 		aside = append(aside, a) // it may be behind requests that can never be granted
 	}
 	for _, a := range aside {

@@ -142,8 +142,8 @@ func (rs *requestMaker) addQueueHead(ctx context.Context) error {
 func (rs *requestMaker) addFirstWaiting(ctx context.Context) error {
 	var last queue.Contender
 	blocks := rs.g.State.BlocksLaterRequests(rs.g.Observed.Holds)
-	for wanted, blocked := 0, 0; blocked <= v1alpha1.MaxQueue && wanted < v1alpha1.MaxQueue+v1alpha1.MaxHolders; {
-		next := rs.Contenders.WaitingAfter(rs.g.Key, last, v1alpha1.MaxQueue)
+	for wanted, blocked := 0, 0; blocked <= protocol.Limits.StoredQueue && wanted < protocol.Limits.StoredQueue+protocol.Limits.Holders; {
+		next := rs.Contenders.WaitingAfter(rs.g.Key, last, protocol.Limits.StoredQueue)
 		if len(next) == 0 {
 			return nil
 		}

@@ -1,0 +1,14 @@
+package protocol
+
+import "github.com/distlock-dev/distlock/api/v1alpha1"
+
+// Limits bounds the size of a decision. Only the simulation changes it, so that small workloads
+// cross the limits.
+var Limits = struct {
+	// Holders is the maximum number of concurrent holds.
+	Holders int
+	// StoredQueue is the maximum number of waiters in status.queue.
+	StoredQueue int
+	// MultiLock is the number of waiting multi-lock requests that one decision considers.
+	MultiLock int
+}{Holders: v1alpha1.MaxHolders, StoredQueue: v1alpha1.MaxQueue, MultiLock: 64}

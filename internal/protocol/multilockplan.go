@@ -1,0 +1,84 @@
+package protocol
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// MultiLockFacts describes a multi-lock request that has not started.
+type MultiLockFacts struct {
+	// Request returns what it requests of a lock with the given spec. It was read before Locks.
+	Request func(v1alpha1.DistLockSpec) Request
+	// Locks are its locks, in the order in which it names them.
+	Locks []State
+	// Reserves reports whether it keeps its holds while it waits for its other locks.
+	Reserves bool
+}
+
+// MultiLockPlan is the next step of a multi-lock acquisition. Without Next, the request keeps waiting.
+type MultiLockPlan struct {
+	// Ref is the Job or claim.
+	Ref *v1alpha1.ObjectRef
+	// Withdraw is a token to record in the Job or claim before any lock is written, or zero.
+	Withdraw int64
+	// Next has the state to store for each lock, in order.
+	Next []State
+	// Start reports whether the request holds every lock once Next is stored.
+	Start bool
+}
+
+// MultiLockCandidates returns the multi-lock requests that a decision about this lock may advance:
+// its holders, and its waiters in order.
+func (s State) MultiLockCandidates(requests []Request) (holders, waiters []*v1alpha1.ObjectRef) {
+	for _, h := range s.Status.Holders {
+		if h.Ref != nil && h.Ref.APIVersion == v1alpha1.SeveralLocks && h.RevokeTime == nil {
+			holders = append(holders, h.Ref)
+		}
+	}
+	var free []Request
+	for _, r := range requests {
+		if r.Aside && !r.Barred && !r.Running && r.Deferred == "" && s.holdIndex(r.Owner) < 0 && s.checkRoom(r.Waiter) == nil {
+			free = append(free, r)
+		}
+	}
+	for _, r := range inOrder(s.Status.Queue, free) {
+		waiters = append(waiters, r.Ref)
+	}
+	return holders, waiters
+}
+
+// CanAdvance reports whether the request can acquire all its locks, or has to roll back.
+func (m MultiLockFacts) CanAdvance() bool { return len(m.plan(time.Time{}).Next) > 0 }
+
+// planMultiLocks plans for the requests that hold the decided lock, or for which it is free. If the
+// lock has changed, a new acquisition would conflict, so it is left to the next decision.
+func planMultiLocks(before, decided State, observed []MultiLockFacts, free []Request, now time.Time) (plans []MultiLockPlan) {
+	for _, m := range observed {
+		owner := m.Request(decided.Spec).Owner
+		h, holds := decided.Hold(owner)
+		if holds && h.RevokeTime == nil || !decided.Differs(before) && slices.ContainsFunc(free, func(r Request) bool { return r.Owner == owner }) {
+			plans = append(plans, m.plan(now))
+		}
+	}
+	return plans
+}
+
+// plan acquires all locks. If that is impossible, it rolls back the holds unless they are reserved.
+func (m MultiLockFacts) plan(now time.Time) MultiLockPlan {
+	r := m.Request(v1alpha1.DistLockSpec{})
+	next, err := TakeAll(m.Locks, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return m.Request(spec).Waiter }, r.RevokedToken, now)
+	if err == nil {
+		return MultiLockPlan{Ref: r.Ref, Next: next, Start: true}
+	}
+	plan := MultiLockPlan{Ref: r.Ref, Withdraw: GreatestToken(m.Locks, r.Owner)}
+	if plan.Withdraw == 0 || m.Reserves || errors.Is(err, ErrRevoked) { // judgeHolds ends a revoked hold
+		return MultiLockPlan{Ref: r.Ref}
+	}
+	for _, s := range m.Locks {
+		plan.Next = append(plan.Next, s.GiveBack(r.Owner, now))
+	}
+	return plan
+}
