@@ -24,15 +24,26 @@ func (g *generator) degradeNetwork() {
 	w.extraDelay = func(c *connection, written client.Object) time.Duration {
 		l, isLock := written.(*v1alpha1.DistLock)
 		switch {
-		case isLock && len(l.Status.Holders) > 0 && g.isAuthoritative(c.cluster, l) && rivals < 3 && g.use("rival", 0.25):
+		case isLock && len(l.Status.Holders) > 0 && g.isAuthoritative(c.cluster, l) && rivals < 5 && g.use("rival", c.cluster.rivalRate(l)):
 			rivals++ // a program races with this write
-			c.cluster.submit(request{kind: program, locks: l.Name, duration: w.upTo(3 * time.Second)})
+			c.cluster.submit(request{kind: program, locks: l.Name, duration: w.upTo(pick(w, 300*time.Millisecond, 300*time.Millisecond, 3*time.Second))})
 			return 50 * time.Millisecond
 		case written != nil && (isLock && len(l.Status.Holders) == 0 || w.chance(0.3)) && g.use("late-write", lateRate):
 			return w.upTo(pick(w, time.Second, 10*time.Second)) // releases are the most dangerous writes to delay
 		}
 		return 0
 	}
+}
+
+// rivalRate prefers the later writes of a multi-lock acquisition, whose failure forces a rollback.
+func (c *cluster) rivalRate(written *v1alpha1.DistLock) float64 {
+	for _, o := range c.list("DistLock") {
+		other := protocol.State{Status: o.(*v1alpha1.DistLock).Status}
+		if _, holds := other.Hold(written.Status.LastGranted); holds && o.GetName() != written.Name {
+			return 0.7
+		}
+	}
+	return 0.1
 }
 
 // isAuthoritative reports whether a lock issues its own tokens, rather than following the hub.

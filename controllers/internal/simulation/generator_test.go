@@ -8,18 +8,23 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
 // features are enabled independently for each seed, so that most schedules concentrate on a few.
 var features = []string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
-	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work",
+	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
 	"raise", "revoke", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }
 
 // reordering lists the features under which a waiter can legitimately lose its position.
 var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
+
+// unknownToHistoryCheck lists the features that package invariants, which also checks the real-time
+// tests, does not model.
+var unknownToHistoryCheck = []string{"hub", "raise", "guest", "tick", "ahead"}
 
 type generator struct {
 	*world
@@ -64,12 +69,15 @@ func (g *generator) use(feature string, p float64) bool {
 // randomSchedule runs a random workload with random faults, and returns the features that it used.
 func randomSchedule(w *world) sets.Set[string] {
 	g := newGenerator(w)
+	if g.use("small-limits", 1) {
+		protocol.Limits.Holders, protocol.Limits.StoredQueue, protocol.Limits.MultiLock = pick(w, 2, 3), pick(w, 2, 4), pick(w, 1, 2)
+	}
 	g.createLocks()
 	w.monitorProgress()
 	g.degradeNetwork()
 	requests, window := 3+w.rand.IntN(8), pick(w, 100*time.Millisecond, 5*time.Second, 30*time.Second)
 	if g.use("long-queue", 0.05) {
-		requests += 2 * v1alpha1.MaxQueue
+		requests += 2 * protocol.Limits.StoredQueue
 	}
 	for range requests {
 		w.after(w.upTo(window), nil, g.submitRequest)
@@ -80,6 +88,11 @@ func randomSchedule(w *world) sets.Set[string] {
 	w.runFor(window + 40*time.Second)
 	g.makeSatisfiable()
 	w.settle()
+	if !g.used.HasAny(unknownToHistoryCheck...) {
+		for _, violation := range invariants.Check(w.local.history) {
+			w.failf("%s", violation)
+		}
+	}
 	return g.used
 }
 

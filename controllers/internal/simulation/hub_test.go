@@ -185,3 +185,19 @@ func TestAHubsRejectionIsShownOnlyOnTheRejectedClaim(t *testing.T) {
 		}
 	})
 }
+
+func TestALaggingHubWatchCausesNoWriteLoop(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withHubLock(spec{})
+		w.followerDelay = 0
+		for _, i := range w.hub.informers {
+			if i.process == w.local.replicas[1].process {
+				i.busyUntil = w.now + time.Minute
+			}
+		}
+		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		if w.runFor(5 * time.Second); w.writes > 50 {
+			w.failf("%d writes in 5 seconds", w.writes)
+		}
+	})
+}

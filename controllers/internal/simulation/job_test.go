@@ -51,7 +51,8 @@ func (r *request) syncJob(j *batchv1.Job, pod *corev1.Pod) (*corev1.Pod, string)
 		final := map[batchv1.JobConditionType]batchv1.JobConditionType{batchv1.JobFailureTarget: batchv1.JobFailed, batchv1.JobSuccessCriteriaMet: batchv1.JobComplete}[c.Type]
 		if final != "" {
 			r.terminate(pod)
-			setCondition(j, final, true)
+			c.Type = final
+			j.Status.Conditions = append(j.Status.Conditions, c)
 			return pod, c.Reason
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
 var traceLines = flag.Int("trace-lines", 40, "number of trace lines to print for a failure")
@@ -59,11 +60,14 @@ type cluster struct {
 	replicas  []*replica
 	informers []*informer
 	changed   signal
+	history   []invariants.Version
 }
 
 // simulate runs a scenario in a new world that has one cluster and no controller yet.
 func simulate(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
 	t.Helper()
+	limits := protocol.Limits
+	defer func() { protocol.Limits = limits }()
 	synctest.Test(t, func(t *testing.T) {
 		w = &world{ctx: log.IntoContext(t.Context(), logr.Discard()), specs: map[string][]specVersion{}, followerDelay: 300 * time.Millisecond}
 		w.rand = rand.New(rand.NewPCG(seed, 0))
@@ -107,6 +111,7 @@ func (c *cluster) publish(actor string, ch change) {
 	if kindOf(ch.object) == "Lease" {
 		return
 	}
+	c.history = append(c.history, invariants.Version{Object: ch.object, Deleted: ch.deleted})
 	w.writes++
 	if w.writes > maxWrites {
 		w.failf("write loop: more than %d writes", maxWrites)
