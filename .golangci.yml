@@ -73,6 +73,7 @@ linters:
           - k8s.io/apimachinery/pkg/apis/meta/v1
           - k8s.io/apimachinery/pkg/types
           - github.com/distlock-dev/distlock/api
+          - github.com/distlock-dev/distlock/internal/grammar
         protocol-is-pure:
           files: ["${config-path}/internal/protocol/**", "!$test"]
           deny:

@@ -35,12 +35,11 @@ spec:
       jsonPath: .status.fencingToken
       name: Token
       type: integer
-    - description: When the leases end unless they are renewed; empty for a hold without
-        a lease.
+    - description: Lease expiry times; empty for holds without a lease.
       jsonPath: .status.holders[*].expiryTime
       name: Expiry
       type: string
-    - description: How many wait; may be some seconds old.
+    - description: The number of waiters; can lag by a few seconds.
       jsonPath: .status.waiting
       name: Waiting
       type: integer
@@ -51,10 +50,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          DistLock is a lock that Jobs, LockClaims and programs take in turns: those of its
-          namespace, and of others that it allows. For a plain lock, create it with an empty
-          spec. Who holds it, until when and with which fencing token is in its status, so
-          applying the manifest again never changes who holds it.
+          DistLock is a distributed lock for Jobs, LockClaims and applications. An empty spec defines a
+          mutex. Holders, waiters and the fencing token are stored in the status, so reapplying the
+          manifest does not affect them.
         properties:
           apiVersion:
             description: |-
@@ -75,13 +73,13 @@ spec:
             type: object
           spec:
             default: {}
-            description: The settings of the lock; written by its users.
+            description: The configuration of the lock.
             properties:
               allowedNamespaces:
                 description: |-
-                  Names of other namespaces, at most 64. Jobs there, and LockClaims without a lease,
-                  may take this lock if they ask for it as NAMESPACE/NAME. For everybody else there,
-                  it does not seem to exist.
+                  Up to 64 other namespaces whose Jobs, and LockClaims without a lease, can request this lock
+                  as NAMESPACE/NAME. Requests from any other namespace are treated as if the lock did not
+                  exist.
                 items:
                   maxLength: 63
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -91,37 +89,34 @@ spec:
                 x-kubernetes-list-type: set
               capacity:
                 description: |-
-                  Makes the lock a semaphore: how many permits Shared holds may use together. A
-                  request without a mode is then Shared, and takes one permit. Without a
-                  capacity such a request is Exclusive, and up to 256 Shared holds can share
-                  the lock. If you lower the capacity, the holders keep their permits, and
-                  nobody new is granted any until they fit.
+                  The total number of permits, which makes the lock a semaphore. With a capacity, requests
+                  default to Shared with one permit. Without one, they default to Exclusive. A lock has at
+                  most 256 holders in either case. Lowering the capacity affects only later grants.
                 format: int32
                 maximum: 1000000
                 minimum: 1
                 type: integer
               hub:
                 description: |-
-                  Makes this one lock with the lock of the same namespace and name in another
-                  cluster, the hub: Jobs, and LockClaims without a lease, get it here when it is
-                  their turn there. Set, change or remove this while the lock is free.
+                  Delegates grants to the lock with the same namespace and name in a hub cluster. Jobs, and
+                  LockClaims without a lease, acquire the local lock when the hub grants it. Set, change or
+                  remove this field while the lock is free.
                 properties:
                   lostAfterSeconds:
                     description: |-
-                      How many seconds this cluster may be cut off from the hub before it stops its
-                      Jobs, 300 to 86400. They count from when it last asked the hub, which may be a
-                      third of that time earlier. When the Jobs had time to stop, the hub gives the lock
-                      to others. A LockClaim keeps the lock, because nobody can stop its work.
-                      By default Jobs run on, and the lock stays with this cluster until it is back, or
-                      until an administrator deletes its LockClaims at the hub.
+                      How long this cluster can be partitioned from the hub before it stops its Jobs, in seconds,
+                      from 300 to 86400. The time is measured from the last renewal, which can precede the
+                      partition by a third of this value. The hub reassigns the lock after the Jobs have had time
+                      to terminate. A LockClaim keeps its hold, because DistLock cannot stop its work. By default,
+                      Jobs keep running and the cluster keeps the lock until it reconnects or an administrator
+                      deletes its LockClaims at the hub.
                     format: int32
                     maximum: 86400
                     minimum: 300
                     type: integer
                   name:
-                    description: |-
-                      The name of its kubeconfig in the Secret distlock-hubs of the controller's
-                      namespace.
+                    description: The key of the hub's kubeconfig in the Secret distlock-hubs,
+                      in the controller's namespace.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -132,76 +127,80 @@ spec:
               leaseDurationSeconds:
                 default: 15
                 description: |-
-                  How many seconds a leased hold lasts if it is not renewed, 3 to 3600. A
-                  holder may ask for another lease. The hold of a Job, or of a LockClaim
-                  without a lease, has none: it lasts as long as the Job or the claim.
+                  The default lease duration in seconds, from 3 to 3600. A leased hold expires unless it is
+                  renewed within this time. Jobs, and LockClaims without a lease, hold the lock without
+                  renewing it.
                 format: int32
                 maximum: 3600
                 minimum: 3
                 type: integer
               lockDelaySeconds:
                 description: |-
-                  How many seconds the lock stays closed after a lease has expired, 0 to 3600.
-                  This gives whatever the lost holder started time to end. A release does not
-                  close the lock.
+                  The cooldown after a lease expires, in seconds, from 0 to 3600. It gives the former holder's
+                  in-flight operations time to finish. It does not apply after a release.
                 format: int32
                 maximum: 3600
                 minimum: 0
                 type: integer
+              maxHoldPolicy:
+                description: |-
+                  What happens to a Job that is revoked for exceeding maxHoldSeconds. With Requeue (the
+                  default), it rejoins the queue and restarts. With Fail, it fails.
+                enum:
+                - Requeue
+                - Fail
+                type: string
               maxHoldSeconds:
                 description: |-
-                  Revokes a hold after so many seconds, 1 to 2592000 (30 days). The controller
-                  counts from when it first saw the hold. Without this, a hold may last for
-                  ever.
+                  The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from when the
+                  controller first observes the hold. A longer hold is revoked. Unlimited by default.
                 format: int32
                 maximum: 2592000
                 minimum: 1
                 type: integer
               minFencingToken:
                 description: |-
-                  No fencing token is smaller. The controller sets this for a lock that it makes
-                  for a key, if the tokens of the lock with perKey were raised.
+                  The lower bound for fencing tokens. The controller sets it on a per-key lock whose parent's
+                  token was raised.
                 format: int64
                 maximum: 9223372036854775000
                 minimum: 1
                 type: integer
               minHoldSeconds:
                 description: |-
-                  If a hold ends within so many seconds after its grant, 0 to 3600, the lock
-                  stays closed for the rest of that time. Use this for runs that are shorter
-                  than the difference between the clocks of those who start them.
+                  The minimum hold time in seconds, from 0 to 86400 (one day). If a hold ends sooner, the lock
+                  is in cooldown for the remaining time. Use it to limit how often work runs, or to absorb
+                  clock skew between schedulers.
                 format: int32
-                maximum: 3600
+                maximum: 86400
                 minimum: 0
                 type: integer
               perKey:
                 description: |-
-                  Makes a lock for each key: whoever asks for the lock orders.4711 gets it, if
-                  there is a lock orders with perKey. The controller makes it on first use, with
-                  the settings of orders, and removes it when it has not been used for a while.
-                  Later changes to allowedNamespaces and hub also apply to existing keys.
+                  Enables per-key locks. If the lock orders has perKey, the controller creates orders.4711
+                  with the same settings on first use, and deletes it when it is idle. Later changes to
+                  allowedNamespaces and hub also apply to existing keys.
                 type: boolean
               remember:
                 description: |-
-                  How much finished work the lock remembers, 1 to 100, so that it is done only
-                  once: see the annotation distlock.dev/once. The oldest is forgotten first. Named
-                  work and CronJob ticks each have this limit, so neither evicts the other. Set
-                  this while nobody of an earlier version of DistLock uses the lock: they can't
-                  hold it any more.
+                  The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
+                  oldest record is evicted first, and the limit applies separately to named work and CronJob
+                  ticks. Set or remove it while the lock is free. Clients that predate this field cannot
+                  acquire the lock.
                 format: int32
                 maximum: 100
                 minimum: 1
                 type: integer
               slots:
                 description: |-
-                  Names of what the lock guards, if there are several alike, such as test
-                  devices: 1 to 256. Their number is the capacity. Each Shared hold gets as many
-                  of them as it has permits, and an Exclusive one gets all. If you remove a
-                  name, its holder keeps it. Set this while the lock is free and nobody of an
-                  earlier version of DistLock uses it.
+                  The names of 1 to 256 interchangeable resources, such as test devices. The number of slots
+                  is the capacity. A Shared hold is assigned one slot per permit, and an Exclusive hold all
+                  slots. A name has up to 63 letters, digits and the characters -._:@+/. A removed slot stays
+                  with its current holder. Set or remove the field while the lock is free. Clients that
+                  predate it cannot acquire the lock.
                 items:
                   maxLength: 63
-                  pattern: ^[A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?$
+                  pattern: ^[A-Za-z0-9/]([-A-Za-z0-9._:@+/]*[A-Za-z0-9])?$
                   type: string
                 maxItems: 256
                 minItems: 1
@@ -209,31 +208,30 @@ spec:
                 x-kubernetes-list-type: set
             type: object
             x-kubernetes-validations:
-            - message: 'spec.capacity does not go with spec.slots: their number is
-                the capacity; leave it out'
+            - message: 'spec.capacity cannot be combined with spec.slots, whose length
+                is the capacity: remove spec.capacity'
               rule: '!has(self.slots) || !has(self.capacity)'
-            - message: 'spec.slots and spec.remember do not go with spec.hub: set
-                them at the hub, and leave them out here'
+            - message: 'spec.slots and spec.remember cannot be combined with spec.hub:
+                set them on the hub''s lock instead'
               rule: '!has(self.hub) || !has(self.slots) && !has(self.remember)'
           status:
             description: |-
-              Who holds the lock and who waits. The holders and the controller write it,
-              always guarded by resourceVersion. Do not write it by hand.
+              The holders and waiters. Clients and the controller update it with optimistic concurrency.
+              Do not edit it manually.
             properties:
               closedSeconds:
                 description: |-
-                  How many seconds the lock stays closed. Each observer counts from when it
-                  first saw this value together with this fencingToken. After that, anybody may
-                  clear it. Written by whoever ends a hold early (spec.minHoldSeconds) or
-                  expires one (spec.lockDelaySeconds).
+                  The length of the current cooldown in seconds, caused by spec.minHoldSeconds or
+                  spec.lockDelaySeconds. Each observer measures it from when it first saw this value with this
+                  fencingToken, and can then clear it.
                 format: int32
-                maximum: 3600
+                maximum: 86400
                 minimum: 0
                 type: integer
               done:
                 description: |-
-                  The work that has succeeded, the latest last, if spec.remember says so. With
-                  spec.hub, the work that this cluster has done: the hub remembers that of all.
+                  The run-once records, oldest first, limited by spec.remember. With spec.hub, it lists only
+                  this cluster's work, and the hub has the complete list.
                 items:
                   maxLength: 128
                   type: string
@@ -242,49 +240,44 @@ spec:
                 x-kubernetes-list-type: atomic
               fencingToken:
                 description: |-
-                  The last fencing token. Each grant raises it. It never decreases, not even
-                  when the lock is deleted and created again. One token is left out when the
-                  lock closes.
+                  The most recent fencing token. It increases with each grant and when a cooldown starts. A
+                  recreated lock continues with greater tokens, unless the token was raised.
                 format: int64
                 maximum: 9223372036854775000
                 minimum: 0
                 type: integer
               holders:
                 description: |-
-                  The holds: one Exclusive, or up to 256 Shared ones. Whoever grants the lock
-                  adds a hold. The holder renews and removes it. The controller removes it when
-                  its lease has expired or its object is gone.
+                  The current holds: one Exclusive hold or up to 256 Shared holds. A hold is removed by its
+                  holder on release, or by the controller when its lease expires or its object finishes or is
+                  deleted.
                 items:
                   description: |-
-                    Hold is an owner's entry in a lock. If it has a leaseDurationSeconds, it is
-                    leased, and ends unless it is renewed. Otherwise it is bound, and ends with the
-                    object in ref.
+                    Hold records one acquisition of a lock. A leased hold has leaseDurationSeconds and expires
+                    unless it is renewed. A bound hold has no lease and ends with the object in ref.
                   properties:
                     acquireTime:
-                      description: |-
-                        When the hold was granted, by the clock of whoever granted it. For
-                        information only.
+                      description: The time of the grant, on the granting process's
+                        clock. Informational.
                       format: date-time
                       type: string
                     expiryTime:
                       description: |-
-                        renewTime plus the lease; absent on a bound hold. For information only: a
-                        hold expires when an observer has seen no change of it for the lease and a
-                        margin.
+                        renewTime plus the lease duration; unset for a bound hold. Informational: a hold expires
+                        when an observer has seen no renewal for the lease duration plus a margin.
                       format: date-time
                       type: string
                     fencingToken:
                       description: |-
-                        The fencing token. The holder sends it with each write, so that the resource
-                        can refuse a lower one than it has seen. It is greater than every token that
-                        was granted before under this lock's name.
+                        The fencing token, which is greater than that of every earlier grant. The holder sends it
+                        with each write so that the protected resource can reject stale writes.
                       format: int64
                       maximum: 9223372036854775000
                       minimum: 1
                       type: integer
                     leaseDurationSeconds:
-                      description: The lease in seconds, 3 to 3600; absent on a bound
-                        hold.
+                      description: The lease duration in seconds, from 3 to 3600;
+                        unset for a bound hold.
                       format: int32
                       maximum: 3600
                       minimum: 3
@@ -303,17 +296,16 @@ spec:
                       minLength: 1
                       type: string
                     permits:
-                      description: |-
-                        How many permits of spec.capacity a Shared hold takes; 1 for an Exclusive
-                        one.
+                      description: The number of permits held. Always 1 for an Exclusive
+                        hold.
                       format: int32
                       maximum: 1000000
                       minimum: 1
                       type: integer
                     ref:
                       description: |-
-                        The Job, LockClaim or Pod behind the hold. It is in the lock's namespace, or in
-                        NAMESPACE if its apiVersion is distlock.dev/namespace/NAMESPACE.
+                        The Job, LockClaim or Pod that holds the lock. It is in the lock's namespace, or in
+                        NAMESPACE if apiVersion is distlock.dev/namespace/NAMESPACE.
                       properties:
                         apiVersion:
                           description: API version of the object, such as batch/v1.
@@ -341,14 +333,14 @@ spec:
                       type: object
                     renewTime:
                       description: |-
-                        When the hold was last renewed, or granted, by the clock of the holder. Each
-                        renewal makes it later. Observers only check whether it has changed.
+                        The time of the last renewal or the grant. It increases with each renewal. Observers check
+                        only whether it has changed.
                       format: date-time
                       type: string
                     revokeTime:
                       description: |-
-                        When the holder was asked to stop. After that, the hold cannot be renewed.
-                        Written by the controller (spec.maxHoldSeconds) or by an administrator.
+                        The time at which the controller or an administrator revoked the hold. A revoked hold cannot
+                        be renewed.
                       format: date-time
                       type: string
                   required:
@@ -361,10 +353,11 @@ spec:
                   type: object
                   x-kubernetes-map-type: atomic
                   x-kubernetes-validations:
-                  - message: a hold keeps its mode and permits
+                  - message: the mode and permits of a hold are immutable
                     rule: self.fencingToken != oldSelf.fencingToken || (self.mode
                       == oldSelf.mode && self.permits == oldSelf.permits)
-                  - message: a hold with a revokeTime keeps it and cannot be renewed
+                  - message: a revoked hold cannot be renewed, and its revokeTime
+                      cannot be removed
                     rule: self.fencingToken != oldSelf.fencingToken || !has(oldSelf.revokeTime)
                       || (has(self.revokeTime) && self.renewTime == oldSelf.renewTime)
                 maxItems: 256
@@ -374,38 +367,36 @@ spec:
                 x-kubernetes-list-type: map
               lastClient:
                 description: |-
-                  The client of the last waiter that was granted the lock, or empty. It is a
-                  selectable field, so one watch is enough for all waiters of a program.
+                  The client of the most recently granted waiter, if any. A client watches this selectable
+                  field to be notified for all its waiters.
                 maxLength: 63
                 type: string
               lastGranted:
                 description: |-
-                  The owner of the last hold that was granted. It is a selectable field, so a
-                  waiter can watch for its own name. It only wakes the waiter. Who holds the
-                  lock is in holders.
+                  The owner of the most recently granted hold. Waiters watch this selectable field for
+                  notification only; holders is authoritative.
                 maxLength: 320
                 type: string
               lastSlot:
-                description: |-
-                  The slot that was granted last. The search for a free one begins behind it, so
-                  that each rests for as long as possible.
+                description: The most recently assigned slot. Slots are assigned round-robin,
+                  starting after it.
                 maxLength: 63
                 type: string
               queue:
                 description: |-
-                  The first waiters, at most 16, with the next one first. The controller orders
-                  and refills the queue. Whoever releases the lock grants it to the first.
+                  The first 16 waiters, in grant order. The controller maintains the queue, and a releasing
+                  holder grants the lock to its head.
                 items:
-                  description: Waiter is a request in a lock's queue. It has what
-                    its Hold will have.
+                  description: Waiter is a queued request. Its fields are copied to
+                    the Hold when the lock is granted.
                   properties:
                     client:
-                      description: The client of the LockClaim that waits (see LockClaimSpec.Client).
+                      description: The spec.client of the waiting LockClaim.
                       maxLength: 63
                       type: string
                     leaseDurationSeconds:
-                      description: The lease in seconds, 3 to 3600; absent when the
-                        hold will be bound.
+                      description: The lease duration in seconds, from 3 to 3600;
+                        unset for a bound hold.
                       format: int32
                       maximum: 3600
                       minimum: 3
@@ -423,16 +414,16 @@ spec:
                       minLength: 1
                       type: string
                     permits:
-                      description: How many permits a Shared request wants; 1 for
-                        an Exclusive one.
+                      description: The number of permits requested. Always 1 for an
+                        Exclusive request.
                       format: int32
                       maximum: 1000000
                       minimum: 1
                       type: integer
                     ref:
                       description: |-
-                        The Job or LockClaim that waits. It is in the lock's namespace, or in NAMESPACE
-                        if its apiVersion is distlock.dev/namespace/NAMESPACE.
+                        The waiting Job or LockClaim. It is in the lock's namespace, or in NAMESPACE if apiVersion
+                        is distlock.dev/namespace/NAMESPACE.
                       properties:
                         apiVersion:
                           description: API version of the object, such as batch/v1.
@@ -473,16 +464,16 @@ spec:
                 type: boolean
               rules:
                 description: |-
-                  Which rules the last writer knows. An earlier version of DistLock leaves this
-                  out, and would lose what it doesn't know. So its writes are refused on a lock
-                  with spec.remember, slots or minFencingToken.
+                  The protocol revision of the last writer. Older clients omit it and would drop fields that
+                  they do not know, so their writes are rejected on locks with spec.remember, slots,
+                  minFencingToken or hub.
                 format: int32
                 minimum: 2
                 type: integer
               slots:
-                description: Who has which of spec.slots.
+                description: The assignment of spec.slots to holders.
                 items:
-                  description: HeldSlot is a slot that a hold has.
+                  description: HeldSlot assigns a slot to a hold.
                   properties:
                     name:
                       description: The name in spec.slots.
@@ -505,8 +496,8 @@ spec:
                 x-kubernetes-list-type: map
               waiting:
                 description: |-
-                  How many wait, including those for which queue has no room. Written by the
-                  controller; may be some seconds old.
+                  The total number of waiters, including those beyond the stored queue. It can lag by a few
+                  seconds.
                 format: int32
                 minimum: 0
                 type: integer
@@ -518,8 +509,8 @@ spec:
           rule: '(has(self.status) && has(self.status.fencingToken) ? self.status.fencingToken
             : 0) >= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken
             : 0)'
-        - message: 'status.holders: a new hold must carry status.fencingToken, raised
-            in the same write'
+        - message: 'status.holders: a new hold must carry status.fencingToken, which
+            must increase in the same write'
           rule: '!has(self.status) || !has(self.status.holders) || (self.status.holders.all(h,
             h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken)
             ? oldSelf.status.fencingToken : 0) || h.fencingToken == (has(self.status.fencingToken)
@@ -530,19 +521,19 @@ spec:
             [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken
             > (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken
             : 0))))'
-        - message: 'status.holders: an Exclusive hold must be alone'
+        - message: 'status.holders: an Exclusive hold must be the only hold'
           rule: '!has(self.status) || !has(self.status.holders) || self.status.holders.size()
             <= 1 || self.status.holders.all(h, h.mode == ''Shared'')'
-        - message: 'status.holders: the permits of the Shared holds must add up to
-            at most spec.capacity when one is granted'
+        - message: 'status.holders: a grant must not raise the total permits above
+            spec.capacity'
           rule: '!has(self.status) || !has(self.status.holders) || !has(self.spec)
             || !has(self.spec.capacity) || self.status.holders.all(h, h.mode == ''Exclusive''
             || h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken)
             ? oldSelf.status.fencingToken : 0)) || self.status.holders.map(h, h.permits).sum()
             <= self.spec.capacity'
-        - message: 'spec.remember and spec.slots: set or remove them while the lock
-            is free; if they did not change, what writes this is too old for them:
-            update it'
+        - message: 'spec.remember and spec.slots can be set or removed only while
+            the lock is free; if they are unchanged, this client is too old for the
+            lock: upgrade it'
           rule: '((has(self.spec) && (has(self.spec.remember) || has(self.spec.slots)
             || has(self.spec.minFencingToken) || has(self.spec.hub))) ? (has(self.status)
             && has(self.status.rules)) || (!(has(self.status) && has(self.status.holders)
@@ -553,12 +544,13 @@ spec:
             && ((has(self.spec) && has(self.spec.slots)) == (has(oldSelf.spec) &&
             has(oldSelf.spec.slots)) || !(has(oldSelf.status) && has(oldSelf.status.holders)
             && oldSelf.status.holders.size() > 0))'
-        - message: 'spec.hub: set, change or remove it while the lock is free'
+        - message: spec.hub can be set, changed or removed only while the lock is
+            free
           rule: '(has(self.spec) && has(self.spec.hub) ? [self.spec.hub] : []) ==
             (has(oldSelf.spec) && has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : [])
             || !has(oldSelf.status) || !has(oldSelf.status.holders) || oldSelf.status.holders.size()
             == 0'
-        - message: 'status.slots: each Shared hold must have as many as it has permits'
+        - message: 'status.slots: each Shared hold must have one slot per permit'
           rule: '!has(self.spec) || !has(self.spec.slots) || !has(self.status) ||
             !has(self.status.holders) || self.status.holders.exists(h, h.mode == ''Exclusive'')
             || self.status.holders.map(h, h.permits).sum() == (has(self.status.slots)
@@ -610,9 +602,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          LockClaim is a place in a lock's queue, and then the hold itself. Create it, wait
-          for its Granted condition (kubectl wait --for=condition=Granted), work, and
-          delete it. Deleting it gives up the place or the hold.
+          LockClaim is a request for a lock. Create it, wait for its Granted condition (kubectl wait
+          --for=condition=Granted), do the work, and delete it. Deleting a claim cancels the request or
+          releases the lock.
         properties:
           apiVersion:
             description: |-
@@ -632,88 +624,85 @@ spec:
           metadata:
             type: object
           spec:
-            description: What the claim asks for; immutable.
+            description: The request. Immutable.
             properties:
               aheadSeconds:
                 description: |-
-                  How many seconds earlier than it was created the claim is served, for urgent
-                  work: at most 3600.
+                  The priority: the claim is queued as if it had been created this many seconds earlier, up to
+                  3600.
                 format: int32
                 maximum: 3600
                 minimum: 0
                 type: integer
               client:
                 description: |-
-                  A name that a program chooses for itself, at most 63 characters. When the
-                  claim is granted the lock, the DistLock's status.lastClient has this name. So
-                  the program needs only one watch, however many claims it has.
+                  A client identifier of up to 63 characters. It is copied to the lock's status.lastClient on
+                  a grant, so that a client needs only one watch for all its claims.
                 maxLength: 63
                 type: string
               ifHeld:
                 description: |-
-                  Wait, the default, or Skip. With Skip, a claim that is not granted the lock at
-                  once does not wait: its Granted condition gets the reason LockHeld.
+                  Wait (the default) or Skip. With Skip, a claim that cannot be granted immediately leaves the
+                  queue with the reason LockHeld.
                 enum:
                 - Wait
                 - Skip
                 type: string
               leaseDurationSeconds:
                 description: |-
-                  The lease in seconds, 3 to 3600, if the holder renews its hold on the
-                  DistLock itself, as the Go client does. Without it, the hold needs no
-                  renewal: it is bound to the claim, and ends when the claim is deleted.
+                  The lease duration in seconds, from 3 to 3600, for a client that renews its hold on the
+                  DistLock, as the Go client does. If unset, the hold needs no renewal and ends when the claim
+                  is deleted.
                 format: int32
                 maximum: 3600
                 minimum: 3
                 type: integer
               lockName:
                 description: |-
-                  The name of the DistLock, in the claim's namespace, or NAMESPACE/NAME if a lock
-                  of another one allows that. If the claim wants several locks, up to 8, separate
-                  their names by commas. It gets all of them or none.
+                  The name of a DistLock in the claim's namespace, or NAMESPACE/NAME for a lock that allows
+                  this namespace. A comma-separated list of up to 8 names acquires all the locks or none.
                 maxLength: 253
                 minLength: 1
                 pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*){0,7}$
                 type: string
               mode:
                 description: |-
-                  Exclusive or Shared. The default is Shared on a lock with a capacity, and
-                  Exclusive on one without.
+                  Exclusive or Shared. Defaults to Shared if the lock has a capacity or slots, and to
+                  Exclusive otherwise.
                 enum:
                 - Exclusive
                 - Shared
                 type: string
               once:
                 description: |-
-                  Work that must succeed only once, such as a migration, if the lock remembers any (see
-                  DistLockSpec.Remember). If it has succeeded before, the Granted condition gets the
-                  reason AlreadyDone. When it succeeds, set the claim's annotation distlock.dev/done to
-                  "true", wait until the condition says Lost, and delete the claim.
+                  The name of run-once work, such as a migration. Requires spec.remember on the lock. If the
+                  work is already recorded, the Granted condition has the reason AlreadyDone. To record it,
+                  set the annotation distlock.dev/done to "true", wait for the reason Lost, and delete the
+                  claim.
                 maxLength: 128
-                pattern: ^[A-Za-z0-9]([-A-Za-z0-9._]{0,98}[A-Za-z0-9])?(@[0-9]{1,20})?$
+                pattern: ^[A-Za-z0-9]([-A-Za-z0-9._+]{0,98}[A-Za-z0-9])?(@[0-9]{1,20})?$
                 type: string
               permits:
                 description: |-
-                  How many permits of the lock's capacity a Shared claim takes; by default one.
-                  More than the capacity are never granted.
+                  The number of permits for a Shared claim. Defaults to 1. A claim that exceeds the capacity
+                  is not granted.
                 format: int32
                 maximum: 1000000
                 minimum: 1
                 type: integer
               renewSeconds:
                 description: |-
-                  How many seconds the claim lasts, 60 to 2592000 (30 days), unless its annotation
-                  distlock.dev/renewed gets another value in that time. Then the controller deletes
-                  it, and its hold ends. By default it lasts until somebody deletes it.
+                  The claim's time to live in seconds, from 60 to 2592000 (30 days). Changing the annotation
+                  distlock.dev/renewed restarts it. The controller deletes an expired claim, which releases
+                  the lock. By default, a claim does not expire.
                 format: int32
                 maximum: 2592000
                 minimum: 60
                 type: integer
               waitTimeoutSeconds:
                 description: |-
-                  How many seconds the claim waits at most, up to 2592000 (30 days). Then its
-                  Granted condition gets the reason WaitTimeout. By default it waits as long as
-                  it takes.
+                  The maximum wait in seconds, up to 2592000 (30 days), after which the claim leaves the queue
+                  with the reason WaitTimeout. Unlimited by default.
                 format: int32
                 maximum: 2592000
                 minimum: 1
@@ -724,36 +713,35 @@ spec:
             x-kubernetes-validations:
             - message: 'spec is immutable: delete the LockClaim and create another'
               rule: self == oldSelf
-            - message: 'spec.permits goes with mode Shared: leave it out, or set spec.mode
+            - message: 'spec.permits requires mode Shared: remove it, or set spec.mode
                 to Shared'
               rule: '!has(self.mode) || self.mode == ''Shared'' || !has(self.permits)
                 || self.permits == 1'
-            - message: 'spec.permits goes with one lock, and spec.lockName names several:
-                leave one of them out'
+            - message: 'spec.permits is not supported with multiple locks: remove
+                it, or name one lock in spec.lockName'
               rule: '!has(self.permits) || !self.lockName.contains('','')'
-            - message: 'spec.lockName: a lock of another namespace is for a claim
-                with one lock and without a lease'
+            - message: 'spec.lockName: a lock in another namespace cannot be combined
+                with other locks or spec.leaseDurationSeconds'
               rule: '!self.lockName.contains(''/'') || (!self.lockName.contains('','')
                 && !has(self.leaseDurationSeconds))'
             - message: spec.lockName must name each lock once
               rule: self.lockName.split(',').all(l, self.lockName.split(',').exists_one(m,
                 m == l))
-            - message: 'spec.ifHeld and spec.waitTimeoutSeconds go with a claim without
-                a lease: who renews a hold deletes the claim to give up'
+            - message: 'spec.ifHeld and spec.waitTimeoutSeconds cannot be combined
+                with spec.leaseDurationSeconds: delete a leased claim to stop waiting'
               rule: '!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))'
-            - message: 'spec.waitTimeoutSeconds goes with waiting, and spec.ifHeld
-                is Skip: leave one of them out'
+            - message: 'spec.waitTimeoutSeconds cannot be combined with spec.ifHeld
+                Skip: remove one of them'
               rule: '!has(self.waitTimeoutSeconds) || !has(self.ifHeld) || self.ifHeld
                 != ''Skip'''
-            - message: spec.once and spec.renewSeconds go with a claim on one lock,
-                without a lease
+            - message: spec.once and spec.renewSeconds cannot be combined with multiple
+                locks or spec.leaseDurationSeconds
               rule: '!has(self.leaseDurationSeconds) && !self.lockName.contains('','')
                 || (!has(self.once) && !has(self.renewSeconds))'
           status:
             description: |-
-              Whether the claim is granted. The controller writes this for a claim without a
-              lease, for one on several locks, and for one that it can't delete. The holder of
-              any other claim watches the lock itself.
+              Whether the claim is granted. The controller sets it for claims without a lease, multi-lock
+              claims, and claims that it cannot delete. Other clients watch the lock instead.
             properties:
               conditions:
                 description: |-
@@ -836,9 +824,8 @@ spec:
                 minimum: 0
                 type: integer
               slot:
-                description: |-
-                  The names of the claim's slots, separated by commas, if the lock has slots (see
-                  DistLockSpec.Slots).
+                description: The comma-separated names of the assigned slots, if the
+                  lock has spec.slots.
                 maxLength: 16384
                 type: string
             type: object
@@ -870,11 +857,11 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: From when on the turns are recorded.
+    - description: The start of the recorded period.
       jsonPath: .recordedSince
       name: Since
       type: date
-    - description: When it was last written.
+    - description: The end of the recorded period.
       jsonPath: .recordedUntil
       name: Until
       type: date
@@ -882,9 +869,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          LockHistory has the past turns of the DistLock of the same name, for people who ask why
-          something started late: see kubectl distlock timeline. The controller writes it from time to
-          time, and it is deleted with its lock. Nothing is decided from it, so it may be deleted.
+          LockHistory records past holds of the DistLock with the same name, for kubectl distlock
+          timeline. The controller writes it periodically, and it is deleted with its lock. No lock
+          decision depends on it, so it is safe to delete.
         properties:
           apiVersion:
             description: |-
@@ -895,8 +882,8 @@ spec:
             type: string
           fencingToken:
             description: |-
-              The last fencing token of the lock at that time. If the lock has another one now, there were
-              turns since.
+              The fencing token of the lock at recordedUntil. A different current token indicates holds
+              that are not recorded yet.
             format: int64
             type: integer
           kind:
@@ -908,47 +895,46 @@ spec:
               More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
             type: string
           lockVersion:
-            description: The resourceVersion of the lock at that time.
+            description: The resourceVersion of the lock at recordedUntil.
             format: int64
             type: integer
           metadata:
             type: object
           recordedSince:
-            description: From when on the turns are in here.
+            description: The start of the recorded period.
             format: date-time
             type: string
           recordedUntil:
-            description: Until when they are.
+            description: The end of the recorded period.
             format: date-time
             type: string
           turns:
             description: |-
-              The turns, in the order in which they began. If there are too many, some are summed up, the
-              shortest and oldest first.
+              The holds, ordered by start time. When the list is full, the shortest and oldest entries are
+              aggregated first.
             items:
               description: |-
-                PastTurn is a hold that ended or, when this was written, had only begun. It can also be several
-                that are summed up, or a time that nobody recorded. Its times are by the clock of the controller,
-                from when it saw them.
+                PastTurn is a recorded hold, an aggregate of several holds, or a gap in the record. Its times
+                are those at which the controller observed each change.
               properties:
                 fencingToken:
                   description: The fencing token.
                   format: int64
                   type: integer
                 heldSince:
-                  description: When it got the lock.
+                  description: The time of the grant.
                   format: date-time
                   type: string
                 holder:
-                  description: Who held the lock, such as Job/nightly; of several,
-                    who held it for longest.
+                  description: The holder, such as Job/nightly. For an aggregate,
+                    the holder of the longest hold.
                   maxLength: 128
                   type: string
                 longest:
-                  description: How long the longest of them lasted.
+                  description: The duration of the longest hold in an aggregate.
                   type: string
                 mode:
-                  description: The mode of the hold; left out if it is Exclusive.
+                  description: The mode of the hold; omitted for Exclusive.
                   enum:
                   - Exclusive
                   - Shared
@@ -959,16 +945,16 @@ spec:
                   maxLength: 63
                   type: string
                 turns:
-                  description: How many turns are summed up.
+                  description: The number of holds in an aggregate.
                   format: int64
                   type: integer
                 until:
-                  description: When it ended. If that is unknown, it had ended by
-                    then.
+                  description: The time at which the hold ended, or an upper bound
+                    if the end was not observed.
                   format: date-time
                   type: string
                 waitingSince:
-                  description: When it came, if it had to wait.
+                  description: The time at which the request was queued, if it waited.
                   format: date-time
                   type: string
               required:

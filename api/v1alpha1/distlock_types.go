@@ -5,23 +5,22 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Mode says whether a lock is held alone or together with others.
+// Mode determines whether a hold excludes all other holds.
 //
 // +kubebuilder:validation:Enum=Exclusive;Shared
 type Mode string
 
 const (
-	// Exclusive means that the hold is the only one.
+	// Exclusive excludes every other hold.
 	Exclusive Mode = "Exclusive"
-	// Shared means that there may be other Shared holds at the same time: readers,
-	// or the permits of a semaphore.
+	// Shared allows other Shared holds: the readers of a read-write lock, or the holders of a
+	// semaphore.
 	Shared Mode = "Shared"
 )
 
-// DistLock is a lock that Jobs, LockClaims and programs take in turns: those of its
-// namespace, and of others that it allows. For a plain lock, create it with an empty
-// spec. Who holds it, until when and with which fencing token is in its status, so
-// applying the manifest again never changes who holds it.
+// DistLock is a distributed lock for Jobs, LockClaims and applications. An empty spec defines a
+// mutex. Holders, waiters and the fencing token are stored in the status, so reapplying the
+// manifest does not affect them.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -30,146 +29,155 @@ const (
 // +kubebuilder:selectablefield:JSONPath=`.status.lastClient`
 // +kubebuilder:printcolumn:name="Holder",type=string,JSONPath=`.status.holders[*].owner`,description="Owners of the holds."
 // +kubebuilder:printcolumn:name="Token",type=integer,JSONPath=`.status.fencingToken`,description="The last fencing token."
-// +kubebuilder:printcolumn:name="Expiry",type=string,JSONPath=`.status.holders[*].expiryTime`,description="When the leases end unless they are renewed; empty for a hold without a lease."
-// +kubebuilder:printcolumn:name="Waiting",type=integer,JSONPath=`.status.waiting`,description="How many wait; may be some seconds old."
+// +kubebuilder:printcolumn:name="Expiry",type=string,JSONPath=`.status.holders[*].expiryTime`,description="Lease expiry times; empty for holds without a lease."
+// +kubebuilder:printcolumn:name="Waiting",type=integer,JSONPath=`.status.waiting`,description="The number of waiters; can lag by a few seconds."
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:validation:XValidation:rule="(has(self.status) && has(self.status.fencingToken) ? self.status.fencingToken : 0) >= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0)",message="status.fencingToken must not decrease: write back the status as it was read"
-// +kubebuilder:validation:XValidation:rule="!has(self.status) || !has(self.status.holders) || (self.status.holders.all(h, h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0) || h.fencingToken == (has(self.status.fencingToken) ? self.status.fencingToken : 0)) && (has(oldSelf.status) && has(oldSelf.status.holders) ? sets.contains(oldSelf.status.holders.map(o, [string(o.fencingToken), o.owner]), self.status.holders.map(h, h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0), [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken > (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0))))",message="status.holders: a new hold must carry status.fencingToken, raised in the same write"
-// +kubebuilder:validation:XValidation:rule="!has(self.status) || !has(self.status.holders) || self.status.holders.size() <= 1 || self.status.holders.all(h, h.mode == 'Shared')",message="status.holders: an Exclusive hold must be alone"
-// +kubebuilder:validation:XValidation:rule="!has(self.status) || !has(self.status.holders) || !has(self.spec) || !has(self.spec.capacity) || self.status.holders.all(h, h.mode == 'Exclusive' || h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0)) || self.status.holders.map(h, h.permits).sum() <= self.spec.capacity",message="status.holders: the permits of the Shared holds must add up to at most spec.capacity when one is granted"
-// +kubebuilder:validation:XValidation:rule="((has(self.spec) && (has(self.spec.remember) || has(self.spec.slots) || has(self.spec.minFencingToken) || has(self.spec.hub))) ? (has(self.status) && has(self.status.rules)) || (!(has(self.status) && has(self.status.holders) && self.status.holders.size() > 0) && !(has(oldSelf.status) && has(oldSelf.status.rules))) : !((has(oldSelf.spec) && (has(oldSelf.spec.remember) || has(oldSelf.spec.slots) || has(oldSelf.spec.minFencingToken) || has(oldSelf.spec.hub))) && (has(oldSelf.status) && has(oldSelf.status.holders) && oldSelf.status.holders.size() > 0))) && ((has(self.spec) && has(self.spec.slots)) == (has(oldSelf.spec) && has(oldSelf.spec.slots)) || !(has(oldSelf.status) && has(oldSelf.status.holders) && oldSelf.status.holders.size() > 0))",message="spec.remember and spec.slots: set or remove them while the lock is free; if they did not change, what writes this is too old for them: update it"
-// +kubebuilder:validation:XValidation:rule="(has(self.spec) && has(self.spec.hub) ? [self.spec.hub] : []) == (has(oldSelf.spec) && has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : []) || !has(oldSelf.status) || !has(oldSelf.status.holders) || oldSelf.status.holders.size() == 0",message="spec.hub: set, change or remove it while the lock is free"
-// +kubebuilder:validation:XValidation:rule="!has(self.spec) || !has(self.spec.slots) || !has(self.status) || !has(self.status.holders) || self.status.holders.exists(h, h.mode == 'Exclusive') || self.status.holders.map(h, h.permits).sum() == (has(self.status.slots) ? self.status.slots.size() : 0)",message="status.slots: each Shared hold must have as many as it has permits"
+// +kubebuilder:validation:XValidation:rule="!has(self.status) || !has(self.status.holders) || (self.status.holders.all(h, h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0) || h.fencingToken == (has(self.status.fencingToken) ? self.status.fencingToken : 0)) && (has(oldSelf.status) && has(oldSelf.status.holders) ? sets.contains(oldSelf.status.holders.map(o, [string(o.fencingToken), o.owner]), self.status.holders.map(h, h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0), [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken > (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0))))",message="status.holders: a new hold must carry status.fencingToken, which must increase in the same write"
+// +kubebuilder:validation:XValidation:rule="!has(self.status) || !has(self.status.holders) || self.status.holders.size() <= 1 || self.status.holders.all(h, h.mode == 'Shared')",message="status.holders: an Exclusive hold must be the only hold"
+// +kubebuilder:validation:XValidation:rule="!has(self.status) || !has(self.status.holders) || !has(self.spec) || !has(self.spec.capacity) || self.status.holders.all(h, h.mode == 'Exclusive' || h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0)) || self.status.holders.map(h, h.permits).sum() <= self.spec.capacity",message="status.holders: a grant must not raise the total permits above spec.capacity"
+// +kubebuilder:validation:XValidation:rule="((has(self.spec) && (has(self.spec.remember) || has(self.spec.slots) || has(self.spec.minFencingToken) || has(self.spec.hub))) ? (has(self.status) && has(self.status.rules)) || (!(has(self.status) && has(self.status.holders) && self.status.holders.size() > 0) && !(has(oldSelf.status) && has(oldSelf.status.rules))) : !((has(oldSelf.spec) && (has(oldSelf.spec.remember) || has(oldSelf.spec.slots) || has(oldSelf.spec.minFencingToken) || has(oldSelf.spec.hub))) && (has(oldSelf.status) && has(oldSelf.status.holders) && oldSelf.status.holders.size() > 0))) && ((has(self.spec) && has(self.spec.slots)) == (has(oldSelf.spec) && has(oldSelf.spec.slots)) || !(has(oldSelf.status) && has(oldSelf.status.holders) && oldSelf.status.holders.size() > 0))",message="spec.remember and spec.slots can be set or removed only while the lock is free; if they are unchanged, this client is too old for the lock: upgrade it"
+// +kubebuilder:validation:XValidation:rule="(has(self.spec) && has(self.spec.hub) ? [self.spec.hub] : []) == (has(oldSelf.spec) && has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : []) || !has(oldSelf.status) || !has(oldSelf.status.holders) || oldSelf.status.holders.size() == 0",message="spec.hub can be set, changed or removed only while the lock is free"
+// +kubebuilder:validation:XValidation:rule="!has(self.spec) || !has(self.spec.slots) || !has(self.status) || !has(self.status.holders) || self.status.holders.exists(h, h.mode == 'Exclusive') || self.status.holders.map(h, h.permits).sum() == (has(self.status.slots) ? self.status.slots.size() : 0)",message="status.slots: each Shared hold must have one slot per permit"
 type DistLock struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// The settings of the lock; written by its users.
+	// The configuration of the lock.
 	// +optional
 	// +kubebuilder:default={}
 	Spec DistLockSpec `json:"spec,omitempty"`
-	// Who holds the lock and who waits. The holders and the controller write it,
-	// always guarded by resourceVersion. Do not write it by hand.
+	// The holders and waiters. Clients and the controller update it with optimistic concurrency.
+	// Do not edit it manually.
 	// +optional
 	Status DistLockStatus `json:"status,omitempty"`
 }
 
-// DistLockSpec has the settings of a lock. A change affects only later grants.
-// Holds stay as they were granted.
+// DistLockSpec configures a lock. Existing holds keep their mode, permits and lease when it
+// changes.
 //
-// +kubebuilder:validation:XValidation:rule="!has(self.slots) || !has(self.capacity)",message="spec.capacity does not go with spec.slots: their number is the capacity; leave it out"
-// +kubebuilder:validation:XValidation:rule="!has(self.hub) || !has(self.slots) && !has(self.remember)",message="spec.slots and spec.remember do not go with spec.hub: set them at the hub, and leave them out here"
+// +kubebuilder:validation:XValidation:rule="!has(self.slots) || !has(self.capacity)",message="spec.capacity cannot be combined with spec.slots, whose length is the capacity: remove spec.capacity"
+// +kubebuilder:validation:XValidation:rule="!has(self.hub) || !has(self.slots) && !has(self.remember)",message="spec.slots and spec.remember cannot be combined with spec.hub: set them on the hub's lock instead"
 type DistLockSpec struct {
-	// How many seconds a leased hold lasts if it is not renewed, 3 to 3600. A
-	// holder may ask for another lease. The hold of a Job, or of a LockClaim
-	// without a lease, has none: it lasts as long as the Job or the claim.
+	// The default lease duration in seconds, from 3 to 3600. A leased hold expires unless it is
+	// renewed within this time. Jobs, and LockClaims without a lease, hold the lock without
+	// renewing it.
 	// +optional
 	// +kubebuilder:default=15
 	// +kubebuilder:validation:Minimum=3
 	// +kubebuilder:validation:Maximum=3600
 	LeaseDurationSeconds int32 `json:"leaseDurationSeconds,omitempty"`
-	// Makes the lock a semaphore: how many permits Shared holds may use together. A
-	// request without a mode is then Shared, and takes one permit. Without a
-	// capacity such a request is Exclusive, and up to 256 Shared holds can share
-	// the lock. If you lower the capacity, the holders keep their permits, and
-	// nobody new is granted any until they fit.
+	// The total number of permits, which makes the lock a semaphore. With a capacity, requests
+	// default to Shared with one permit. Without one, they default to Exclusive. A lock has at
+	// most 256 holders in either case. Lowering the capacity affects only later grants.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	Capacity *int32 `json:"capacity,omitempty"`
-	// If a hold ends within so many seconds after its grant, 0 to 3600, the lock
-	// stays closed for the rest of that time. Use this for runs that are shorter
-	// than the difference between the clocks of those who start them.
+	// The minimum hold time in seconds, from 0 to 86400 (one day). If a hold ends sooner, the lock
+	// is in cooldown for the remaining time. Use it to limit how often work runs, or to absorb
+	// clock skew between schedulers.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
-	// +kubebuilder:validation:Maximum=3600
+	// +kubebuilder:validation:Maximum=86400
 	MinHoldSeconds int32 `json:"minHoldSeconds,omitempty"`
-	// Revokes a hold after so many seconds, 1 to 2592000 (30 days). The controller
-	// counts from when it first saw the hold. Without this, a hold may last for
-	// ever.
+	// The maximum hold time in seconds, from 1 to 2592000 (30 days), measured from when the
+	// controller first observes the hold. A longer hold is revoked. Unlimited by default.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2592000
 	MaxHoldSeconds *int32 `json:"maxHoldSeconds,omitempty"`
-	// How many seconds the lock stays closed after a lease has expired, 0 to 3600.
-	// This gives whatever the lost holder started time to end. A release does not
-	// close the lock.
+	// What happens to a Job that is revoked for exceeding maxHoldSeconds. With Requeue (the
+	// default), it rejoins the queue and restarts. With Fail, it fails.
+	// +optional
+	MaxHoldPolicy MaxHoldPolicy `json:"maxHoldPolicy,omitempty"`
+	// The cooldown after a lease expires, in seconds, from 0 to 3600. It gives the former holder's
+	// in-flight operations time to finish. It does not apply after a release.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=3600
 	LockDelaySeconds int32 `json:"lockDelaySeconds,omitempty"`
-	// How much finished work the lock remembers, 1 to 100, so that it is done only
-	// once: see the annotation distlock.dev/once. The oldest is forgotten first. Named
-	// work and CronJob ticks each have this limit, so neither evicts the other. Set
-	// this while nobody of an earlier version of DistLock uses the lock: they can't
-	// hold it any more.
+	// The number of run-once records to keep, from 1 to 100. Required for distlock.dev/once. The
+	// oldest record is evicted first, and the limit applies separately to named work and CronJob
+	// ticks. Set or remove it while the lock is free. Clients that predate this field cannot
+	// acquire the lock.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=100
 	Remember int32 `json:"remember,omitempty"`
-	// Names of what the lock guards, if there are several alike, such as test
-	// devices: 1 to 256. Their number is the capacity. Each Shared hold gets as many
-	// of them as it has permits, and an Exclusive one gets all. If you remove a
-	// name, its holder keeps it. Set this while the lock is free and nobody of an
-	// earlier version of DistLock uses it.
+	// The names of 1 to 256 interchangeable resources, such as test devices. The number of slots
+	// is the capacity. A Shared hold is assigned one slot per permit, and an Exclusive hold all
+	// slots. A name has up to 63 letters, digits and the characters -._:@+/. A removed slot stays
+	// with its current holder. Set or remove the field while the lock is free. Clients that
+	// predate it cannot acquire the lock.
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=256
 	// +kubebuilder:validation:items:MaxLength=63
-	// +kubebuilder:validation:items:Pattern=`^[A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?$`
+	// +kubebuilder:validation:items:Pattern=`^[A-Za-z0-9/]([-A-Za-z0-9._:@+/]*[A-Za-z0-9])?$`
 	Slots []string `json:"slots,omitempty"`
-	// Names of other namespaces, at most 64. Jobs there, and LockClaims without a lease,
-	// may take this lock if they ask for it as NAMESPACE/NAME. For everybody else there,
-	// it does not seem to exist.
+	// Up to 64 other namespaces whose Jobs, and LockClaims without a lease, can request this lock
+	// as NAMESPACE/NAME. Requests from any other namespace are treated as if the lock did not
+	// exist.
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=63
 	// +kubebuilder:validation:items:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	AllowedNamespaces []string `json:"allowedNamespaces,omitempty"`
-	// Makes a lock for each key: whoever asks for the lock orders.4711 gets it, if
-	// there is a lock orders with perKey. The controller makes it on first use, with
-	// the settings of orders, and removes it when it has not been used for a while.
-	// Later changes to allowedNamespaces and hub also apply to existing keys.
+	// Enables per-key locks. If the lock orders has perKey, the controller creates orders.4711
+	// with the same settings on first use, and deletes it when it is idle. Later changes to
+	// allowedNamespaces and hub also apply to existing keys.
 	// +optional
 	PerKey bool `json:"perKey,omitempty"`
-	// No fencing token is smaller. The controller sets this for a lock that it makes
-	// for a key, if the tokens of the lock with perKey were raised.
+	// The lower bound for fencing tokens. The controller sets it on a per-key lock whose parent's
+	// token was raised.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=9223372036854774784
 	MinFencingToken int64 `json:"minFencingToken,omitempty"`
-	// Makes this one lock with the lock of the same namespace and name in another
-	// cluster, the hub: Jobs, and LockClaims without a lease, get it here when it is
-	// their turn there. Set, change or remove this while the lock is free.
+	// Delegates grants to the lock with the same namespace and name in a hub cluster. Jobs, and
+	// LockClaims without a lease, acquire the local lock when the hub grants it. Set, change or
+	// remove this field while the lock is free.
 	// +optional
 	Hub *Hub `json:"hub,omitempty"`
 }
 
-// Hub is the cluster in which a lock lives that several clusters share.
+// MaxHoldPolicy determines what happens to a Job that exceeds maxHoldSeconds. Empty means Requeue.
+//
+// +kubebuilder:validation:Enum=Requeue;Fail
+type MaxHoldPolicy string
+
+const (
+	// MaxHoldRequeue terminates the Job's pods and moves the Job to the end of the queue.
+	MaxHoldRequeue MaxHoldPolicy = "Requeue"
+	// MaxHoldFail terminates the Job's pods and fails the Job.
+	MaxHoldFail MaxHoldPolicy = "Fail"
+)
+
+// Hub identifies the cluster that arbitrates a multi-cluster lock.
 type Hub struct {
-	// The name of its kubeconfig in the Secret distlock-hubs of the controller's
-	// namespace.
+	// The key of the hub's kubeconfig in the Secret distlock-hubs, in the controller's namespace.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name"`
-	// How many seconds this cluster may be cut off from the hub before it stops its
-	// Jobs, 300 to 86400. They count from when it last asked the hub, which may be a
-	// third of that time earlier. When the Jobs had time to stop, the hub gives the lock
-	// to others. A LockClaim keeps the lock, because nobody can stop its work.
-	// By default Jobs run on, and the lock stays with this cluster until it is back, or
-	// until an administrator deletes its LockClaims at the hub.
+	// How long this cluster can be partitioned from the hub before it stops its Jobs, in seconds,
+	// from 300 to 86400. The time is measured from the last renewal, which can precede the
+	// partition by a third of this value. The hub reassigns the lock after the Jobs have had time
+	// to terminate. A LockClaim keeps its hold, because DistLock cannot stop its work. By default,
+	// Jobs keep running and the cluster keeps the lock until it reconnects or an administrator
+	// deletes its LockClaims at the hub.
 	// +optional
 	// +kubebuilder:validation:Minimum=300
 	// +kubebuilder:validation:Maximum=86400
 	LostAfterSeconds *int32 `json:"lostAfterSeconds,omitempty"`
 }
 
-// Permits returns how many permits Shared holds can have together: the capacity, or the
-// number of slots. It is nil if there may be any number.
+// Permits returns the total number of permits: the capacity or the number of slots. It returns
+// nil if there is no limit.
 func (s *DistLockSpec) Permits() *int32 {
 	if len(s.Slots) > 0 {
 		return new(int32(len(s.Slots))) //nolint:gosec // at most 256
@@ -177,25 +185,24 @@ func (s *DistLockSpec) Permits() *int32 {
 	return s.Capacity
 }
 
-// DistLockStatus says who holds a lock and who waits for it.
+// DistLockStatus records the holders and waiters of a lock.
 type DistLockStatus struct {
-	// The last fencing token. Each grant raises it. It never decreases, not even
-	// when the lock is deleted and created again. One token is left out when the
-	// lock closes.
+	// The most recent fencing token. It increases with each grant and when a cooldown starts. A
+	// recreated lock continues with greater tokens, unless the token was raised.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9223372036854774784
 	FencingToken int64 `json:"fencingToken,omitempty"`
-	// The holds: one Exclusive, or up to 256 Shared ones. Whoever grants the lock
-	// adds a hold. The holder renews and removes it. The controller removes it when
-	// its lease has expired or its object is gone.
+	// The current holds: one Exclusive hold or up to 256 Shared holds. A hold is removed by its
+	// holder on release, or by the controller when its lease expires or its object finishes or is
+	// deleted.
 	// +optional
 	// +listType=map
 	// +listMapKey=owner
 	// +kubebuilder:validation:MaxItems=256
 	Holders []Hold `json:"holders,omitempty"`
-	// The first waiters, at most 16, with the next one first. The controller orders
-	// and refills the queue. Whoever releases the lock grants it to the first.
+	// The first 16 waiters, in grant order. The controller maintains the queue, and a releasing
+	// holder grants the lock to its head.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=32
@@ -204,57 +211,54 @@ type DistLockStatus struct {
 	// now, a handover grants the lock exclusively until the controller rewrites queue.
 	// +optional
 	QueuedWithCapacity bool `json:"queuedWithCapacity,omitempty"`
-	// How many wait, including those for which queue has no room. Written by the
-	// controller; may be some seconds old.
+	// The total number of waiters, including those beyond the stored queue. It can lag by a few
+	// seconds.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	Waiting int32 `json:"waiting,omitempty"`
-	// The owner of the last hold that was granted. It is a selectable field, so a
-	// waiter can watch for its own name. It only wakes the waiter. Who holds the
-	// lock is in holders.
+	// The owner of the most recently granted hold. Waiters watch this selectable field for
+	// notification only; holders is authoritative.
 	// +optional
 	// +kubebuilder:validation:MaxLength=320
 	LastGranted string `json:"lastGranted,omitempty"`
-	// The client of the last waiter that was granted the lock, or empty. It is a
-	// selectable field, so one watch is enough for all waiters of a program.
+	// The client of the most recently granted waiter, if any. A client watches this selectable
+	// field to be notified for all its waiters.
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
 	LastClient string `json:"lastClient,omitempty"`
-	// How many seconds the lock stays closed. Each observer counts from when it
-	// first saw this value together with this fencingToken. After that, anybody may
-	// clear it. Written by whoever ends a hold early (spec.minHoldSeconds) or
-	// expires one (spec.lockDelaySeconds).
+	// The length of the current cooldown in seconds, caused by spec.minHoldSeconds or
+	// spec.lockDelaySeconds. Each observer measures it from when it first saw this value with this
+	// fencingToken, and can then clear it.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
-	// +kubebuilder:validation:Maximum=3600
+	// +kubebuilder:validation:Maximum=86400
 	ClosedSeconds int32 `json:"closedSeconds,omitempty"`
-	// The work that has succeeded, the latest last, if spec.remember says so. With
-	// spec.hub, the work that this cluster has done: the hub remembers that of all.
+	// The run-once records, oldest first, limited by spec.remember. With spec.hub, it lists only
+	// this cluster's work, and the hub has the complete list.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=200
 	// +kubebuilder:validation:items:MaxLength=128
 	Done []string `json:"done,omitempty"`
-	// Who has which of spec.slots.
+	// The assignment of spec.slots to holders.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=256
 	Slots []HeldSlot `json:"slots,omitempty"`
-	// The slot that was granted last. The search for a free one begins behind it, so
-	// that each rests for as long as possible.
+	// The most recently assigned slot. Slots are assigned round-robin, starting after it.
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
 	LastSlot string `json:"lastSlot,omitempty"`
-	// Which rules the last writer knows. An earlier version of DistLock leaves this
-	// out, and would lose what it doesn't know. So its writes are refused on a lock
-	// with spec.remember, slots or minFencingToken.
+	// The protocol revision of the last writer. Older clients omit it and would drop fields that
+	// they do not know, so their writes are rejected on locks with spec.remember, slots,
+	// minFencingToken or hub.
 	// +optional
 	// +kubebuilder:validation:Minimum=2
 	Rules int32 `json:"rules,omitempty"`
 }
 
-// HeldSlot is a slot that a hold has.
+// HeldSlot assigns a slot to a hold.
 type HeldSlot struct {
 	// The name in spec.slots.
 	// +required
@@ -268,13 +272,12 @@ type HeldSlot struct {
 	Owner string `json:"owner"`
 }
 
-// Hold is an owner's entry in a lock. If it has a leaseDurationSeconds, it is
-// leased, and ends unless it is renewed. Otherwise it is bound, and ends with the
-// object in ref.
+// Hold records one acquisition of a lock. A leased hold has leaseDurationSeconds and expires
+// unless it is renewed. A bound hold has no lease and ends with the object in ref.
 //
 // +structType=atomic
-// +kubebuilder:validation:XValidation:rule="self.fencingToken != oldSelf.fencingToken || (self.mode == oldSelf.mode && self.permits == oldSelf.permits)",message="a hold keeps its mode and permits"
-// +kubebuilder:validation:XValidation:rule="self.fencingToken != oldSelf.fencingToken || !has(oldSelf.revokeTime) || (has(self.revokeTime) && self.renewTime == oldSelf.renewTime)",message="a hold with a revokeTime keeps it and cannot be renewed"
+// +kubebuilder:validation:XValidation:rule="self.fencingToken != oldSelf.fencingToken || (self.mode == oldSelf.mode && self.permits == oldSelf.permits)",message="the mode and permits of a hold are immutable"
+// +kubebuilder:validation:XValidation:rule="self.fencingToken != oldSelf.fencingToken || !has(oldSelf.revokeTime) || (has(self.revokeTime) && self.renewTime == oldSelf.renewTime)",message="a revoked hold cannot be renewed, and its revokeTime cannot be removed"
 type Hold struct {
 	// The unique name of this acquisition: job/NAME/UID, claim/UID, or a name that
 	// the client chose.
@@ -285,48 +288,44 @@ type Hold struct {
 	// Exclusive or Shared.
 	// +required
 	Mode Mode `json:"mode"`
-	// How many permits of spec.capacity a Shared hold takes; 1 for an Exclusive
-	// one.
+	// The number of permits held. Always 1 for an Exclusive hold.
 	// +required
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	Permits int32 `json:"permits"`
-	// The fencing token. The holder sends it with each write, so that the resource
-	// can refuse a lower one than it has seen. It is greater than every token that
-	// was granted before under this lock's name.
+	// The fencing token, which is greater than that of every earlier grant. The holder sends it
+	// with each write so that the protected resource can reject stale writes.
 	// +required
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=9223372036854774784
 	FencingToken int64 `json:"fencingToken"`
-	// When the hold was granted, by the clock of whoever granted it. For
-	// information only.
+	// The time of the grant, on the granting process's clock. Informational.
 	// +required
 	AcquireTime metav1.MicroTime `json:"acquireTime"`
-	// When the hold was last renewed, or granted, by the clock of the holder. Each
-	// renewal makes it later. Observers only check whether it has changed.
+	// The time of the last renewal or the grant. It increases with each renewal. Observers check
+	// only whether it has changed.
 	// +required
 	RenewTime metav1.MicroTime `json:"renewTime"`
-	// renewTime plus the lease; absent on a bound hold. For information only: a
-	// hold expires when an observer has seen no change of it for the lease and a
-	// margin.
+	// renewTime plus the lease duration; unset for a bound hold. Informational: a hold expires
+	// when an observer has seen no renewal for the lease duration plus a margin.
 	// +optional
 	ExpiryTime *metav1.MicroTime `json:"expiryTime,omitempty"`
-	// The lease in seconds, 3 to 3600; absent on a bound hold.
+	// The lease duration in seconds, from 3 to 3600; unset for a bound hold.
 	// +optional
 	// +kubebuilder:validation:Minimum=3
 	// +kubebuilder:validation:Maximum=3600
 	LeaseDurationSeconds *int32 `json:"leaseDurationSeconds,omitempty"`
-	// When the holder was asked to stop. After that, the hold cannot be renewed.
-	// Written by the controller (spec.maxHoldSeconds) or by an administrator.
+	// The time at which the controller or an administrator revoked the hold. A revoked hold cannot
+	// be renewed.
 	// +optional
 	RevokeTime *metav1.MicroTime `json:"revokeTime,omitempty"`
-	// The Job, LockClaim or Pod behind the hold. It is in the lock's namespace, or in
-	// NAMESPACE if its apiVersion is distlock.dev/namespace/NAMESPACE.
+	// The Job, LockClaim or Pod that holds the lock. It is in the lock's namespace, or in
+	// NAMESPACE if apiVersion is distlock.dev/namespace/NAMESPACE.
 	// +optional
 	Ref *ObjectRef `json:"ref,omitempty"`
 }
 
-// Waiter is a request in a lock's queue. It has what its Hold will have.
+// Waiter is a queued request. Its fields are copied to the Hold when the lock is granted.
 type Waiter struct {
 	// The unique name of the acquisition, which becomes the Hold's owner.
 	// +required
@@ -336,28 +335,28 @@ type Waiter struct {
 	// Exclusive or Shared.
 	// +required
 	Mode Mode `json:"mode"`
-	// How many permits a Shared request wants; 1 for an Exclusive one.
+	// The number of permits requested. Always 1 for an Exclusive request.
 	// +required
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	Permits int32 `json:"permits"`
-	// The lease in seconds, 3 to 3600; absent when the hold will be bound.
+	// The lease duration in seconds, from 3 to 3600; unset for a bound hold.
 	// +optional
 	// +kubebuilder:validation:Minimum=3
 	// +kubebuilder:validation:Maximum=3600
 	LeaseDurationSeconds *int32 `json:"leaseDurationSeconds,omitempty"`
-	// The client of the LockClaim that waits (see LockClaimSpec.Client).
+	// The spec.client of the waiting LockClaim.
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
 	Client string `json:"client,omitempty"`
-	// The Job or LockClaim that waits. It is in the lock's namespace, or in NAMESPACE
-	// if its apiVersion is distlock.dev/namespace/NAMESPACE.
+	// The waiting Job or LockClaim. It is in the lock's namespace, or in NAMESPACE if apiVersion
+	// is distlock.dev/namespace/NAMESPACE.
 	// +optional
 	Ref *ObjectRef `json:"ref,omitempty"`
 }
 
-// ObjectRef names one object. An object that is created again under the same name
-// has another uid, and is another object.
+// ObjectRef identifies an object. It does not match a recreated object, which has a different
+// UID.
 type ObjectRef struct {
 	// API version of the object, such as batch/v1.
 	// +required

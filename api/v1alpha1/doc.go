@@ -1,5 +1,5 @@
-// Package v1alpha1 is the distlock.dev/v1alpha1 API: DistLock, the lock, LockClaim,
-// a place in its queue, and LockHistory, its past turns.
+// Package v1alpha1 defines the distlock.dev/v1alpha1 API: DistLock (a lock), LockClaim (a request
+// for a lock) and LockHistory (its past holds).
 //
 // +kubebuilder:object:generate=true
 // +groupName=distlock.dev

@@ -2,9 +2,9 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// LockClaim is a place in a lock's queue, and then the hold itself. Create it, wait
-// for its Granted condition (kubectl wait --for=condition=Granted), work, and
-// delete it. Deleting it gives up the place or the hold.
+// LockClaim is a request for a lock. Create it, wait for its Granted condition (kubectl wait
+// --for=condition=Granted), do the work, and delete it. Deleting a claim cancels the request or
+// releases the lock.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -19,88 +19,84 @@ type LockClaim struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// What the claim asks for; immutable.
+	// The request. Immutable.
 	// +required
 	Spec LockClaimSpec `json:"spec"`
-	// Whether the claim is granted. The controller writes this for a claim without a
-	// lease, for one on several locks, and for one that it can't delete. The holder of
-	// any other claim watches the lock itself.
+	// Whether the claim is granted. The controller sets it for claims without a lease, multi-lock
+	// claims, and claims that it cannot delete. Other clients watch the lock instead.
 	// +optional
 	Status LockClaimStatus `json:"status,omitempty"`
 }
 
-// LockClaimSpec is what a claim asks for.
+// LockClaimSpec describes a request for a lock.
 //
 // +kubebuilder:validation:XValidation:rule="self == oldSelf",message="spec is immutable: delete the LockClaim and create another"
-// +kubebuilder:validation:XValidation:rule="!has(self.mode) || self.mode == 'Shared' || !has(self.permits) || self.permits == 1",message="spec.permits goes with mode Shared: leave it out, or set spec.mode to Shared"
-// +kubebuilder:validation:XValidation:rule="!has(self.permits) || !self.lockName.contains(',')",message="spec.permits goes with one lock, and spec.lockName names several: leave one of them out"
-// +kubebuilder:validation:XValidation:rule="!self.lockName.contains('/') || (!self.lockName.contains(',') && !has(self.leaseDurationSeconds))",message="spec.lockName: a lock of another namespace is for a claim with one lock and without a lease"
+// +kubebuilder:validation:XValidation:rule="!has(self.mode) || self.mode == 'Shared' || !has(self.permits) || self.permits == 1",message="spec.permits requires mode Shared: remove it, or set spec.mode to Shared"
+// +kubebuilder:validation:XValidation:rule="!has(self.permits) || !self.lockName.contains(',')",message="spec.permits is not supported with multiple locks: remove it, or name one lock in spec.lockName"
+// +kubebuilder:validation:XValidation:rule="!self.lockName.contains('/') || (!self.lockName.contains(',') && !has(self.leaseDurationSeconds))",message="spec.lockName: a lock in another namespace cannot be combined with other locks or spec.leaseDurationSeconds"
 // +kubebuilder:validation:XValidation:rule="self.lockName.split(',').all(l, self.lockName.split(',').exists_one(m, m == l))",message="spec.lockName must name each lock once"
-// +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))",message="spec.ifHeld and spec.waitTimeoutSeconds go with a claim without a lease: who renews a hold deletes the claim to give up"
-// +kubebuilder:validation:XValidation:rule="!has(self.waitTimeoutSeconds) || !has(self.ifHeld) || self.ifHeld != 'Skip'",message="spec.waitTimeoutSeconds goes with waiting, and spec.ifHeld is Skip: leave one of them out"
-// +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) && !self.lockName.contains(',') || (!has(self.once) && !has(self.renewSeconds))",message="spec.once and spec.renewSeconds go with a claim on one lock, without a lease"
+// +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))",message="spec.ifHeld and spec.waitTimeoutSeconds cannot be combined with spec.leaseDurationSeconds: delete a leased claim to stop waiting"
+// +kubebuilder:validation:XValidation:rule="!has(self.waitTimeoutSeconds) || !has(self.ifHeld) || self.ifHeld != 'Skip'",message="spec.waitTimeoutSeconds cannot be combined with spec.ifHeld Skip: remove one of them"
+// +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) && !self.lockName.contains(',') || (!has(self.once) && !has(self.renewSeconds))",message="spec.once and spec.renewSeconds cannot be combined with multiple locks or spec.leaseDurationSeconds"
 type LockClaimSpec struct {
-	// The name of the DistLock, in the claim's namespace, or NAMESPACE/NAME if a lock
-	// of another one allows that. If the claim wants several locks, up to 8, separate
-	// their names by commas. It gets all of them or none.
+	// The name of a DistLock in the claim's namespace, or NAMESPACE/NAME for a lock that allows
+	// this namespace. A comma-separated list of up to 8 names acquires all the locks or none.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*){0,7}$`
 	LockName string `json:"lockName"`
-	// Exclusive or Shared. The default is Shared on a lock with a capacity, and
-	// Exclusive on one without.
+	// Exclusive or Shared. Defaults to Shared if the lock has a capacity or slots, and to
+	// Exclusive otherwise.
 	// +optional
 	Mode *Mode `json:"mode,omitempty"`
-	// How many permits of the lock's capacity a Shared claim takes; by default one.
-	// More than the capacity are never granted.
+	// The number of permits for a Shared claim. Defaults to 1. A claim that exceeds the capacity
+	// is not granted.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=1000000
 	Permits *int32 `json:"permits,omitempty"`
-	// The lease in seconds, 3 to 3600, if the holder renews its hold on the
-	// DistLock itself, as the Go client does. Without it, the hold needs no
-	// renewal: it is bound to the claim, and ends when the claim is deleted.
+	// The lease duration in seconds, from 3 to 3600, for a client that renews its hold on the
+	// DistLock, as the Go client does. If unset, the hold needs no renewal and ends when the claim
+	// is deleted.
 	// +optional
 	// +kubebuilder:validation:Minimum=3
 	// +kubebuilder:validation:Maximum=3600
 	LeaseDurationSeconds *int32 `json:"leaseDurationSeconds,omitempty"`
-	// How many seconds earlier than it was created the claim is served, for urgent
-	// work: at most 3600.
+	// The priority: the claim is queued as if it had been created this many seconds earlier, up to
+	// 3600.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=3600
 	AheadSeconds *int32 `json:"aheadSeconds,omitempty"`
-	// Wait, the default, or Skip. With Skip, a claim that is not granted the lock at
-	// once does not wait: its Granted condition gets the reason LockHeld.
+	// Wait (the default) or Skip. With Skip, a claim that cannot be granted immediately leaves the
+	// queue with the reason LockHeld.
 	// +optional
 	// +kubebuilder:validation:Enum=Wait;Skip
 	IfHeld string `json:"ifHeld,omitempty"`
-	// How many seconds the claim waits at most, up to 2592000 (30 days). Then its
-	// Granted condition gets the reason WaitTimeout. By default it waits as long as
-	// it takes.
+	// The maximum wait in seconds, up to 2592000 (30 days), after which the claim leaves the queue
+	// with the reason WaitTimeout. Unlimited by default.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=2592000
 	WaitTimeoutSeconds *int32 `json:"waitTimeoutSeconds,omitempty"`
-	// Work that must succeed only once, such as a migration, if the lock remembers any (see
-	// DistLockSpec.Remember). If it has succeeded before, the Granted condition gets the
-	// reason AlreadyDone. When it succeeds, set the claim's annotation distlock.dev/done to
-	// "true", wait until the condition says Lost, and delete the claim.
+	// The name of run-once work, such as a migration. Requires spec.remember on the lock. If the
+	// work is already recorded, the Granted condition has the reason AlreadyDone. To record it,
+	// set the annotation distlock.dev/done to "true", wait for the reason Lost, and delete the
+	// claim.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
-	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([-A-Za-z0-9._]{0,98}[A-Za-z0-9])?(@[0-9]{1,20})?$`
+	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9]([-A-Za-z0-9._+]{0,98}[A-Za-z0-9])?(@[0-9]{1,20})?$`
 	Once string `json:"once,omitempty"`
-	// How many seconds the claim lasts, 60 to 2592000 (30 days), unless its annotation
-	// distlock.dev/renewed gets another value in that time. Then the controller deletes
-	// it, and its hold ends. By default it lasts until somebody deletes it.
+	// The claim's time to live in seconds, from 60 to 2592000 (30 days). Changing the annotation
+	// distlock.dev/renewed restarts it. The controller deletes an expired claim, which releases
+	// the lock. By default, a claim does not expire.
 	// +optional
 	// +kubebuilder:validation:Minimum=60
 	// +kubebuilder:validation:Maximum=2592000
 	RenewSeconds *int32 `json:"renewSeconds,omitempty"`
-	// A name that a program chooses for itself, at most 63 characters. When the
-	// claim is granted the lock, the DistLock's status.lastClient has this name. So
-	// the program needs only one watch, however many claims it has.
+	// A client identifier of up to 63 characters. It is copied to the lock's status.lastClient on
+	// a grant, so that a client needs only one watch for all its claims.
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
 	Client string `json:"client,omitempty"`
@@ -118,17 +114,15 @@ const (
 	ReasonWaiting = "Waiting"
 	// ReasonRevoked: the hold was revoked; stop, and delete the claim.
 	ReasonRevoked = "Revoked"
-	// ReasonLost: the hold ended although the claim is still there; stop, and
-	// delete the claim.
+	// ReasonLost: the hold has ended; stop working and delete the claim.
 	ReasonLost = "Lost"
 	// ReasonLockNotFound: there is no DistLock with that name yet.
 	ReasonLockNotFound = "LockNotFound"
-	// ReasonTooManyPermits: the claim asks for more permits than the lock's
-	// capacity.
+	// ReasonTooManyPermits: the claim requests more permits than the lock's capacity.
 	ReasonTooManyPermits = "TooManyPermits"
 )
 
-// LockClaimStatus says whether a claim is granted.
+// LockClaimStatus reports whether a claim is granted.
 type LockClaimStatus struct {
 	// The fencing token of the hold; absent until the claim is granted.
 	// +optional
@@ -142,8 +136,7 @@ type LockClaimStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9223372036854774784
 	RevokedToken int64 `json:"revokedToken,omitempty"`
-	// The names of the claim's slots, separated by commas, if the lock has slots (see
-	// DistLockSpec.Slots).
+	// The comma-separated names of the assigned slots, if the lock has spec.slots.
 	// +optional
 	// +kubebuilder:validation:MaxLength=16384
 	Slot string `json:"slot,omitempty"`

@@ -2,44 +2,43 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// LockHistory has the past turns of the DistLock of the same name, for people who ask why
-// something started late: see kubectl distlock timeline. The controller writes it from time to
-// time, and it is deleted with its lock. Nothing is decided from it, so it may be deleted.
+// LockHistory records past holds of the DistLock with the same name, for kubectl distlock
+// timeline. The controller writes it periodically, and it is deleted with its lock. No lock
+// decision depends on it, so it is safe to delete.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:path=lockhistories
-// +kubebuilder:printcolumn:name="Since",type=date,JSONPath=`.recordedSince`,description="From when on the turns are recorded."
-// +kubebuilder:printcolumn:name="Until",type=date,JSONPath=`.recordedUntil`,description="When it was last written."
+// +kubebuilder:printcolumn:name="Since",type=date,JSONPath=`.recordedSince`,description="The start of the recorded period."
+// +kubebuilder:printcolumn:name="Until",type=date,JSONPath=`.recordedUntil`,description="The end of the recorded period."
 type LockHistory struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// From when on the turns are in here.
+	// The start of the recorded period.
 	// +required
 	RecordedSince metav1.Time `json:"recordedSince"`
-	// Until when they are.
+	// The end of the recorded period.
 	// +required
 	RecordedUntil metav1.Time `json:"recordedUntil"`
-	// The resourceVersion of the lock at that time.
+	// The resourceVersion of the lock at recordedUntil.
 	// +required
 	LockVersion int64 `json:"lockVersion"`
-	// The last fencing token of the lock at that time. If the lock has another one now, there were
-	// turns since.
+	// The fencing token of the lock at recordedUntil. A different current token indicates holds
+	// that are not recorded yet.
 	// +required
 	FencingToken int64 `json:"fencingToken"`
-	// The turns, in the order in which they began. If there are too many, some are summed up, the
-	// shortest and oldest first.
+	// The holds, ordered by start time. When the list is full, the shortest and oldest entries are
+	// aggregated first.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=128
 	Turns []PastTurn `json:"turns,omitempty"`
 }
 
-// PastTurn is a hold that ended or, when this was written, had only begun. It can also be several
-// that are summed up, or a time that nobody recorded. Its times are by the clock of the controller,
-// from when it saw them.
+// PastTurn is a recorded hold, an aggregate of several holds, or a gap in the record. Its times
+// are those at which the controller observed each change.
 type PastTurn struct {
-	// Who held the lock, such as Job/nightly; of several, who held it for longest.
+	// The holder, such as Job/nightly. For an aggregate, the holder of the longest hold.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	Holder string `json:"holder,omitempty"`
@@ -47,44 +46,44 @@ type PastTurn struct {
 	// +required
 	// +kubebuilder:validation:MaxLength=63
 	State string `json:"state"`
-	// When it came, if it had to wait.
+	// The time at which the request was queued, if it waited.
 	// +optional
 	WaitingSince *metav1.Time `json:"waitingSince,omitempty"`
-	// When it got the lock.
+	// The time of the grant.
 	// +required
 	HeldSince metav1.Time `json:"heldSince"`
-	// When it ended. If that is unknown, it had ended by then.
+	// The time at which the hold ended, or an upper bound if the end was not observed.
 	// +optional
 	Until *metav1.Time `json:"until,omitempty"`
 	// The fencing token.
 	// +optional
 	FencingToken int64 `json:"fencingToken,omitempty"`
-	// The mode of the hold; left out if it is Exclusive.
+	// The mode of the hold; omitted for Exclusive.
 	// +optional
 	Mode Mode `json:"mode,omitempty"`
-	// How many turns are summed up.
+	// The number of holds in an aggregate.
 	// +optional
 	Turns int64 `json:"turns,omitempty"`
-	// How long the longest of them lasted.
+	// The duration of the longest hold in an aggregate.
 	// +optional
 	Longest *metav1.Duration `json:"longest,omitempty"`
 }
 
 // The states of a PastTurn.
 const (
-	// TurnHolding: it had not ended yet when this was written.
+	// TurnHolding: the hold was active when the history was written.
 	TurnHolding = "Holding"
-	// TurnReleased: it was given back, or ended with its Job or LockClaim.
+	// TurnReleased: the hold was released, or ended with its Job or LockClaim.
 	TurnReleased = "Released"
-	// TurnExpired: its lease ran out.
+	// TurnExpired: the lease expired.
 	TurnExpired = "Expired"
-	// TurnRevoked: it ended after it was revoked.
+	// TurnRevoked: the hold ended after a revocation.
 	TurnRevoked = "Revoked"
-	// TurnUnknown: nobody saw how and when it ended.
+	// TurnUnknown: the end of the hold was not observed.
 	TurnUnknown = "Unknown"
-	// TurnsSummedUp: it is several turns.
+	// TurnsSummedUp: the entry aggregates several holds.
 	TurnsSummedUp = "SummedUp"
-	// TurnsMissing: there may have been turns that nobody recorded.
+	// TurnsMissing: holds in this period may be unrecorded.
 	TurnsMissing = "Gap"
 )
 

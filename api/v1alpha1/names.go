@@ -3,48 +3,48 @@ package v1alpha1
 import "strings"
 
 // Annotations that a user sets on a Job or a CronJob. The gate copies those of a
-// CronJob to its Jobs. Any other annotation under distlock.dev/ is refused.
+// CronJob to its Jobs. Any other annotation under distlock.dev/ is rejected.
 const (
-	// LockAnnotation names the DistLock that the Job must hold while it has running
-	// pods: in the same namespace, or NAMESPACE/NAME. Several are separated by
-	// commas: the Job gets all of them or none.
+	// LockAnnotation names the DistLock that a Job must hold while its pods run: NAME,
+	// NAMESPACE/NAME, or a comma-separated list for a multi-lock acquisition.
 	LockAnnotation = "distlock.dev/lock"
-	// ModeAnnotation is the Mode of the hold. Without it the lock decides (see
-	// LockClaimSpec.Mode).
+	// ModeAnnotation is the Mode of the hold. See LockClaimSpec.Mode for the default.
 	ModeAnnotation = "distlock.dev/mode"
-	// PermitsAnnotation is the number of permits that a Shared hold takes, in
-	// decimal; by default one.
+	// PermitsAnnotation is the decimal number of permits for a Shared hold. It defaults to 1.
 	PermitsAnnotation = "distlock.dev/permits"
-	// AheadAnnotation gives a Job its place in the queue as if it had been created
-	// so much earlier, at most an hour: a duration such as 10m.
+	// AheadAnnotation is the priority: a duration of up to an hour, such as 10m. The Job is queued
+	// as if it had been created that much earlier.
 	AheadAnnotation = "distlock.dev/ahead"
-	// WaitTimeoutAnnotation is how long a Job waits for its lock before it fails: a
-	// duration such as 30m. By default it waits as long as it takes.
+	// WaitTimeoutAnnotation is the duration, such as 30m, after which a waiting Job fails. By
+	// default, a Job waits indefinitely.
 	WaitTimeoutAnnotation = "distlock.dev/wait-timeout"
-	// IfHeldAnnotation is Wait, the default, or Skip. With Skip, a Job that is not
-	// granted the lock at once fails. If a CronJob has just made it, it is deleted, as
-	// if the CronJob had skipped that run.
+	// IfHeldAnnotation is Wait (the default) or Skip. With Skip, a Job that cannot acquire the
+	// lock immediately fails, or is deleted if it is a scheduled run of a CronJob.
 	IfHeldAnnotation = "distlock.dev/if-held"
-	// OnceAnnotation names work that must succeed only once, such as a migration. The
-	// lock remembers it (see DistLockSpec.Remember). For the Jobs of a CronJob, this is
-	// once for each scheduled time, whichever CronJob makes them.
+	// OnceAnnotation names run-once work, such as a migration (see DistLockSpec.Remember).
+	// CronJobs that use the same name run once per scheduled time between them.
 	OnceAnnotation = "distlock.dev/once"
 )
+
+// CronJobCopyPrefix precedes the keys of the RequestAnnotations that the gate copies to a CronJob's
+// pod template, as in cronjob.distlock.dev/lock. A Job without a LockAnnotation inherits them, so
+// that a Job created from jobTemplate.spec alone is gated.
+const CronJobCopyPrefix = "cronjob."
 
 // Annotations of a LockClaim without a lease.
 const (
 	// RenewedAnnotation renews a claim with spec.renewSeconds whenever its value changes.
 	RenewedAnnotation = "distlock.dev/renewed"
-	// DoneAnnotation is "true" when the work in spec.once has succeeded. The lock then
-	// remembers that, and the hold ends.
+	// DoneAnnotation is set to "true" when the work in spec.once has succeeded. The controller
+	// then records the work and releases the lock.
 	DoneAnnotation = "distlock.dev/done"
-	// ForAnnotation is on a claim that another cluster has made: the kind, namespace and
-	// name of the object there that wants the lock.
+	// ForAnnotation is the kind, namespace and name of the object for which a member cluster
+	// created the claim.
 	ForAnnotation = "distlock.dev/for"
 	// SlotCountAnnotation is on a member cluster's claim that is Exclusive only by default. If the
 	// hub's lock has slots, the claim is Shared instead and requests this many.
 	SlotCountAnnotation = "distlock.dev/slot-count"
-	// HubAnnotation is on such a claim, too: the name that the other cluster has for this hub.
+	// HubAnnotation is the member cluster's name for this hub.
 	HubAnnotation = "distlock.dev/hub"
 )
 
@@ -52,19 +52,17 @@ const (
 // parent. Its value is the name of that hub.
 const InheritedHubAnnotation = "distlock.dev/inherited-hub"
 
-// SkipIfHeld is the value of IfHeldAnnotation, and of LockClaimSpec.IfHeld, for those that do
-// not wait.
+// SkipIfHeld is the value of IfHeldAnnotation and LockClaimSpec.IfHeld that disables waiting.
 const SkipIfHeld = "Skip"
 
-// Reasons of the condition with which a Job ends that gave up waiting: Complete if its work
-// is done already, and Failed otherwise. None of its pods has started. They are also reasons of a
-// LockClaim's Granted condition.
+// Reasons for leaving the queue without the lock. They appear in a LockClaim's Granted condition,
+// and in a Job's Complete (AlreadyDone) or Failed condition.
 const (
-	// ReasonLockHeld: the lock was not free, and the Job or claim does not wait.
+	// ReasonLockHeld: the lock was held, and the request has SkipIfHeld.
 	ReasonLockHeld = "LockHeld"
-	// ReasonWaitTimeout: the Job or claim has waited for as long as it asked to.
+	// ReasonWaitTimeout: the request's timeout has passed.
 	ReasonWaitTimeout = "WaitTimeout"
-	// ReasonAlreadyDone: the lock remembers the work of the Job's OnceAnnotation.
+	// ReasonAlreadyDone: the request's run-once work is already recorded.
 	ReasonAlreadyDone = "AlreadyDone"
 )
 
@@ -79,35 +77,32 @@ func GatedValue(lock string) string {
 	return "true"
 }
 
-// RequestAnnotations has all annotations with which a Job or a CronJob asks for a lock.
+// RequestAnnotations lists the annotations with which a Job or CronJob requests a lock. The
+// admission policies' list is generated from it.
 var RequestAnnotations = []string{LockAnnotation, ModeAnnotation, PermitsAnnotation, AheadAnnotation, WaitTimeoutAnnotation, IfHeldAnnotation, OnceAnnotation}
 
-// Marks that only the controller and the gate write.
+// Labels and annotations that only the controller and the gate write.
 const (
-	// GatedLabel is on every Job that the gate put behind its lock, and on its pods:
-	// "true", or "v2" if it has several locks or one of another namespace, which
-	// earlier versions of the controller don't know.
+	// GatedLabel marks gated Jobs and their pods. It is "v2" for multi-lock and cross-namespace
+	// requests, which older controllers must ignore, and "true" otherwise.
 	GatedLabel = "distlock.dev/gated"
-	// TokenAnnotation is the fencing token, in decimal, on the pod template of a
-	// gated Job, and so on its pods.
+	// TokenAnnotation is the decimal fencing token, on the pod template and pods of a gated Job.
 	TokenAnnotation = "distlock.dev/fencing-token" //nolint:gosec // the name of an annotation
-	// SlotAnnotation has the names of the slots of a gated Job, separated by commas, on
-	// its pod template, and so on its pods (see DistLockSpec.Slots).
+	// SlotAnnotation is the comma-separated list of assigned slots, on the pod template and pods
+	// of a gated Job.
 	SlotAnnotation = "distlock.dev/slot"
-	// QueuedAtAnnotation is when a revoked Job went back to the end of the queue,
-	// in RFC 3339 with microseconds. It decides the place of the Job, instead of
-	// its creationTimestamp.
+	// QueuedAtAnnotation is the time at which a revoked Job was requeued, in RFC 3339 with
+	// microseconds. It replaces creationTimestamp in the queue order.
 	QueuedAtAnnotation = "distlock.dev/queued-at"
-	// RevokedTokenAnnotation is the fencing token, in decimal, of the last hold
-	// that a Job lost by a revocation.
+	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.
 	RevokedTokenAnnotation = "distlock.dev/revoked-token" //nolint:gosec // the name of an annotation
 )
 
-// GuardHoldsLabel is "true" on a namespace in which only the holder ends its hold. The
-// policies distlock-guard-holds and distlock-guard-claims see to that.
+// GuardHoldsLabel is "true" on a namespace that enforces hold ownership, through the policies
+// distlock-guard-holds and distlock-guard-claims.
 const GuardHoldsLabel = "distlock.dev/guard-holds"
 
-// Marks of objects that are fenced (package fence).
+// The label and annotation of fenced objects (see package fence).
 const (
 	// FenceAnnotation is the greatest fencing token, in decimal, that an object was
 	// written with.
@@ -117,12 +112,11 @@ const (
 	FencedLabel = "fence.distlock.dev/fenced"
 )
 
-// SeveralLocks is the apiVersion in the ref of a hold or waiter whose Job or LockClaim wants
-// several locks.
+// SeveralLocks is the ref.apiVersion of a multi-lock hold or waiter.
 const SeveralLocks = "distlock.dev/several"
 
-// OtherNamespace is how the apiVersion begins in the ref of a hold or waiter whose Job or
-// LockClaim is in another namespace than the lock. The name of the namespace follows.
+// OtherNamespace, followed by the requester's namespace, is the ref.apiVersion of a
+// cross-namespace hold or waiter.
 const OtherNamespace = "distlock.dev/namespace/"
 
 // Environment of every container of a gated Job.
@@ -136,8 +130,7 @@ const (
 	SlotEnv = "DISTLOCK_SLOT"
 )
 
-// A cluster whose locks live in another one, the hub, renews a Lease with this name there, in the
-// namespace of its LockClaims. Its label says that the namespace stands for a cluster.
+// The name and label of the Lease that a member cluster renews in its namespace at the hub.
 const (
 	MemberLease = "distlock-member"
 	MemberLabel = "distlock.dev/member"
@@ -151,12 +144,12 @@ const (
 	ControllerUser           = "system:serviceaccount:" + ControllerNamespace + ":" + ControllerServiceAccount
 )
 
-// Bounds that the schema sets and code must know.
+// Limits and defaults of the schema.
 const (
-	// MaxHolders is how many holds a lock can have at once.
+	// MaxHolders is the maximum number of concurrent holds on a lock.
 	MaxHolders = 256
-	// MaxQueue is how many waiters a lock's status stores. The schema also accepts
-	// 32, as earlier versions stored.
+	// MaxQueue is the number of waiters stored in a lock's status. The schema accepts 32, which
+	// older versions stored.
 	MaxQueue = 16
 	// MaxToken is the greatest fencing token, 9223372036854774784. It fits a signed
 	// 64-bit integer, such as a database's BIGINT. It is also exact as a double, as

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/distlock-dev/distlock/internal/grammar"
 )
 
 // checkArguments checks how many arguments a verb gets. Its Use names them, as in
@@ -49,5 +51,5 @@ func nameOfKind(kind, argument, given string) (string, error) {
 			return "", usageError("%s: %q cannot be the name of a %s: %s", argument, one, kind, bad[0])
 		}
 	}
-	return name, nil
+	return grammar.CanonicalList(name), nil
 }

@@ -33,7 +33,7 @@ func TestWhatCannotBeIsNamedAndShown(t *testing.T) {
 		"run disk,Ledger -- true":                `NAME: "Ledger" cannot be the name of a DistLock`,
 		"acquire ledger --claim Bad_Name":        `"Bad_Name" for "--claim" flag: must be small letters`,
 		"run ledger --wait 5m --no-wait -- true": "--no-wait and --wait: do not go together",
-		"run ledger --wait soon -- true":         `"soon" for "--wait" flag: must be a time such as 30s`,
+		"run ledger --wait soon -- true":         `"soon" for "--wait" flag: must be a duration such as 30s`,
 		"ui --port abc":                          `"abc" for "--port" flag: must be from 0 to 65535`,
 		"agent --socket ledger.sock --port 7717": "--port and --socket: do not go together",
 	} {

@@ -63,7 +63,9 @@ func (o *createOptions) run(ctx context.Context, c *cluster, args []string) erro
 		return err
 	}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: name}}
-	l.Spec.Slots = o.slots
+	for _, slot := range o.slots {
+		l.Spec.Slots = append(l.Spec.Slots, strings.TrimSpace(slot))
+	}
 	l.Spec.PerKey = o.perKey
 	if o.capacity > 0 {
 		l.Spec.Capacity = &o.capacity

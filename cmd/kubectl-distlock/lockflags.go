@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -31,14 +30,14 @@ func (f *lockFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.shared, "shared", false, "Request a Shared hold. This is the default for a lock with a capacity.")
 	flags.BoolVar(&f.exclusive, "exclusive", false, "Request an Exclusive hold. This is the default for a lock without a capacity.")
 	flags.Int32Var(&f.permits, "permits", 0, "Number of semaphore permits to acquire.")
-	flags.DurationVar(&f.wait, "wait", 0, fmt.Sprintf("Timeout, such as 5m, after which the exit code is %d. 0 waits indefinitely.", exitTimedOut))
+	durationFlag(cmd, &f.wait, "wait", 0, fmt.Sprintf("Timeout, such as 5m, after which the exit code is %d. 0 waits indefinitely.", exitTimedOut))
 	flags.BoolVar(&f.noWait, "no-wait", false, fmt.Sprintf("Exit with code %d if the lock is not free.", exitHeld))
-	flags.DurationVar(&f.ahead, "ahead", 0, "Priority: queue as if the request had arrived this much earlier, such as 10m.")
+	durationFlag(cmd, &f.ahead, "ahead", 0, "Priority: queue as if the request had arrived this much earlier, such as 10m.")
 	cmd.MarkFlagsMutuallyExclusive("shared", "exclusive")
 	cmd.MarkFlagsMutuallyExclusive("permits", "exclusive")
 	cmd.MarkFlagsMutuallyExclusive("wait", "no-wait")
 	restrict(cmd, "permits", fmt.Sprintf("must be from 1 to %d", maxPermits), func() bool { return f.permits >= 1 && f.permits <= maxPermits })
-	restrict(cmd, "wait", "must be a time such as 30s or 5m, and must not be negative", func() bool { return f.wait >= 0 })
+	restrict(cmd, "wait", "must be a duration such as 30s, 1.5h or 1d, and must not be negative", func() bool { return f.wait >= 0 })
 	restrict(cmd, "ahead", "must be whole seconds with their unit, from 0s to 1h", func() bool {
 		return f.ahead >= 0 && f.ahead <= time.Hour && f.ahead%time.Second == 0
 	})
@@ -71,12 +70,12 @@ func (f *lockFlags) findLock(ctx context.Context, c *cluster, name string) (*v1a
 		return nil, err
 	}
 	if protocol.PermitsWithoutCapacity(l.Spec, f.mode(), f.wantedPermits()) {
-		return nil, usageError("--permits: %d: DistLock %q has no spec.capacity, so permits would keep nobody out: set one, or leave --permits out to hold the lock alone, or add --shared to share it with any number",
+		return nil, usageError("--permits: %d: DistLock %q has no spec.capacity, so permits would not limit its holders: set a capacity, remove --permits for an Exclusive hold, or add --shared",
 			f.permits, name)
 	}
 	wanted := protocol.NewWaiter(l.Spec, "", f.mode(), f.wantedPermits(), nil, nil)
 	if (protocol.State{Spec: l.Spec}).NeverFits(wanted) {
-		return nil, usageError("--permits: %d: DistLock %q has a capacity of %d: ask for fewer, or %s", f.permits, name, *l.Spec.Permits(), protocol.HowToHaveMore(l.Spec))
+		return nil, usageError("--permits: %d: DistLock %q has a capacity of %d: request fewer, or %s", f.permits, name, *l.Spec.Permits(), protocol.HowToHaveMore(l.Spec))
 	}
 	return l, nil
 }
@@ -93,15 +92,12 @@ func (f *lockFlags) findLocks(ctx context.Context, c *cluster, given string) (st
 		return name, err
 	}
 	if f.permits > 0 {
-		return "", usageError("--permits: %d: goes with one lock, and NAME has several", f.permits)
+		return "", usageError("--permits: %d: not supported with multiple locks; remove the flag, or name one lock", f.permits)
 	}
 	if err := protocol.CheckLocks(protocol.LockNames(name)); err != nil {
 		return "", usageError("NAME: %w", err)
 	}
 	for _, one := range protocol.LockNames(name) {
-		if bad := validation.IsDNS1123Subdomain(one); len(bad) > 0 {
-			return "", usageError("NAME: %q: %q is not the name of a DistLock: several are separated by commas, without spaces", name, one)
-		}
 		if _, err := c.lockToTake(ctx, one); err != nil {
 			return "", err
 		}

@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,15 +9,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/grammar"
 )
 
-var workNames = regexp.MustCompile(`^[A-Za-z0-9]([-A-Za-z0-9._]{0,98}[A-Za-z0-9])?$`)
+// WorkNameRule describes the names that IsWorkName accepts.
+const WorkNameRule = grammar.WorkNameRule
 
-// WorkNameRule says what IsWorkName allows.
-const WorkNameRule = "must be 1 to 100 letters, digits, -, _ and dots, and begin and end with a letter or digit"
-
-// IsWorkName reports whether work that is to succeed only once can have this name.
-func IsWorkName(name string) bool { return workNames.MatchString(name) }
+// IsWorkName reports whether name is valid for run-once work.
+func IsWorkName(name string) bool { return grammar.IsWorkName(name) }
 
 // HasDone reports whether the lock remembers that this work has succeeded.
 func (s State) HasDone(work string) bool { return work != "" && slices.Contains(s.Status.Done, work) }

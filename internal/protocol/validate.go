@@ -12,14 +12,14 @@ import (
 var (
 	ErrTokenDecreased  = errors.New("status.fencingToken must not decrease: write back the status as it was read")
 	ErrTokenOutOfRange = fmt.Errorf("status.fencingToken must be at most %d", int64(v1alpha1.MaxToken))
-	ErrStaleToken      = errors.New("status.holders: a new hold must carry status.fencingToken, raised in the same write")
-	ErrNotAlone        = errors.New("status.holders: an Exclusive hold must be alone")
-	ErrOverCapacity    = errors.New("status.holders: the permits of the Shared holds must add up to at most spec.capacity when one is granted")
+	ErrStaleToken      = errors.New("status.holders: a new hold must carry status.fencingToken, which must increase in the same write")
+	ErrNotAlone        = errors.New("status.holders: an Exclusive hold must be the only hold")
+	ErrOverCapacity    = errors.New("status.holders: a grant must not raise the total permits above spec.capacity")
 	ErrTooManyHolders  = errors.New("status.holders: at most 256")
-	ErrHoldChanged     = errors.New("a hold keeps its mode and permits")
-	ErrOldWriter       = errors.New("spec.remember and spec.slots: set or remove them while the lock is free; if they did not change, what writes this is too old for them: update it")
-	ErrSlots           = errors.New("status.slots: each Shared hold must have as many as it has permits")
-	ErrRevokedRenewed  = errors.New("a hold with a revokeTime keeps it and cannot be renewed")
+	ErrHoldChanged     = errors.New("the mode and permits of a hold are immutable")
+	ErrOldWriter       = errors.New("spec.remember and spec.slots can be set or removed only while the lock is free; if they are unchanged, this client is too old for the lock: upgrade it")
+	ErrSlots           = errors.New("status.slots: each Shared hold must have one slot per permit")
+	ErrRevokedRenewed  = errors.New("a revoked hold cannot be renewed, and its revokeTime cannot be removed")
 )
 
 // MaxTokenBefore is the greatest fencing token that the CRDs of earlier versions of

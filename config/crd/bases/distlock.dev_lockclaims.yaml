@@ -36,9 +36,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          LockClaim is a place in a lock's queue, and then the hold itself. Create it, wait
-          for its Granted condition (kubectl wait --for=condition=Granted), work, and
-          delete it. Deleting it gives up the place or the hold.
+          LockClaim is a request for a lock. Create it, wait for its Granted condition (kubectl wait
+          --for=condition=Granted), do the work, and delete it. Deleting a claim cancels the request or
+          releases the lock.
         properties:
           apiVersion:
             description: |-
@@ -58,88 +58,85 @@ spec:
           metadata:
             type: object
           spec:
-            description: What the claim asks for; immutable.
+            description: The request. Immutable.
             properties:
               aheadSeconds:
                 description: |-
-                  How many seconds earlier than it was created the claim is served, for urgent
-                  work: at most 3600.
+                  The priority: the claim is queued as if it had been created this many seconds earlier, up to
+                  3600.
                 format: int32
                 maximum: 3600
                 minimum: 0
                 type: integer
               client:
                 description: |-
-                  A name that a program chooses for itself, at most 63 characters. When the
-                  claim is granted the lock, the DistLock's status.lastClient has this name. So
-                  the program needs only one watch, however many claims it has.
+                  A client identifier of up to 63 characters. It is copied to the lock's status.lastClient on
+                  a grant, so that a client needs only one watch for all its claims.
                 maxLength: 63
                 type: string
               ifHeld:
                 description: |-
-                  Wait, the default, or Skip. With Skip, a claim that is not granted the lock at
-                  once does not wait: its Granted condition gets the reason LockHeld.
+                  Wait (the default) or Skip. With Skip, a claim that cannot be granted immediately leaves the
+                  queue with the reason LockHeld.
                 enum:
                 - Wait
                 - Skip
                 type: string
               leaseDurationSeconds:
                 description: |-
-                  The lease in seconds, 3 to 3600, if the holder renews its hold on the
-                  DistLock itself, as the Go client does. Without it, the hold needs no
-                  renewal: it is bound to the claim, and ends when the claim is deleted.
+                  The lease duration in seconds, from 3 to 3600, for a client that renews its hold on the
+                  DistLock, as the Go client does. If unset, the hold needs no renewal and ends when the claim
+                  is deleted.
                 format: int32
                 maximum: 3600
                 minimum: 3
                 type: integer
               lockName:
                 description: |-
-                  The name of the DistLock, in the claim's namespace, or NAMESPACE/NAME if a lock
-                  of another one allows that. If the claim wants several locks, up to 8, separate
-                  their names by commas. It gets all of them or none.
+                  The name of a DistLock in the claim's namespace, or NAMESPACE/NAME for a lock that allows
+                  this namespace. A comma-separated list of up to 8 names acquires all the locks or none.
                 maxLength: 253
                 minLength: 1
                 pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*){0,7}$
                 type: string
               mode:
                 description: |-
-                  Exclusive or Shared. The default is Shared on a lock with a capacity, and
-                  Exclusive on one without.
+                  Exclusive or Shared. Defaults to Shared if the lock has a capacity or slots, and to
+                  Exclusive otherwise.
                 enum:
                 - Exclusive
                 - Shared
                 type: string
               once:
                 description: |-
-                  Work that must succeed only once, such as a migration, if the lock remembers any (see
-                  DistLockSpec.Remember). If it has succeeded before, the Granted condition gets the
-                  reason AlreadyDone. When it succeeds, set the claim's annotation distlock.dev/done to
-                  "true", wait until the condition says Lost, and delete the claim.
+                  The name of run-once work, such as a migration. Requires spec.remember on the lock. If the
+                  work is already recorded, the Granted condition has the reason AlreadyDone. To record it,
+                  set the annotation distlock.dev/done to "true", wait for the reason Lost, and delete the
+                  claim.
                 maxLength: 128
-                pattern: ^[A-Za-z0-9]([-A-Za-z0-9._]{0,98}[A-Za-z0-9])?(@[0-9]{1,20})?$
+                pattern: ^[A-Za-z0-9]([-A-Za-z0-9._+]{0,98}[A-Za-z0-9])?(@[0-9]{1,20})?$
                 type: string
               permits:
                 description: |-
-                  How many permits of the lock's capacity a Shared claim takes; by default one.
-                  More than the capacity are never granted.
+                  The number of permits for a Shared claim. Defaults to 1. A claim that exceeds the capacity
+                  is not granted.
                 format: int32
                 maximum: 1000000
                 minimum: 1
                 type: integer
               renewSeconds:
                 description: |-
-                  How many seconds the claim lasts, 60 to 2592000 (30 days), unless its annotation
-                  distlock.dev/renewed gets another value in that time. Then the controller deletes
-                  it, and its hold ends. By default it lasts until somebody deletes it.
+                  The claim's time to live in seconds, from 60 to 2592000 (30 days). Changing the annotation
+                  distlock.dev/renewed restarts it. The controller deletes an expired claim, which releases
+                  the lock. By default, a claim does not expire.
                 format: int32
                 maximum: 2592000
                 minimum: 60
                 type: integer
               waitTimeoutSeconds:
                 description: |-
-                  How many seconds the claim waits at most, up to 2592000 (30 days). Then its
-                  Granted condition gets the reason WaitTimeout. By default it waits as long as
-                  it takes.
+                  The maximum wait in seconds, up to 2592000 (30 days), after which the claim leaves the queue
+                  with the reason WaitTimeout. Unlimited by default.
                 format: int32
                 maximum: 2592000
                 minimum: 1
@@ -150,36 +147,35 @@ spec:
             x-kubernetes-validations:
             - message: 'spec is immutable: delete the LockClaim and create another'
               rule: self == oldSelf
-            - message: 'spec.permits goes with mode Shared: leave it out, or set spec.mode
+            - message: 'spec.permits requires mode Shared: remove it, or set spec.mode
                 to Shared'
               rule: '!has(self.mode) || self.mode == ''Shared'' || !has(self.permits)
                 || self.permits == 1'
-            - message: 'spec.permits goes with one lock, and spec.lockName names several:
-                leave one of them out'
+            - message: 'spec.permits is not supported with multiple locks: remove
+                it, or name one lock in spec.lockName'
               rule: '!has(self.permits) || !self.lockName.contains('','')'
-            - message: 'spec.lockName: a lock of another namespace is for a claim
-                with one lock and without a lease'
+            - message: 'spec.lockName: a lock in another namespace cannot be combined
+                with other locks or spec.leaseDurationSeconds'
               rule: '!self.lockName.contains(''/'') || (!self.lockName.contains('','')
                 && !has(self.leaseDurationSeconds))'
             - message: spec.lockName must name each lock once
               rule: self.lockName.split(',').all(l, self.lockName.split(',').exists_one(m,
                 m == l))
-            - message: 'spec.ifHeld and spec.waitTimeoutSeconds go with a claim without
-                a lease: who renews a hold deletes the claim to give up'
+            - message: 'spec.ifHeld and spec.waitTimeoutSeconds cannot be combined
+                with spec.leaseDurationSeconds: delete a leased claim to stop waiting'
               rule: '!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))'
-            - message: 'spec.waitTimeoutSeconds goes with waiting, and spec.ifHeld
-                is Skip: leave one of them out'
+            - message: 'spec.waitTimeoutSeconds cannot be combined with spec.ifHeld
+                Skip: remove one of them'
               rule: '!has(self.waitTimeoutSeconds) || !has(self.ifHeld) || self.ifHeld
                 != ''Skip'''
-            - message: spec.once and spec.renewSeconds go with a claim on one lock,
-                without a lease
+            - message: spec.once and spec.renewSeconds cannot be combined with multiple
+                locks or spec.leaseDurationSeconds
               rule: '!has(self.leaseDurationSeconds) && !self.lockName.contains('','')
                 || (!has(self.once) && !has(self.renewSeconds))'
           status:
             description: |-
-              Whether the claim is granted. The controller writes this for a claim without a
-              lease, for one on several locks, and for one that it can't delete. The holder of
-              any other claim watches the lock itself.
+              Whether the claim is granted. The controller sets it for claims without a lease, multi-lock
+              claims, and claims that it cannot delete. Other clients watch the lock instead.
             properties:
               conditions:
                 description: |-
@@ -262,9 +258,8 @@ spec:
                 minimum: 0
                 type: integer
               slot:
-                description: |-
-                  The names of the claim's slots, separated by commas, if the lock has slots (see
-                  DistLockSpec.Slots).
+                description: The comma-separated names of the assigned slots, if the
+                  lock has spec.slots.
                 maxLength: 16384
                 type: string
             type: object

@@ -15,11 +15,11 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: From when on the turns are recorded.
+    - description: The start of the recorded period.
       jsonPath: .recordedSince
       name: Since
       type: date
-    - description: When it was last written.
+    - description: The end of the recorded period.
       jsonPath: .recordedUntil
       name: Until
       type: date
@@ -27,9 +27,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          LockHistory has the past turns of the DistLock of the same name, for people who ask why
-          something started late: see kubectl distlock timeline. The controller writes it from time to
-          time, and it is deleted with its lock. Nothing is decided from it, so it may be deleted.
+          LockHistory records past holds of the DistLock with the same name, for kubectl distlock
+          timeline. The controller writes it periodically, and it is deleted with its lock. No lock
+          decision depends on it, so it is safe to delete.
         properties:
           apiVersion:
             description: |-
@@ -40,8 +40,8 @@ spec:
             type: string
           fencingToken:
             description: |-
-              The last fencing token of the lock at that time. If the lock has another one now, there were
-              turns since.
+              The fencing token of the lock at recordedUntil. A different current token indicates holds
+              that are not recorded yet.
             format: int64
             type: integer
           kind:
@@ -53,47 +53,46 @@ spec:
               More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
             type: string
           lockVersion:
-            description: The resourceVersion of the lock at that time.
+            description: The resourceVersion of the lock at recordedUntil.
             format: int64
             type: integer
           metadata:
             type: object
           recordedSince:
-            description: From when on the turns are in here.
+            description: The start of the recorded period.
             format: date-time
             type: string
           recordedUntil:
-            description: Until when they are.
+            description: The end of the recorded period.
             format: date-time
             type: string
           turns:
             description: |-
-              The turns, in the order in which they began. If there are too many, some are summed up, the
-              shortest and oldest first.
+              The holds, ordered by start time. When the list is full, the shortest and oldest entries are
+              aggregated first.
             items:
               description: |-
-                PastTurn is a hold that ended or, when this was written, had only begun. It can also be several
-                that are summed up, or a time that nobody recorded. Its times are by the clock of the controller,
-                from when it saw them.
+                PastTurn is a recorded hold, an aggregate of several holds, or a gap in the record. Its times
+                are those at which the controller observed each change.
               properties:
                 fencingToken:
                   description: The fencing token.
                   format: int64
                   type: integer
                 heldSince:
-                  description: When it got the lock.
+                  description: The time of the grant.
                   format: date-time
                   type: string
                 holder:
-                  description: Who held the lock, such as Job/nightly; of several,
-                    who held it for longest.
+                  description: The holder, such as Job/nightly. For an aggregate,
+                    the holder of the longest hold.
                   maxLength: 128
                   type: string
                 longest:
-                  description: How long the longest of them lasted.
+                  description: The duration of the longest hold in an aggregate.
                   type: string
                 mode:
-                  description: The mode of the hold; left out if it is Exclusive.
+                  description: The mode of the hold; omitted for Exclusive.
                   enum:
                   - Exclusive
                   - Shared
@@ -104,16 +103,16 @@ spec:
                   maxLength: 63
                   type: string
                 turns:
-                  description: How many turns are summed up.
+                  description: The number of holds in an aggregate.
                   format: int64
                   type: integer
                 until:
-                  description: When it ended. If that is unknown, it had ended by
-                    then.
+                  description: The time at which the hold ended, or an upper bound
+                    if the end was not observed.
                   format: date-time
                   type: string
                 waitingSince:
-                  description: When it came, if it had to wait.
+                  description: The time at which the request was queued, if it waited.
                   format: date-time
                   type: string
               required:

@@ -103,9 +103,9 @@ func TestTheSchemaHasNoOtherRulesThanTheLaw(t *testing.T) {
 		}
 	}
 	want = append(want, // no status breaks these
-		"spec.capacity does not go with spec.slots: their number is the capacity; leave it out",
-		"spec.hub: set, change or remove it while the lock is free",
-		"spec.slots and spec.remember do not go with spec.hub: set them at the hub, and leave them out here")
+		"spec.capacity cannot be combined with spec.slots, whose length is the capacity: remove spec.capacity",
+		"spec.hub can be set, changed or removed only while the lock is free",
+		"spec.slots and spec.remember cannot be combined with spec.hub: set them on the hub's lock instead")
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
@@ -205,7 +205,7 @@ func TestAHeldLockStaysWhereItLives(t *testing.T) {
 	if rules, err := write(t.Context(), l, knowing(status(7, x("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
-	const rule = "spec.hub: set, change or remove it while the lock is free"
+	const rule = "spec.hub can be set, changed or removed only while the lock is free"
 	l.Spec.Hub = &v1alpha1.Hub{Name: "main"}
 	if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{rule}) {
 		t.Errorf("moved to a hub while it is held: error %v, it breaks %q", err, rules)

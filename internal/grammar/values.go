@@ -1,0 +1,76 @@
+// Package grammar defines the spellings that annotations, LockClaims, the CLI and the agent accept.
+//
+// Values are converted to a canonical form where they enter the system: here for the CLI and the
+// agent, and in the admission policies for Jobs and LockClaims. Only canonical values are stored in
+// a request, so that every controller version reads them the same way.
+package grammar
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+const (
+	// WorkNamePattern matches the name of run-once work. It excludes @, which marks CronJob ticks.
+	WorkNamePattern = `^[A-Za-z0-9]([-A-Za-z0-9._+]{0,98}[A-Za-z0-9])?$`
+	// WorkNameRule describes WorkNamePattern in error messages.
+	WorkNameRule = "must be 1 to 100 letters, digits, -, _, + and dots, and begin and end with a letter or digit"
+
+	// DurationPattern matches the empty string and the durations allowed in annotations. These are
+	// the inputs of ParseDuration that have their units in order and cannot overflow.
+	DurationPattern = `^(` + dayCount + `d)?([0-9]{1,5}` + fraction + `h)?([0-9]{1,6}` + fraction + `m)?([0-9]{1,9}` + fraction + `s)?([0-9]{1,9}ms)?$`
+
+	dayCount = `[0-9]{1,3}` + fraction
+	fraction = `(?:[.][0-9]{1,3})?`
+)
+
+var (
+	workName = regexp.MustCompile(WorkNamePattern)
+	withDays = regexp.MustCompile(`^(` + dayCount + `)d([0-9].*)?$`)
+)
+
+// IsWorkName reports whether name is valid for run-once work.
+func IsWorkName(name string) bool { return workName.MatchString(name) }
+
+// SplitList returns the items of a comma-separated list without surrounding white space.
+func SplitList(list string) []string {
+	items := strings.Split(list, ",")
+	for i, item := range items {
+		items[i] = strings.TrimSpace(item)
+	}
+	return items
+}
+
+// CanonicalList removes the white space around the items of a comma-separated list.
+func CanonicalList(list string) string { return strings.Join(SplitList(list), ",") }
+
+// ParseMode parses Exclusive or Shared, ignoring case and surrounding white space.
+func ParseMode(text string) (v1alpha1.Mode, error) {
+	for _, mode := range []v1alpha1.Mode{v1alpha1.Exclusive, v1alpha1.Shared} {
+		if strings.EqualFold(strings.TrimSpace(text), string(mode)) {
+			return mode, nil
+		}
+	}
+	return "", fmt.Errorf("%.100q: must be Exclusive or Shared", text)
+}
+
+// ParseDuration extends time.ParseDuration with a leading count of fewer than 1000 days of 24 hours,
+// as in 1d or 1d12h. It ignores surrounding white space.
+func ParseDuration(text string) (time.Duration, error) {
+	var days time.Duration
+	rest := strings.TrimSpace(text)
+	if parts := withDays.FindStringSubmatch(rest); parts != nil {
+		asHours, _ := time.ParseDuration(parts[1] + "h") // the pattern admits only valid numbers
+		days, rest = 24*asHours, "0s"+parts[2]
+	}
+	d, err := time.ParseDuration(rest)
+	if err != nil || d > math.MaxInt64-days {
+		return 0, fmt.Errorf("%.100q must be a duration, such as 90s, 1.5h or 1d", text)
+	}
+	return days + d, nil
+}
