@@ -661,7 +661,7 @@ spec:
                 description: |-
                   The name of a DistLock in the claim's namespace, or NAMESPACE/NAME for a lock that allows
                   this namespace. A comma-separated list of up to 8 names acquires all the locks or none.
-                maxLength: 253
+                maxLength: 2031
                 minLength: 1
                 pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*){0,7}$
                 type: string
@@ -725,8 +725,10 @@ spec:
               rule: '!self.lockName.contains(''/'') || (!self.lockName.contains('','')
                 && !has(self.leaseDurationSeconds))'
             - message: spec.lockName must name each lock once
-              rule: self.lockName.split(',').all(l, self.lockName.split(',').exists_one(m,
+              rule: self.lockName.split(',', 8).all(l, self.lockName.split(',', 8).exists_one(m,
                 m == l))
+            - message: 'spec.lockName: each lock name must have at most 253 characters'
+              rule: self.lockName.split(',', 8).all(l, l.size() <= 253)
             - message: 'spec.ifHeld and spec.waitTimeoutSeconds cannot be combined
                 with spec.leaseDurationSeconds: delete a leased claim to stop waiting'
               rule: '!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))'
@@ -746,7 +748,7 @@ spec:
               conditions:
                 description: |-
                   Granted is True while the claim holds the lock. Otherwise it is False, with
-                  the reason Waiting, LockNotFound, TooManyPermits, LockHeld, WaitTimeout, AlreadyDone,
+                  the reason Waiting, LockNotFound, TooManyPermits, TooManyKeys, LockHeld, WaitTimeout, AlreadyDone,
                   Revoked or Lost.
                 items:
                   description: Condition contains details for one aspect of the current

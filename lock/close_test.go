@@ -25,7 +25,7 @@ func ownGoroutines() []string {
 	_ = pprof.Lookup("goroutine").WriteTo(&all, 2)
 	var own []string
 	for stack := range strings.SplitSeq(all.String(), "\n\n") {
-		if strings.Contains(stack, "distlock/lock.") {
+		if strings.Contains(stack, "distlock/lock.") || strings.Contains(stack, "distlock/lock/internal/") {
 			own = append(own, stack)
 		}
 	}

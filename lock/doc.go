@@ -1,41 +1,42 @@
-// Package lock provides distributed mutexes and semaphores with fencing tokens, stored in the
-// Kubernetes API server.
+// Package lock provides distributed mutexes, semaphores and leader election with fencing tokens,
+// stored in the Kubernetes API server.
+//
+// Create one [Client] per process, and run critical sections with [Client.Do]:
 //
 //	locks, err := lock.NewClient(nil) // in a pod, or with a kubeconfig
 //	...
-//	err = locks.Do(ctx, "nightly", func(ctx context.Context, h *lock.Hold) error {
-//		return store.Write(ctx, report, h.Token())
+//	defer locks.Close(ctx)
+//	err = locks.Do(ctx, lock.Key("orders", id), func(ctx context.Context, h *lock.Hold) error {
+//		return store.Charge(ctx, id, h.Token())
 //	}, lock.Wait(time.Minute))
 //
-// The lock must exist:
-//
-//	apiVersion: distlock.dev/v1alpha1
-//	kind: DistLock
-//	metadata: {name: nightly}
+// The DistLock must exist, or be a [Key] of one that has spec.perKey. The service account needs the
+// ClusterRole distlock-holder-role in the lock's namespace. Unit tests need neither: see package
+// [github.com/distlock-dev/distlock/lock/locktest].
 //
 // # Leases
 //
-// A [Hold] renews its lease in the background, every third of the lease duration. If renewals
-// keep failing, its context is canceled before another client can acquire the lock, with a
-// margin of a tenth of the lease and at least 250 ms. The holder measures the lease from when
-// it sent the last successful renewal, on both its monotonic and wall clocks. Clocks on
-// different machines only need to run at the same rate, within that margin.
+// A [Hold] renews its lease in the background, every third of the lease duration. If renewals keep
+// failing, its context is canceled before another client can acquire the lock, with a margin of a
+// tenth of the lease and at least 250 ms. Clocks on different machines only need to run at the same
+// rate, within that margin.
 //
 // A paused process can resume after its lease has expired and write before it notices. Pass
-// [Hold.Token] to the protected resource and reject stale tokens there; see package fence.
+// [Hold.Token] to the protected resource and reject stale tokens there; see package
+// [github.com/distlock-dev/distlock/fence].
 //
 // # Waiting
 //
-// Acquiring a free lock takes one write. Otherwise the client queues with a LockClaim, in FIFO
-// order with Jobs and other clients. Acquisition also works while the controller is
-// unavailable, but can be slower and out of order. A request that ends leaves the queue.
+// Acquiring a free lock takes one write. Otherwise the client queues with a LockClaim, in FIFO order
+// with Jobs and other clients. An existing lock can also be acquired while the controller is
+// unavailable, but more slowly and out of order. A crashed process's claims are deleted with its pod,
+// or when the first lease granted to them expires.
 //
-// A crashed process's claims are deleted with its pod. Outside a pod, its first claim is
-// granted, and all its claims are removed when that lease expires. A process that was only
-// partitioned then queues again.
+// # Errors and deadlines
 //
-// # Permissions
+// [ErrHeld] means that the client observed the lock to be taken. [ErrUnavailable] means that it could
+// not find out, so it is possible that no other process is doing the work.
 //
-// The service account needs the ClusterRole distlock-holder-role in the lock's namespace, or a
-// Role for specific locks; see docs/operations/rbac.md.
+// Every call returns within about half a second of its context's deadline. It uses that time to leave
+// the queue or release the lock, and continues in the background if the API server is unavailable.
 package lock

@@ -2,53 +2,48 @@ package lock
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 )
 
 // Sentinel errors; test for them with errors.Is. If the caller's context has ended, the
 // returned error also matches the context's error.
 var (
-	// ErrHeld means that the lock was not acquired in time. See HeldError.
-	ErrHeld = errors.New("the lock is held")
+	// ErrHeld means that the lock was observed held, in cooldown or reserved for earlier waiters.
+	// The error is always a *HeldError.
+	ErrHeld = lockerr.ErrHeld
+	// ErrNested means that the caller's own hold blocks the request; see Reentrant. The error also
+	// matches ErrHeld.
+	ErrNested = lockerr.ErrNested
+	// ErrUnavailable means that the API server, or the controller where it is required, did not
+	// respond in time. The lock might be free.
+	ErrUnavailable = lockerr.ErrUnavailable
+	// ErrClosed means that Client.Close has been called.
+	ErrClosed = lockerr.ErrClosed
 	// ErrLost means that the hold has ended or could not be renewed. Another client might hold
 	// the lock.
-	ErrLost = errors.New("the hold was lost")
+	ErrLost = lockerr.ErrLost
 	// ErrRevoked means that an administrator or spec.maxHoldSeconds has revoked the hold. It
 	// stays valid until its lease expires.
-	ErrRevoked = errors.New("the hold was revoked")
+	ErrRevoked = lockerr.ErrRevoked
 	// ErrNotHeld means that the hold was already released or lost.
-	ErrNotHeld = errors.New("the lock is not held")
+	ErrNotHeld = lockerr.ErrNotHeld
 	// ErrAlreadyDone means that the Once work has already succeeded.
-	ErrAlreadyDone = errors.New("the work is done already")
+	ErrAlreadyDone = lockerr.ErrAlreadyDone
+	// ErrNotRecorded means that Once work has succeeded, but its record is not known to be stored.
+	ErrNotRecorded = lockerr.ErrNotRecorded
 	// ErrNoLock means that the DistLock does not exist. Only per-key locks are created on
 	// demand, so a typo cannot create a second lock.
-	ErrNoLock = errors.New("there is no such lock")
+	ErrNoLock = lockerr.ErrNoLock
 	// ErrInvalid means that a lock name or option is invalid, or unsupported by this lock.
-	ErrInvalid = errors.New("the request is invalid")
-	// ErrNotMade means that the controller did not create a per-key lock in time.
-	ErrNotMade = errors.New("no controller has made the lock")
+	ErrInvalid = lockerr.ErrInvalid
+	// ErrNotMade means that the controller did not create a per-key lock in time. The error also
+	// matches ErrUnavailable.
+	ErrNotMade = lockerr.ErrNotMade
+	// ErrTooManyKeys means that the controller has reached its limit of per-key locks.
+	ErrTooManyKeys = lockerr.ErrTooManyKeys
 )
-
-// invalidError is an ErrInvalid.
-type invalidError struct{ error }
-
-// Is makes it an ErrInvalid.
-func (e invalidError) Is(target error) bool { return target == ErrInvalid }
-
-// Unwrap returns what it was made of.
-func (e invalidError) Unwrap() error { return e.error }
-
-func invalid(format string, args ...any) error { return invalidError{fmt.Errorf(format, args...)} }
-
-// errNoAnswer: the API server could not be asked, or not in time.
-var errNoAnswer = errors.New("the API server does not answer")
-
-// isLoss reports whether an error says that the hold is gone, or has to end.
-func isLoss(err error) bool { return errors.Is(err, ErrLost) || errors.Is(err, ErrRevoked) }
 
 // HeldError describes the last observed state of a lock that could not be acquired. It matches
 // [ErrHeld].
@@ -65,31 +60,27 @@ type HeldError struct {
 	// Waiting is the approximate number of waiters.
 	Waiting int
 
-	why error
+	cause error
 }
 
 // Error names the lock, its holder and the number of waiters.
 func (e *HeldError) Error() string {
-	if e.Holder == "" {
-		return fmt.Sprintf("DistLock %s: %v; %d waiting", e.Lock, e.why, e.Waiting)
+	if e.cause != nil {
+		return e.cause.Error()
 	}
-	return fmt.Sprintf("DistLock %s is held by %s with fencing token %d since %s; %d waiting",
-		e.Lock, e.Holder, e.Token, e.Since.UTC().Format(time.RFC3339), e.Waiting)
+	return (&lockerr.HeldError{Lock: e.Lock, Holder: e.Holder, Token: e.Token, Since: e.Since, Waiting: e.Waiting}).Error()
 }
 
 // Is reports whether target is [ErrHeld].
 func (e *HeldError) Is(target error) bool { return target == ErrHeld }
 
-func heldError(l *v1alpha1.DistLock, why error) *HeldError {
-	e := &HeldError{Lock: l.Name, why: why}
-	_, e.Waiting = protocol.PlaceIn(l.Status, "")
-	if len(l.Status.Holders) > 0 && !errors.Is(why, protocol.ErrClosed) {
-		h := l.Status.Holders[0]
-		e.Holder, e.Token, e.Since = h.Owner, h.FencingToken, h.AcquireTime.Time
-	}
-	return e
-}
+// Unwrap returns why the request ended, which can match [ErrNested] or the context's error.
+func (e *HeldError) Unwrap() error { return e.cause }
 
-func noLock(namespace, name string) error {
-	return fmt.Errorf("%w: DistLock %s in namespace %s; create it, an empty spec is enough", ErrNoLock, name, namespace)
+// exported converts an error that matches ErrHeld to a *HeldError.
+func exported(err error) error {
+	if e, ok := errors.AsType[*lockerr.HeldError](err); ok {
+		return &HeldError{Lock: e.Lock, Holder: e.Holder, Token: e.Token, Since: e.Since, Waiting: e.Waiting, cause: err}
+	}
+	return err
 }

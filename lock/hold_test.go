@@ -151,6 +151,7 @@ func TestAnotherHoldOfItsOwnerIsNotTouched(t *testing.T) {
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
 		must(t, err)
+		leaseEnd := h.ValidUntil()
 		edit(t, l, func(s *v1alpha1.DistLockStatus) {
 			s.FencingToken++
 			s.Holders[0].FencingToken++
@@ -161,7 +162,7 @@ func TestAnotherHoldOfItsOwnerIsNotTouched(t *testing.T) {
 			t.Fatal("it goes on with a token that is not its own")
 		}
 		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
-		if left := h.Left(); left <= 0 { // it did not just wait for its end
+		if left := time.Until(leaseEnd); left <= 0 { // it did not just wait for its end
 			t.Errorf("it found out when %s were left", left)
 		}
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)

@@ -4,14 +4,8 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
-)
-
-// How long after a request has asked for its place it looks for that in the queue, and how often
-// it reads the lock at least after that. Both are only for those who have OnWait.
-const (
-	placeIsThere = 300 * time.Millisecond
-	newsEvery    = 15 * time.Second
 )
 
 // Waiting describes a queued request.
@@ -31,40 +25,28 @@ type Waiting struct {
 
 // OnWait calls f when a request is queued and when its [Waiting] state changes, which is
 // checked every few seconds. f runs synchronously and must not block. TryAcquire never calls
-// it, and [LocalTurns] and AcquireAll do not support it.
+// it, and [LocalTurns] and AcquireAll do not support it. If f panics, the request leaves the queue.
 func OnWait(f func(Waiting)) Option {
 	return func(o *options) error {
 		if f == nil {
-			return invalid("lock.OnWait: nil: give it a function")
+			return lockerr.Invalid("%s: nil: pass a function", lockerr.OnWait)
 		}
-		o.onWait = &f
+		var reported Waiting
+		o.OnWait = new(func(l *v1alpha1.DistLock, owner string) {
+			if now := waitingFor(l, owner); now != reported {
+				reported = now
+				f(now)
+			}
+		})
 		return nil
 	}
 }
 
-// tellWaiting calls the function of OnWait if there is something new. It reports false if the
-// place of the request is not known yet, and should be in a moment.
-func (a *acquisition) tellWaiting() bool {
-	lock := a.view.latest()
-	if a.onWait == nil || lock == nil {
-		return true
-	}
-	now := waitingFor(lock, a.owner)
-	if now.Place == 0 && a.readsInQueue == 0 {
-		return false
-	}
-	if now != a.told {
-		a.told = now
-		(*a.onWait)(now)
-	}
-	return true
-}
-
-func waitingFor(lock *v1alpha1.DistLock, owner string) Waiting {
-	w := Waiting{Holders: len(lock.Status.Holders)}
-	w.Place, w.Waiting = protocol.PlaceIn(lock.Status, owner)
+func waitingFor(l *v1alpha1.DistLock, owner string) Waiting {
+	w := Waiting{Holders: len(l.Status.Holders)}
+	w.Place, w.Waiting = protocol.PlaceIn(l.Status, owner)
 	if w.Holders > 0 {
-		first := lock.Status.Holders[0]
+		first := l.Status.Holders[0]
 		w.HeldBy, w.Since = protocol.NameOf(first.Owner, first.Ref), first.AcquireTime.Time
 	}
 	return w

@@ -4,34 +4,24 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/acquire"
 )
 
 // Option configures an acquisition.
 type Option func(*options) error
 
-type options struct {
-	wait    time.Duration // 0: as long as the context lives
-	lease   time.Duration // 0: the lock's own
-	mode    *v1alpha1.Mode
-	permits *int32
-	ahead   *int32         // seconds
-	once    string         // the work that is done only once
-	onWait  *func(Waiting) // a pointer keeps options comparable, which apidiff checks
+type options acquire.Options
 
-	localTurns time.Duration // how long to pass a hold on within the process; 0: not at all
-
-	renewsItself bool // also if the Client has a session
-}
-
-// Wait sets a timeout for Acquire, Do and Lead, after which they return a [*HeldError]. By
-// default, they wait until the context ends.
+// Wait sets a timeout for Acquire, Do and Lead, after which they return a [*HeldError] or
+// [ErrUnavailable]. By default, they wait until the context ends.
 func Wait(d time.Duration) Option {
 	return func(o *options) error {
 		if d <= 0 {
-			return invalid("lock.Wait: %s: must be positive; to try once use TryAcquire", d)
+			return lockerr.Invalid("%s: %s: must be positive; %s does not wait", lockerr.Wait, d, lockerr.NoWait)
 		}
-		o.wait = d
+		o.Wait = d
 		return nil
 	}
 }
@@ -43,9 +33,9 @@ func Wait(d time.Duration) Option {
 func Lease(d time.Duration) Option {
 	return func(o *options) error {
 		if d < 3*time.Second || d > time.Hour || d%time.Second != 0 {
-			return invalid("lock.Lease: %s: must be whole seconds, from 3s to 1h", d)
+			return lockerr.Invalid("%s: %s: must be whole seconds, from 3s to 1h", lockerr.Lease, d)
 		}
-		o.lease = d
+		o.Lease = d
 		return nil
 	}
 }
@@ -55,9 +45,9 @@ func Lease(d time.Duration) Option {
 func Ahead(d time.Duration) Option {
 	return func(o *options) error {
 		if d < 0 || d > time.Hour || d%time.Second != 0 {
-			return invalid("lock.Ahead: %s: must be whole seconds, from 0 to 1h", d)
+			return lockerr.Invalid("%s: %s: must be whole seconds, from 0 to 1h", lockerr.Ahead, d)
 		}
-		o.ahead = new(int32(d / time.Second))
+		o.Ahead = new(int32(d / time.Second))
 		return nil
 	}
 }
@@ -67,13 +57,13 @@ func Ahead(d time.Duration) Option {
 //
 // If the work has already succeeded, Do returns nil without calling its function, and Acquire
 // returns [ErrAlreadyDone]. Do records success itself; after Acquire, call [Hold.Complete]. If
-// recording fails, they return an error and the work can run again.
+// recording fails, or the hold was already released, they return [ErrNotRecorded].
 func Once(work string) Option {
 	return func(o *options) error {
 		if !protocol.IsWorkName(work) {
-			return invalid("lock.Once: %q: %s", work, protocol.WorkNameRule)
+			return lockerr.Invalid("%s: %q: %s", lockerr.Once, work, protocol.WorkNameRule)
 		}
-		o.once = work
+		o.Once = work
 		return nil
 	}
 }
@@ -87,7 +77,7 @@ func Exclusive() Option { return inMode(v1alpha1.Exclusive) }
 
 func inMode(m v1alpha1.Mode) Option {
 	return func(o *options) error {
-		o.mode = &m
+		o.Mode = &m
 		return nil
 	}
 }
@@ -97,29 +87,61 @@ func inMode(m v1alpha1.Mode) Option {
 func Permits(n int) Option {
 	return func(o *options) error {
 		if n < 1 || n > 1_000_000 {
-			return invalid("lock.Permits: %d: must be from 1 to 1000000", n)
+			return lockerr.Invalid("%s: %d: must be from 1 to 1000000", lockerr.Permits, n)
 		}
-		o.permits = new(int32(n))
+		o.Permits = new(int32(n))
 		return nil
 	}
 }
 
-func optionsOf(opts []Option) (options, error) {
+// LocalTurns lets a Client's goroutines pass one Exclusive hold to each other in FIFO order,
+// without API requests. After the given duration, the current turn finishes and the lock goes
+// to the next waiter, if there is one.
+//
+// All turns share one fencing token, so a resource cannot reject a late write from an earlier
+// turn. Use this option only if no write is in flight at release, including writes that timed
+// out.
+//
+// Each turn has its own Hold, which also ends if the underlying hold is lost or revoked. Calls
+// to Acquire and Do share a hold if their Lease and Ahead match. TryAcquire does not
+// participate. With spec.minHoldSeconds, each turn acquires the lock separately.
+func LocalTurns(atMost time.Duration) Option {
+	return func(o *options) error {
+		if atMost <= 0 {
+			return lockerr.Invalid("%s: %s: must be positive", lockerr.LocalTurns, atMost)
+		}
+		o.LocalTurns = atMost
+		return nil
+	}
+}
+
+// Reentrant shares an enclosing hold of the same lock instead of failing with [ErrNested]. The new Hold
+// has the same token and ends with the enclosing one, and releasing it leaves the lock held. Without
+// an enclosing hold, the option has no effect. A Shared hold covers only Shared requests for at most
+// as many permits. Reentrant cannot be combined with [Once].
+//
+// A hold encloses a request whose context derives from the callback's or from [Hold.Context], so
+// goroutines that share such a context do not exclude each other. The hold of the Job or kubectl
+// distlock run that started the process encloses all its requests. The Client then only polls that
+// hold, and relies on its owner to stop the process in time.
+func Reentrant() Option {
+	return func(o *options) error {
+		o.Reentrant = true
+		return nil
+	}
+}
+
+func noWait(o *options) error {
+	o.NoWait = true
+	return nil
+}
+
+func resolve(opts []Option) (acquire.Options, error) {
 	var o options
-	for _, opt := range opts {
-		if err := opt(&o); err != nil {
-			return o, err
+	for _, apply := range opts {
+		if err := apply(&o); err != nil {
+			return acquire.Options{}, err
 		}
 	}
-	if o.permits != nil && o.mode != nil && *o.mode == v1alpha1.Exclusive {
-		return o, invalid("lock.Permits is for a Shared hold, and lock.Exclusive was asked for, too")
-	}
-	if o.once != "" {
-		if o.permits != nil || o.mode != nil && *o.mode == v1alpha1.Shared {
-			return o, invalid("lock.Once needs an Exclusive hold, so lock.Shared and lock.Permits do not go with it")
-		}
-		o.mode = new(v1alpha1.Exclusive)
-	}
-	err := o.forLocalTurns()
-	return o, err
+	return acquire.Options(o).Resolve()
 }

@@ -154,7 +154,7 @@ func TestMorePermitsThanThereAreAreAnErrorAtOnce(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "pool", v1alpha1.DistLockSpec{Capacity: new(int32(4))})
 	p, q := newProgram(t, ns), newProgram(t, ns)
-	if _, err := p.Acquire(t.Context(), "pool", lock.Permits(5)); err == nil || !strings.Contains(err.Error(), "pool has 4 in all") {
+	if _, err := p.Acquire(t.Context(), "pool", lock.Permits(5)); err == nil || !strings.Contains(err.Error(), "pool has only 4") {
 		t.Errorf("got %v", err)
 	}
 	h, err := p.Acquire(t.Context(), "pool", lock.Permits(3))
@@ -164,7 +164,7 @@ func TestMorePermitsThanThereAreAreAnErrorAtOnce(t *testing.T) {
 	l = read(t, l)
 	l.Spec.Capacity = new(int32(1))
 	must(t, admin.Patch(t.Context(), l, client.Merge))
-	if got := waiting.result(t); got.err == nil || !strings.Contains(got.err.Error(), "pool has 1 in all") {
+	if got := waiting.result(t); got.err == nil || !strings.Contains(got.err.Error(), "pool has only 1") {
 		t.Errorf("while it waits: %v", got.err)
 	}
 	must(t, h.Release(t.Context()))

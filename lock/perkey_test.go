@@ -152,7 +152,7 @@ func TestNoControllerMakesTheLockForAKey_Slow(t *testing.T) {
 	if d := time.Since(begun); d < 9*time.Second || d > time.Minute {
 		t.Errorf("after %v", d)
 	}
-	if _, err := p.Acquire(t.Context(), "orders.4711", lock.Wait(10*time.Second)); !errors.Is(err, lock.ErrNotMade) || !errors.Is(err, lock.ErrHeld) {
+	if _, err := p.Acquire(t.Context(), "orders.4711", lock.Wait(10*time.Second)); !errors.Is(err, lock.ErrNotMade) || errors.Is(err, lock.ErrHeld) {
 		t.Errorf("Acquire: %v", err)
 	}
 	untilNoClaims(t, ns)

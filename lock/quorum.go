@@ -3,112 +3,96 @@ package lock
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/lock/internal/acquire"
+	"github.com/distlock-dev/distlock/lock/internal/hold"
+	"github.com/distlock-dev/distlock/lock/internal/quorum"
 )
 
 // Quorum acquires locks in a majority of clusters, so a hold survives the loss of a minority.
 // It suits long holds. Read docs/tasks/multi-cluster.md before restoring a cluster. It is safe
 // for concurrent use.
-type Quorum struct{ members []*Client }
+type Quorum struct {
+	members quorum.Members
+	first   *Client // reports the events
+}
 
 // NewQuorum returns a Quorum of 3, 5 or 7 Clients, one per cluster, or [ErrInvalid]. The lock
 // must exist in every cluster. All applications must list the same clusters, preferably in the
-// same order. The caller closes the Clients after releasing the holds.
+// same order. The caller closes the Clients, which also interrupts [Quorum.Do].
 func NewQuorum(members ...*Client) (*Quorum, error) {
 	if n := len(members); n != 3 && n != 5 && n != 7 {
-		return nil, invalid("members of the quorum: %d: must be 3, 5 or 7, so that there is a majority when some are away", n)
+		return nil, lockerr.Invalid("quorum members: %d: must be 3, 5 or 7", n)
 	}
+	q := &Quorum{first: members[0]}
 	for i, m := range members {
 		if m == nil {
-			return nil, invalid("members of the quorum: number %d is nil", i+1)
+			return nil, lockerr.Invalid("quorum members: number %d is nil", i+1)
 		}
-		for j, other := range members[:i] {
-			if m.config.Host == other.config.Host && m.namespace == other.namespace {
-				return nil, invalid("members of the quorum: %d and %d are both namespace %s at %s: each must be another cluster",
-					j+1, i+1, m.namespace, m.config.Host)
+		for j, other := range q.members {
+			if other.Domain == m.backend.Domain {
+				return nil, lockerr.Invalid("quorum members: %d and %d are both namespace %s at %s: use distinct clusters", j+1, i+1, other.Namespace, other.REST.Host)
 			}
 		}
+		q.members = append(q.members, m.backend)
 	}
-	return &Quorum{members}, nil
+	return q, nil
 }
 
 // Acquire waits until it holds the lock exclusively in a majority of clusters, ctx ends or
-// [Wait] elapses. It also accepts [Lease], which defaults to 15 seconds regardless of the
-// locks' specs. Order is only approximately FIFO, because each cluster has its own queue.
+// [Wait] elapses. It also accepts [Reentrant], and [Lease], which defaults to 15 seconds regardless of
+// the locks' specs. Order is only approximately FIFO, because each cluster has its own queue.
 //
-// On a timeout, it returns [ErrHeld] joined with the context's error. If too many clusters fail
+// On a timeout, it returns a [*HeldError] or [ErrUnavailable]. If too many clusters fail
 // before it starts waiting, it returns their errors. Once queued, it waits through outages.
 func (q *Quorum) Acquire(ctx context.Context, name string, opts ...Option) (*QuorumHold, error) {
-	o, err := quorumOptions(opts)
+	o, err := resolve(opts)
+	err = cmp.Or(err, acquire.CheckNames(name), o.Reject("a quorum lock",
+		lockerr.Once, lockerr.Permits, lockerr.LocalTurns, lockerr.Ahead, lockerr.OnWait, lockerr.Shared, lockerr.Exclusive))
 	if err != nil {
 		return nil, err
 	}
-	if o.wait > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.wait)
-		defer cancel()
+	h, err := q.first.observe(ctx, name, func(p *acquire.Progress) (*hold.Hold, error) { return q.members.Acquire(ctx, name, o, p) })
+	if err != nil {
+		return nil, err
 	}
-	return (&quorumRequest{Quorum: q, name: name, lease: o.lease}).acquire(ctx)
+	return &QuorumHold{h}, nil
 }
 
 // Do is [Client.Do] for a quorum lock.
-func (q *Quorum) Do(ctx context.Context, name string, f func(ctx context.Context, h *QuorumHold) error, opts ...Option) (err error) {
+func (q *Quorum) Do(ctx context.Context, name string, f func(ctx context.Context, h *QuorumHold) error, opts ...Option) error {
 	h, err := q.Acquire(ctx, name, opts...)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		lost := h.ended()
-		if errors.Is(lost, ErrNotHeld) { // f has released it
-			lost = nil
-		}
-		released := h.Release(ctx)
-		if lost == nil && errors.Is(released, ErrNotHeld) {
-			lost = errors.Join(ErrLost, released)
-		}
-		if lost != nil {
-			err = errors.Join(lost, err)
-		}
-	}()
-	guarded, cancel := untilEitherEnds(ctx, h.ctx)
-	defer cancel()
-	return f(guarded, h)
+	return joinInterruption(h.hold.run(ctx, q.members.Protect, func(ctx context.Context, _ *Hold) error { return f(ctx, h) }))
 }
 
-func (q *Quorum) majority() int { return protocol.Majority(len(q.members)) }
+// QuorumHold is one acquisition of a quorum lock. It reacquires clusters that return, and is
+// permanently lost if it drops below a majority. It is safe for concurrent use.
+type QuorumHold struct{ hold *Hold }
 
-// in says of an error in which cluster it was.
-func (q *Quorum) in(member int, err error) error {
-	return fmt.Errorf("cluster %s: %w", q.members[member].config.Host, err)
-}
+// Token returns the fencing token, which exceeds that of every earlier QuorumHold on this lock.
+func (h *QuorumHold) Token() int64 { return h.hold.Token() }
 
-// quorumOptions refuses all options but Wait and Lease.
-func quorumOptions(opts []Option) (options, error) {
-	o, err := optionsOf(opts)
-	if err != nil {
-		return o, err
-	}
-	for _, other := range []struct {
-		name  string
-		given bool
-	}{
-		{"Once", o.once != ""},
-		{"Permits", o.permits != nil},
-		{"LocalTurns", o.localTurns > 0},
-		{"Ahead", o.ahead != nil},
-		{"OnWait", o.onWait != nil},
-		{"Shared", o.mode != nil && *o.mode == v1alpha1.Shared},
-		{"Exclusive", o.mode != nil},
-	} {
-		if other.given {
-			return o, invalid("lock.%s does not go with a Quorum, whose holds are always Exclusive: leave it out; it takes lock.Wait and lock.Lease", other.name)
-		}
-	}
-	o.lease = cmp.Or(o.lease, v1alpha1.DefaultLeaseSeconds*time.Second)
-	return o, nil
-}
+// Context returns a context that is canceled when the hold is lost, released, or revoked in any
+// cluster; [context.Cause] gives the reason.
+func (h *QuorumHold) Context() context.Context { return h.hold.Context() }
+
+// Lost returns a channel that is closed when the hold is lost or revoked, but not on release.
+func (h *QuorumHold) Lost() <-chan struct{} { return h.hold.Lost() }
+
+// ValidUntil returns the time by which the holder must stop unless a majority of renewals
+// succeeds.
+func (h *QuorumHold) ValidUntil() time.Time { return h.hold.ValidUntil() }
+
+// Check returns [ErrLost] if the hold has lost its majority, and [ErrRevoked] if a reachable
+// cluster has revoked it. After any other error, the state is unknown.
+func (h *QuorumHold) Check(ctx context.Context) error { return h.hold.Check(ctx) }
+
+// Release releases the lock in all clusters. Stop the protected work first. It returns once a
+// majority has responded and continues in the background. It is idempotent, works with a
+// canceled ctx, and returns [ErrNotHeld] if the hold was lost.
+func (h *QuorumHold) Release(ctx context.Context) error { return h.hold.Release(ctx) }

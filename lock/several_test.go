@@ -82,7 +82,7 @@ func TestWhoWantsSeveralLocksIsToldThatTheControllerIsAway(t *testing.T) {
 		lockIn(t, ns, "a", v1alpha1.DistLockSpec{})
 		lockIn(t, ns, "b", v1alpha1.DistLockSpec{})
 		_, err := newProgram(t, ns).AcquireAll(t.Context(), []string{"a", "b"}, lock.Wait(5*time.Second))
-		if errors.Is(err, lock.ErrHeld) || !strings.Contains(err.Error(), "see whether it runs") {
+		if errors.Is(err, lock.ErrHeld) || !strings.Contains(err.Error(), "controller is running") {
 			t.Errorf("with free locks and no controller: %v", err)
 		}
 	})

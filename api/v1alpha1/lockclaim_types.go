@@ -34,7 +34,8 @@ type LockClaim struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.mode) || self.mode == 'Shared' || !has(self.permits) || self.permits == 1",message="spec.permits requires mode Shared: remove it, or set spec.mode to Shared"
 // +kubebuilder:validation:XValidation:rule="!has(self.permits) || !self.lockName.contains(',')",message="spec.permits is not supported with multiple locks: remove it, or name one lock in spec.lockName"
 // +kubebuilder:validation:XValidation:rule="!self.lockName.contains('/') || (!self.lockName.contains(',') && !has(self.leaseDurationSeconds))",message="spec.lockName: a lock in another namespace cannot be combined with other locks or spec.leaseDurationSeconds"
-// +kubebuilder:validation:XValidation:rule="self.lockName.split(',').all(l, self.lockName.split(',').exists_one(m, m == l))",message="spec.lockName must name each lock once"
+// +kubebuilder:validation:XValidation:rule="self.lockName.split(',', 8).all(l, self.lockName.split(',', 8).exists_one(m, m == l))",message="spec.lockName must name each lock once"
+// +kubebuilder:validation:XValidation:rule="self.lockName.split(',', 8).all(l, l.size() <= 253)",message="spec.lockName: each lock name must have at most 253 characters"
 // +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))",message="spec.ifHeld and spec.waitTimeoutSeconds cannot be combined with spec.leaseDurationSeconds: delete a leased claim to stop waiting"
 // +kubebuilder:validation:XValidation:rule="!has(self.waitTimeoutSeconds) || !has(self.ifHeld) || self.ifHeld != 'Skip'",message="spec.waitTimeoutSeconds cannot be combined with spec.ifHeld Skip: remove one of them"
 // +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) && !self.lockName.contains(',') || (!has(self.once) && !has(self.renewSeconds))",message="spec.once and spec.renewSeconds cannot be combined with multiple locks or spec.leaseDurationSeconds"
@@ -43,7 +44,7 @@ type LockClaimSpec struct {
 	// this namespace. A comma-separated list of up to 8 names acquires all the locks or none.
 	// +required
 	// +kubebuilder:validation:MinLength=1
-	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:MaxLength=2031
 	// +kubebuilder:validation:Pattern=`^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(,[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*){0,7}$`
 	LockName string `json:"lockName"`
 	// Exclusive or Shared. Defaults to Shared if the lock has a capacity or slots, and to
@@ -120,6 +121,9 @@ const (
 	ReasonLockNotFound = "LockNotFound"
 	// ReasonTooManyPermits: the claim requests more permits than the lock's capacity.
 	ReasonTooManyPermits = "TooManyPermits"
+	// ReasonTooManyKeys means that the controller has reached its limit of per-key locks. It is set on
+	// claims with a lease, whose clients then give up. Other claims wait with ReasonLockNotFound.
+	ReasonTooManyKeys = "TooManyKeys"
 )
 
 // LockClaimStatus reports whether a claim is granted.
@@ -141,7 +145,7 @@ type LockClaimStatus struct {
 	// +kubebuilder:validation:MaxLength=16384
 	Slot string `json:"slot,omitempty"`
 	// Granted is True while the claim holds the lock. Otherwise it is False, with
-	// the reason Waiting, LockNotFound, TooManyPermits, LockHeld, WaitTimeout, AlreadyDone,
+	// the reason Waiting, LockNotFound, TooManyPermits, TooManyKeys, LockHeld, WaitTimeout, AlreadyDone,
 	// Revoked or Lost.
 	// +optional
 	// +listType=map

@@ -31,22 +31,22 @@ var guards = []guard{
 		[]string{
 			"network silent", "etcd killed", "etcd stalled", "etcd member cut off", "disk full", "API server killed", "API server stalled",
 		},
-		[]patch{{"lock/hold.go", "return lease - protocol.Margin(lease) - now.elapsed(start)", "return lease"}},
+		[]patch{{"lock/internal/clock/clock.go", "return lease - protocol.Margin(lease) - now.Elapsed(start)", "return lease"}},
 		false,
 	},
 	{
 		"one who releases again after a lost answer recognises its own release",
 		[]string{"answers lost", "connections reset"},
-		[]patch{{"lock/release.go", "h.unansweredReleases.Load() > 0 && h.isNoted() {", "false {"}},
+		[]patch{{"lock/internal/lease/release.go", "l.unconfirmedReleases.Load() > 0 &&", "false &&"}},
 		false,
 	},
 	{
 		"a lease is counted from the sending of what stored it",
 		[]string{"network slow"},
 		[]patch{
-			{"lock/keep.go", "h.leaseStart = sent", "h.leaseStart = h.c.now()"},
-			{"lock/try.go", "a.leaseStart = sent // ", "_, a.leaseStart = sent, a.now() // "},
-			{"lock/try.go", "a.leaseStart = read.sent // ", "a.leaseStart = a.now() // "},
+			{"lock/internal/lease/renew.go", "l.start = sent", "l.start = l.backend.Now()"},
+			{"lock/internal/acquire/target.go", "t.leaseStart = sent // ", "_, t.leaseStart = sent, t.now() // "},
+			{"lock/internal/acquire/target.go", "t.leaseStart = read.Sent // ", "t.leaseStart = t.now() // "},
 		},
 		false,
 	},
@@ -54,15 +54,15 @@ var guards = []guard{
 		"an answer that does not say whether the grant was stored is none",
 		[]string{"requests fail"},
 		[]patch{{
-			"lock/try.go", "case a.outcomeUnknown:\n\t\treturn false, nil",
-			"case a.outcomeUnknown:\n\t\ta.holds(&v1alpha1.DistLock{Status: next.Status})\n\t\treturn true, nil",
+			"lock/internal/acquire/target.go", "case t.outcomeUnknown:",
+			"case t.outcomeUnknown:\n\t\tt.findGrant(&v1alpha1.DistLock{Status: next.Status})\n\t\treturn true, nil",
 		}},
 		false,
 	},
 	{
 		"who waits counts another's lease on its monotonic clock",
 		[]string{"workers' clocks set"},
-		[]patch{{"lock/clock.go", "return i.mono - earlier.mono", "return i.wall.Sub(earlier.wall)"}},
+		[]patch{{"lock/internal/clock/clock.go", "return i.Mono - earlier.Mono", "return i.Wall.Sub(earlier.Wall)"}},
 		false,
 	},
 	{
@@ -122,19 +122,19 @@ var guards = []guard{
 	{
 		"a local turn begins when the one before it is over",
 		[]string{"workers frozen"},
-		[]patch{{"lock/seat.go", "case <-t.over:", "case <-time.After(20 * time.Millisecond):"}},
+		[]patch{{"lock/internal/handoff/queue.go", "case <-t.finished:", "case <-time.After(20 * time.Millisecond):"}},
 		false,
 	},
 	{
 		"a lock remembers the work that a program has done",
 		[]string{"worker killed"},
-		[]patch{{"lock/release.go", "next = next.Remember(h.once)", "_ = h.once"}},
+		[]patch{{"lock/internal/lease/release.go", "next = next.Remember(work)", "l.Hold.MarkRecorded()"}},
 		false,
 	},
 	{
 		"a heartbeat of a session counts only when the watch has shown it",
 		[]string{"watches silent"},
-		[]patch{{"lock/session.go", "if s.shown >= s.heartbeat.view.latestVersion() {", "if true {"}},
+		[]patch{{"lock/internal/session/session.go", "if s.delivered >= s.heartbeat.View.Version() {", "if true {"}},
 		false,
 	},
 	{

@@ -27,8 +27,8 @@ var jumpingClock string
 // libfaketime can't do this to a Go program, because Go reads the clock without the C
 // library.
 var clocks = []patch{
-	{"lock/jump.go", "", strings.Replace(jump, "package NAME", "package lock", 1)},
-	{"lock/clock.go", "now := time.Now()", "now := jumped(time.Now())"},
+	{"lock/internal/clock/jump.go", "", strings.Replace(jump, "package NAME", "package clock", 1)},
+	{"lock/internal/clock/clock.go", "now := time.Now()", "now := jumped(time.Now())"},
 	{"jump.go", "", strings.Replace(jump, "package NAME", "package main", 1)},
 	{"clock.go", "", jumpingClock},
 	{"main.go", "controllers.New(clock.RealClock{})", "controllers.New(jumpingClock{clock.RealClock{}})"},
@@ -36,7 +36,7 @@ var clocks = []patch{
 
 // always are the patches for every run. A process that got no session tries again soon, because
 // the run is over in a minute or two.
-var always = slices.Concat(clocks, []patch{{"lock/session.go", "sessionPause = time.Minute", "sessionPause = time.Second"}})
+var always = slices.Concat(clocks, []patch{{"lock/internal/session/manager.go", "retryInterval = time.Minute", "retryInterval = time.Second"}})
 
 // overlay writes patched copies of files into dir. It returns a flag for go build, which
 // then uses them in place of the originals. If a patch doesn't fit its file any more,

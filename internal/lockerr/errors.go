@@ -1,0 +1,90 @@
+// Package lockerr defines the errors of the Go client. Package lock exports and documents them.
+package lockerr
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Sentinel errors; see package lock.
+var (
+	ErrHeld        = errors.New("the lock is held")
+	ErrNested      = errors.New("nested acquisition would deadlock")
+	ErrLost        = errors.New("the hold was lost")
+	ErrRevoked     = errors.New("the hold was revoked")
+	ErrNotHeld     = errors.New("the lock is not held")
+	ErrAlreadyDone = errors.New("the work has already succeeded")
+	ErrNotRecorded = errors.New("the success was not recorded, so the work can run again")
+	ErrNoLock      = errors.New("the lock does not exist")
+	ErrInvalid     = errors.New("the request is invalid")
+	ErrNotMade     = errors.New("the controller did not create the lock in time")
+	ErrTooManyKeys = errors.New("too many per-key locks")
+	ErrUnavailable = errors.New("the lock service is unavailable")
+	ErrClosed      = errors.New("the lock client is closed")
+)
+
+// Causes of ErrUnavailable.
+var (
+	ErrNoResponse   = fmt.Errorf("%w: no response from the API server", ErrUnavailable)
+	ErrNoController = fmt.Errorf("%w: check that the DistLock controller is running", ErrUnavailable)
+)
+
+// IsLoss reports whether err means that a hold has ended or must end.
+func IsLoss(err error) bool { return errors.Is(err, ErrLost) || errors.Is(err, ErrRevoked) }
+
+// IsContext reports whether err was caused by a canceled or expired context.
+func IsContext(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// Unavailable makes err match ErrUnavailable.
+func Unavailable(err error) error {
+	if errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrUnavailable, err)
+}
+
+// NoLock returns ErrNoLock with its remedy.
+func NoLock(namespace, name string) error {
+	return fmt.Errorf("%w: DistLock %s in namespace %s; create it with kubectl distlock create", ErrNoLock, name, namespace)
+}
+
+// HeldError is the observation that a lock could not be granted. It matches ErrHeld.
+type HeldError struct {
+	Lock, Holder string
+	Token        int64
+	Since        time.Time
+	Waiting      int
+	// Reason is the protocol's reason for not granting the lock.
+	Reason error
+}
+
+// Held describes a version of a lock that could not be granted.
+func Held(l *v1alpha1.DistLock, reason error) *HeldError {
+	e := &HeldError{Lock: l.Name, Reason: reason}
+	_, e.Waiting = protocol.PlaceIn(l.Status, "")
+	if len(l.Status.Holders) > 0 && (errors.Is(reason, protocol.ErrHeld) || errors.Is(reason, protocol.ErrQueued)) {
+		h := l.Status.Holders[0]
+		e.Holder, e.Token, e.Since = h.Owner, h.FencingToken, h.AcquireTime.Time
+	}
+	return e
+}
+
+// Error names the lock, its holder and the number of waiters.
+func (e *HeldError) Error() string {
+	if e.Holder == "" {
+		return fmt.Sprintf("DistLock %s: %v; %d waiting", e.Lock, cmp.Or(e.Reason, ErrHeld), e.Waiting)
+	}
+	return fmt.Sprintf("DistLock %s is held by %s with fencing token %d since %s; %d waiting",
+		e.Lock, e.Holder, e.Token, e.Since.UTC().Format(time.RFC3339), e.Waiting)
+}
+
+// Is reports whether target is ErrHeld.
+func (e *HeldError) Is(target error) bool { return target == ErrHeld }

@@ -1,0 +1,65 @@
+package lockerr
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Option is the name of a request option in the Go API.
+type Option string
+
+// The options that error messages refer to.
+const (
+	Wait       Option = "lock.Wait"
+	NoWait     Option = "TryAcquire"
+	Lease      Option = "lock.Lease"
+	Ahead      Option = "lock.Ahead"
+	Once       Option = "lock.Once"
+	Permits    Option = "lock.Permits"
+	Shared     Option = "lock.Shared"
+	Exclusive  Option = "lock.Exclusive"
+	OnWait     Option = "lock.OnWait"
+	LocalTurns Option = "lock.LocalTurns"
+	Reentrant  Option = "lock.Reentrant"
+	Key        Option = "lock.Key"
+)
+
+// usageError keeps its arguments, so that the agent and the CLI can substitute their option names.
+type usageError struct {
+	format string
+	args   []any
+	causes []error
+}
+
+func (e *usageError) Error() string { return fmt.Sprintf(e.format, e.args...) }
+
+func (e *usageError) Unwrap() []error { return e.causes }
+
+// Invalid returns an error that matches ErrInvalid. Pass option names as Option arguments.
+func Invalid(format string, args ...any) error { return &usageError{format, args, []error{ErrInvalid}} }
+
+// Nested returns an error that matches ErrNested and held. token is that of the enclosing hold.
+func Nested(held *HeldError, token int64) error {
+	return &usageError{
+		"%v: the caller already holds DistLock %s with fencing token %d; release it first, or use %s if that hold covers the request",
+		[]any{ErrNested, held.Lock, token, Reentrant},
+		[]error{ErrNested, held},
+	}
+}
+
+// Message returns the message of err with other names for the options that it mentions.
+func Message(err error, names map[Option]string) string {
+	usage, ok := errors.AsType[*usageError](err)
+	if !ok {
+		return err.Error()
+	}
+	args := slices.Clone(usage.args)
+	for i, arg := range args {
+		if option, ok := arg.(Option); ok {
+			args[i] = cmp.Or(names[option], string(option))
+		}
+	}
+	return fmt.Sprintf(usage.format, args...)
+}

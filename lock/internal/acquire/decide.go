@@ -1,0 +1,69 @@
+package acquire
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// decision is what a request would write in place of one version of a lock.
+type decision struct {
+	next    *protocol.State // nil if there is nothing to write
+	expired *v1alpha1.Hold  // the hold that next expires, if any
+	denied  error           // nil if next grants the request
+}
+
+// IsContention reports whether the protocol denied a grant only for the time being.
+func IsContention(denied error) bool {
+	return errors.Is(denied, protocol.ErrHeld) || errors.Is(denied, protocol.ErrClosed) || errors.Is(denied, protocol.ErrQueued)
+}
+
+func (t *target) decide(lock *v1alpha1.DistLock) decision {
+	before, err := protocol.StateOf(lock)
+	if err = cmp.Or(err, t.checkOptions(before)); err != nil {
+		return decision{denied: err}
+	}
+	var expired *v1alpha1.Hold
+	state, now, w := before, t.now().Wall, t.request.waiter(lock.Spec)
+	if !t.guarded {
+		state, expired = t.view.ExpireOrOpen(before)
+	}
+	granted, denied := state.Acquire(w, now)
+	switch {
+	case denied == nil:
+		return decision{next: &granted, expired: expired}
+	case errors.Is(denied, protocol.ErrTooManyPermits):
+		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or raise its capacity", lockerr.Permits, w.Permits, lock.Name, *lock.Spec.Permits())
+	case errors.Is(denied, protocol.ErrAtHub):
+		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", lock.Name, lock.Spec.Hub.Name)
+	case errors.Is(denied, protocol.ErrDeleted):
+		denied = fmt.Errorf("%w: DistLock %s is being deleted", lockerr.ErrNoLock, lock.Name)
+	case IsContention(denied):
+		if state = state.HandOver(now); state.Differs(before) {
+			return decision{&state, expired, denied}
+		}
+	}
+	return decision{denied: denied}
+}
+
+// checkOptions returns why the lock cannot serve the request's options, or nil.
+func (t *target) checkOptions(s protocol.State) error {
+	switch o := t.request.options; {
+	case protocol.PermitsWithoutCapacity(s.Spec, o.Mode, o.Permits):
+		return lockerr.Invalid("%s: %d: DistLock %s has no spec.capacity: set one, or remove %[1]s for an exclusive hold, or add %[4]s for an unlimited shared hold",
+			lockerr.Permits, *o.Permits, t.view.Name, lockerr.Shared)
+	case o.Once != "" && s.Spec.Remember == 0 && s.Spec.Hub == nil:
+		return lockerr.Invalid("%s: %s: DistLock %s has no spec.remember: set it to the number of run-once records to keep", lockerr.Once, o.Once, t.view.Name)
+	case s.HasDone(o.Once):
+		return t.alreadyDone()
+	}
+	return nil
+}
+
+func (t *target) alreadyDone() error {
+	return fmt.Errorf("%w: DistLock %s has a record of %s", lockerr.ErrAlreadyDone, t.view.Name, t.request.options.Once)
+}

@@ -1,0 +1,157 @@
+package acquire
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/clock"
+	"github.com/distlock-dev/distlock/lock/internal/hold"
+	"github.com/distlock-dev/distlock/lock/internal/view"
+	"github.com/distlock-dev/distlock/lock/internal/watches"
+)
+
+// controllerDelay is how long free, unchanged locks must stay ungranted before the controller is blamed.
+const controllerDelay = 2 * time.Second
+
+// All acquires several locks through one claim, which only the controller can grant.
+func All(ctx context.Context, b *backend.Backend, names []string, o Options, p *Progress) (*hold.Hold, error) {
+	ctx, done, err := b.Begin(ctx, o.Wait)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	o.Sessions = nil // the controller identifies these holds by their claim
+	for {
+		m := &multi{request: newRequest(b, o, p, names...)}
+		leases, err := m.run(ctx, m.obtain)
+		if err == nil {
+			parts := make([]*hold.Hold, len(leases))
+			for i, l := range leases {
+				parts[i] = l.Hold
+			}
+			return hold.Group(ctx, parts), nil
+		}
+		if !lockerr.IsLoss(err) || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+}
+
+// multi is the waiter for several locks. The claim's status announces the grant.
+type multi struct {
+	*request
+	delay, pollAt time.Duration
+	contended     *clock.Instant // when other holders were last observed
+}
+
+func (m *multi) obtain(ctx context.Context) error {
+	if outcome := m.survey(ctx); !m.keepsWaiting(outcome) {
+		return outcome
+	}
+	if err := m.enqueue(ctx, v1alpha1.DistLockSpec{}); err != nil {
+		return err
+	}
+	if err := await(ctx, m.request, m); err != nil {
+		return err
+	}
+	m.progress.BlockedBy(nil)
+	for _, t := range m.targets {
+		read, err := t.read(ctx, t.now())
+		if err != nil && !errors.Is(err, lockerr.ErrNoLock) {
+			return err
+		}
+		if err != nil || !t.findGrant(read.Lock) {
+			return fmt.Errorf("DistLock %s: %w: it ended before the client observed it", t.view.Name, lockerr.ErrLost)
+		}
+	}
+	return nil
+}
+
+// survey reads the locks to learn what the request is waiting for, or why it can never be granted.
+func (m *multi) survey(ctx context.Context) error {
+	var held error
+	missing := false
+	for _, t := range m.targets {
+		outcome := t.inspect(ctx)
+		if errors.Is(outcome, lockerr.ErrNoLock) {
+			missing, outcome = true, t.expectKey(ctx, outcome, m.claim == nil)
+		}
+		if !mustWait(outcome) {
+			return outcome
+		}
+		if held == nil && errors.Is(outcome, lockerr.ErrHeld) {
+			held = outcome
+		}
+		if held != nil && m.claim != nil { // the first survey has validated the other locks
+			break
+		}
+	}
+	switch now := m.backend.Now(); {
+	case held != nil:
+		m.contended = &now
+		m.progress.BlockedBy(held)
+		return held
+	case !missing && (m.contended == nil || now.Observed(*m.contended) > max(controllerDelay, 2*m.interval())):
+		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", m.name(), lockerr.ErrNoController))
+	}
+	return errPending
+}
+
+// inspect reads a lock without writing. A grant to another request since the last read counts as
+// contention, because a busy lock can be free at every read.
+func (t *target) inspect(ctx context.Context) error {
+	read, err := t.read(ctx, t.now())
+	if err != nil {
+		return err
+	}
+	before, lock := t.seen, read.Lock
+	t.seen = lock
+	denied := t.decide(lock).denied
+	if denied == nil && before != nil && lock.Status.FencingToken > before.Status.FencingToken && lock.Status.LastGranted != t.request.owner {
+		denied = protocol.ErrQueued
+	}
+	return t.report(ctx, lock, denied)
+}
+
+// subscribe watches the last lock, which the controller grants just before it updates the claim.
+func (m *multi) subscribe(ctx context.Context) (*watches.Subscription, error) {
+	return m.backend.Watches.Subscribe(ctx, m.targets[len(m.targets)-1].view.Name, m.waiter(v1alpha1.DistLockSpec{}))
+}
+
+func (m *multi) resync(ctx context.Context) error { return m.checkClaim(ctx, positionDelay) }
+
+func (m *multi) observe(ctx context.Context, lock *v1alpha1.DistLock) error {
+	if view.HoldOf(lock, m.owner) == nil {
+		return errPending
+	}
+	return m.checkClaim(ctx, 10*time.Millisecond)
+}
+
+func (m *multi) poll(ctx context.Context) error {
+	if outcome := m.checkClaim(ctx, 2*m.delay); !mustWait(outcome) || m.delay < positionDelay {
+		return outcome
+	}
+	return m.survey(ctx)
+}
+
+// checkClaim reads the claim, and schedules the next poll after the given delay.
+func (m *multi) checkClaim(ctx context.Context, delay time.Duration) error {
+	if err := m.refreshClaim(ctx); err != nil || m.claim.Status.FencingToken != 0 {
+		return err
+	}
+	m.delay = min(delay, m.interval())
+	m.pollAt = m.backend.Now().Mono + wait.Jitter(m.delay, 0.3)
+	return errPending
+}
+
+func (m *multi) interval() time.Duration { return m.options.leaseOn(v1alpha1.DistLockSpec{}) / 4 }
+
+func (m *multi) nextPoll() time.Duration { return m.pollAt }

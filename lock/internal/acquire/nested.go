@@ -1,0 +1,129 @@
+package acquire
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/hold"
+	"github.com/distlock-dev/distlock/lock/internal/lease"
+	"github.com/distlock-dev/distlock/lock/internal/view"
+)
+
+// CheckNested returns ErrNested if the holds that enclose the caller, through ctx or the environment,
+// block the request or a waiter ahead of it. Waiting would then deadlock.
+func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock, owner string, o Options) error {
+	own := enclosingHolds(ctx, b, lock)
+	if len(own) == 0 {
+		return nil
+	}
+	ahead := lock.Status.Queue
+	if position, _ := protocol.PlaceIn(lock.Status, owner); position > 0 {
+		ahead = ahead[:position-1]
+	} else if o.Ahead != nil { // it might overtake them
+		ahead = nil
+	}
+	// The best case: every other holder has released.
+	best := protocol.State{Spec: v1alpha1.DistLockSpec{Capacity: lock.Spec.Permits()}, Status: v1alpha1.DistLockStatus{Holders: own}}
+	blocked := func(w v1alpha1.Waiter) bool {
+		_, err := best.Grant(w, time.Time{})
+		return errors.Is(err, protocol.ErrHeld)
+	}
+	if blocked(o.waiterOn(lock.Spec, owner)) || slices.ContainsFunc(ahead, blocked) {
+		return lockerr.Nested(lockerr.Held(lock, protocol.ErrHeld), own[0].FencingToken)
+	}
+	return nil
+}
+
+func enclosingHolds(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock) []v1alpha1.Hold {
+	own := inheritedHolds(b, lock)
+	for _, h := range hold.Enclosing(ctx) {
+		counted := slices.ContainsFunc(own, func(other v1alpha1.Hold) bool { return other.Owner == h.Owner })
+		if stored := view.HoldOf(lock, h.Owner); stored != nil && !counted {
+			own = append(own, *stored)
+		}
+	}
+	return own
+}
+
+// inheritedHolds returns the stored holds that the environment names. Shared holds can have the same
+// token, so it assumes the smallest. A quorum's token is the lock's last token, not that of the hold.
+func inheritedHolds(b *backend.Backend, lock *v1alpha1.DistLock) (own []v1alpha1.Hold) {
+	for _, token := range b.Inherited[lock.Name] {
+		matches := slices.DeleteFunc(slices.Clone(lock.Status.Holders), func(h v1alpha1.Hold) bool {
+			return h.FencingToken != token && (h.Mode != v1alpha1.Exclusive || lock.Status.FencingToken != token)
+		})
+		if len(matches) > 0 {
+			own = append(own, slices.MinFunc(matches, func(a, b v1alpha1.Hold) int { return cmp.Compare(a.Permits, b.Permits) }))
+		}
+	}
+	return own
+}
+
+// Reenter returns a hold that shares an enclosing hold's token, or nil if no enclosing hold covers
+// the request for all the locks.
+func Reenter(ctx context.Context, b *backend.Backend, names []string, o Options) (*hold.Hold, error) {
+	ctx, done, err := b.Begin(ctx, o.Wait)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	r := newRequest(b, o, &Progress{}, names...)
+	var parts []*hold.Hold
+	for _, t := range r.targets {
+		part, err := t.reenter(ctx)
+		if part != nil {
+			parts = append(parts, part)
+		}
+		if part != nil && part.Token == parts[0].Token {
+			continue
+		}
+		_ = hold.Each(parts, func(h *hold.Hold) error { return h.ReleaseWithin(ctx) })
+		if err == nil || errors.Is(err, lockerr.ErrNoLock) {
+			return nil, nil
+		}
+		return nil, r.progress.Explain(ctx, b, r.name(), err)
+	}
+	return hold.Group(ctx, parts), nil
+}
+
+func (t *target) reenter(ctx context.Context) (*hold.Hold, error) {
+	b, o := t.request.backend, t.request.options
+	outer := slices.DeleteFunc(hold.Enclosing(ctx), func(h *hold.Hold) bool { return h.Domain != b.Domain || h.Name != t.view.Name })
+	reenterOuter := func(lock *v1alpha1.DistLock) *hold.Hold {
+		for _, h := range outer {
+			if lock != nil && o.coveredBy(view.HoldOf(lock, h.Owner), lock.Spec) && h.Err() == nil {
+				return h.Reenter(ctx)
+			}
+		}
+		return nil
+	}
+	if h := reenterOuter(t.view.Latest()); h != nil || len(outer)+len(b.Inherited[t.view.Name]) == 0 {
+		return h, nil
+	}
+	read, err := t.read(ctx, t.now())
+	if err != nil {
+		return nil, err
+	}
+	if h := reenterOuter(read.Lock); h != nil {
+		return h, nil
+	}
+	for _, stored := range inheritedHolds(b, read.Lock) {
+		if o.coveredBy(&stored, read.Lock.Spec) && slices.Contains(b.Inherited[t.view.Name], stored.FencingToken) {
+			return lease.Inherit(ctx, b, read, stored, o.leaseOn(read.Lock.Spec))
+		}
+	}
+	return nil, nil
+}
+
+// coveredBy reports whether a stored hold, which may be nil, is at least as strong as the request.
+func (o Options) coveredBy(stored *v1alpha1.Hold, spec v1alpha1.DistLockSpec) bool {
+	w := o.waiterOn(spec, "")
+	return stored != nil && stored.RevokeTime == nil && (stored.Mode == v1alpha1.Exclusive || w.Mode == v1alpha1.Shared && w.Permits <= stored.Permits)
+}

@@ -1,0 +1,79 @@
+package acquire
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+)
+
+// errPending means that a request must keep waiting although no other holder blocks it.
+var errPending = errors.New("the grant is pending")
+
+// mustWait reports whether a request can still be granted by waiting.
+func mustWait(err error) bool {
+	return errors.Is(err, errPending) || errors.Is(err, lockerr.ErrHeld) && !errors.Is(err, lockerr.ErrNested)
+}
+
+// Progress records why a request has not been granted, so that a timeout reports only what was
+// observed. The zero value is ready to use. It is safe for concurrent use.
+type Progress struct {
+	// OnQueued is called at most once, when the request starts waiting. It may be nil.
+	OnQueued func()
+
+	queued  sync.Once
+	mu      sync.Mutex
+	blocker error // a *lockerr.HeldError, or what the controller has yet to do
+	failure error // of the last API request
+}
+
+// Queued reports that the request is waiting.
+func (p *Progress) Queued() {
+	if p.OnQueued != nil {
+		p.queued.Do(p.OnQueued)
+	}
+}
+
+// BlockedBy records what the request is waiting for, or nil if that is unknown.
+func (p *Progress) BlockedBy(blocker error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.blocker, p.failure = blocker, nil
+}
+
+// recordRequest records the result of an API request, unless the caller aborted it.
+func (p *Progress) recordRequest(ctx context.Context, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case err == nil || apierrors.IsNotFound(err):
+		p.failure = nil
+	case ctx.Err() == nil:
+		p.failure = err
+	}
+}
+
+// Explain returns the error for a request that has failed with err.
+func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string, err error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case b.Open.Err() != nil:
+		return fmt.Errorf("acquiring DistLock %s: %w: %w", name, lockerr.ErrClosed, context.Canceled)
+	case ctx.Err() == nil, errors.Is(err, lockerr.ErrUnavailable) && errors.Is(err, ctx.Err()), !lockerr.IsContext(err) && !lockerr.IsLoss(err):
+		return err
+	case p.failure != nil:
+		return fmt.Errorf("%w: %w", retry.Classify(p.failure), ctx.Err())
+	case errors.Is(ctx.Err(), context.Canceled) && !errors.Is(p.blocker, lockerr.ErrHeld):
+		return ctx.Err()
+	case p.blocker != nil:
+		return fmt.Errorf("%w: %w", p.blocker, ctx.Err())
+	}
+	return fmt.Errorf("acquiring DistLock %s: %w: %w", name, lockerr.ErrNoResponse, ctx.Err())
+}

@@ -1,0 +1,151 @@
+// Package acquire obtains grants: directly if a lock is free, and otherwise through a LockClaim.
+//
+// A request has one target per lock. await is the only wait loop, and request.withdraw the only cleanup.
+package acquire
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/lease"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
+	"github.com/distlock-dev/distlock/lock/internal/watches"
+)
+
+// request is one acquisition under one owner name. It is not safe for concurrent use.
+type request struct {
+	backend  *backend.Backend
+	options  Options
+	progress *Progress
+	owner    string
+	targets  []*target
+	sub      *watches.Subscription
+
+	claimName string              // set once the claim might exist
+	claim     *v1alpha1.LockClaim // set once it is known to exist
+}
+
+func newRequest(b *backend.Backend, o Options, p *Progress, names ...string) *request {
+	r := &request{backend: b, options: o, progress: p, owner: b.Identity.NewOwner()}
+	for _, name := range names {
+		r.targets = append(r.targets, &target{request: r, view: b.View(name)})
+	}
+	return r
+}
+
+func (r *request) name() string {
+	names := make([]string, len(r.targets))
+	for i, t := range r.targets {
+		names[i] = t.view.Name
+	}
+	return strings.Join(names, ",")
+}
+
+// run calls obtain and starts a lease on each target. On failure or panic, it withdraws the request.
+func (r *request) run(ctx context.Context, obtain func(context.Context) error) (leases []*lease.Lease, err error) {
+	granted := false
+	defer func() {
+		r.sub.Close()
+		if !granted {
+			r.withdraw(ctx, leases)
+		}
+	}()
+	err = obtain(ctx)
+	for i := 0; err == nil && i < len(r.targets); i++ {
+		var l *lease.Lease
+		if l, err = r.targets[i].startLease(ctx); err == nil {
+			leases = append(leases, l)
+		}
+	}
+	if errors.Is(err, lockerr.ErrLost) {
+		r.backend.Watches.RecordDisruption()
+	}
+	if err != nil {
+		return leases, r.progress.Explain(ctx, r.backend, r.name(), err)
+	}
+	granted = true
+	if last := len(leases) - 1; r.sub != nil && r.targets[last].granted.Mode == v1alpha1.Exclusive { // Shared would see every renewal
+		leases[last].Follow(r.sub)
+		r.sub = nil
+	}
+	return leases, nil
+}
+
+// waiter returns the request as an entry in a lock's queue.
+func (r *request) waiter(spec v1alpha1.DistLockSpec) v1alpha1.Waiter {
+	if r.claim != nil {
+		return protocol.ClaimWaiter(spec, r.claim)
+	}
+	w := r.options.waiterOn(spec, r.owner)
+	w.Ref, w.Client = r.backend.Identity.PodIn(r.backend.Namespace), r.backend.ID
+	return w
+}
+
+// enqueue creates the claim. The client chooses its name, so that it can be found after a lost
+// response (rule: lost replies).
+func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error {
+	b, o := r.backend, r.options
+	for _, t := range r.targets {
+		t.leaseStart = b.Now()
+	}
+	claim := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace, Name: b.Identity.NewClaimName(r.name()), OwnerReferences: b.Identity.OwnerReferences(b.Namespace)},
+		Spec: v1alpha1.LockClaimSpec{
+			LockName: r.name(), Mode: o.Mode, Permits: o.Permits, AheadSeconds: o.Ahead,
+			LeaseDurationSeconds: r.waiter(spec).LeaseDurationSeconds, Client: b.ID,
+		},
+	}
+	for delays := retry.Backoff(); ; retry.Sleep(ctx, delays.Step()) {
+		created, err := b.Requests.CreateClaim(ctx, claim)
+		if !transport.NotSent(err) && !retry.Rejected(err) {
+			r.claimName = claim.Name
+		}
+		if apierrors.IsAlreadyExists(err) {
+			created, err = b.Requests.GetClaim(ctx, claim.Name)
+		}
+		r.progress.recordRequest(ctx, err)
+		switch {
+		case err == nil:
+			r.adopt(created)
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case apierrors.IsInvalid(err):
+			return fmt.Errorf("%w, or the installed CRDs are outdated: %w", lockerr.ErrInvalid, err)
+		case retry.Rejected(err):
+			return fmt.Errorf("creating LockClaim %s: %w", claim.Name, err)
+		}
+	}
+}
+
+func (r *request) adopt(claim *v1alpha1.LockClaim) {
+	r.claim, r.owner = claim, protocol.ClaimOwner(claim.UID)
+}
+
+// refreshClaim rereads the claim. It returns ErrLost if the claim is gone, and ErrTooManyKeys if the
+// controller has rejected it. A failed read is not an error, because the caller polls.
+func (r *request) refreshClaim(ctx context.Context) error {
+	claim, err := r.backend.Requests.GetClaim(ctx, r.claimName)
+	r.progress.recordRequest(ctx, err)
+	if apierrors.IsNotFound(err) || err == nil && (claim.UID != r.claim.UID || claim.DeletionTimestamp != nil) {
+		return fmt.Errorf("%w: LockClaim %s was deleted", lockerr.ErrLost, r.claimName)
+	}
+	if err == nil {
+		r.claim = claim
+	}
+	if c := meta.FindStatusCondition(r.claim.Status.Conditions, v1alpha1.GrantedCondition); c != nil && c.Reason == v1alpha1.ReasonTooManyKeys {
+		return fmt.Errorf("DistLock %s: %w: %s", r.name(), lockerr.ErrTooManyKeys, c.Message)
+	}
+	return nil
+}

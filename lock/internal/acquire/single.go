@@ -1,0 +1,218 @@
+package acquire
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/resourceversion"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/lease"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/view"
+	"github.com/distlock-dev/distlock/lock/internal/watches"
+)
+
+const (
+	// positionDelay is how long the controller needs to add a claim to the stored queue.
+	positionDelay = 300 * time.Millisecond
+	// maxReportInterval bounds the polling interval of a request with OnWait.
+	maxReportInterval = 15 * time.Second
+)
+
+// One acquires a lock. If a grant is lost before the client observes it, the request queues again.
+func One(ctx context.Context, b *backend.Backend, name string, o Options, p *Progress) (*lease.Lease, error) {
+	timeout := o.Wait
+	if o.NoWait { // Wait then limits only the creation of a per-key lock
+		timeout = 0
+	}
+	ctx, done, err := b.Begin(ctx, timeout)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	for {
+		s := newSingle(b, name, o, p)
+		leases, err := s.request.run(ctx, s.obtain)
+		if err == nil {
+			return leases[0], nil
+		}
+		if !lockerr.IsLoss(err) || o.NoWait || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+}
+
+// Requeue joins the queue of a lock that the client might still hold, calls queued, and waits. It
+// returns ErrLost if the caller should fall back to One.
+func Requeue(ctx context.Context, b *backend.Backend, name string, o Options, p *Progress, queued func()) (*lease.Lease, error) {
+	s := newSingle(b, name, o, p)
+	if s.seen = s.view.Latest(); s.seen == nil {
+		return nil, lockerr.ErrLost
+	}
+	s.onQueued = queued
+	leases, err := s.request.run(ctx, s.wait)
+	if err != nil {
+		return nil, err
+	}
+	return leases[0], nil
+}
+
+// single is the waiter for one lock.
+type single struct {
+	*target
+	onQueued    func()
+	creation    *creation // non-nil from when a per-key lock is found missing until it has a holder
+	polls       int
+	pollAt      time.Duration
+	disruptions int64 // the client's count when the claim was last known to exist
+}
+
+func newSingle(b *backend.Backend, name string, o Options, p *Progress) *single {
+	return &single{target: newRequest(b, o, p, name).targets[0], onQueued: func() {}}
+}
+
+func (s *single) obtain(ctx context.Context) error {
+	r := s.request
+	outcome := s.trackCreation(ctx, s.try(ctx))
+	if !r.keepsWaiting(outcome) {
+		return outcome
+	}
+	if !r.options.NoWait {
+		return s.wait(ctx)
+	}
+	bounded, cancel := context.WithTimeout(ctx, protocol.Soonest(r.options.Wait, retry.RequestTimeout))
+	defer cancel()
+	if outcome = s.wait(bounded); outcome != nil && ctx.Err() == nil {
+		return r.progress.Explain(bounded, r.backend, s.view.Name, outcome)
+	}
+	return outcome
+}
+
+func (s *single) wait(ctx context.Context) error {
+	s.disruptions = s.request.backend.Watches.Disruptions()
+	if err := s.request.enqueue(ctx, s.seen.Spec); err != nil {
+		return err
+	}
+	return await(ctx, s.request, s)
+}
+
+func (s *single) subscribe(ctx context.Context) (*watches.Subscription, error) {
+	pool := s.request.backend.Watches
+	if s.creation != nil && pool.Full() { // a namespace-wide watch would first deliver every key
+		return nil, nil
+	}
+	return pool.Subscribe(ctx, s.view.Name, s.request.waiter(s.seen.Spec))
+}
+
+func (s *single) resync(ctx context.Context) error {
+	defer s.onQueued()
+	outcome := errPending
+	if s.creation == nil || s.pollAt != 0 { // a key that was just requested does not exist yet
+		outcome = s.trackCreation(ctx, s.tryLive(ctx, s.now()))
+	}
+	s.schedule(wait.Jitter(s.interval(), 0.3))
+	if mustWait(outcome) && !s.reportPosition() {
+		s.schedule(positionDelay)
+	}
+	return outcome
+}
+
+func (s *single) observe(_ context.Context, lock *v1alpha1.DistLock) error {
+	s.view.Observe(lock)
+	if s.findGrant(lock) {
+		return s.checkGrant(lock)
+	}
+	s.reportPosition()
+	return errPending
+}
+
+// checkGrant returns ErrLost if a lagging watch delivers a hold that a live read has shown to be gone.
+func (s *single) checkGrant(lock *v1alpha1.DistLock) error {
+	read := s.view.LastRead() // possibly by another request
+	if read != nil && read.Sent.Mono > s.leaseStart.Mono && view.HoldOf(read.Lock, s.request.owner) == nil {
+		s.leaseStart, s.seen = read.Sent, read.Lock
+	}
+	if order, err := resourceversion.CompareResourceVersion(lock.ResourceVersion, s.seen.ResourceVersion); err == nil && order < 0 {
+		return fmt.Errorf("%w: it ended before the client observed it", lockerr.ErrLost)
+	}
+	return nil
+}
+
+// poll reads the lock, unless another request has just done so. Each read also moves the start of the
+// future lease forward (rule: the holder stops first).
+func (s *single) poll(ctx context.Context) error {
+	after, interval := s.now(), s.interval()
+	if s.creation == nil && (s.request.options.OnWait == nil || s.polls > 0) {
+		after.Mono -= interval
+	}
+	outcome := s.trackCreation(ctx, s.tryLive(ctx, after))
+	if !s.request.keepsWaiting(outcome) {
+		return outcome
+	}
+	if s.creation == nil && s.request.sub == nil {
+		return errResubscribe
+	}
+	s.polls++
+	if err := s.checkClaim(ctx); err != nil {
+		return err
+	}
+	s.reportPosition()
+	s.schedule(max(wait.Jitter(interval, 0.3)-s.now().Observed(s.leaseStart), interval/4))
+	return outcome
+}
+
+// interval is the time between polls. With jitter, it is at most a third of the lease.
+func (s *single) interval() time.Duration {
+	interval := s.request.options.leaseOn(s.seen.Spec) / 4
+	if s.request.options.OnWait != nil {
+		return min(interval, maxReportInterval)
+	}
+	return interval
+}
+
+func (s *single) schedule(delay time.Duration) {
+	if s.creation != nil {
+		delay = s.creation.delays.Step()
+	}
+	s.pollAt = s.now().Mono + delay
+}
+
+func (s *single) nextPoll() time.Duration { return s.pollAt }
+
+// checkClaim occasionally verifies that a request outside the stored queue still has its claim.
+func (s *single) checkClaim(ctx context.Context) error {
+	status, disruptions := s.seen.Status, s.request.backend.Watches.Disruptions()
+	if !ClaimCheckDue(s.polls, int(status.Waiting) <= len(status.Queue), disruptions != s.disruptions) {
+		return nil
+	}
+	s.disruptions = disruptions
+	if position, _ := protocol.PlaceIn(status, s.request.owner); position > 0 {
+		return nil
+	}
+	return s.request.refreshClaim(ctx)
+}
+
+// ClaimCheckDue reports whether a request reads its claim after this many polls. It does so rarely if
+// it might be waiting behind a full stored queue, unless the client was disrupted.
+func ClaimCheckDue(polls int, queueComplete, disrupted bool) bool {
+	return polls%16 == 0 || polls%4 == 0 && (queueComplete || disrupted)
+}
+
+// reportPosition calls OnWait. It returns false if the queue position should be known shortly.
+func (s *single) reportPosition() bool {
+	r, lock := s.request, s.view.Latest()
+	if r.options.OnWait == nil || r.options.NoWait || lock == nil || s.creation != nil {
+		return true
+	}
+	if position, _ := protocol.PlaceIn(lock.Status, r.owner); position == 0 && s.polls == 0 {
+		return false
+	}
+	(*r.options.OnWait)(lock, r.owner)
+	return true
+}

@@ -1,0 +1,142 @@
+package acquire
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/hold"
+	"github.com/distlock-dev/distlock/lock/internal/lease"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/view"
+)
+
+const (
+	// lateGrantWindow is how long a writer that has not yet seen a claim's deletion can still grant it.
+	lateGrantWindow = time.Second
+	// lateClaimWindow is how long a claim can still be stored after its creation was aborted.
+	lateClaimWindow = time.Minute
+)
+
+var errCheckAgain = errors.New("the request might still be granted")
+
+// withdraw removes every trace of a failed request, including the leases that it has started. It
+// waits as long as retry.ForCleanup allows, and then continues in the background.
+//
+//nolint:contextcheck // cleanup outlives the call
+func (r *request) withdraw(ctx context.Context, started []*lease.Lease) {
+	b, timeout := r.backend, backend.CleanupTimeout
+	for _, l := range started {
+		_ = l.Hold.End(hold.ErrReleased)
+		b.Untrack(l.Hold)
+	}
+	if t := r.targets[0]; r.claimName == "" {
+		if !t.outcomeUnknown && t.granted == nil {
+			return
+		}
+		timeout = 2 * r.options.leaseOn(t.seen.Spec) // a stored hold has expired by then
+	}
+	done := b.Cleanup(b.Lifetime, timeout, func(ctx context.Context) error {
+		err := r.remove(ctx)
+		if err == nil && r.claimName != "" {
+			r.removeLateArrivals()
+		}
+		return err
+	})
+	ctx, cancel := retry.ForCleanup(ctx)
+	defer cancel()
+	retry.Await(ctx, done)
+}
+
+// removeLateArrivals repeats the removal in the background. Close does not wait for a late claim.
+func (r *request) removeLateArrivals() {
+	b := r.backend
+	window, lifetime, since := lateGrantWindow, b.Lifetime, b.Now()
+	if r.claim == nil {
+		window, lifetime = lateClaimWindow, b.Open
+	}
+	b.Cleanup(lifetime, backend.CleanupTimeout, func(ctx context.Context) error {
+		if err := r.remove(ctx); err != nil || b.Now().Observed(since) > window {
+			return err
+		}
+		return errCheckAgain
+	})
+}
+
+// remove deletes the claim, and then releases whatever was granted to it in the meantime.
+func (r *request) remove(ctx context.Context) error {
+	if err := r.deleteClaim(ctx); err != nil {
+		return err
+	}
+	var errs []error
+	for _, t := range r.targets {
+		errs = append(errs, t.remove(ctx))
+	}
+	return errors.Join(errs...)
+}
+
+// deleteClaim first looks up a claim whose creation has an unknown outcome, because its UID names the hold.
+func (r *request) deleteClaim(ctx context.Context) error {
+	if r.claimName == "" {
+		return nil
+	}
+	if r.claim == nil {
+		claim, err := r.backend.Requests.GetClaim(ctx, r.claimName)
+		if apierrors.IsNotFound(err) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		r.adopt(claim)
+	}
+	return r.backend.Requests.DeleteClaim(ctx, r.claimName, r.claim.UID)
+}
+
+func (t *target) remove(ctx context.Context) error {
+	read, err := t.view.Read(ctx, t.now())
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	before, err := protocol.StateOf(read.Lock)
+	if err != nil {
+		return nil //nolint:nilerr // such a lock cannot have been granted
+	}
+	next, err := t.without(before, read.Lock)
+	if err != nil || !next.Differs(before) {
+		return err
+	}
+	stored, err := t.request.backend.Requests.UpdateStatus(ctx, read.Lock, next.Status, retry.RequestTimeout)
+	if err != nil {
+		return err
+	}
+	t.view.Observe(stored)
+	if view.HoldOf(stored, t.request.owner) != nil {
+		return errCheckAgain
+	}
+	return nil
+}
+
+// without returns the lock without the request. A delayed write of the request can succeed as long as
+// the lock is unchanged. In that case, without repeats the write, so the delayed one conflicts and the
+// next pass releases the hold.
+func (t *target) without(before protocol.State, lock *v1alpha1.DistLock) (protocol.State, error) {
+	owner := t.request.owner
+	if h, ok := before.Hold(owner); ok {
+		return before.Leave(owner).Release(owner, h.FencingToken, 0, t.now().Wall)
+	}
+	if t.outcomeUnknown && t.seen.ResourceVersion == lock.ResourceVersion {
+		if d := t.decide(lock); d.next != nil {
+			return *d.next, nil
+		}
+	}
+	return before.Leave(owner), nil
+}

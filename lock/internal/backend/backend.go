@@ -1,0 +1,163 @@
+// Package backend has the state that all requests and holds of one client share, and shuts it down.
+package backend
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/rest"
+	"k8s.io/utils/lru"
+
+	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/lock/internal/clock"
+	"github.com/distlock-dev/distlock/lock/internal/hold"
+	"github.com/distlock-dev/distlock/lock/internal/identity"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
+	"github.com/distlock-dev/distlock/lock/internal/view"
+	"github.com/distlock-dev/distlock/lock/internal/watches"
+)
+
+// cachedViews is how many locks a client remembers. Evicting one costs a read on its next use.
+const cachedViews = 4096
+
+// Config configures a Backend. All fields are required.
+type Config struct {
+	REST      *rest.Config
+	Namespace string
+	Identity  identity.Identity
+	Now       func() clock.Instant
+	Log       *slog.Logger
+	// OnRenewalFailure is called when a renewal fails without ending the hold.
+	OnRenewalFailure func(h *hold.Hold, err error)
+}
+
+// Backend is one client's access to a namespace. It is safe for concurrent use.
+type Backend struct {
+	Config
+	// ID names the client in status.lastClient. It begins with the pod's UID.
+	ID string
+	// Domain is the hold.Grant.Domain of the client's holds.
+	Domain string
+	// Inherited has the holds that the process was started under.
+	Inherited enclosing.Holds
+	// Renewals carries renewals and releases, so that Requests cannot delay them.
+	Renewals *transport.Rotating
+	Requests *transport.Conn
+	Watches  *watches.Pool
+	// Open ends when Close is called, and Lifetime when it returns.
+	Open, Lifetime context.Context
+
+	endOpen, endLifetime context.CancelFunc
+	tasks, callbacks     counter
+	closing              chan struct{} // held during Close
+
+	mu      sync.Mutex
+	views   *lru.Cache // of *view.View, by lock name
+	stored  map[*hold.Hold]Role
+	running sets.Set[*hold.Hold] // holds with a running callback
+}
+
+// New returns a Backend without contacting the API server.
+func New(config Config) (*Backend, error) {
+	b := &Backend{
+		Config: config, ID: config.Identity.NewClientID(), Domain: config.REST.Host + " " + config.Namespace, Inherited: enclosing.FromEnv(),
+		closing: make(chan struct{}, 1), views: lru.New(cachedViews), stored: map[*hold.Hold]Role{}, running: sets.New[*hold.Hold](),
+	}
+	b.Lifetime, b.endLifetime = context.WithCancel(context.Background())
+	b.Open, b.endOpen = context.WithCancel(b.Lifetime)
+	var err error
+	if b.Renewals, err = transport.NewRotating(b.Lifetime, b.REST, b.Namespace); err != nil {
+		return nil, err
+	}
+	if b.Requests, err = transport.New(b.REST, b.Namespace, transport.MaxRequests); err != nil {
+		return nil, err
+	}
+	b.Watches = watches.NewPool(b.Lifetime, b.Requests, b.Go, b.ID)
+	return b, nil
+}
+
+// View returns the client's observations of a lock.
+func (b *Backend) View(name string) *view.View {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if known, ok := b.views.Get(name); ok {
+		return known.(*view.View)
+	}
+	v := view.New(b.Requests, name, b.Now)
+	b.views.Add(name, v)
+	return v
+}
+
+// whileOpen calls f under the mutex, or returns ErrClosed.
+func (b *Backend) whileOpen(f func()) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.Open.Err() != nil {
+		return lockerr.ErrClosed
+	}
+	f()
+	return nil
+}
+
+// Begin admits an acquisition unless the client is closed or ctx has ended. The returned context also
+// ends on Close, and after the timeout if that is positive. Close waits until done is called.
+func (b *Backend) Begin(ctx context.Context, timeout time.Duration) (_ context.Context, done func(), _ error) {
+	if err := b.whileOpen(b.tasks.add); err != nil {
+		return nil, nil, err
+	}
+	if err := ctx.Err(); err != nil {
+		b.tasks.done()
+		return nil, nil, err
+	}
+	ctx, stop := retry.Either(ctx, b.Open)
+	cancel := stop
+	if timeout > 0 {
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+	}
+	return ctx, func() {
+		cancel()
+		stop()
+		b.tasks.done()
+	}, nil
+}
+
+// Role determines when Close releases a hold.
+type Role int
+
+const (
+	// Ordinary holds are released first.
+	Ordinary Role = iota
+	// Heartbeat holds are released last, because that ends all holds in their session.
+	Heartbeat
+)
+
+// Track makes Close release a hold. It returns ErrClosed if Close has been called.
+func (b *Backend) Track(h *hold.Hold, role Role) error {
+	return b.whileOpen(func() { b.stored[h] = role })
+}
+
+// Untrack undoes Track.
+func (b *Backend) Untrack(h *hold.Hold) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.stored, h)
+}
+
+// Protect keeps Close from releasing a hold until done is called. Close interrupts the hold instead.
+// It returns ErrClosed if Close has been called.
+func (b *Backend) Protect(h *hold.Hold) (done func(), _ error) {
+	return func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.running.Delete(h)
+			b.callbacks.done()
+		}, b.whileOpen(func() {
+			b.running.Insert(h)
+			b.callbacks.add()
+		})
+}

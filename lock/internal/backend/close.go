@@ -1,0 +1,141 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/lock/internal/hold"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+)
+
+var errReleasedByClose = fmt.Errorf("%w: %w", lockerr.ErrNotHeld, lockerr.ErrClosed)
+
+// Close cancels acquisitions, waits for callbacks, releases the holds and closes the connections. A
+// later call retries the releases that failed.
+func (b *Backend) Close(ctx context.Context) error {
+	b.endOpen()
+	releasing, cancel := retry.WithGrace(retry.IgnoreCanceled(ctx))
+	defer cancel()
+	unfinished := b.stopCallbacks(ctx)
+	select {
+	case b.closing <- struct{}{}:
+		defer func() { <-b.closing }()
+	case <-releasing.Done():
+		return context.Cause(releasing)
+	}
+	b.Renewals.Current().Reopen()
+	defer b.disconnect(ctx)
+	_, hasDeadline := retry.IgnoreCanceled(ctx).Deadline()
+	return errors.Join(unfinished, b.drain(releasing, hasDeadline))
+}
+
+// stopCallbacks interrupts the running callbacks and waits for them.
+func (b *Backend) stopCallbacks(ctx context.Context) error {
+	for h := range b.inUse() {
+		h.Interrupt(lockerr.ErrClosed)
+	}
+	waiting := ctx
+	if ctx.Err() != nil { // callbacks that the same signal canceled are about to return
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(context.WithoutCancel(ctx), retry.Grace/2)
+		defer cancel()
+	}
+	if b.callbacks.wait(waiting) {
+		return nil
+	}
+	for h := range b.inUse() {
+		if h.Active() {
+			return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", h.Name, ctx.Err())
+		}
+	}
+	return nil
+}
+
+// inUse returns the holds that running callbacks rely on, including those that they acquired.
+func (b *Backend) inUse() sets.Set[*hold.Hold] {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	holds := sets.New[*hold.Hold]()
+	for h := range b.running {
+		if !errors.Is(context.Cause(h.Lifetime()), hold.ErrReleased) {
+			holds.Insert(h.Tree()...)
+		}
+	}
+	for h := range b.stored {
+		if h.Within(holds) {
+			holds.Insert(h)
+		}
+	}
+	return holds
+}
+
+// drain releases the holds and waits for background cleanup. Without a deadline, it gives up when no
+// release has succeeded for RequestTimeout.
+func (b *Backend) drain(ctx context.Context, hasDeadline bool) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(retry.RequestTimeout, func() {
+		if !hasDeadline {
+			cancel(context.DeadlineExceeded)
+		}
+	})
+	defer stalled.Stop()
+	ordinary, heartbeats := b.endHolds()
+	err := hold.Each(ordinary, func(h *hold.Hold) error {
+		err := h.ReleaseWithin(ctx)
+		if err == nil {
+			stalled.Reset(retry.RequestTimeout)
+		}
+		return err
+	})
+	for _, h := range heartbeats {
+		if failure := h.ReleaseWithin(ctx); !errors.Is(failure, lockerr.ErrNotHeld) {
+			err = errors.Join(err, failure)
+		}
+	}
+	if !b.tasks.wait(ctx) && err == nil {
+		return fmt.Errorf("cleaning up claims: %w", lockerr.Unavailable(context.Cause(ctx)))
+	}
+	return err
+}
+
+// endHolds abandons the holds that are still in use, and returns those that are safe to release.
+func (b *Backend) endHolds() (ordinary, heartbeats []*hold.Hold) {
+	inUse := b.inUse()
+	for h := range inUse {
+		_ = h.End(hold.ErrAbandoned)
+	}
+	b.mu.Lock()
+	stored := maps.Clone(b.stored)
+	b.mu.Unlock()
+	for h, role := range stored {
+		if role == Heartbeat {
+			heartbeats = append(heartbeats, h)
+		} else if !inUse.Has(h) {
+			_ = h.End(errReleasedByClose)
+			ordinary = append(ordinary, h)
+		}
+	}
+	if len(inUse) == 0 {
+		return ordinary, heartbeats
+	}
+	for _, h := range heartbeats {
+		_ = h.End(hold.ErrAbandoned)
+	}
+	return ordinary, nil
+}
+
+func (b *Backend) disconnect(ctx context.Context) {
+	b.endLifetime()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), retry.Grace) // a task can be stuck in a user's hook
+	defer cancel()
+	b.tasks.wait(ctx)
+	b.Requests.Close()
+	b.Renewals.Current().Close()
+}

@@ -1,0 +1,173 @@
+// Package election adapts a lock to client-go's leader elector, which drives renewal itself.
+package election
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/acquire"
+	"github.com/distlock-dev/distlock/lock/internal/backend"
+	"github.com/distlock-dev/distlock/lock/internal/clock"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/view"
+)
+
+// errLate rejects a slow renewal: the elector measures from the response, but others from the write.
+var errLate = errors.New("the response arrived too late to extend the lease")
+
+// Candidate is one participant in an election. It is safe for concurrent use.
+type Candidate struct {
+	// Owner names the candidate's hold.
+	Owner string
+	// Leading is set while the elector believes that it leads. A leader that has lost the lock must not
+	// reacquire it, because the elector would never learn that another candidate led in between.
+	Leading atomic.Bool
+
+	backend *backend.Backend
+	view    *view.View
+
+	mu                sync.Mutex
+	token             int64
+	lease             time.Duration // zero unless it holds the lock
+	acquired, renewed clock.Instant // when those writes were sent
+	failing           bool          // the last write failed or was late
+}
+
+// New returns a candidate for the named lock.
+func New(b *backend.Backend, name, owner string) *Candidate {
+	return &Candidate{Owner: owner, backend: b, view: b.View(name)}
+}
+
+// Token returns the fencing token of the current or most recent term.
+func (c *Candidate) Token() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.token
+}
+
+// Read returns the lock from a live read.
+func (c *Candidate) Read(ctx context.Context) (*v1alpha1.DistLock, error) {
+	ctx, cancel := c.withinLease(ctx)
+	defer cancel()
+	read, err := c.view.Read(ctx, c.backend.Now())
+	if err != nil {
+		return nil, err
+	}
+	return read.Lock, nil
+}
+
+// Campaign acquires or renews the lock.
+func (c *Candidate) Campaign(ctx context.Context, leaseSeconds int) error {
+	return c.update(ctx, func(ctx context.Context, lock *v1alpha1.DistLock, s protocol.State, now clock.Instant) (protocol.State, error) {
+		if h, holds := s.Hold(c.Owner); holds {
+			return s.Renew(c.Owner, h.FencingToken, now.Wall)
+		}
+		if c.Leading.Load() {
+			return s, lockerr.ErrLost
+		}
+		b, seconds := c.backend, int32(min(max(leaseSeconds, 3), 3600))
+		s, expired := c.view.ExpireOrOpen(s)
+		next, err := s.Acquire(protocol.NewWaiter(s.Spec, c.Owner, new(v1alpha1.Exclusive), nil, &seconds, b.Identity.PodIn(b.Namespace)), now.Wall)
+		if acquire.IsContention(err) {
+			return s, lockerr.Held(lock, err)
+		}
+		if err == nil {
+			b.Requests.DeleteClaimOf(ctx, expired)
+		}
+		return next, err
+	})
+}
+
+// Resign releases the lock, except after a failed renewal: the elector then resigns before it stops
+// the leader, so the lease must expire instead.
+func (c *Candidate) Resign(ctx context.Context) error {
+	return c.update(ctx, func(_ context.Context, _ *v1alpha1.DistLock, s protocol.State, now clock.Instant) (protocol.State, error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		h, holds := s.Hold(c.Owner)
+		if holds && c.failing {
+			return s, fmt.Errorf("DistLock %s stays held until its lease expires, because the leader might still be running", c.view.Name)
+		}
+		return s.Release(c.Owner, h.FencingToken, now.Observed(c.acquired), now.Wall)
+	})
+}
+
+type transition func(context.Context, *v1alpha1.DistLock, protocol.State, clock.Instant) (protocol.State, error)
+
+func (c *Candidate) update(ctx context.Context, decide transition) error {
+	began := c.backend.Now()
+	err := c.write(ctx, decide)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil && c.lease > 0 && c.backend.Now().Elapsed(began) > protocol.Margin(c.lease) {
+		err = errLate
+	}
+	c.failing = err != nil
+	return err
+}
+
+func (c *Candidate) write(ctx context.Context, decide transition) (err error) {
+	ctx, cancel := c.withinLease(ctx)
+	defer cancel()
+	lock := c.view.Latest()
+	if lock == nil {
+		if lock, err = c.Read(ctx); err != nil {
+			return err
+		}
+	}
+	state, err := protocol.StateOf(lock)
+	if err != nil {
+		return err
+	}
+	sent := c.backend.Now()
+	next, err := decide(ctx, lock, state, sent)
+	if errors.Is(err, protocol.ErrNotHeld) {
+		return nil // there is nothing to release
+	}
+	if err != nil {
+		return err
+	}
+	stored, err := c.backend.Renewals.Current().UpdateStatus(ctx, lock, next.Status, retry.RequestTimeout)
+	if apierrors.IsNotFound(err) {
+		c.view.ObserveMissing(state.Version)
+	}
+	if err != nil {
+		return err // the elector rereads
+	}
+	c.view.Observe(stored)
+	c.record(view.HoldOf(stored, c.Owner), sent)
+	return nil
+}
+
+func (c *Candidate) record(stored *v1alpha1.Hold, sent clock.Instant) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if stored == nil {
+		c.lease = 0
+		return
+	}
+	if stored.FencingToken != c.token {
+		c.token, c.acquired = stored.FencingToken, sent
+	}
+	c.lease, c.renewed = protocol.Lease(*stored), sent
+}
+
+// withinLease bounds a request by the lease, because the elector sends its final release before it
+// reports that leadership has ended.
+func (c *Candidate) withinLease(ctx context.Context) (context.Context, context.CancelFunc) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if remaining := clock.Remaining(c.lease, c.renewed, c.backend.Now()); c.lease > 0 && remaining > 0 {
+		return context.WithTimeout(ctx, remaining)
+	}
+	return context.WithTimeout(ctx, retry.RequestTimeout)
+}

@@ -1,0 +1,90 @@
+package hold
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/distlock-dev/distlock/internal/lockerr"
+)
+
+type scopeKey struct{}
+
+func (h *Hold) enclose(ctx context.Context) context.Context {
+	return context.WithValue(ctx, scopeKey{}, h)
+}
+
+func innermost(ctx context.Context) *Hold {
+	h, _ := ctx.Value(scopeKey{}).(*Hold)
+	return h
+}
+
+// Enclosing returns the active holds that ctx was derived from, innermost first, with their parts.
+func Enclosing(ctx context.Context) (holds []*Hold) {
+	for h := innermost(ctx); h != nil; h = h.outer {
+		if h.Active() {
+			holds = append(holds, h.Tree()...)
+		}
+	}
+	return holds
+}
+
+// Tree returns the hold followed by its parts, recursively.
+func (h *Hold) Tree() []*Hold {
+	holds := []*Hold{h}
+	for _, part := range h.backing.Parts() {
+		holds = append(holds, part.Tree()...)
+	}
+	return holds
+}
+
+// Within reports whether the hold is in the set, or was acquired with the context of one that is.
+func (h *Hold) Within(holds sets.Set[*Hold]) bool {
+	return h != nil && (holds.Has(h) || h.outer.Within(holds))
+}
+
+// Reenter returns a hold that shares the token of h and ends with it. Releasing it leaves h held.
+func (h *Hold) Reenter(ctx context.Context) *Hold {
+	grant := h.Grant
+	grant.Once = ""
+	inner := New(ctx, grant, Borrowed{h}, h.now)
+	stop := h.OnEnd(func(cause error) {
+		if !lockerr.IsLoss(cause) {
+			cause = fmt.Errorf("%w: the enclosing hold was released", lockerr.ErrLost)
+		}
+		_ = inner.End(cause)
+	})
+	stopInterrupts := context.AfterFunc(h.work, func() { //nolint:contextcheck // follows the outer hold
+		if h.Active() {
+			inner.Interrupt(context.Cause(h.work))
+		}
+	})
+	inner.OnEnd(func(error) {
+		stop()
+		stopInterrupts()
+	})
+	return inner
+}
+
+// Borrowed backs a hold with another hold that it does not release.
+type Borrowed struct{ From *Hold }
+
+// Remaining implements Backing.
+func (b Borrowed) Remaining() time.Duration { return b.From.Remaining() }
+
+// Verify implements Backing.
+func (b Borrowed) Verify(ctx context.Context) error { return b.From.Check(ctx) }
+
+// Release implements Backing.
+func (b Borrowed) Release(context.Context) error {
+	if err := b.From.Err(); errors.Is(err, lockerr.ErrLost) {
+		return fmt.Errorf("%w: %w", lockerr.ErrNotHeld, err)
+	}
+	return nil
+}
+
+// Parts implements Backing.
+func (b Borrowed) Parts() []*Hold { return []*Hold{b.From} }

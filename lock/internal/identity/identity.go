@@ -1,0 +1,139 @@
+// Package identity names the process in holds and claims.
+package identity
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/uuid"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// serviceAccountDir has a pod's namespace and token.
+const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+
+// Variables that the downward API may set, for pods without a service account token.
+const (
+	envNamespace = "POD_NAMESPACE"
+	envPodName   = "POD_NAME"
+	envPodUID    = "POD_UID"
+)
+
+// Identity describes this process.
+type Identity struct {
+	Namespace string // empty outside a pod
+	pod       string
+	uid       types.UID
+	name      string // the pod, or the user and host
+}
+
+// Detect reads the downward API variables and the service account token.
+func Detect() Identity { return detect(serviceAccountDir, os.Getenv) }
+
+func detect(dir string, getenv func(string) string) Identity {
+	id := Identity{Namespace: getenv(envNamespace), pod: getenv(envPodName), uid: types.UID(getenv(envPodUID))}
+	if id.Namespace == "" || id.pod == "" || id.uid == "" {
+		token, _ := os.ReadFile(filepath.Join(dir, "token"))
+		id.readToken(string(token))
+	}
+	if id.Namespace == "" {
+		mounted, _ := os.ReadFile(filepath.Join(dir, "namespace"))
+		id.Namespace = strings.TrimSpace(string(mounted))
+	}
+	if id.pod == "" || id.uid == "" {
+		id.pod, id.uid, id.name = "", "", "client/"+userAndHost()
+		return id
+	}
+	id.name = fmt.Sprintf("pod/%s/%s", id.pod, id.uid)
+	return id
+}
+
+func userAndHost() string {
+	host, _ := os.Hostname()
+	if u, err := user.Current(); err == nil {
+		return u.Username + "@" + host
+	}
+	return host
+}
+
+// readToken extracts the pod from the process's own service account token. No other party relies on
+// the result, so the signature is not verified.
+func (id *Identity) readToken(token string) {
+	parts := strings.Split(strings.TrimSpace(token), ".")
+	if len(parts) != 3 {
+		return
+	}
+	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
+	if err != nil {
+		return
+	}
+	var claims struct {
+		Kubernetes struct {
+			Namespace string `json:"namespace"`
+			Pod       struct {
+				Name string    `json:"name"`
+				UID  types.UID `json:"uid"`
+			} `json:"pod"`
+		} `json:"kubernetes.io"`
+	}
+	if json.Unmarshal(payload, &claims) != nil || claims.Kubernetes.Pod.Name == "" {
+		return
+	}
+	id.Namespace, id.pod, id.uid = claims.Kubernetes.Namespace, claims.Kubernetes.Pod.Name, claims.Kubernetes.Pod.UID
+}
+
+var notInNames = regexp.MustCompile("[^a-z0-9]+")
+
+// Label returns the pod or host name as a DNS label.
+func (id Identity) Label() string {
+	who := id.pod
+	if who == "" {
+		who, _ = os.Hostname()
+	}
+	who = notInNames.ReplaceAllString(strings.ToLower(who), "-")
+	return cmp.Or(strings.Trim(who[:min(len(who), 63)], "-"), "client")
+}
+
+// NewOwner returns a unique name of at most 320 characters for one acquisition.
+func (id Identity) NewOwner() string { return fmt.Sprintf("%.280s/%s", id.name, uuid.NewUUID()) }
+
+// PodIn returns the process's pod if it is in the given namespace, and otherwise nil.
+func (id Identity) PodIn(namespace string) *v1alpha1.ObjectRef {
+	if id.uid == "" || id.Namespace != namespace {
+		return nil
+	}
+	return &v1alpha1.ObjectRef{APIVersion: "v1", Kind: "Pod", Name: id.pod, UID: id.uid}
+}
+
+// OwnerReferences makes the garbage collector delete a claim with the pod.
+func (id Identity) OwnerReferences(namespace string) []metav1.OwnerReference {
+	pod := id.PodIn(namespace)
+	if pod == nil {
+		return nil
+	}
+	return []metav1.OwnerReference{{APIVersion: pod.APIVersion, Kind: pod.Kind, Name: pod.Name, UID: pod.UID}}
+}
+
+// NewClaimName returns a unique name of at most 253 characters. It includes the pod or host, because
+// users see it as the holder's name. The hold ownership policies require it to end with the pod's UID.
+func (id Identity) NewClaimName(lock string) string {
+	unique := string(uuid.NewUUID())
+	if id.uid != "" {
+		unique = unique[24:] + "-" + string(id.uid)
+	}
+	return fmt.Sprintf("%s-%s-%s", strings.TrimRight(fmt.Sprintf("%.130s", strings.ReplaceAll(lock, ",", "-")), "-."), id.Label(), unique)
+}
+
+// NewClientID returns a unique value for status.lastClient. The hold ownership policies require it to
+// begin with the pod's UID.
+func (id Identity) NewClientID() string { return fmt.Sprintf("%.55s%.8s", id.uid, uuid.NewUUID()) }

@@ -1,0 +1,83 @@
+package identity
+
+import (
+	"encoding/base64"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// inDir is a directory of a service account with a token and a namespace.
+func inDir(t *testing.T, claims string) string {
+	t.Helper()
+	dir := t.TempDir()
+	token := "header." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".signature\n"
+	for name, text := range map[string]string{"token": token, "namespace": "mounted\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func TestAPodFindsOutWhichItIs(t *testing.T) {
+	const bound = `{"kubernetes.io":{"namespace":"reports","pod":{"name":"worker-0","uid":"u-1"}}}`
+	downward := map[string]string{envNamespace: "reports", envPodName: "worker-0", envPodUID: "u-1"}
+	inPod := Identity{Namespace: "reports", pod: "worker-0", uid: "u-1", name: "pod/worker-0/u-1"}
+	for name, c := range map[string]struct {
+		dir  string
+		env  map[string]string
+		want Identity // without a name: that of user and host
+	}{
+		"by its token":             {inDir(t, bound), nil, inPod},
+		"by the downward API":      {t.TempDir(), downward, inPod},
+		"by half of it, and token": {inDir(t, bound), map[string]string{envPodName: "hostname"}, inPod},
+		"not by half of it":        {t.TempDir(), map[string]string{envNamespace: "reports", envPodName: "worker-0"}, Identity{Namespace: "reports"}},
+		"not by an old token":      {inDir(t, `{"sub":"system:serviceaccount:reports:default"}`), nil, Identity{Namespace: "mounted"}},
+		"not by a broken token":    {inDir(t, `{`), nil, Identity{Namespace: "mounted"}},
+		"not outside of a pod":     {t.TempDir(), nil, Identity{}},
+	} {
+		got := detect(c.dir, func(key string) string { return c.env[key] })
+		if c.want.name == "" {
+			if !strings.HasPrefix(got.name, "client/") {
+				t.Errorf("%s: name %q", name, got.name)
+			}
+			got.name = ""
+		}
+		if got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestOwnersAreUniqueAndFit(t *testing.T) {
+	id := Identity{name: "client/" + strings.Repeat("n", 400)}
+	a, b := id.NewOwner(), id.NewOwner()
+	if a == b || len(a) > 320 {
+		t.Errorf("%q and %q", a, b)
+	}
+	for _, uid := range []types.UID{"", uuid.NewUUID()} {
+		name := Identity{pod: strings.Repeat("P.", 120), uid: uid}.NewClaimName(strings.Repeat("l", 129) + "." + strings.Repeat("l", 73))
+		if len(validation.IsDNS1123Subdomain(name)) > 0 || !strings.HasSuffix(name, string(uid)) {
+			t.Errorf("a claim named %q", name)
+		}
+	}
+}
+
+func TestOnlyALockInItsOwnNamespaceNamesThePod(t *testing.T) {
+	id := Identity{Namespace: "reports", pod: "worker-0", uid: "u-1"}
+	if pod := id.PodIn("reports"); pod == nil || pod.Kind != "Pod" || pod.Name != "worker-0" || pod.UID != "u-1" {
+		t.Errorf("got %+v", pod)
+	}
+	if id.PodIn("elsewhere") != nil || id.OwnerReferences("elsewhere") != nil || (Identity{Namespace: "reports"}).PodIn("reports") != nil {
+		t.Error("a pod is named in a namespace that it is not in")
+	}
+	if owners := id.OwnerReferences("reports"); len(owners) != 1 || owners[0].UID != "u-1" {
+		t.Errorf("got %+v", owners)
+	}
+}

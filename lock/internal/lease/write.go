@@ -1,0 +1,112 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
+)
+
+// HedgeDelay is how long a write waits for a response before it starts another attempt.
+func (l *Lease) HedgeDelay() time.Duration { return min(l.Duration/5, retry.RequestTimeout/2) }
+
+// hedge runs attempts until one succeeds or finds the hold gone or revoked, for at most one lease. It
+// retries conflicts. If a response is late, it starts another attempt on a new connection and keeps
+// waiting for the first, because the API server might only be slow. It returns any other error once no
+// attempt is in flight.
+func (l *Lease) hedge(ctx context.Context, delays wait.Backoff, attempt func(context.Context, *transport.Conn) error) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*l.HedgeDelay())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	var last atomic.Pointer[transport.Conn] // nil until the latest attempt has started
+	results, inFlight := make(chan error), 0
+	start := func(delay time.Duration) {
+		inFlight++
+		last.Store(nil)
+		running.Go(func() {
+			retry.Sleep(ctx, delay)
+			conn := l.backend.Renewals.Current()
+			last.Store(conn)
+			select {
+			case results <- attempt(ctx, conn):
+			case <-ctx.Done():
+			}
+		})
+	}
+	for start(0); ; {
+		select {
+		case err := <-results:
+			inFlight--
+			gone := errors.Is(err, protocol.ErrNotHeld) || errors.Is(err, protocol.ErrRevoked)
+			if err == nil || gone || (inFlight == 0 && !apierrors.IsConflict(err)) {
+				return err
+			}
+			start(delays.Step())
+		case <-time.After(l.HedgeDelay()):
+			l.backend.Renewals.Replace(last.Load())
+			start(0)
+		case <-ctx.Done():
+			return lockerr.ErrNoResponse
+		}
+	}
+}
+
+// update stores a transition of the last observed version, or of a fresh read if that version is
+// probably stale. If the lock is gone, it returns protocol.ErrNotHeld.
+func (l *Lease) update(ctx context.Context, conn *transport.Conn, transition func(protocol.State) (protocol.State, error)) error {
+	lock, timeout := l.View.Latest(), 3*l.HedgeDelay()
+	if lock == nil || l.staleVersion.Load() == lock.ResourceVersion || len(lock.Status.Holders) > 1 {
+		var err error
+		if lock, err = conn.GetLock(ctx, l.View.Name, timeout); err != nil {
+			return notHeldIfMissing(err)
+		}
+		l.View.Observe(lock)
+	}
+	state, err := protocol.StateOf(lock)
+	if err != nil {
+		return err
+	}
+	next, err := transition(state)
+	if err != nil {
+		return err
+	}
+	stored, err := conn.UpdateStatus(ctx, lock, next.Status, timeout)
+	switch {
+	case err == nil:
+		l.View.Observe(stored)
+	case !apierrors.IsTooManyRequests(err): // a throttled write changes nothing
+		l.staleVersion.Store(lock.ResourceVersion)
+	}
+	return notHeldIfMissing(err)
+}
+
+func notHeldIfMissing(err error) error {
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf("%w: %w", protocol.ErrNotHeld, err)
+	}
+	return err
+}
+
+// describe translates the result of a write into the client's errors.
+func (l *Lease) describe(action string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, protocol.ErrNotHeld):
+		return lockerr.ErrLost
+	case errors.Is(err, protocol.ErrRevoked):
+		return lockerr.ErrRevoked
+	}
+	return fmt.Errorf("%s DistLock %s: %w", action, l.View.Name, retry.Classify(err))
+}

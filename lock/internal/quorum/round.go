@@ -1,0 +1,92 @@
+package quorum
+
+import (
+	"context"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/lock/internal/hold"
+	"github.com/distlock-dev/distlock/lock/internal/lease"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+)
+
+// round is one concurrent attempt in all clusters.
+type round struct {
+	leases  []*lease.Lease // by cluster; nil where the lock is not held
+	errs    []error        // by cluster
+	results chan result
+	pending int
+}
+
+// tryAll tries every cluster except the one that has already granted the lock. Without a majority, it
+// releases what it acquired and returns each cluster's error.
+func (r *request) tryAll(ctx context.Context, won result) (*hold.Hold, []error) {
+	trying, stop := context.WithCancel(context.WithoutCancel(ctx)) // a late grant can still join the hold
+	detach := context.AfterFunc(ctx, stop)
+	defer detach()
+	n := len(r.members)
+	t := &round{leases: make([]*lease.Lease, n), errs: make([]error, n), results: make(chan result, n)}
+	for i := range r.members {
+		if won.lease != nil && won.member == i {
+			t.leases[i] = won.lease
+			continue
+		}
+		t.pending++
+		go func() { t.results <- r.acquireAt(trying, i, true) }()
+	}
+	t.collect(ctx, r.members.majority())
+	if len(holdsOf(t.leases)) >= r.members.majority() {
+		r.queued, r.held = true, nil
+		if token, ok := r.agreeOnToken(ctx, t); ok && detach() {
+			h := r.newHold(ctx, t, token)
+			h.OnEnd(func(error) { stop() })
+			return h, nil
+		}
+	}
+	stop()
+	go t.handleLate(func(res result) { res.discard(ctx) })
+	ctx, cancel := retry.ForCleanup(ctx)
+	defer cancel()
+	_ = release(ctx, holdsOf(t.leases), r.members.majority())
+	return nil, t.errs
+}
+
+// collect gathers results until a majority has granted the lock. It waits for memberTimeout, or a
+// tenth of that once a majority is impossible.
+func (t *round) collect(ctx context.Context, majority int) {
+	timeout, impossible := time.After(memberTimeout), false
+	for t.pending > 0 && len(holdsOf(t.leases)) < majority {
+		if !impossible && len(holdsOf(t.leases))+t.pending < majority {
+			impossible, timeout = true, time.After(memberTimeout/10)
+		}
+		select {
+		case res := <-t.results:
+			t.pending--
+			t.leases[res.member], t.errs[res.member] = res.lease, res.err
+		case <-ctx.Done():
+			return
+		case <-timeout:
+			for i := range t.errs {
+				if t.leases[i] == nil && t.errs[i] == nil {
+					t.errs[i] = lockerr.ErrNoResponse
+				}
+			}
+			return
+		}
+	}
+}
+
+func (t *round) handleLate(handle func(result)) {
+	for range t.pending {
+		go handle(<-t.results)
+	}
+}
+
+func holdsOf(leases []*lease.Lease) (holds []*hold.Hold) {
+	for _, l := range leases {
+		if l != nil {
+			holds = append(holds, l.Hold)
+		}
+	}
+	return holds
+}

@@ -1,0 +1,178 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"time"
+
+	"github.com/go-logr/logr"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/rest"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+)
+
+const (
+	locks  = "distlocks"
+	claims = "lockclaims"
+)
+
+var errNotSent = errors.New("the request was not sent")
+
+// NotSent reports whether a failed request is certain not to have reached the API server.
+func NotSent(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial" || errors.Is(err, errNotSent)
+}
+
+// request disables client-go's retries, which would turn a stored write into a conflict and make
+// throttling look like an outage.
+func (c *Conn) request(verb, resource string) *rest.Request {
+	return c.rest.Verb(verb).MaxRetries(0).Namespace(c.namespace).Resource(resource)
+}
+
+// send decodes the response into result, unless that is nil. It retries only throttled requests.
+func (c *Conn) send(ctx context.Context, timeout time.Duration, request *rest.Request, result runtime.Object) error {
+	throttled, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		err := c.sendOnce(ctx, timeout, request, result)
+		seconds, _ := apierrors.SuggestsClientDelay(err)
+		if seconds == 0 || !apierrors.IsTooManyRequests(err) {
+			return err
+		}
+		retry.Sleep(throttled, min(time.Duration(seconds)*time.Second, timeout/3))
+		if throttled.Err() != nil {
+			return err
+		}
+	}
+}
+
+// sendOnce applies the timeout to admission, and again to the response. After a timeout, the
+// connection is presumed dead.
+func (c *Conn) sendOnce(ctx context.Context, timeout time.Duration, request *rest.Request, result runtime.Object) error {
+	trace, done, err := c.admit(ctx, timeout)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errNotSent, err)
+	}
+	defer done()
+	bounded, cancel := context.WithTimeout(logr.NewContext(ctx, logr.Discard()), timeout) // client-go logs errors that it also returns
+	defer cancel()
+	response := request.Do(httptrace.WithClientTrace(bounded, trace))
+	if err = response.Error(); err == nil && result != nil {
+		err = response.Into(result)
+	}
+	c.recordResult(err)
+	if err != nil && ctx.Err() == nil && bounded.Err() != nil {
+		c.onTimeout(c)
+	}
+	if apierrors.IsNotFound(err) && apierrors.IsUnexpectedServerError(err) {
+		return errors.New("the server does not serve DistLocks: either the CRDs are not installed, or it is not the API server")
+	}
+	return err
+}
+
+// GetLock reads a lock.
+func (c *Conn) GetLock(ctx context.Context, name string, timeout time.Duration) (*v1alpha1.DistLock, error) {
+	lock := &v1alpha1.DistLock{}
+	return lock, c.send(ctx, timeout, c.request(http.MethodGet, locks).Name(name), lock)
+}
+
+func (c *Conn) listRequest(o metav1.ListOptions) *rest.Request {
+	return c.request(http.MethodGet, locks).SpecificallyVersionedParams(&o, metav1.ParameterCodec, metav1.SchemeGroupVersion)
+}
+
+// ListLocks lists the locks that o selects.
+func (c *Conn) ListLocks(ctx context.Context, o metav1.ListOptions, timeout time.Duration) (*v1alpha1.DistLockList, error) {
+	found := &v1alpha1.DistLockList{}
+	return found, c.send(ctx, timeout, c.listRequest(o), found)
+}
+
+// WatchLocks watches the locks that o selects until ctx ends.
+func (c *Conn) WatchLocks(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+	trace, done, err := c.admit(ctx, retry.RequestTimeout)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	o.Watch = true
+	ctx, cancel := context.WithCancel(ctx)
+	timeout := time.AfterFunc(retry.RequestTimeout, cancel)
+	w, err := c.listRequest(o).Watch(httptrace.WithClientTrace(ctx, trace))
+	c.recordResult(err)
+	if !timeout.Stop() {
+		if err == nil {
+			w.Stop()
+		}
+		c.onTimeout(c)
+		err = lockerr.ErrNoResponse
+	}
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	return cancelOnStop{w, cancel}, nil
+}
+
+type cancelOnStop struct {
+	watch.Interface
+	cancel context.CancelFunc
+}
+
+// Stop implements watch.Interface.
+func (w cancelOnStop) Stop() {
+	w.Interface.Stop()
+	w.cancel()
+}
+
+// UpdateStatus replaces a lock's status and returns the stored lock. It fails with a conflict if the
+// lock has changed since it was read (rule: one way to write).
+func (c *Conn) UpdateStatus(ctx context.Context, read *v1alpha1.DistLock, status v1alpha1.DistLockStatus, timeout time.Duration) (*v1alpha1.DistLock, error) {
+	next := &v1alpha1.DistLock{
+		ObjectMeta: metav1.ObjectMeta{Namespace: read.Namespace, Name: read.Name, UID: read.UID, ResourceVersion: read.ResourceVersion},
+		Spec:       read.Spec,
+		Status:     status,
+	}
+	stored := &v1alpha1.DistLock{}
+	return stored, c.send(ctx, timeout, c.request(http.MethodPut, locks).Name(read.Name).SubResource("status").Body(next), stored)
+}
+
+// CreateClaim creates a claim and returns it as stored.
+func (c *Conn) CreateClaim(ctx context.Context, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+	stored := &v1alpha1.LockClaim{}
+	return stored, c.send(ctx, retry.RequestTimeout, c.request(http.MethodPost, claims).Body(claim), stored)
+}
+
+// GetClaim reads a claim.
+func (c *Conn) GetClaim(ctx context.Context, name string) (*v1alpha1.LockClaim, error) {
+	claim := &v1alpha1.LockClaim{}
+	return claim, c.send(ctx, retry.RequestTimeout, c.request(http.MethodGet, claims).Name(name), claim)
+}
+
+// DeleteClaim deletes the claim with this UID if it still exists.
+func (c *Conn) DeleteClaim(ctx context.Context, name string, uid types.UID) error {
+	o := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid}}
+	err := c.send(ctx, retry.RequestTimeout, c.request(http.MethodDelete, claims).Name(name).Body(o), nil)
+	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+		return nil
+	}
+	return err
+}
+
+// DeleteClaimOf deletes the claim behind an expiring hold, which may be nil, so that the claim does
+// not rejoin the queue. If that fails, the controller deletes it.
+func (c *Conn) DeleteClaimOf(ctx context.Context, expired *v1alpha1.Hold) {
+	if expired != nil && expired.Ref != nil && expired.Ref.Kind == "LockClaim" {
+		_ = c.DeleteClaim(ctx, expired.Ref.Name, expired.Ref.UID)
+	}
+}

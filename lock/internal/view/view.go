@@ -1,0 +1,183 @@
+// Package view tracks what a client has observed of a lock, and when.
+package view
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock/internal/clock"
+	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
+)
+
+// View is shared by all requests for one lock, so one read serves them all. It is safe for
+// concurrent use.
+type View struct {
+	// Name is the lock's name.
+	Name string
+
+	conn     *transport.Conn
+	now      func() clock.Instant
+	reading  chan struct{} // held during a read
+	lastRead atomic.Pointer[Snapshot]
+
+	mu       sync.Mutex
+	lock     *v1alpha1.DistLock
+	version  int64
+	holds    map[string]protocol.HoldSeen[clock.Instant]
+	cooldown protocol.ClosingSeen[clock.Instant]
+}
+
+// Snapshot is a lock as the API server had it at some time after Sent.
+type Snapshot struct {
+	Lock *v1alpha1.DistLock
+	Sent clock.Instant
+}
+
+// New returns a View that has observed nothing.
+func New(conn *transport.Conn, name string, now func() clock.Instant) *View {
+	return &View{Name: name, conn: conn, now: now, reading: make(chan struct{}, 1)}
+}
+
+// Latest returns the newest observed version, or nil if the lock is unknown or deleted.
+func (v *View) Latest() *v1alpha1.DistLock {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.lock
+}
+
+// Version returns the newest observed resourceVersion.
+func (v *View) Version() int64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.version
+}
+
+// LastRead returns the last successful live read, or nil.
+func (v *View) LastRead() *Snapshot { return v.lastRead.Load() }
+
+// HasDone reports whether the newest version records run-once work.
+func (v *View) HasDone(work string) bool {
+	lock := v.Latest()
+	return lock != nil && protocol.State{Status: lock.Status}.HasDone(work)
+}
+
+// Observe records a version that was read, watched or written. It must not be modified afterwards.
+func (v *View) Observe(l *v1alpha1.DistLock) {
+	version, err := strconv.ParseInt(l.ResourceVersion, 10, 64)
+	if err != nil {
+		return // protocol.StateOf reports it
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if version <= v.version {
+		return
+	}
+	now := v.now()
+	holds := make(map[string]protocol.HoldSeen[clock.Instant], len(l.Status.Holders))
+	for _, h := range l.Status.Holders {
+		holds[h.Owner] = v.holds[h.Owner].See(h, now)
+	}
+	v.cooldown = v.cooldown.See(l.Status, now)
+	v.lock, v.version, v.holds = l, version, holds
+}
+
+// ObserveMissing records that the lock does not exist. known is the Version from before the request
+// that showed it: a version observed since then can be that of a newly created lock.
+func (v *View) ObserveMissing(known int64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.version == known {
+		v.lock, v.holds = nil, nil
+	}
+}
+
+// Read returns the result of a live read sent after the given instant, possibly by another request.
+func (v *View) Read(ctx context.Context, after clock.Instant) (*Snapshot, error) {
+	select {
+	case v.reading <- struct{}{}:
+		defer func() { <-v.reading }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if last, newest := v.LastRead(), v.Latest(); newest != nil && last != nil && last.Sent.Mono > after.Mono {
+		return &Snapshot{newest, last.Sent}, nil
+	}
+	sent, known := v.now(), v.Version()
+	lock, err := v.conn.GetLock(ctx, v.Name, retry.RequestTimeout)
+	if apierrors.IsNotFound(err) {
+		v.ObserveMissing(known)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading DistLock %s: %w", v.Name, err)
+	}
+	v.Observe(lock)
+	read := &Snapshot{lock, sent}
+	v.lastRead.Store(read)
+	return read, nil
+}
+
+// ExpireOrOpen applies a transition that is due because the lock was observed unchanged for long
+// enough: it either expires one hold, which it returns, or ends a cooldown.
+func (v *View) ExpireOrOpen(s protocol.State) (protocol.State, *v1alpha1.Hold) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	now := v.now()
+	for _, h := range s.Status.Holders {
+		seen := v.holds[h.Owner]
+		if seen.Token != h.FencingToken || seen.RenewTime != h.RenewTime.UnixMicro() {
+			continue // the observation is of another version
+		}
+		if !protocol.HoldIsStale(h, now.Observed(seen.Changed)) {
+			continue
+		}
+		if next, err := s.Expire(h.Owner, h.FencingToken, now.Observed(seen.First), now.Wall); err == nil {
+			return next, &h
+		}
+	}
+	seconds := s.Status.ClosedSeconds
+	if seconds > 0 && v.cooldown.Token == s.Status.FencingToken && v.cooldown.Seconds == seconds && s.ClosedLeft(now.Observed(v.cooldown.First)) == 0 {
+		return s.Open(), nil
+	}
+	return s, nil
+}
+
+// HoldOf returns an owner's hold, or nil.
+func HoldOf(lock *v1alpha1.DistLock, owner string) *v1alpha1.Hold {
+	if h, ok := (protocol.State{Status: lock.Status}).Hold(owner); ok {
+		return &h
+	}
+	return nil
+}
+
+// LossOf returns ErrLost or ErrRevoked if a version of a lock shows that a hold must end.
+func LossOf(lock *v1alpha1.DistLock, owner string, token int64) error {
+	switch stored := HoldOf(lock, owner); {
+	case stored == nil || stored.FencingToken != token:
+		return lockerr.ErrLost
+	case stored.RevokeTime != nil:
+		return lockerr.ErrRevoked
+	}
+	return nil
+}
+
+// Verify is LossOf for a live read. After any other error, the state of the hold is unknown.
+func (v *View) Verify(ctx context.Context, owner string, token int64) error {
+	lock, err := v.conn.GetLock(ctx, v.Name, retry.RequestTimeout) // not Read, which serializes callers
+	if apierrors.IsNotFound(err) {
+		return lockerr.ErrLost
+	}
+	if err != nil {
+		return fmt.Errorf("reading DistLock %s: %w", v.Name, retry.Classify(err))
+	}
+	v.Observe(lock)
+	return LossOf(lock, owner, token)
+}
