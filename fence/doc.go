@@ -23,7 +23,7 @@
 //	return tx.Commit()
 //
 // All writers must use the same resource name and the same lock. Create the table with
-// [Dialect.CreateTable], or add [Dialect.DDL] to your migrations.
+// [Dialect.CreateTable], or add [Dialect.DDL] to your migrations. With pgx, use [AdvancePgx].
 //
 // # Kubernetes objects
 //

@@ -68,7 +68,7 @@ func Update[T metav1.Object](ctx context.Context, c Client[T], name string, toke
 		if err := change(obj); err != nil {
 			return err
 		}
-		// Whatever change did to the metadata, what guards the write stays.
+		// Restore the preconditions, in case change has modified them.
 		obj.SetResourceVersion(version)
 		if err := Stamp(obj, token); err != nil {
 			return err

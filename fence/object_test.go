@@ -33,7 +33,7 @@ func TestStampRefusesALowerToken(t *testing.T) {
 		{of("7"), 10, ""}, // as numbers, not as text
 		{of("7"), 6, "ns/report: stale fencing token 6, the resource has seen 7"},
 		{of("10"), 9, "stale fencing token 9, the resource has seen 10"},
-		{nil, 0, "0 is not a fencing token: want 1 to 9223372036854774784"},
+		{nil, 0, "0 is not a fencing token: must be from 1 to 9223372036854774784"},
 		{nil, -1, "-1 is not a fencing token"},
 		{nil, 1<<63 - 1023, "9223372036854774785 is not a fencing token"},
 		{of(""), 1, `ns/report: annotation fence.distlock.dev/token: "" is not a fencing token`},

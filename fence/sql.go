@@ -18,22 +18,19 @@ type Dialect int
 const (
 	// PostgreSQL 9.5 and newer.
 	PostgreSQL Dialect = iota + 1
-	// MySQL is MySQL 5.7 and newer, and MariaDB 10.2 and newer. The table is one of
-	// InnoDB, and the guarded ones must be too, since only they have transactions. A
-	// statement that commits by itself, such as TRUNCATE or ALTER, must not be in the
-	// transaction: what follows it is not guarded.
+	// MySQL is MySQL 5.7 and newer, and MariaDB 10.2 and newer. The protected tables must use InnoDB.
+	// Avoid statements that commit implicitly, such as TRUNCATE or ALTER: later statements in the
+	// transaction are not fenced.
 	MySQL
 	// SQLite 3.35 and newer.
 	SQLite
 )
 
-// statements are a dialect's SQL. create makes the table. raise sets the mark to the
-// greater of the stored one and the token, and locks its row until the transaction ends.
-// It returns the mark, or else read does.
+// statements is a dialect's SQL. raise stores the greater of the mark and the token, and locks the row
+// until the transaction ends. It returns the mark, unless the dialect needs read for that.
 //
-// The row is written and locked also where the token equals the mark or is lower: so the
-// next holder waits for a transaction that was let through. None of it depends on how the
-// driver counts affected rows.
+// The row is locked even if the mark is unchanged, so the next holder waits for every admitted
+// transaction. Nothing depends on how the driver counts affected rows.
 type statements struct{ create, raise, read string }
 
 var dialects = map[Dialect]statements{
@@ -42,21 +39,19 @@ var dialects = map[Dialect]statements{
 	resource VARCHAR(255) COLLATE "C" NOT NULL PRIMARY KEY,
 	token BIGINT NOT NULL
 )`,
-		// In READ COMMITTED this waits for a transaction that has written the row, and
-		// goes by the row as that one left it; in the stricter levels it fails then.
+		// READ COMMITTED waits for a concurrent writer and uses its result. Stricter levels fail instead.
 		raise: `INSERT INTO distlock_fence AS f (resource, token) VALUES ($1, $2)
 ON CONFLICT (resource) DO UPDATE SET token = GREATEST(f.token, excluded.token) RETURNING token`,
 	},
 	MySQL: {
-		// VARBINARY: other collations take some different names for the same.
+		// VARBINARY: text collations treat some distinct names as equal.
 		create: `CREATE TABLE IF NOT EXISTS distlock_fence (
 	resource VARBINARY(255) NOT NULL PRIMARY KEY,
 	token BIGINT NOT NULL
 ) ENGINE = InnoDB`,
 		raise: `INSERT INTO distlock_fence (resource, token) VALUES (?, ?)
 ON DUPLICATE KEY UPDATE token = GREATEST(token, ?)`,
-		// A locking read sees the row as it is. One that does not lock would see the
-		// snapshot, and make one for the rest of the transaction.
+		// A locking read sees the current row. A plain read would use, or establish, a snapshot.
 		read: `SELECT token FROM distlock_fence WHERE resource = ? FOR UPDATE`,
 	},
 	SQLite: {
@@ -80,7 +75,7 @@ func (d Dialect) CreateTable(ctx context.Context, db *sql.DB) error {
 	if err != nil || tableExists(ctx, db) {
 		return err
 	}
-	// IF NOT EXISTS does not keep PostgreSQL from failing when two create it at once.
+	// Despite IF NOT EXISTS, concurrent creation can fail in PostgreSQL.
 	if _, err := db.ExecContext(ctx, s.create); err != nil && !tableExists(ctx, db) {
 		return fmt.Errorf("fence: creating the table distlock_fence: %w", err)
 	}
@@ -114,22 +109,30 @@ func (d Dialect) Advance(ctx context.Context, tx *sql.Tx, resource string, token
 
 func (d Dialect) advance(ctx context.Context, tx *sql.Tx, resource string, token int64) error {
 	s, err := d.statements()
-	if err := errors.Join(err, checkResource(resource), checkToken(token)); err != nil {
+	if err != nil {
 		return err
 	}
-	mark, err := s.advance(ctx, tx, resource, token)
+	return advance(resource, token, func() (int64, error) { return s.advance(ctx, tx, resource, token) })
+}
+
+// advance validates its arguments, calls raise, and checks the resulting mark.
+func advance(resource string, token int64, raise func() (int64, error)) error {
+	if err := errors.Join(checkResource(resource), checkToken(token)); err != nil {
+		return err
+	}
+	mark, err := raise()
 	switch {
 	case err != nil:
 		return fmt.Errorf("fence: %s: raising the mark to %d: %w", resource, token, err)
 	case mark > token:
 		return &StaleTokenError{Resource: resource, Token: token, Mark: mark}
-	case mark < token: // a column that is too narrow, a trigger
-		return fmt.Errorf("fence: %s: distlock_fence has kept %d in place of %d", resource, mark, token)
+	case mark < token: // a narrow column or a trigger
+		return fmt.Errorf("fence: %s: distlock_fence stored %d instead of %d: check its column type and triggers", resource, mark, token)
 	}
 	return nil
 }
 
-// advance returns the mark that results.
+// advance returns the resulting mark.
 func (s statements) advance(ctx context.Context, tx *sql.Tx, resource string, token int64) (mark int64, err error) {
 	if s.read == "" {
 		err = tx.QueryRowContext(ctx, s.raise, resource, token).Scan(&mark)
@@ -145,7 +148,7 @@ func (s statements) advance(ctx context.Context, tx *sql.Tx, resource string, to
 func (d Dialect) statements() (statements, error) {
 	s, ok := dialects[d]
 	if !ok {
-		return s, fmt.Errorf("fence: there is no dialect %d: use PostgreSQL, MySQL or SQLite", d)
+		return s, fmt.Errorf("fence: unknown dialect %d: use PostgreSQL, MySQL or SQLite", d)
 	}
 	return s, nil
 }
@@ -153,11 +156,11 @@ func (d Dialect) statements() (statements, error) {
 func checkResource(name string) error {
 	switch {
 	case name == "":
-		return errors.New("fence: the name of the resource is empty")
+		return errors.New("fence: the resource name is empty")
 	case len(name) > MaxResourceLength:
-		return fmt.Errorf("fence: the name of the resource has %d bytes, more than %d: %.40q…", len(name), MaxResourceLength, name)
+		return fmt.Errorf("fence: the resource name has %d bytes, more than %d: %.40q…", len(name), MaxResourceLength, name)
 	case !utf8.ValidString(name) || strings.Contains(name, "\x00"):
-		return fmt.Errorf("fence: the name of the resource is not UTF-8 without NUL: %q", name)
+		return fmt.Errorf("fence: the resource name must be UTF-8 without NUL: %q", name)
 	}
 	return nil
 }

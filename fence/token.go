@@ -15,7 +15,7 @@ var ErrStaleToken = errors.New("stale fencing token")
 type StaleTokenError struct {
 	// Resource is the name given to [Dialect.Advance], or NAMESPACE/NAME of an object.
 	Resource string
-	// Token is the one that was refused.
+	// Token is the rejected token.
 	Token int64
 	// Mark is the greatest token that the resource has seen.
 	Mark int64
@@ -29,10 +29,10 @@ func (e *StaleTokenError) Error() string {
 // Unwrap returns [ErrStaleToken].
 func (e *StaleTokenError) Unwrap() error { return ErrStaleToken }
 
-// checkToken refuses what no lock has ever granted.
+// checkToken rejects values outside the range of fencing tokens.
 func checkToken(token int64) error {
 	if token < 1 || token > v1alpha1.MaxToken {
-		return fmt.Errorf("fence: %d is not a fencing token: want 1 to %d", token, int64(v1alpha1.MaxToken))
+		return fmt.Errorf("fence: %d is not a fencing token: must be from 1 to %d", token, int64(v1alpha1.MaxToken))
 	}
 	return nil
 }

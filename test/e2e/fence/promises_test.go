@@ -128,7 +128,7 @@ func nonsenseIsRefused(t *testing.T, d *guarded) {
 		{"nonsense", 0, "0 is not a fencing token"},
 		{"nonsense", -7, "-7 is not a fencing token"},
 		{"nonsense", 1<<63 - 1023, "9223372036854774785 is not a fencing token: want 1 to 9223372036854774784"},
-		{"", 1, "the name of the resource is empty"},
+		{"", 1, "the resource name is empty"},
 		{strings.Repeat("é", 128), 1, "256 bytes, more than 255"},
 		{"a\x00b", 1, "not UTF-8 without NUL"},
 		{"a\xff", 1, "not UTF-8 without NUL"},
