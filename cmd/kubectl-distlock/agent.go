@@ -18,7 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// closeTime is how long the rest of a release, and the removal of a claim, may take in the end.
+// closeTime bounds the final releases and claim deletions.
 const closeTime = 10 * time.Second
 
 type agentOptions struct {
@@ -58,12 +58,12 @@ your user can open it.`, agent.SecretEnv),
 
 func (o *agentOptions) run(ctx context.Context, c *cluster, _ []string) error {
 	if o.check {
-		return o.askWhetherReady(ctx)
+		return o.checkReady(ctx)
 	}
 	caught := catchSignals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	ctx, stop := interruptible(ctx, caught)
 	defer stop()
-	context.AfterFunc(ctx, func() { signal.Stop(caught) }) // a second signal ends the program
+	context.AfterFunc(ctx, func() { signal.Stop(caught) }) // a second signal terminates the process
 	listener, secret, err := o.listen(ctx)
 	if err != nil {
 		return err
@@ -76,19 +76,19 @@ func (o *agentOptions) run(ctx context.Context, c *cluster, _ []string) error {
 	if o.socket != "" {
 		address = o.socket
 	}
-	err = c.print("serves the locks of namespace %q on %s", c.namespace, address)
+	err = c.print("serving the locks of namespace %q on %s", c.namespace, address)
 	if err == nil {
-		err = (&agent.Agent{Locks: locks, Secret: secret, Say: c.say}).Serve(ctx, listener)
+		err = (&agent.Agent{Locks: locks, Secret: secret, Logf: c.say}).Serve(ctx, listener)
 	}
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
 	defer cancel()
 	if closed := locks.Close(closing); closed != nil {
-		c.say("locks may be held until their leases are over: %v", closed)
+		c.say("locks might stay held until their leases expire: %v", closed)
 	}
 	return err
 }
 
-// listen returns the secret that programs need, too.
+// listen also returns the secret that clients must send.
 func (o *agentOptions) listen(ctx context.Context) (l net.Listener, secret string, err error) {
 	if o.socket != "" {
 		l, err = agent.ListenOnSocket(ctx, o.socket)
@@ -101,13 +101,13 @@ func (o *agentOptions) listen(ctx context.Context) (l net.Listener, secret strin
 	return l, secret, err
 }
 
-// askWhetherReady fails if no agent answers.
-func (o *agentOptions) askWhetherReady(ctx context.Context) error {
+// checkReady fails unless an agent responds.
+func (o *agentOptions) checkReady(ctx context.Context) error {
 	network, address := "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(o.port))
 	if o.socket != "" {
 		network, address = "unix", o.socket
 	}
-	asking := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	probe := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, network, address)
 	}}}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/healthz", http.NoBody)
@@ -115,13 +115,13 @@ func (o *agentOptions) askWhetherReady(ctx context.Context) error {
 		return err
 	}
 	request.Header.Set("Authorization", "Bearer "+os.Getenv(agent.SecretEnv))
-	answer, err := asking.Do(request)
+	response, err := probe.Do(request)
 	if err != nil {
-		return fmt.Errorf("no agent answers: %w", err)
+		return fmt.Errorf("no agent is responding: %w", err)
 	}
-	defer func() { _ = answer.Body.Close() }()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("the agent answers %s", answer.Status)
+	defer func() { _ = response.Body.Close() }()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("the agent responded with %s", response.Status)
 	}
 	return nil
 }

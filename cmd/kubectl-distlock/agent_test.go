@@ -33,7 +33,7 @@ func startAgent(t *testing.T, ns string, flags ...string) *agentProcess {
 	cmd := process(t, ns, append([]string{"agent", "--port", "0"}, flags...)...)
 	cmd.Env = append(cmd.Env, agent.SecretEnv+"="+agentSecret)
 	a := &agentProcess{running: start(t, cmd)}
-	words := strings.Fields(a.until(t, "serves the locks of"))
+	words := strings.Fields(a.until(t, "serving the locks of"))
 	a.address = words[len(words)-1]
 	return a
 }
@@ -119,7 +119,7 @@ func TestTheAgentGivesTheLockToOneProgramAfterTheOther(t *testing.T) {
 	if second := answer.hold(t); len(second.Token) < len(first.Token) || second.Token == first.Token {
 		t.Errorf("token %s after %s", second.Token, first.Token)
 	}
-	a.ask(t, http.MethodGet, "/v1/holds/"+first.ID, "").wants(t, http.StatusGone, "is over")
+	a.ask(t, http.MethodGet, "/v1/holds/"+first.ID, "").wants(t, http.StatusGone, "has ended")
 	answer.close()
 	a.leavesNothing(t, ns)
 }
@@ -318,8 +318,8 @@ func TestAnAgentThatIsToldToStopLetsItsProgramsStopFirst_Slow(t *testing.T) {
 	waits := a.askLater(t, http.MethodPost, "/v1/locks/ledger", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	must(t, a.Process.Signal(syscall.SIGTERM))
-	(<-waits).wants(t, http.StatusServiceUnavailable, "the agent stops")
-	held.until(t, `{"validForSeconds":14,"lost":"the agent stops"}`)
+	(<-waits).wants(t, http.StatusServiceUnavailable, "the agent is shutting down")
+	held.until(t, `{"validForSeconds":14,"lost":"the agent is shutting down"}`)
 	if status := a.ask(t, http.MethodDelete, "/v1/holds/"+works.ID+"?done=true", "").status; status != http.StatusNoContent {
 		t.Errorf("saying that the work is done: %d", status)
 	}
@@ -347,10 +347,10 @@ func TestTheAgentListensOnASocket(t *testing.T) {
 	a := start(t, cmd)
 	a.until(t, socket)
 	distlock(t, ns, "agent", "--socket", socket, "--check").ok(t)
-	distlock(t, ns, "agent", "--socket", socket).ends(t, exitFailed, "listens there already")
+	distlock(t, ns, "agent", "--socket", socket).ends(t, exitFailed, "another agent is listening")
 	must(t, a.Process.Signal(syscall.SIGTERM))
 	a.exits(t, 0)
-	distlock(t, ns, "agent", "--socket", socket, "--check").ends(t, exitFailed, "no agent answers")
+	distlock(t, ns, "agent", "--socket", socket, "--check").ends(t, exitFailed, "no agent is responding")
 	if _, err := os.Lstat(socket); !os.IsNotExist(err) {
 		t.Errorf("the socket is left: %v", err)
 	}
@@ -392,6 +392,6 @@ func TestAProgramLearnsThatItReleasesALockThatWasTakenAway(t *testing.T) {
 	l := untilHeld(t, ns)
 	l.Status.Holders = nil
 	must(t, admin.Status().Update(t.Context(), l))
-	a.ask(t, http.MethodDelete, "/v1/holds/"+h.ID, "").wants(t, http.StatusGone, "somebody took it away")
+	a.ask(t, http.MethodDelete, "/v1/holds/"+h.ID, "").wants(t, http.StatusGone, "had expired or was removed")
 	a.leavesNothing(t, ns)
 }

@@ -20,7 +20,7 @@ func TestWhoMeansAnotherClusterIsToldWhereTheLockLives(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} })
-	distlock(t, ns, "run", "ledger", "--once", "schema-42", "--", "true").ends(t, 125, "lives in another cluster, hub main: connect to that one")
+	distlock(t, ns, "run", "ledger", "--once", "schema-42", "--", "true").ends(t, 125, "is managed by hub main: connect to that cluster")
 	distlock(t, ns, "revoke", "ledger").ends(t, 0, "if another cluster holds it, revoke that in hub main")
 	distlock(t, ns, "revoke", "ledger", "Job/first").ends(t, 1, "if another cluster holds it, revoke that in hub main")
 }

@@ -4,14 +4,22 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
 func main() {
 	if os.Getpid() == 1 {
-		os.Exit(runAsProcessOne())
+		code, err := supervisor.RunAsInit()
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "error:", err)
+			code = exitRunFailed
+		}
+		os.Exit(code)
 	}
 	os.Exit(execute(context.Background(), os.Args[1:], genericiooptions.IOStreams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}))
 }

@@ -50,7 +50,7 @@ kubectl's flags, such as -n and --context.`,
 	p.completeKubectlFlags(root)
 	root.AddCommand(
 		p.createCommand(), p.deleteHint(), p.listCommand(), p.describeCommand(), p.timelineCommand(), p.waitingCommand(),
-		p.acquireCommand(), p.releaseCommand(), p.runCommand(), p.agentCommand(), p.uiCommand(),
+		p.acquireCommand(), p.releaseCommand(), p.runCommand(), p.keyCommand(), p.agentCommand(), p.uiCommand(),
 		p.revokeCommand(), p.raiseCommand(), p.fleetCommand(), p.versionCommand(),
 	)
 	return root

@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
 // How long a log waits for the next news of a wait: at first some seconds, and each time twice as
@@ -82,10 +83,10 @@ func (c *cluster) tellOfLocks(w *progress, asked, owner, obstacle string) {
 
 func (w *progress) run() {
 	defer close(w.ended)
-	stopped := &ctrlZ{}
-	if columnsOf(w.ErrOut) > 0 {
-		stopped = catchCtrlZ()
-		defer stopped.stop()
+	stopped := &supervisor.CtrlZ{}
+	if supervisor.Columns(w.ErrOut) > 0 {
+		stopped = supervisor.CatchCtrlZ()
+		defer stopped.Stop()
 	}
 	defer w.messages.show("")
 	second := time.NewTicker(time.Second) // it says for how long, and the terminal may get another width
@@ -96,9 +97,9 @@ func (w *progress) run() {
 		select {
 		case <-w.ctx.Done():
 			return
-		case <-stopped.typed:
+		case <-stopped.Typed:
 			w.messages.show("")
-			stopped.obey()
+			stopped.Suspend()
 		case next := <-w.standings:
 			first := now.what == ""
 			if now = next; !first { // it may last for a moment only
@@ -110,7 +111,7 @@ func (w *progress) run() {
 			continue
 		}
 		text := printable(now.String(), "")
-		if columns := columnsOf(w.ErrOut); columns > 0 {
+		if columns := supervisor.Columns(w.ErrOut); columns > 0 {
 			w.messages.show(cut("distlock: "+text, columns-1))
 		} else if log.isDue(now.news(), time.Now()) {
 			w.say("%s", text)

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,26 +12,30 @@ import (
 	"os/exec"
 	"os/signal"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/supervisor"
 	"github.com/distlock-dev/distlock/lock"
 )
 
 type runOptions struct {
 	lockFlags
-	once  string
-	lease time.Duration
-	grace time.Duration
+	key       *string // nil without --key
+	reentrant bool
+	once      string
+	lease     time.Duration
+	grace     time.Duration
 
-	contexts []string // of the clusters in a majority of which the lock is held; nil: it is in one
+	contexts []string // the clusters of a quorum lock
 }
 
 func (p *plugin) runCommand() *cobra.Command {
@@ -48,6 +53,8 @@ func (p *plugin) runCommand() *cobra.Command {
 			kubectl distlock run ledger --wait 5m -- ./nightly.sh
 			# Acquire two permits of a semaphore
 			kubectl distlock run builders --permits 2 -- make release
+			# Lock one order
+			kubectl distlock run orders --key pi_3MtwBw -- ./refund.sh
 			# Acquire both locks or neither
 			kubectl distlock run disk,network -- ./restore.sh
 			# Hold a quorum lock across three kubeconfig contexts
@@ -55,16 +62,16 @@ func (p *plugin) runCommand() *cobra.Command {
 		Args:              checkRunArguments,
 		ValidArgsFunction: p.completeLocks(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("contexts") { // an empty one, too: a script may have lost its value
-				return withRunCode(o.runOverClusters(p, cmd, args))
+			if cmd.Flags().Changed("contexts") { // even if empty, as with an unset shell variable
+				return withRunCode(o.runQuorum(p, cmd, args))
 			}
 			return withRunCode(p.verb(o.run)(cmd, args))
 		},
 	}
 	o.add(cmd)
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		if strings.HasPrefix(err.Error(), "unknown ") {
-			return fmt.Errorf("%w: the flags of COMMAND go after --, as it does", err)
+		if _, unknown := errors.AsType[*pflag.NotExistError](err); unknown {
+			return fmt.Errorf("%w: the flags of COMMAND go after --", err)
 		}
 		return err
 	})
@@ -72,12 +79,18 @@ func (p *plugin) runCommand() *cobra.Command {
 	restrict(cmd, "once", protocol.WorkNameRule, func() bool { return protocol.IsWorkName(o.once) })
 	cmd.MarkFlagsMutuallyExclusive("once", "shared")
 	cmd.MarkFlagsMutuallyExclusive("once", "permits")
-	cmd.Flags().DurationVar(&o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds.")
-	cmd.Flags().DurationVar(&o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM and SIGKILL. The remaining lease can shorten it.")
+	durationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds.")
+	durationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM and SIGKILL. The remaining lease can shorten it.")
 	restrict(cmd, "lease", "must be whole seconds with their unit, from 3s to 1h", func() bool {
 		return o.lease == 0 || o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
 	})
-	restrict(cmd, "grace", "must be a time such as 30s, and must not be negative", func() bool { return o.grace >= 0 })
+	restrict(cmd, "grace", "must be a duration such as 30s, and must not be negative", func() bool { return o.grace >= 0 })
+	cmd.Flags().Func("key", "Acquire the per-key lock of NAME for this `string`, such as an order ID.", func(key string) error {
+		o.key = &key
+		return nil
+	})
+	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If an enclosing run or Job holds the lock, run under its hold and token.")
+	cmd.MarkFlagsMutuallyExclusive("once", "reentrant")
 	o.addContexts(p, cmd)
 	return cmd
 }
@@ -91,14 +104,17 @@ receives SIGTERM, then SIGKILL before the lease ends. Background processes are s
 lock is released, except for daemons with their own session. A paused run cannot stop the command,
 so validate the fencing token in the protected resource.
 
+If an enclosing run or Job holds the same lock, waiting would deadlock, so run fails immediately
+unless --reentrant is set.
+
 run can be a container's entry point, and reaps orphans as PID 1.
 
 Exit codes: the command's own code, %d+N command ended by signal N, %d invalid usage, %d lock not
-found, %d lock held (--no-wait), %d timed out (--wait), %d hold lost or revoked, %d failure before
+found, %d lock held (--no-wait or nested), %d timed out (--wait), %d hold lost or revoked, %d failure before
 the command started, %d command not executable, %d command not found.`, exitSignal, exitUsage, exitNoLock, exitHeld, exitTimedOut, exitLost, exitRunFailed, exitCannotRun, exitNotFound)
 }
 
-// withRunCode gives an error that has no exit code the one for a failure of run itself.
+// withRunCode defaults an error's exit code to that of a failure of run itself.
 func withRunCode(err error) error {
 	if _, hasCode := errors.AsType[exitError](err); err == nil || hasCode {
 		return err
@@ -106,7 +122,7 @@ func withRunCode(err error) error {
 	return exitError{exitRunFailed, err}
 }
 
-// checkRunArguments is checkArguments for run, whose command is behind --.
+// checkRunArguments requires one lock before -- and a command after it.
 func checkRunArguments(cmd *cobra.Command, args []string) error {
 	switch at := cmd.ArgsLenAtDash(); {
 	case len(args) == 0 || at == 0:
@@ -122,11 +138,11 @@ func checkRunArguments(cmd *cobra.Command, args []string) error {
 }
 
 func (o *runOptions) run(ctx context.Context, c *cluster, args []string) error {
-	name, err := nameOfKind("DistLock", "NAME", args[0])
+	name, err := o.lockName(args[0])
 	if err != nil {
 		return err
 	}
-	path, err := findCommand(args[1])
+	command, err := c.findCommand(args[1:])
 	if err != nil {
 		return err
 	}
@@ -136,40 +152,48 @@ func (o *runOptions) run(ctx context.Context, c *cluster, args []string) error {
 	if err != nil {
 		return err
 	}
-	s := &supervisor{plugin: c.plugin, caught: caught, terminal: openTerminal(), grace: o.grace}
-	err = o.runUnderLock(ctx, c, locks, name, command{path: path, arguments: args[1:]}, s)
+	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, Logf: c.say}
+	err = o.runUnderLock(ctx, c, locks, name, command, s)
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
 	defer cancel()
 	if closed := locks.Close(closing); closed != nil {
-		c.say("this run may have left a claim, and the lock may be held until its lease is over: %v", closed)
+		c.say("cleanup failed, so the lock might stay held until its lease expires: %v", closed)
 	}
-	s.terminal.passOnCtrlC()
+	s.PropagateCtrlC()
 	return err
 }
 
-// catchRunSignals catches the signals that run passes on.
+// catchRunSignals catches the signals that run forwards.
 func catchRunSignals() chan os.Signal {
 	return catchSignals(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT,
 		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGCONT)
 }
 
-// findCommand finds a command as a shell does.
-func findCommand(name string) (string, error) {
-	path, err := exec.LookPath(name)
-	switch {
-	case errors.Is(err, fs.ErrPermission):
-		return "", exitWith(exitCannotRun, "COMMAND: %w", err)
-	case err != nil:
-		return "", exitWith(exitNotFound, "COMMAND: %w", err)
+// lockName returns the comma-separated locks that NAME and --key select.
+func (o *runOptions) lockName(argument string) (string, error) {
+	name, err := nameOfKind("DistLock", "NAME", argument)
+	if err != nil || o.key == nil {
+		return name, err
 	}
-	return path, nil
+	return namesForKey(name, *o.key)
 }
 
-// runUnderLock acquires the lock, runs the command under it and releases it.
-func (o *runOptions) runUnderLock(ctx context.Context, c *cluster, locks *lock.Client, name string, cmd command, s *supervisor) error {
-	h, err := o.acquire(ctx, c, locks, name, s.caught)
+// findCommand resolves a command as a shell does.
+func (p *plugin) findCommand(args []string) (supervisor.Command, error) {
+	path, err := exec.LookPath(args[0])
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		err = exitWith(exitCannotRun, "COMMAND: %w", err)
+	case err != nil:
+		err = exitWith(exitNotFound, "COMMAND: %w", err)
+	}
+	return supervisor.Command{Path: path, Args: args, Stdin: p.In, Stdout: p.Out, Stderr: p.ErrOut}, err
+}
+
+func (o *runOptions) runUnderLock(ctx context.Context, c *cluster, locks *lock.Client, name string, cmd supervisor.Command, s *supervisor.Supervisor) error {
+	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.Hold, error) { return o.acquire(ctx, c, locks, name) })
 	if errors.Is(err, lock.ErrAlreadyDone) {
-		c.say("%s has succeeded before: nothing to do", o.once)
+		c.say("%s has already succeeded: nothing to do", o.once)
 		return nil
 	}
 	if err != nil {
@@ -180,146 +204,47 @@ func (o *runOptions) runUnderLock(ctx context.Context, c *cluster, locks *lock.C
 	for _, name := range protocol.LockNames(h.Name()) {
 		go c.watchHold(watching, h, name)
 	}
-	cmd.mark = markEnv + "=" + os.Getenv(markEnv) + h.Owner() + " " // after the marks of the runs around this one
-	cmd.environment = append(os.Environ(), cmd.mark, v1alpha1.LockNameEnv+"="+name, v1alpha1.TokenEnv+"="+strconv.FormatInt(h.Token(), 10), v1alpha1.SlotEnv+"="+h.Slot())
-	result, lost := s.supervise(h, cmd) //nolint:contextcheck // the context of the hold is what counts
-	if result == nil && lost == nil {
-		err = h.Complete(ctx)
-	} else {
-		err = h.Release(ctx)
+	cmd.Env = enclosing.Environ(name, h.Token(), h.Slot())
+	return runAndRelease(ctx, s, cmd, h, h.Complete)
+}
+
+// runHold is a lock.Hold or a lock.QuorumHold.
+type runHold interface {
+	supervisor.Hold
+	Release(ctx context.Context) error
+}
+
+// runAndRelease runs the command, and then calls complete if it has succeeded and h.Release otherwise.
+func runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
+	code, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
+	release := complete
+	if code != 0 || failure != nil {
+		release = h.Release
 	}
-	switch {
-	case lost != nil:
-		return exitError{exitLost, lost}
-	case errors.Is(err, lock.ErrNotHeld):
-		return exitError{exitLost, err}
-	case err != nil && o.once != "" && result == nil:
-		return exitWith(exitFailed, "%s has succeeded, and may be done again, because this could not be noted: %w", o.once, err)
+	switch err := release(ctx); {
+	case errors.Is(failure, supervisor.ErrStart):
+		return exitWith(exitCannotRun, "COMMAND: %w", failure)
+	case failure != nil, errors.Is(err, lock.ErrNotHeld):
+		return exitError{exitLost, cmp.Or(failure, err)}
+	case errors.Is(err, lock.ErrNotRecorded):
+		return exitError{exitFailed, err}
 	case err != nil:
-		c.say("%v: the hold ends with its lease", err)
+		s.Logf("%v; the hold ends when its lease expires", err)
 	}
-	return result
+	if code != 0 {
+		return exitError{code: code}
+	}
+	return nil
 }
 
-// acquire takes the lock, unless a signal comes first.
-func (o *runOptions) acquire(ctx context.Context, c *cluster, locks *lock.Client, name string, caught <-chan os.Signal) (*lock.Hold, error) {
-	ctx, stop := interruptible(ctx, caught)
-	h, err := o.tryThenWait(ctx, c, locks, name)
-	stop()
-	if interrupted := context.Cause(ctx); !errors.Is(interrupted, context.Canceled) {
-		if h != nil {
-			_ = h.Release(ctx) // closing the client tries again, and reports an error
-		}
-		return nil, interrupted
-	}
-	return h, err
-}
-
-func (o *runOptions) tryThenWait(ctx context.Context, c *cluster, locks *lock.Client, name string) (*lock.Hold, error) {
-	if protocol.WantsSeveral(name) {
-		return o.acquireAll(ctx, c, locks, name)
-	}
-	if o.permits > 0 || o.once != "" {
-		l, err := o.findLock(ctx, c, name)
-		if err != nil {
-			return nil, err
-		}
-		if o.once != "" && l.Spec.Remember == 0 && l.Spec.Hub == nil {
-			return nil, usageError("--once: %s: DistLock %q has no spec.remember: set it to how much work the lock has to remember", o.once, name)
-		}
-	}
-	h, err := locks.TryAcquire(ctx, name, o.lockOptions()...)
-	if notMade := errors.Is(err, lock.ErrNotMade); !o.noWait && (notMade || errors.Is(err, lock.ErrHeld)) {
-		w := c.showProgress(ctx)
-		if notMade {
-			w.tell(standing{what: name, note: lock.ErrNotMade.Error()})
-		}
-		tell := lock.OnWait(func(now lock.Waiting) { w.tell(standingOf(name, now)) })
-		h, err = locks.Acquire(ctx, name, append(o.lockOptions(), tell)...)
-		w.stop()
-	}
-	switch {
-	case errors.Is(err, lock.ErrNotMade) && !o.noWait:
-		return nil, exitWith(exitTimedOut, "DistLock %q was not granted within %s: %w", name, o.wait, lock.ErrNotMade)
-	case errors.Is(err, lock.ErrNoLock):
-		return nil, c.noLock(ctx, name)
-	case errors.Is(err, lock.ErrHeld) && o.noWait:
-		return nil, exitWith(exitHeld, "DistLock %q is %s", name, c.stateNow(ctx, name))
-	case errors.Is(err, lock.ErrHeld):
-		return nil, exitWith(exitTimedOut, "DistLock %q was not granted within %s: %s", name, o.wait, c.stateNow(ctx, name))
-	}
-	return h, err
-}
-
-// acquireAll takes several locks, or none.
-func (o *runOptions) acquireAll(ctx context.Context, c *cluster, locks *lock.Client, names string) (*lock.Hold, error) {
-	if o.once != "" {
-		return nil, usageError("--once: %s: goes with one lock, and NAME has several", o.once)
-	}
-	if _, err := o.findLocks(ctx, c, names); err != nil {
-		return nil, err
-	}
-	options, tellAfter := o.lockOptions(), answerIsLate
-	free := !slices.ContainsFunc(protocol.LockNames(names), func(name string) bool {
-		l, err := c.lock(ctx, name)
-		return err == nil && len(l.Status.Holders) > 0
-	})
-	switch {
-	case o.noWait && !free:
-		return nil, exitWith(exitHeld, "DistLocks %q are %s", names, c.stateNow(ctx, names))
-	case o.noWait:
-		options = append(options, lock.Wait(answerTime)) // for the controller, which has to grant them
-	case !free:
-		tellAfter = 0
-	}
-	w := c.showProgress(ctx)
-	defer time.AfterFunc(tellAfter, func() { c.tellOfLocks(w, names, "", "") }).Stop()
-	h, err := locks.AcquireAll(ctx, protocol.LockNames(names), options...)
-	w.stop()
-	switch {
-	case errors.Is(err, lock.ErrHeld) && o.noWait:
-		return nil, exitWith(exitHeld, "DistLocks %q are %s", names, c.stateNow(ctx, names))
-	case errors.Is(err, lock.ErrHeld):
-		return nil, exitWith(exitTimedOut, "DistLocks %q were not granted within %s: they are %s", names, o.wait, c.stateNow(ctx, names))
-	}
-	return h, err
-}
-
-// lockOptions are what the flags mean to package lock.
-func (o *runOptions) lockOptions() (all []lock.Option) {
-	if o.lease > 0 {
-		all = append(all, lock.Lease(o.lease))
-	}
-	if o.wait > 0 {
-		all = append(all, lock.Wait(o.wait))
-	}
-	if o.once != "" {
-		all = append(all, lock.Once(o.once))
-	}
-	if o.ahead > 0 {
-		all = append(all, lock.Ahead(o.ahead))
-	}
-	if o.permits > 0 {
-		all = append(all, lock.Permits(int(o.permits)))
-	}
-	switch {
-	case o.exclusive:
-		all = append(all, lock.Exclusive())
-	case o.shared:
-		all = append(all, lock.Shared())
-	}
-	return all
-}
-
-// watchHold has the hold checked as soon as the lock does not show it any more, or shows it
-// revoked. By itself the hold would learn of that with its next renewal only, and with a long
-// lease that may take long. Where the lock cannot be watched, that has to do.
+// watchHold checks the hold as soon as a watch shows it removed or revoked. Without the watch, the
+// hold notices at its next renewal, which can be late with a long lease.
 func (c *cluster) watchHold(ctx context.Context, h *lock.Hold, name string) {
 	_ = c.follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
-		l, there := found.(*v1alpha1.DistLock)
-		holds := there && slices.ContainsFunc(l.Status.Holders, func(shown v1alpha1.Hold) bool {
+		l, exists := found.(*v1alpha1.DistLock)
+		holds := exists && slices.ContainsFunc(l.Status.Holders, func(shown v1alpha1.Hold) bool {
 			return shown.Owner == h.Owner() && shown.FencingToken == h.Token() && shown.RevokeTime == nil
 		})
-		return !holds && h.Check(ctx) != nil // nil: the lock was shown as it was before the hold
+		return !holds && h.Check(ctx) != nil // the event can predate the hold
 	}, c.only(name))
 }

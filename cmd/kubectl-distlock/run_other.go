@@ -3,12 +3,10 @@
 package main
 
 import (
-	"io"
-
 	"github.com/spf13/cobra"
 )
 
-// runCommand needs process groups and signals, and so only refuses here.
+// runCommand always fails on this platform, which lacks process groups and signals.
 func (p *plugin) runCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:                "run NAME -- COMMAND [ARG...]",
@@ -20,8 +18,3 @@ func (p *plugin) runCommand() *cobra.Command {
 		},
 	}
 }
-
-func runAsProcessOne() int { return exitRunFailed }
-
-// columnsOf finds no terminal on which a line can change.
-func columnsOf(io.Writer) int { return 0 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
 // running is a run that was started as a process.
@@ -92,7 +93,7 @@ const stubborn = `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & ` + printG
 // wantNothingRuns fails if a process group is there, but for zombies.
 func wantNothingRuns(t *testing.T, group int, when string) {
 	t.Helper()
-	if groupRuns(group) {
+	if supervisor.GroupRuns(group) {
 		t.Errorf("%s the process group of the command still runs", when)
 	}
 }
@@ -317,7 +318,7 @@ func TestACommandIsStoppedBeforeALeaseThatCannotBeRenewedEnds_Slow(t *testing.T)
 	}
 	p.mend() // else run goes on trying to release
 	r.exits(t, exitLost)
-	if !strings.Contains(r.errs.String(), errNotRenewed.Error()) {
+	if !strings.Contains(r.errs.String(), "the lease could not be renewed in time") {
 		t.Errorf("says %q", r.errs)
 	}
 	noClaims(t, ns)

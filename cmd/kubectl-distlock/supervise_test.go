@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
 // timeout(1) makes a process group of its own, which no signal to the command's reaches.
@@ -19,12 +21,12 @@ func TestWhatRunsInAGroupOfItsOwnIsStoppedBeforeTheRelease(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, `timeout 1000 sh -c 'trap "" TERM; echo "inner $$"; while :; do sleep 0.1; done'; echo ended`, "--grace", "1s")
-	inner := strings.TrimPrefix(r.until(t, "inner "), "inner ")
+	group := groupOf(t, strings.TrimPrefix(r.until(t, "inner "), "inner "))
 	must(t, r.Process.Signal(syscall.SIGTERM))
 	untilLock(t, ns, "ledger", "no more held", unheld)
-	if p := readProcess(inner); p.group != 0 && p.mayRun() {
-		t.Errorf("the lock is free, and what the command ran runs on, in the group %d", p.group)
-		_ = syscall.Kill(-p.group, syscall.SIGKILL)
+	if supervisor.GroupRuns(group) {
+		t.Errorf("the lock is free, and what the command ran runs on, in the group %d", group)
+		_ = syscall.Kill(-group, syscall.SIGKILL)
 	}
 	r.exits(t, exitSignal+int(syscall.SIGTERM))
 	freeAgain(t, ns)
@@ -39,11 +41,11 @@ func TestWhatHasASessionOfItsOwnIsLeftAlone(t *testing.T) {
 	daemon := strings.TrimPrefix(r.until(t, "daemon "), "daemon ")
 	must(t, r.in.Close()) // it has its session by now
 	freeAgain(t, ns)
-	p := readProcess(daemon)
-	if p.group == 0 || !p.mayRun() {
+	group := groupOf(t, daemon)
+	if !supervisor.GroupRuns(group) {
 		t.Errorf("the daemon was stopped")
 	}
-	must(t, syscall.Kill(-p.group, syscall.SIGKILL))
+	must(t, syscall.Kill(-group, syscall.SIGKILL))
 	r.exits(t, 4)
 }
 
@@ -94,4 +96,13 @@ func TestARunEndsSoonAfterItsCommandWhateverTheAPIServerDoes_Slow(t *testing.T) 
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("it ended after %s", took)
 	}
+}
+
+func groupOf(t *testing.T, process string) int {
+	t.Helper()
+	pid, err := strconv.Atoi(process)
+	must(t, err)
+	group, err := syscall.Getpgid(pid)
+	must(t, err)
+	return group
 }

@@ -3,146 +3,141 @@ package agent
 import (
 	"context"
 	"errors"
-	"io"
 	"net/http"
-	"path"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// maxBody is the size of a request's body, in bytes.
-const maxBody = 4 << 10
-
+// Bounds of the interval between lines. If a client has sent a stray byte after its request, only a
+// failed write reveals that it has disconnected.
 const (
-	// shortestPause is the least time between two lines.
-	shortestPause = 100 * time.Millisecond
-	// longestPause is the most. The HTTP server notices at once that a program dies, unless it has sent a byte after
-	// its request, such as a line break. Then only a line that can't be sent shows it.
-	longestPause = 3 * time.Second
+	minLineInterval = 100 * time.Millisecond
+	maxLineInterval = 3 * time.Second
 )
 
-// stops is why a program gets no lock any more, or has to stop.
-const stops = "the agent stops"
+const shuttingDown = "the agent is shutting down"
 
-// line is one line of the answer to a program that has a lock, and says what the program may do.
-// What does not change is only in the first one.
+// line is one line of the response to a holder. Only the first line has the constant fields.
 type line struct {
 	ID    string `json:"id,omitempty"`
 	Name  string `json:"name,omitempty"`
-	Token string `json:"token,omitempty"` // not a number: JavaScript would round it
+	Token string `json:"token,omitempty"` // a string, because JavaScript rounds large numbers
 	Slot  string `json:"slot,omitempty"`
-	// ValidForSeconds is how long the program may go on if no other line comes.
+	// ValidForSeconds is how long the client may keep working if no other line arrives.
 	ValidForSeconds float64 `json:"validForSeconds"`
-	// Lost is why the program has to stop.
+	// Lost is why the client must stop.
 	Lost string `json:"lost,omitempty"`
 }
 
-func firstLine(id string, h held) line {
-	return line{ID: id, Name: h.Name(), Token: strconv.FormatInt(h.Token(), 10), Slot: h.Slot(), ValidForSeconds: validFor(h)}
+func (h *held) firstLine() line {
+	return line{ID: h.id, Name: h.Name(), Token: strconv.FormatInt(h.Token(), 10), Slot: h.Slot(), ValidForSeconds: h.validFor()}
 }
 
-func validFor(h held) float64 {
+func (h *held) validFor() float64 {
 	return max(0, time.Until(h.ValidUntil()).Truncate(time.Millisecond).Seconds())
 }
 
-// acquire answers when the program has its lock, and goes on answering until the program closes the
-// connection. That is when it has stopped, so the lock is released then, and not before.
-func (a *Agent) acquire(w http.ResponseWriter, r *http.Request) {
+// acquire responds once the lock is granted, and streams until the client disconnects.
+func (a *Agent) acquire(w http.ResponseWriter, r *http.Request, body []byte) {
+	req, err := parseRequest(r.PathValue("name"), body)
 	switch {
 	case r.URL.RawQuery != "":
-		refuse(w, http.StatusBadRequest, `?%.100s: the URL has no parameters: send them in the body, such as {"waitSeconds": 60}`, r.URL.RawQuery)
-		return
-	case a.stopping.Err() != nil:
-		refuse(w, http.StatusServiceUnavailable, "%s", stops)
-		return
-	case !a.places.TryAcquire(1):
-		refuse(w, http.StatusServiceUnavailable, "%d programs hold or want a lock, which is all that one agent serves: try again later, or start another agent", maxLocks)
-		return
-	}
-	defer a.places.Release(1)
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
-	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
-		refuse(w, http.StatusRequestEntityTooLarge, "body: more than %d bytes: leave out all but the fields that you need", tooLarge.Limit)
-		return
-	}
-	if err != nil {
-		refuse(w, http.StatusBadRequest, "body: cannot be read: %v: send all of it, as its headers say", err)
-		return
-	}
-	wanted, err := readWish(r.PathValue("name"), body)
-	if err != nil {
-		refuse(w, http.StatusBadRequest, "%v", err)
-		return
-	}
-	waiting, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	defer context.AfterFunc(a.stopping, cancel)() //nolint:contextcheck // the agent's, not that of the request
-	h, err := wanted.take(waiting, a.Locks, r.PathValue("name"))
-	switch {
-	case errors.Is(err, lock.ErrAlreadyDone):
-		w.WriteHeader(http.StatusNoContent)
-	case err != nil && a.stopping.Err() != nil:
-		refuse(w, http.StatusServiceUnavailable, "%s", stops)
-	case err != nil && r.Context().Err() != nil:
-		refuse(w, http.StatusBadRequest, "the program has closed its side of the connection: keep it open for as long as you want the lock")
+		reject(w, http.StatusBadRequest, `?%.100s: query parameters are not supported: send a body such as {"waitSeconds": 60}`, r.URL.RawQuery)
 	case err != nil:
-		refuseFor(w, err)
+		reject(w, http.StatusBadRequest, "%v", err)
+	case a.stopping.Err() != nil:
+		reject(w, http.StatusServiceUnavailable, "%s", shuttingDown)
+	case !a.capacity.TryAcquire(1):
+		w.Header().Set("Connection", "close")
+		reject(w, http.StatusServiceUnavailable, "the agent has reached its limit of %d holders and waiters: retry later, or start another agent", maxLocks)
 	default:
-		a.hold(r.Context(), w, held{h, wanted.once != nil, new(sync.Mutex)})
+		defer a.capacity.Release(1)
+		a.serveRequest(r.Context(), w, req)
 	}
 }
 
-// hold holds the lock until the program has stopped.
-func (a *Agent) hold(ctx context.Context, w http.ResponseWriter, h held) {
-	id := path.Base(h.Owner()) // the part of the name that no other hold has
-	forget := func() { a.holds.Delete(id) }
-	a.holds.Store(id, h)
-	a.tell(ctx, w, id, h)
-	h.ending.Lock()
-	defer h.ending.Unlock()
-	if err := h.Release(ctx); err != nil && !errors.Is(err, lock.ErrNotHeld) {
-		a.Say("%v: the hold ends with its lease", err)
-		time.AfterFunc(time.Until(h.ValidUntil()), forget) // the program may ask again whether it is released
+//nolint:contextcheck // the request also depends on the enclosing hold and on the agent
+func (a *Agent) serveRequest(connected context.Context, w http.ResponseWriter, req request) {
+	scope := connected
+	if req.within != nil {
+		outer := a.find(w, *req.within)
+		if outer == nil {
+			return
+		}
+		scope = outer.Context()
+	}
+	waiting, cancel := context.WithCancel(scope)
+	defer cancel()
+	defer context.AfterFunc(connected, cancel)()
+	defer context.AfterFunc(a.stopping, cancel)()
+	h, err := req.acquire(waiting, a.Locks)
+	switch {
+	case err == nil:
+		a.hold(connected, w, newHeld(h, req))
+	case errors.Is(err, lock.ErrAlreadyDone):
+		w.WriteHeader(http.StatusNoContent)
+	case a.stopping.Err() != nil:
+		reject(w, http.StatusServiceUnavailable, "%s", shuttingDown)
+	case connected.Err() != nil:
+		reject(w, http.StatusBadRequest, "the client has closed its side of the connection: keep it open while you need the lock")
+	case scope.Err() != nil:
+		reject(w, http.StatusGone, "within: %v", context.Cause(scope))
+	default:
+		rejectAcquisition(w, err)
+	}
+}
+
+// hold keeps the lock until the client has stopped.
+func (a *Agent) hold(ctx context.Context, w http.ResponseWriter, h *held) {
+	forget := func() { a.holds.Delete(h.id) }
+	a.holds.Store(h.id, h)
+	promised := a.stream(ctx, w, h)
+	h.releasing.Lock()
+	defer h.releasing.Unlock()
+	if err := h.Release(context.WithoutCancel(ctx)); err != nil && !errors.Is(err, lock.ErrNotHeld) {
+		a.Logf("%v; the hold ends when its lease expires", err)
+		time.AfterFunc(max(time.Until(promised), time.Minute), forget) // the client can retry its DELETE
 		return
 	}
 	forget()
 }
 
-// tell keeps a program informed of its hold. It returns when the program has stopped, or should have.
-func (a *Agent) tell(connected context.Context, w http.ResponseWriter, id string, h held) {
+// stream reports a hold's validity until the client has stopped or should have. It returns the latest
+// deadline that the client was given.
+func (a *Agent) stream(connected context.Context, w http.ResponseWriter, h *held) (promised time.Time) {
 	w.Header().Set("Content-Type", "application/jsonl")
 	send := func(l line) {
+		if until := h.ValidUntil(); until.After(promised) {
+			promised = until
+		}
 		writeJSON(w, l)
 		_ = http.NewResponseController(w).Flush()
 	}
-	send(firstLine(id, h))
-	again := time.NewTicker(min(max(time.Until(h.ValidUntil())/4, shortestPause), longestPause))
-	defer again.Stop()
+	send(h.firstLine())
+	ticker := time.NewTicker(min(max(time.Until(promised)/4, minLineInterval), maxLineInterval))
+	defer ticker.Stop()
 	for {
 		select {
-		case <-again.C:
-			send(line{ValidForSeconds: validFor(h)})
+		case <-ticker.C:
+			send(line{ValidForSeconds: h.validFor()})
 			continue
 		case <-connected.Done():
 		case <-a.stopping.Done():
-			send(line{Lost: stops, ValidForSeconds: min(validFor(h), timeToStop.Seconds())})
-			waitFor(connected, timeToStop+time.Second) // they are told a moment later
+			send(line{Lost: shuttingDown, ValidForSeconds: min(h.validFor(), stopTimeout.Seconds())})
+			waitFor(connected, stopTimeout+time.Second) // allow for the line's delivery
 		case <-h.Context().Done():
-			why := context.Cause(h.Context())    //nolint:contextcheck // the context of the hold is what counts
-			if errors.Is(why, lock.ErrNotHeld) { // it was released
-				return
+			if cause := context.Cause(h.Context()); !errors.Is(cause, lock.ErrNotHeld) { //nolint:contextcheck // the hold's cause
+				send(line{Lost: cause.Error(), ValidForSeconds: h.validFor()})
+				waitFor(connected, time.Until(promised))
 			}
-			send(line{Lost: why.Error(), ValidForSeconds: validFor(h)})
-			waitFor(connected, time.Until(h.ValidUntil()))
 		}
-		return
+		return promised
 	}
 }
 
-// waitFor returns when ctx ends, or the time is over.
+// waitFor returns when ctx ends or d has elapsed.
 func waitFor(ctx context.Context, d time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()

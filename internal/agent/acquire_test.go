@@ -14,12 +14,12 @@ func TestThereIsAlwaysAConnectionToReleaseALock(t *testing.T) {
 	t.Parallel()
 	a := &Agent{}
 	a.handler(t.Context())
-	if !a.places.TryAcquire(maxLocks) {
+	if !a.capacity.TryAcquire(maxLocks) {
 		t.Fatal("somebody has a place")
 	}
 	answer := httptest.NewRecorder()
-	a.acquire(answer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/locks/ledger", http.NoBody))
-	if answer.Code != http.StatusServiceUnavailable || !strings.Contains(answer.Body.String(), "start another agent") || a.places.TryAcquire(1) {
+	a.withBody(a.acquire)(answer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/locks/ledger", http.NoBody))
+	if answer.Code != http.StatusServiceUnavailable || !strings.Contains(answer.Body.String(), "start another agent") || a.capacity.TryAcquire(1) {
 		t.Errorf("%d %s", answer.Code, answer.Body)
 	}
 	if maxLocks >= maxConnections {
@@ -32,7 +32,7 @@ func TestABodyThatCanNotBeReadIsNotCalledTooLarge(t *testing.T) {
 	a := &Agent{}
 	a.handler(t.Context())
 	answer := httptest.NewRecorder()
-	a.acquire(answer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/locks/ledger", iotest.ErrReader(errors.New("malformed chunk"))))
+	a.withBody(a.acquire)(answer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/locks/ledger", iotest.ErrReader(errors.New("malformed chunk"))))
 	if answer.Code != http.StatusBadRequest || !strings.Contains(answer.Body.String(), "body: cannot be read: malformed chunk") {
 		t.Errorf("%d %s", answer.Code, answer.Body)
 	}

@@ -1,15 +1,19 @@
-// Package agent lets programs in any language take locks: it serves what package lock does as a
-// small HTTP API, to this machine or this pod alone. docs/tasks/agent.md is for its users.
+// Package agent serves package lock over HTTP to processes on the same machine or in the same pod.
+// See docs/tasks/agent.md.
 //
-// The connection is the hold. A program asks for a lock, and the answer lasts as long as it holds
-// it. When the program closes the connection, or dies, the lock is released.
+// The connection is the hold: the response streams for as long as the client holds the lock, and the
+// lock is released when the client disconnects.
 package agent
 
 import (
+	"bytes"
 	"context"
 	_ "embed" // for openapi.yaml
+	"errors"
+	"io"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 
@@ -20,41 +24,40 @@ import (
 )
 
 const (
-	// maxConnections is how many there are at a time. Others wait until one of them is closed.
 	maxConnections = 1000
-	// maxLocks is how many programs can hold or want a lock at a time. The other connections are for those
-	// that release theirs.
+	// maxLocks limits holders and waiters, which leaves connections for releases.
 	maxLocks = 900
-	// requestTime is how long a program may take to send a request.
-	requestTime = 10 * time.Second
-	// timeToStop is how long programs may take to stop when the agent has to. After it, and the
-	// time for the releases, the 30 seconds that Kubernetes gives a pod are not over.
-	timeToStop = 14 * time.Second
+	// readTimeout is how long a client can take to send a request, including its body.
+	readTimeout = 10 * time.Second
+	// stopTimeout is how long clients have to stop during shutdown. Together with the releases, it fits
+	// a pod's default grace period of 30 seconds.
+	stopTimeout = 14 * time.Second
 )
 
-// openapi describes the API.
-//
 //go:embed openapi.yaml
 var openapi []byte
 
 // Agent serves the locks of a Client.
 type Agent struct {
 	Locks *lock.Client
-	// Secret is what programs have to send. Without one, whoever can connect may ask.
+	// Secret is the bearer token that clients must send. If it is empty, none is required.
 	Secret string
-	// Say tells people what went wrong, where no program can be told.
-	Say func(format string, args ...any)
+	// Logf reports errors that cannot be sent to a client.
+	Logf func(format string, args ...any)
 
-	holds    sync.Map            // held, by the ID that programs have
-	places   *semaphore.Weighted // of programs that hold or want a lock
-	stopping context.Context
+	holds       sync.Map            // of *held, by ID
+	capacity    *semaphore.Weighted // one per holder or waiter
+	connections connections
+	stopping    context.Context
 }
 
-// Serve answers requests until ctx ends. Then it tells the programs that hold a lock to stop, and
-// returns when they have closed their connections, or did not in time. Until then they can say that their
-// work is done. Close Locks after it.
+// Serve serves requests until ctx ends. It then asks the holders to stop, and returns when they have
+// disconnected or timed out. Until then, they can record run-once work. Close Locks afterwards.
 func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
-	server := &http.Server{Handler: a.handler(ctx), ReadTimeout: requestTime, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
+	server := &http.Server{
+		Handler: a.handler(ctx), ReadTimeout: readTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
+		ConnContext: withConnection, ConnState: a.connections.track,
+	}
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(netutil.LimitListener(l, maxConnections)) }()
 	select {
@@ -62,26 +65,51 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 		return err
 	case <-ctx.Done():
 	}
-	inTime, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeToStop+2*time.Second)
+	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout+2*time.Second)
 	defer cancel()
-	_ = a.places.Acquire(inTime, maxLocks) // when nobody has one any more
-	if server.Shutdown(inTime) != nil {
+	_ = a.capacity.Acquire(draining, maxLocks) // waits for all holders and waiters
+	if server.Shutdown(draining) != nil {
 		return server.Close()
 	}
 	return nil
 }
 
-// handler answers requests. After stopping has ended, nobody gets a lock.
+// handler returns the API. It grants no lock after stopping has ended.
 func (a *Agent) handler(stopping context.Context) http.Handler {
-	a.stopping, a.places = stopping, semaphore.NewWeighted(maxLocks)
+	a.stopping, a.capacity = stopping, semaphore.NewWeighted(maxLocks)
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /v1/locks/{name}", a.acquire)
-	mux.HandleFunc("GET /v1/holds/{id}", a.check)
-	mux.HandleFunc("DELETE /v1/holds/{id}", a.release)
+	mux.Handle("POST /v1/locks/{name}", a.withBody(a.acquire))
+	mux.Handle("GET /v1/holds/{id}", a.withBody(a.check))
+	mux.Handle("DELETE /v1/holds/{id}", a.withBody(a.release))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) })
-	mux.HandleFunc("GET /openapi.yaml", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(openapi) })
+	mux.HandleFunc("GET /openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/yaml")
+		_, _ = w.Write(openapi)
+	})
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		refuse(w, http.StatusNotFound, "%s %s: there is no such request: GET /openapi.yaml lists them", r.Method, r.URL.Path)
+		reject(w, http.StatusNotFound, "%.20s %.100s: unknown route: see GET /openapi.yaml", r.Method, r.URL.Path)
 	})
 	return a.guard(mux)
+}
+
+// maxBody is the maximum size of a request body, in bytes.
+const maxBody = 4 << 10
+
+// withBody reads the body within readTimeout, and only then lets the handler keep the connection.
+func (a *Agent) withBody(handle func(http.ResponseWriter, *http.Request, []byte)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+		switch _, tooLarge := errors.AsType[*http.MaxBytesError](err); {
+		case tooLarge:
+			reject(w, http.StatusRequestEntityTooLarge, "body: more than %d bytes: send a shorter one", maxBody)
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			reject(w, http.StatusRequestTimeout, "body: incomplete after %s: send as many bytes as Content-Length declares", readTimeout)
+		case err != nil:
+			reject(w, http.StatusBadRequest, "body: cannot be read: %v: send it as the headers declare", err)
+		default:
+			_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+			a.connections.markBusy(r.Context())
+			handle(w, r, bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\uFEFF")))) // Windows tools write a byte order mark
+		}
+	}
 }

@@ -37,7 +37,7 @@ func TestWhoSendsOnlyHalfARequestIsCutOff_Slow(t *testing.T) {
 		connections[sent] = c
 	}
 	for sent, c := range connections {
-		_ = c.SetReadDeadline(time.Now().Add(10 * requestTime))
+		_ = c.SetReadDeadline(time.Now().Add(10 * readTimeout))
 		if answer, err := io.ReadAll(c); err != nil || !strings.HasPrefix(string(answer), answers[sent]) {
 			t.Errorf("%q: answer %q, error %v", sent, answer, err)
 		}

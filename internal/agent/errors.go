@@ -6,51 +6,57 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// refuse answers with an error.
-func refuse(w http.ResponseWriter, status int, format string, args ...any) {
+func reject(w http.ResponseWriter, status int, format string, args ...any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	writeJSON(w, map[string]string{"error": fmt.Sprintf(format, args...)})
 }
 
-// writeJSON writes a line. If it can't, the program has gone, and the context of its request says so.
 func writeJSON(w http.ResponseWriter, value any) {
-	_ = json.NewEncoder(w).Encode(value) //nolint:errchkjson // see above
+	_ = json.NewEncoder(w).Encode(value) //nolint:errchkjson // a failed write cancels the request's context
 }
 
-// fieldNames turns the names of package lock into those of the API.
-var fieldNames = strings.NewReplacer(
-	"lock.Permits, lock.Once and lock.LocalTurns go with one lock, not with AcquireAll", "permits and once: go with one lock, not with several",
-	"to try once use TryAcquire", "0 does not wait",
-	"lock.Wait", "waitSeconds", "lock.Lease", "leaseSeconds", "lock.Ahead", "aheadSeconds",
-	"lock.Permits", "permits", "lock.Once", "once", "lock.Shared", "mode Shared", "lock.Exclusive", "mode Exclusive",
-)
+// fieldNames has the API's names for the options of package lock.
+var fieldNames = map[lockerr.Option]string{
+	lockerr.Wait: "waitSeconds", lockerr.NoWait: "0", lockerr.Lease: "leaseSeconds", lockerr.Ahead: "aheadSeconds", lockerr.Permits: "permits", lockerr.Once: "once",
+	lockerr.Shared: "mode Shared", lockerr.Exclusive: "mode Exclusive", lockerr.Reentrant: "reentrant", lockerr.Key: "the field key",
+}
 
-// refuseFor answers a program that did not get its lock.
-func refuseFor(w http.ResponseWriter, err error) {
-	text := err.Error()
-	status := http.StatusBadGateway // the API server did not answer, or something else is wrong there
-	switch {
+func rejectAcquisition(w http.ResponseWriter, err error) {
+	status, message := http.StatusBadGateway, lockerr.Message(err, fieldNames)
+	switch held, isHeld := errors.AsType[*lockerr.HeldError](err); {
 	case errors.Is(err, lock.ErrInvalid):
-		status, text = http.StatusBadRequest, fieldNames.Replace(text)
+		status = http.StatusBadRequest
 	case errors.Is(err, lock.ErrNoLock):
 		status = http.StatusNotFound
-	case errors.Is(err, lock.ErrHeld):
+	case isHeld:
 		status = http.StatusConflict
 		if errors.Is(err, context.DeadlineExceeded) {
-			text = strings.TrimSuffix(text, ": "+context.DeadlineExceeded.Error()) + ": not granted within waitSeconds"
+			message = held.Error() + ": not granted within waitSeconds"
 		}
-	case errors.Is(err, lock.ErrNotMade):
+	case errors.Is(err, lockerr.ErrNoController), errors.Is(err, lock.ErrTooManyKeys), errors.Is(err, lock.ErrClosed):
 		status = http.StatusServiceUnavailable
 	case apierrors.IsForbidden(err):
 		status = http.StatusForbidden
 	}
-	refuse(w, status, "%s", text)
+	reject(w, status, "%s", message)
+}
+
+// rejectHold responds to a failed check or release.
+func rejectHold(w http.ResponseWriter, err error) {
+	status := http.StatusBadGateway
+	switch {
+	case lockerr.IsLoss(err), errors.Is(err, lock.ErrNotHeld):
+		status = http.StatusGone
+	case apierrors.IsForbidden(err):
+		status = http.StatusForbidden
+	}
+	reject(w, status, "%v", err)
 }

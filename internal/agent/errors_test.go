@@ -24,7 +24,7 @@ func TestOnlyWhatTheProgramAskedForIsABadRequest(t *testing.T) {
 		errors.New("namespaces is forbidden"): http.StatusBadGateway, // it begins like an error about a name
 	} {
 		w := httptest.NewRecorder()
-		refuseFor(w, err)
+		rejectAcquisition(w, err)
 		if w.Code != want {
 			t.Errorf("%v: %d, want %d", err, w.Code, want)
 		}

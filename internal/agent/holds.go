@@ -1,83 +1,107 @@
 package agent
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"net/url"
+	"path"
 	"sync"
+
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// held is a hold of a program.
+// held is a client's hold.
 type held struct {
 	*lock.Hold
-	once   bool        // for work that is done only once
-	ending *sync.Mutex // taken by who releases it, so that each learns how that went
+	id        string
+	once      bool
+	releasing sync.Mutex // gives a DELETE the result of its own release
 }
 
-// check asks the API server whether a hold is still there.
-func (a *Agent) check(w http.ResponseWriter, r *http.Request) {
-	id, h, there := a.find(w, r)
-	if !there {
+func newHeld(h *lock.Hold, req request) *held {
+	id := path.Base(h.Owner())
+	if ptr.Deref(req.reentrant, false) { // it can have the same owner as the enclosing hold
+		id = string(uuid.NewUUID())
+	}
+	return &held{Hold: h, id: id, once: req.once != nil}
+}
+
+// find returns a hold, or responds with an error and returns nil.
+func (a *Agent) find(w http.ResponseWriter, id string) *held {
+	h, ok := a.holds.Load(id)
+	if !ok {
+		reject(w, http.StatusGone, "hold %.100q: has ended or is unknown: use the id from the response to POST /v1/locks/NAME", id)
+		return nil
+	}
+	return h.(*held)
+}
+
+func (a *Agent) check(w http.ResponseWriter, r *http.Request, _ []byte) {
+	h := a.find(w, r.PathValue("id"))
+	if h == nil {
 		return
 	}
 	if err := h.Check(r.Context()); err != nil {
-		refuseHold(w, err)
+		rejectHold(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	writeJSON(w, firstLine(id, h))
+	writeJSON(w, h.firstLine())
 }
 
-// release releases a hold, and says whether that was stored. With done=true, the work that the
-// request named is done.
-func (a *Agent) release(w http.ResponseWriter, r *http.Request) {
-	done := r.URL.Query().Get("done")
-	if done != "" && done != "true" {
-		refuse(w, http.StatusBadRequest, "done: %q: must be true, or left out if the work has failed", done)
+// release responds once the release, and the run-once record if requested, is stored.
+func (a *Agent) release(w http.ResponseWriter, r *http.Request, body []byte) {
+	explicit := r.URL.Query().Get("done")
+	if explicit != "" && explicit != "true" {
+		reject(w, http.StatusBadRequest, "done: %.100q: must be true, or omitted if the work has failed", explicit)
 		return
 	}
-	id, h, there := a.find(w, r)
-	if !there {
+	h := a.find(w, r.PathValue("id"))
+	if h == nil {
 		return
 	}
-	if done != "" && !h.once {
-		refuse(w, http.StatusBadRequest, "done: true: the lock was not acquired with once, so nothing remembers that the work is done: leave it out")
-		return
+	switch done, err := parseDone(r.URL, body); {
+	case err != nil && h.once:
+		reject(w, http.StatusBadRequest, "%v: send ?done=true if the work has succeeded, and nothing if it has failed; the lock is still held", err)
+	case explicit != "" && !h.once:
+		reject(w, http.StatusBadRequest, "done: true: the lock was not acquired with once, so there is no work to record: omit it")
+	case done:
+		a.finish(r.Context(), w, h, h.Complete)
+	default:
+		a.finish(r.Context(), w, h, h.Release)
 	}
-	release := h.Release
-	if done != "" {
-		release = h.Complete
+}
+
+// parseDone reports whether a release records success. It fails for input that might be meant to, so
+// that a typo cannot silently let the work run again.
+func parseDone(u *url.URL, body []byte) (bool, error) {
+	done := u.Query().Get("done") == "true" || u.RawQuery == "done"
+	if !done && u.RawQuery != "" {
+		return false, fmt.Errorf("?%.100s: unknown parameter", u.RawQuery)
 	}
-	h.ending.Lock()
-	defer h.ending.Unlock()
-	err := release(r.Context())
-	if err == nil || errors.Is(err, lock.ErrNotHeld) { // else the program may ask again
-		a.holds.Delete(id)
+	if done || len(body) == 0 {
+		return done, nil
+	}
+	var field *bool
+	err := decodeFields(body, map[string]any{"done": &field}, `{"done": true}`)
+	return err == nil && ptr.Deref(field, false), err
+}
+
+func (a *Agent) finish(ctx context.Context, w http.ResponseWriter, h *held, release func(context.Context) error) {
+	h.releasing.Lock()
+	defer h.releasing.Unlock()
+	err := release(ctx)
+	if err == nil || errors.Is(err, lock.ErrNotHeld) { // otherwise the client can retry
+		a.holds.Delete(h.id)
 	}
 	if err != nil {
-		refuseHold(w, err)
+		rejectHold(w, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
-}
-
-// find returns the hold that a request is about. If there is none, it answers itself.
-func (a *Agent) find(w http.ResponseWriter, r *http.Request) (id string, h held, there bool) {
-	id = r.PathValue("id")
-	found, there := a.holds.Load(id)
-	if !there {
-		refuse(w, http.StatusGone, "hold %q: is over, or never was: its id is in the answer to POST /v1/locks/NAME", id)
-		return id, h, false
-	}
-	return id, found.(held), true
-}
-
-// refuseHold answers a program whose hold is lost, or may be.
-func refuseHold(w http.ResponseWriter, err error) {
-	status := http.StatusBadGateway
-	if errors.Is(err, lock.ErrLost) || errors.Is(err, lock.ErrRevoked) || errors.Is(err, lock.ErrNotHeld) {
-		status = http.StatusGone
-	}
-	refuse(w, status, "%v", err)
 }

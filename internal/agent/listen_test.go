@@ -17,7 +17,7 @@ func TestASocketIsForItsUserAlone(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, error %v", info.Mode(), err)
 	}
-	if _, err := ListenOnSocket(t.Context(), path); err == nil || !strings.Contains(err.Error(), "listens there already") {
+	if _, err := ListenOnSocket(t.Context(), path); err == nil || !strings.Contains(err.Error(), "another agent is listening") {
 		t.Errorf("a second agent: %v", err)
 	}
 	_ = killed.(*socketListener).Listener.Close() // the socket is still there, as after SIGKILL
@@ -87,7 +87,7 @@ func TestAFileThatIsNoSocketStays(t *testing.T) {
 	if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ListenOnSocket(t.Context(), path); err == nil || !strings.Contains(err.Error(), "is no socket") {
+	if _, err := ListenOnSocket(t.Context(), path); err == nil || !strings.Contains(err.Error(), "is not a socket") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -2,9 +2,7 @@ openapi: 3.0.3
 info:
   title: DistLock agent
   version: v1
-  description: >-
-    Locks of a Kubernetes cluster, for programs in any language. The connection is the hold: a program has a lock for as
-    long as it reads the answer to its request.
+  description: Distributed locks over HTTP. A client holds a lock for as long as its connection stays open.
   license: {name: Apache-2.0, url: https://www.apache.org/licenses/LICENSE-2.0}
 servers:
 - url: http://127.0.0.1:7717
@@ -15,15 +13,15 @@ paths:
   /v1/locks/{name}:
     post:
       operationId: acquire
-      summary: Take a lock, and hold it until the connection is closed
+      summary: Acquire a lock and hold it until the connection closes
       description: >-
-        The answer begins when the lock is yours. Its first line has all fields of Hold. Each further line says how long you may
-        go on if no other line comes. After a line with lost, or at the end of the answer, stop, and close the connection.
+        The response starts when the lock is granted. Its first line describes the hold, and later lines extend its validity.
+        After a line with lost, or at the end of the response, stop working and close the connection.
       parameters:
       - name: name
         in: path
         required: true
-        description: The DistLock. Several are separated by commas, and you get all of them or none.
+        description: The DistLock, or up to eight comma-separated locks, which are acquired all or none.
         schema: {type: string, example: ledger}
       requestBody:
         content:
@@ -31,16 +29,18 @@ paths:
             schema: {$ref: '#/components/schemas/Request'}
       responses:
         "200":
-          description: You hold the lock. There is one JSON object in each line.
+          description: The lock is held. Each line is a JSON object.
           content:
             application/jsonl:
               schema: {$ref: '#/components/schemas/Hold'}
-        "204": {description: 'The work that once names has succeeded before: there is nothing to do, and you hold no lock.'}
+        "204": {description: The run-once work has already succeeded. The lock is not held.}
         "400": {$ref: '#/components/responses/Error'}
         "401": {$ref: '#/components/responses/Error'}
         "403": {$ref: '#/components/responses/Error'}
         "404": {$ref: '#/components/responses/Error'}
+        "408": {$ref: '#/components/responses/Error'}
         "409": {$ref: '#/components/responses/Error'}
+        "410": {$ref: '#/components/responses/Error'}
         "413": {$ref: '#/components/responses/Error'}
         "502": {$ref: '#/components/responses/Error'}
         "503": {$ref: '#/components/responses/Error'}
@@ -49,43 +49,49 @@ paths:
     - name: id
       in: path
       required: true
-      description: The id in the first line of the answer.
+      description: The id from the first line of the response.
       schema: {type: string}
     get:
       operationId: check
-      summary: Ask the API server whether you still hold the lock
+      summary: Verify the hold with the API server
       responses:
         "200":
-          description: You hold it.
+          description: The hold is valid.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Hold'}
-        "401": {$ref: '#/components/responses/Error'}
-        "403": {$ref: '#/components/responses/Error'}
-        "410": {$ref: '#/components/responses/Error'}
-        "502": {$ref: '#/components/responses/Error'}
-    delete:
-      operationId: release
-      summary: Release the lock, and learn whether that was stored
-      parameters:
-      - name: done
-        in: query
-        description: The work that once names has succeeded, and is not to be done again.
-        schema: {type: string, enum: ["true"]}
-      responses:
-        "204": {description: 'It is released, and with done, the lock remembers the work.'}
         "400": {$ref: '#/components/responses/Error'}
         "401": {$ref: '#/components/responses/Error'}
         "403": {$ref: '#/components/responses/Error'}
+        "408": {$ref: '#/components/responses/Error'}
         "410": {$ref: '#/components/responses/Error'}
+        "413": {$ref: '#/components/responses/Error'}
+        "502": {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: release
+      summary: Release the lock and wait until the release is stored
+      description: For a run-once hold, an unknown parameter or body field is rejected, and the lock stays held.
+      parameters:
+      - name: done
+        in: query
+        description: Record that the run-once work has succeeded. A bare ?done is equivalent.
+        schema: {type: string, enum: ["true"]}
+      responses:
+        "204": {description: 'The lock is released and, with done, the work is recorded.'}
+        "400": {$ref: '#/components/responses/Error'}
+        "401": {$ref: '#/components/responses/Error'}
+        "403": {$ref: '#/components/responses/Error'}
+        "408": {$ref: '#/components/responses/Error'}
+        "410": {$ref: '#/components/responses/Error'}
+        "413": {$ref: '#/components/responses/Error'}
         "502": {$ref: '#/components/responses/Error'}
   /healthz:
     get:
       operationId: healthz
-      summary: Ask whether the agent serves
+      summary: Check that the agent is serving
       responses:
         "200":
-          description: It does.
+          description: The agent is serving.
           content: {text/plain: {schema: {type: string}}}
         "401": {$ref: '#/components/responses/Error'}
         "403": {$ref: '#/components/responses/Error'}
@@ -104,39 +110,43 @@ components:
     secret:
       type: http
       scheme: bearer
-      description: What DISTLOCK_AGENT_SECRET has. An agent in a pod may have none.
+      description: The value of DISTLOCK_AGENT_SECRET. It is optional in a pod.
   schemas:
     Request:
       type: object
       additionalProperties: false
       properties:
-        waitSeconds: {type: integer, minimum: 0, description: 'Wait this long at most. 0 does not wait. Without it, wait for ever.'}
-        mode: {type: string, enum: [Exclusive, Shared], description: By default the lock decides.}
-        permits: {type: integer, minimum: 1, maximum: 1000000, description: Take this many permits of the lock's capacity.}
-        leaseSeconds: {type: integer, minimum: 3, maximum: 3600, description: 'How long the lock is held if the agent dies. By default, the lock decides.'}
-        aheadSeconds: {type: integer, minimum: 0, maximum: 3600, description: Take the place in the queue as if you had come this much earlier.}
-        once: {type: string, maxLength: 100, description: 'The name of the work, if it is to succeed only once.'}
+        waitSeconds: {type: integer, minimum: 0, description: Timeout. 0 does not wait. The default is to wait indefinitely.}
+        mode: {type: string, enum: [Exclusive, Shared], description: 'Defaults to Shared on a semaphore, and otherwise to Exclusive.'}
+        permits: {type: integer, minimum: 1, maximum: 1000000, description: The number of semaphore permits.}
+        leaseSeconds: {type: integer, minimum: 3, maximum: 3600, description: How long the lock stays held if the agent dies. Defaults to the lock's lease.}
+        aheadSeconds: {type: integer, minimum: 0, maximum: 3600, description: 'Priority: queue as if the request had arrived this much earlier.'}
+        once: {type: string, maxLength: 100, description: The name of run-once work.}
+        key: {type: string, description: Any string. The request is for this key's lock under each named parent.}
+        within: {type: string, description: 'The id of an enclosing hold. If that hold blocks the request, the response is an immediate 409.'}
+        reentrant: {type: boolean, description: Share the enclosing hold and its token if it covers the request.}
     Hold:
       type: object
       required: [validForSeconds]
       properties:
-        id: {type: string, description: The name of this hold.}
+        id: {type: string, description: The identifier of the hold.}
         name: {type: string, description: The name of the lock.}
-        token: {type: string, pattern: '^[0-9]+$', description: 'The fencing token, a number of up to 19 digits.'}
-        slot: {type: string, description: 'Which of the lock''s slots you have, if it has any.'}
-        validForSeconds: {type: number, description: How long you may go on if no other line comes.}
-        lost: {type: string, description: 'Why you have to stop, within validForSeconds.'}
+        token: {type: string, pattern: '^[0-9]+$', description: 'The fencing token, with up to 19 digits.'}
+        slot: {type: string, description: 'The comma-separated slots of the hold, if the lock has slots.'}
+        validForSeconds: {type: number, description: How long the client may keep working if no other line arrives.}
+        lost: {type: string, description: Why the client must stop within validForSeconds.}
     Error:
       type: object
       required: [error]
       properties:
-        error: {type: string, description: 'What is wrong, and what to do.'}
+        error: {type: string, description: The problem and its remedy.}
   responses:
     Error:
       description: >-
-        400, 413: the request is wrong. 401: the secret is. 403: the agent's account may not do this, or a website asks. 404:
-        there is no such lock. 409: the lock is held, or was for as long as you would wait. 410: you do not hold the lock any
-        more. 502: the API server does not answer, or refuses. 503: the agent stops or has too much to do, or no controller makes the lock.
+        400: invalid request. 401: wrong secret. 403: the agent lacks permission, or the request comes from a website. 404: the lock
+        does not exist. 408: incomplete body. 409: the lock was observed held. 410: the hold has ended. 413: the body exceeds 4096
+        bytes. 502: the API server is unavailable, so the lock might be free. 503: the agent is shutting down or full, the controller
+        is unavailable, or the limit of per-key locks is reached.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}

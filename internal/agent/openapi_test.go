@@ -50,7 +50,7 @@ func TestTheDescriptionSaysWhatTheAgentServes(t *testing.T) {
 	fieldsOf := func(schema string) []string {
 		return slices.Sorted(maps.Keys(description.Components.Schemas[schema].Properties))
 	}
-	if want := slices.Sorted(maps.Keys((&wish{}).fields())); !slices.Equal(fieldsOf("Request"), want) {
+	if want := slices.Sorted(maps.Keys((&request{}).fields())); !slices.Equal(fieldsOf("Request"), want) {
 		t.Errorf("a request has the fields %v, and not %v", want, fieldsOf("Request"))
 	}
 	var want []string

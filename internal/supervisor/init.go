@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package supervisor
 
 import (
 	"errors"
@@ -10,12 +10,10 @@ import (
 	"syscall"
 )
 
-// runAsProcessOne is for process 1 of a container. It starts this program again as its child,
-// which does the work. Itself it does what process 1 has to do: it reaps all processes whose
-// parents have ended, and passes signals on. It returns the exit code. One process cannot do
-// both: reaping every child would take exit codes from those who wait for them, such as the
-// credential plugins of the kubeconfig.
-func runAsProcessOne() int {
+// RunAsInit acts as PID 1 of a container: it runs this program again as a child, forwards signals, reaps
+// orphans, and returns the child's exit code. Reaping in the same process would steal exit codes from
+// other code, such as kubeconfig credential plugins.
+func RunAsInit() (int, error) {
 	caught, children := make(chan os.Signal, 64), make(chan os.Signal, 1)
 	signal.Notify(caught)
 	signal.Notify(children, syscall.SIGCHLD)
@@ -25,27 +23,25 @@ func runAsProcessOne() int {
 	}
 	p, err := os.StartProcess(self, os.Args, &os.ProcAttr{Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}})
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "error: starting as process 1:", err)
-		return exitRunFailed
+		return 0, fmt.Errorf("starting as PID 1: %w", err)
 	}
 	for {
 		select {
 		case sig := <-caught:
 			switch sig {
-			case syscall.SIGCHLD, syscall.SIGURG, syscall.SIGPIPE: // its own
+			case syscall.SIGCHLD, syscall.SIGURG, syscall.SIGPIPE: // meant for this process
 			default:
 				_ = syscall.Kill(p.Pid, sig.(syscall.Signal))
 			}
 		case <-children:
 			if code, over := reap(p.Pid); over {
-				return code
+				return code, nil
 			}
 		}
 	}
 }
 
-// reap reaps all children that have ended. It reports whether the main one was among them, and
-// its exit code.
+// reap reaps all exited children. If the main child is among them, it returns its exit code.
 func reap(main int) (code int, over bool) {
 	for {
 		var status syscall.WaitStatus

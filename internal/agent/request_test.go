@@ -15,17 +15,17 @@ func TestWhatIsWrongIsNamedAndShown(t *testing.T) {
 		says               string
 	}{
 		{http.MethodPost, "/v1/locks/a", "[1]", http.StatusBadRequest, `body: \"[1]\": must be a JSON object, such as {\"waitSeconds\": 60}`},
-		{http.MethodPost, "/v1/locks/a", `{"wait": "5m"}`, http.StatusBadRequest, `wait: \"5m\": there is no such field: use one of aheadSeconds, leaseSeconds, `},
+		{http.MethodPost, "/v1/locks/a", `{"wait": "5m"}`, http.StatusBadRequest, `wait: \"5m\": unknown field: use one of aheadSeconds, key, leaseSeconds, `},
 		{http.MethodPost, "/v1/locks/a", `{"waitSeconds": "5"}`, http.StatusBadRequest, `waitSeconds: \"5\": must be a whole number, without quotes`},
-		{http.MethodPost, "/v1/locks/a?waitSeconds=5", "", http.StatusBadRequest, "?waitSeconds=5: the URL has no parameters"},
+		{http.MethodPost, "/v1/locks/a?waitSeconds=5", "", http.StatusBadRequest, "?waitSeconds=5: query parameters are not supported"},
 		{http.MethodPost, "/v1/locks/a", `{"waitSeconds": 0.5}`, http.StatusBadRequest, `waitSeconds: 0.5: must be a whole number`},
 		{http.MethodPost, "/v1/locks/a", `{"waitSeconds": 99999999999}`, http.StatusBadRequest, `waitSeconds: 99999999999: must be a whole number`},
-		{http.MethodPost, "/v1/locks/a", `{"once": 42}`, http.StatusBadRequest, `once: 42: must be a text in quotes`},
-		{http.MethodPost, "/v1/locks/a", `{"mode": "shared"}`, http.StatusBadRequest, `mode: \"shared\": must be Exclusive or Shared`},
+		{http.MethodPost, "/v1/locks/a", `{"once": 42}`, http.StatusBadRequest, `once: 42: must be a string`},
+		{http.MethodPost, "/v1/locks/a", `{"mode": "read"}`, http.StatusBadRequest, `mode: \"read\": must be Exclusive or Shared`},
 		{http.MethodPost, "/v1/locks/a", strings.Repeat(" ", maxBody+1), http.StatusRequestEntityTooLarge, "body: more than 4096 bytes"},
-		{http.MethodGet, "/v1/holds/none", "", http.StatusGone, `hold \"none\": is over, or never was: `},
+		{http.MethodGet, "/v1/holds/none", "", http.StatusGone, `hold \"none\": has ended or is unknown: `},
 		{http.MethodDelete, "/v1/holds/none?done=yes", "", http.StatusBadRequest, `done: \"yes\": must be true`},
-		{http.MethodGet, "/v1/locks/a", "", http.StatusNotFound, "GET /v1/locks/a: there is no such request: GET /openapi.yaml"},
+		{http.MethodGet, "/v1/locks/a", "", http.StatusNotFound, "GET /v1/locks/a: unknown route: see GET /openapi.yaml"},
 	} {
 		r := httptest.NewRequest(c.method, c.path, strings.NewReader(c.body))
 		r.Host = "localhost"

@@ -1,4 +1,4 @@
-package main
+package supervisor
 
 import (
 	"os"
@@ -16,9 +16,11 @@ func TestAGroupWhoseProcessesTakeTurnsRunsUntilTheLastHasEnded(t *testing.T) {
 	const next = `if [ $2 = 0 ]; then echo >"$1"; else sh -c "$0" "$0" "$1" $(($2 - 1)) & fi`
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", next, next, done, "100")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	must(t, cmd.Start())
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
 	looks := 0
-	for groupRuns(cmd.Process.Pid) {
+	for GroupRuns(cmd.Process.Pid) {
 		looks++
 	}
 	if _, err := os.Stat(done); err != nil {

@@ -1,0 +1,125 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/grammar"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// request is a client's request for locks. Omitted fields are nil.
+type request struct {
+	names              []string
+	wait, lease, ahead *int32 // seconds
+	mode               *v1alpha1.Mode
+	permits            *int32
+	once, key, within  *string
+	reentrant          *bool
+}
+
+// fields maps the names in the JSON body to their destinations.
+func (r *request) fields() map[string]any {
+	return map[string]any{
+		"waitSeconds": &r.wait, "leaseSeconds": &r.lease, "aheadSeconds": &r.ahead, "mode": &r.mode, "permits": &r.permits,
+		"once": &r.once, "key": &r.key, "within": &r.within, "reentrant": &r.reentrant,
+	}
+}
+
+// parseRequest parses comma-separated lock names and a body, which may be empty.
+func parseRequest(names string, body []byte) (r request, err error) {
+	r.names = grammar.SplitList(names)
+	if len(body) == 0 {
+		return r, nil
+	}
+	if err := decodeFields(body, r.fields(), `{"waitSeconds": 60}`); err != nil {
+		return r, err
+	}
+	if r.mode != nil {
+		mode, err := grammar.ParseMode(string(*r.mode))
+		if err != nil {
+			return r, fmt.Errorf("mode: %.100q: must be Exclusive or Shared", *r.mode)
+		}
+		r.mode = &mode
+	}
+	if r.noWait() && len(r.names) != 1 {
+		return r, errors.New("waitSeconds: 0: a multi-lock acquisition must wait for the controller: allow a few seconds, such as 15")
+	}
+	for i := 0; r.key != nil && i < len(r.names); i++ {
+		r.names[i] = lock.Key(r.names[i], *r.key)
+	}
+	return r, nil
+}
+
+// decodeFields decodes a JSON object into the known destinations, and rejects other fields.
+func decodeFields(body []byte, known map[string]any, example string) error {
+	var given map[string]json.RawMessage
+	if json.Unmarshal(body, &given) != nil || !utf8.Valid(body) { // the decoder would silently alter a key
+		return fmt.Errorf("body: %.100q: must be a JSON object, such as %s, in UTF-8", body, example)
+	}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		into, rule := known[name], "must be a string"
+		switch into.(type) {
+		case nil:
+			rule = "unknown field: use one of " + strings.Join(slices.Sorted(maps.Keys(known)), ", ")
+		case **int32:
+			rule = fmt.Sprintf("must be a whole number, without quotes, and at most %d", math.MaxInt32)
+		case **bool:
+			rule = "must be true or false, without quotes"
+		}
+		if into == nil || json.Unmarshal(given[name], into) != nil || name == "key" && string(given[name]) == "null" { // that would lock the parent
+			return fmt.Errorf("%.100s: %.100s: %s", name, given[name], rule)
+		}
+	}
+	return nil
+}
+
+func (r request) noWait() bool { return r.wait != nil && *r.wait == 0 }
+
+// options translates the request for package lock, which validates the values.
+func (r request) options() (all []lock.Option) {
+	seconds := func(n int32) time.Duration { return time.Duration(n) * time.Second }
+	if r.wait != nil && *r.wait != 0 {
+		all = append(all, lock.Wait(seconds(*r.wait)))
+	}
+	if r.lease != nil {
+		all = append(all, lock.Lease(seconds(*r.lease)))
+	}
+	if r.ahead != nil {
+		all = append(all, lock.Ahead(seconds(*r.ahead)))
+	}
+	if r.permits != nil {
+		all = append(all, lock.Permits(int(*r.permits)))
+	}
+	if r.once != nil {
+		all = append(all, lock.Once(*r.once))
+	}
+	if ptr.Deref(r.reentrant, false) {
+		all = append(all, lock.Reentrant())
+	}
+	switch ptr.Deref(r.mode, "") {
+	case v1alpha1.Shared:
+		all = append(all, lock.Shared())
+	case v1alpha1.Exclusive:
+		all = append(all, lock.Exclusive())
+	}
+	return all
+}
+
+func (r request) acquire(ctx context.Context, locks *lock.Client) (*lock.Hold, error) {
+	if r.noWait() {
+		return locks.TryAcquire(ctx, r.names[0], r.options()...)
+	}
+	return locks.AcquireAll(ctx, r.names, r.options()...)
+}

@@ -1,0 +1,92 @@
+package supervisor
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// dieWithParent makes the kernel kill the command if this process dies.
+func dieWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
+
+// GroupRuns reports whether a process group has a member that is not a zombie.
+func GroupRuns(group int) bool {
+	exists := func() bool { return !errors.Is(syscall.Kill(-group, 0), syscall.ESRCH) }
+	if !exists() {
+		return false
+	}
+	members := slices.DeleteFunc(processes(), func(p processInfo) bool { return p.group != group })
+	if len(members) == 0 { // just reaped, or /proc belongs to another PID namespace
+		return exists()
+	}
+	return slices.ContainsFunc(members, processInfo.mayRun)
+}
+
+// groupsCreatedBy returns the running process groups that a command has created, as timeout(1) does. It
+// finds them by the mark in their environment, and ignores daemons with their own session.
+func groupsCreatedBy(command int, mark string) (groups []int) {
+	session, err := unix.Getsid(0)
+	if err != nil {
+		return nil
+	}
+	for _, p := range processes() {
+		if p.session != session || p.group == command || !p.mayRun() || slices.Contains(groups, p.group) {
+			continue
+		}
+		environment, _ := os.ReadFile("/proc/" + p.pid + "/environ") // another user's process can be neither read nor stopped
+		if bytes.Contains(environment, []byte(mark)) {
+			groups = append(groups, p.group)
+		}
+	}
+	return groups
+}
+
+type processInfo struct {
+	pid, state     string
+	group, session int // 0 if it has exited
+}
+
+// mayRun is false for a zombie.
+func (p processInfo) mayRun() bool { return p.state != "Z" && p.state != "X" }
+
+// maxScans bounds the work on a machine with many short-lived processes.
+const maxScans = 20
+
+// processes returns all running processes, and some that have exited. A process can fork and exit during
+// a scan, so it rescans until no new process has exited.
+func processes() (all []processInfo) {
+	read := map[string]bool{}
+	for again, scans := true, 0; again && scans < maxScans; scans++ {
+		again = false
+		entries, _ := os.ReadDir("/proc")
+		for _, e := range entries {
+			if read[e.Name()] || e.Name()[0] > '9' { // not a process
+				continue
+			}
+			read[e.Name()] = true
+			p := readProcess(e.Name())
+			if p.group != 0 {
+				all = append(all, p)
+			}
+			again = again || p.group == 0 || !p.mayRun()
+		}
+	}
+	return all
+}
+
+func readProcess(pid string) processInfo {
+	stat, _ := os.ReadFile("/proc/" + pid + "/stat")
+	words := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])) // the preceding name can contain any character
+	if len(words) < 4 {
+		return processInfo{pid: pid}
+	}
+	group, _ := strconv.Atoi(words[2])
+	session, _ := strconv.Atoi(words[3])
+	return processInfo{pid: pid, state: words[0], group: group, session: session}
+}
