@@ -6,82 +6,134 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
-// The work of the examples.
-var (
-	ctx  = context.Background()
-	book = func(context.Context, int64) error { return nil }
-)
+// In production, the client comes from lock.NewClient(nil).
+func ExampleClient_Do() {
+	cluster := locktest.NewServer("ledger")
+	defer cluster.Close()
+	locks := cluster.Client()
 
-// This is the README's. Do is all that most programs need.
-func ExampleClient_Do() { //nolint:testableexamples // needs a cluster
-	run := func() error {
-		locks, err := lock.NewClient(nil) // the pod's service account, or your kubeconfig
-		if err != nil {
-			return err
-		}
-		defer locks.Close(ctx) //nolint:errcheck // it is as in the README
-		return locks.Do(ctx, "ledger", func(ctx context.Context, h *lock.Hold) error {
-			return book(ctx, h.Token()) // ctx ends when the hold is lost; the token is for the database
-		}, lock.Wait(time.Minute))
-	}
-	_ = run
+	err := locks.Do(context.Background(), "ledger", func(ctx context.Context, h *lock.Hold) error {
+		fmt.Println("writing with fencing token", h.Token())
+		return ctx.Err() // canceled if the hold is lost
+	}, lock.Wait(time.Minute))
+	fmt.Println(err)
+	// Output:
+	// writing with fencing token 1
+	// <nil>
 }
 
-// Of several that are started at the same time one does the work, and the others
-// give up at once.
-func ExampleClient_TryAcquire() { //nolint:testableexamples // needs a cluster
-	run := func(locks *lock.Client) error {
-		h, err := locks.TryAcquire(ctx, "nightly")
-		if errors.Is(err, lock.ErrHeld) {
-			fmt.Println("another one does it:", err)
+func ExampleClient_TryAcquire() {
+	ctx, cluster := context.Background(), locktest.NewServer("nightly")
+	defer cluster.Close()
+	cluster.Hold("nightly")
+
+	switch h, err := cluster.Client().TryAcquire(ctx, "nightly"); {
+	case errors.Is(err, lock.ErrHeld):
+		fmt.Println("another replica is doing the work")
+	case err != nil:
+		fmt.Println("retry later:", err)
+	default:
+		fmt.Println("done:", h.Release(ctx))
+	}
+	// Output: another replica is doing the work
+}
+
+func ExampleClient_AcquireAll() {
+	ctx, cluster := context.Background(), locktest.NewServer("accounts")
+	defer cluster.Close()
+
+	h, err := cluster.Client().AcquireAll(ctx, []string{lock.Key("accounts", "alice"), lock.Key("accounts", "bob")})
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(h.Name(), h.Release(ctx))
+	// Output: accounts.alice,accounts.bob <nil>
+}
+
+func ExampleClient_Lead() {
+	cluster := locktest.NewServer("leader")
+	defer cluster.Close()
+
+	term := 0
+	_ = cluster.Client().Lead(context.Background(), "leader", func(ctx context.Context, _ *lock.Hold) error {
+		term++
+		fmt.Println("leading in term", term)
+		if term == 1 {
+			cluster.Revoke("leader")
+		}
+		return ctx.Err()
+	})
+	// Output:
+	// leading in term 1
+	// leading in term 2
+}
+
+func ExampleKey() {
+	fmt.Println(lock.Key("orders", "4711"))
+	fmt.Println(lock.Key("orders", "user:42"))
+	// Output:
+	// orders.4711
+	// orders.b32--ovzwk4r2gqza
+}
+
+func ExampleOnce() {
+	cluster := locktest.NewServer("schema")
+	defer cluster.Close()
+
+	for replica := range 3 {
+		_ = cluster.Client().Do(context.Background(), "schema", func(context.Context, *lock.Hold) error {
+			fmt.Println("replica", replica, "migrates")
 			return nil
-		}
-		if err != nil {
-			return err
-		}
-		return errors.Join(book(h.Context(), h.Token()), h.Release(ctx))
+		}, lock.Once("v42"))
 	}
-	_ = run
+	// Output: replica 0 migrates
 }
 
-// A semaphore: the DistLock has spec.capacity: 4, and this takes two of it.
-func ExamplePermits() { //nolint:testableexamples // needs a cluster
-	run := func(locks *lock.Client) error {
-		h, err := locks.Acquire(ctx, "licences", lock.Permits(2))
-		if err != nil {
-			return err
-		}
-		defer h.Release(ctx) //nolint:errcheck // the lease ends by itself
-		<-h.Context().Done()
-		return context.Cause(h.Context()) // ErrLost or ErrRevoked
+func ExamplePermits() {
+	cluster := locktest.NewServer()
+	defer cluster.Close()
+	cluster.Apply("licenses", v1alpha1.DistLockSpec{Capacity: new(int32(4))})
+
+	for range 3 {
+		_, err := cluster.Client().TryAcquire(context.Background(), "licenses", lock.Permits(2))
+		fmt.Println("acquired:", err == nil)
 	}
-	_ = run
+	// Output:
+	// acquired: true
+	// acquired: true
+	// acquired: false
 }
 
-// Several locks at once: always in the same order, or two that take them both wait
-// for each other.
-func ExampleClient_Acquire_several() { //nolint:testableexamples // needs a cluster
-	run := func(locks *lock.Client) error {
-		return locks.Do(ctx, "accounts", func(ctx context.Context, _ *lock.Hold) error {
-			return locks.Do(ctx, "ledger", func(ctx context.Context, h *lock.Hold) error {
-				return book(ctx, h.Token())
-			})
-		})
-	}
-	_ = run
-}
+func ExampleReentrant() {
+	cluster := locktest.NewServer("ledger")
+	defer cluster.Close()
+	locks := cluster.Client()
 
-// Leader election in one call.
-func ExampleClient_Lead() { //nolint:testableexamples // needs a cluster
-	run := func(locks *lock.Client) error {
-		return locks.Lead(ctx, "leader", func(ctx context.Context, h *lock.Hold) error {
-			fmt.Println("leads with token", h.Token())
-			<-ctx.Done() // until it is deposed
+	_ = locks.Do(context.Background(), "ledger", func(ctx context.Context, outer *lock.Hold) error {
+		_, err := locks.Acquire(ctx, "ledger")
+		fmt.Println("nested:", errors.Is(err, lock.ErrNested))
+		return locks.Do(ctx, "ledger", func(_ context.Context, inner *lock.Hold) error {
+			fmt.Println("same token:", inner.Token() == outer.Token())
 			return nil
-		})
-	}
-	_ = run
+		}, lock.Reentrant())
+	})
+	// Output:
+	// nested: true
+	// same token: true
+}
+
+func ExampleOnEvent() {
+	cluster := locktest.NewServer("ledger")
+	defer cluster.Close()
+	locks := cluster.Client(lock.OnEvent(func(_ context.Context, e lock.Event) { fmt.Println(e.Kind, e.Lock) }))
+
+	_ = locks.Do(context.Background(), "ledger", func(context.Context, *lock.Hold) error { return nil })
+	// Output:
+	// acquired ledger
+	// released ledger
 }

@@ -266,13 +266,13 @@ func TestTheAgentSaysWhatIsWrongWithARequest(t *testing.T) {
 		{"ledger", `{"aheadSeconds": 3601}`, http.StatusBadRequest, "aheadSeconds: 1h0m1s: must be whole seconds, from 0 to 1h"},
 		{"ledger", `{"permits": 0}`, http.StatusBadRequest, "permits: 0: must be from 1 to 1000000"},
 		{"ledger", `{"permits": 2}`, http.StatusBadRequest, "permits: 2: DistLock ledger has no spec.capacity"},
-		{"ledger", `{"permits": 2, "mode": "Exclusive"}`, http.StatusBadRequest, "permits is for a Shared hold, and mode Exclusive was asked for, too"},
+		{"ledger", `{"permits": 2, "mode": "Exclusive"}`, http.StatusBadRequest, "permits cannot be combined with mode Exclusive"},
 		{"ledger", `{"once": "a b"}`, http.StatusBadRequest, `once: \"a b\": `},
-		{"ledger", `{"once": "schema-42"}`, http.StatusBadRequest, "once: DistLock ledger has no spec.remember: set it"},
-		{"ledger,other", `{"permits": 2}`, http.StatusBadRequest, "permits and once: go with one lock, not with several"},
-		{"ledger,other", `{"waitSeconds": 0}`, http.StatusBadRequest, "waitSeconds: 0: the controller has to grant several locks"},
-		{"Ledger", "", http.StatusBadRequest, `name of the lock: \"Ledger\": `},
-		{"none", "", http.StatusNotFound, "there is no such lock: DistLock none in namespace " + ns + "; create it"},
+		{"ledger", `{"once": "schema-42"}`, http.StatusBadRequest, "once: schema-42: DistLock ledger has no spec.remember: set it"},
+		{"ledger,other", `{"permits": 2}`, http.StatusBadRequest, "permits is not supported for a multi-lock"},
+		{"ledger,other", `{"waitSeconds": 0}`, http.StatusBadRequest, "waitSeconds: 0: a multi-lock acquisition must wait"},
+		{"Ledger", "", http.StatusBadRequest, `lock name \"Ledger\": `},
+		{"none", "", http.StatusNotFound, "the lock does not exist: DistLock none in namespace " + ns + "; create it"},
 	} {
 		a.ask(t, http.MethodPost, "/v1/locks/"+c.lock, c.body).wants(t, c.status, c.says)
 	}

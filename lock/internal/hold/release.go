@@ -104,8 +104,11 @@ func (h *Hold) Run(ctx context.Context, f func(context.Context) error) (interrup
 			interrupted = context.Cause(h.work)
 		}
 	}()
-	guarded, cancel := retry.Either(h.enclose(ctx), h.work)
-	defer cancel()
+	guarded, cancel := context.WithCancelCause(h.enclose(ctx))
+	defer cancel(nil)
+	stop := func(error) { cancel(context.Cause(h.work)) }
+	defer h.OnEnd(stop)() // synchronous, unlike an interruption
+	defer context.AfterFunc(h.work, func() { stop(nil) })()
 	err = f(guarded)
 	returned = true
 	return nil, err

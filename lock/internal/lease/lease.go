@@ -61,8 +61,8 @@ type Lease struct {
 
 	backend      *backend.Backend
 	claim        *v1alpha1.LockClaim
-	renewing     sync.Mutex   // held while a renewal is in flight
-	staleVersion atomic.Value // the resourceVersion of the last failed write
+	renewing     chan struct{} // held while a renewal is in flight
+	staleVersion atomic.Value  // the resourceVersion of the last failed write
 
 	unconfirmedReleases       atomic.Int32 // attempts that might have been stored
 	deleteClaim, retryRelease sync.Once
@@ -81,7 +81,7 @@ func Start(ctx context.Context, b *backend.Backend, g Grant) (*Lease, error) {
 		return nil, lockerr.ErrRevoked
 	}
 	duration := protocol.Lease(g.Stored)
-	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), backend: b, claim: g.Claim, start: g.Start, stored: duration}
+	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), backend: b, claim: g.Claim, start: g.Start, stored: duration, renewing: make(chan struct{}, 1)}
 	if g.Stored.Mode == v1alpha1.Exclusive {
 		l.sessions = g.Sessions
 	}

@@ -22,8 +22,8 @@ func (l *Lease) Release(ctx context.Context) error {
 	if b.Renewals.Current().Closed() {
 		return fmt.Errorf("releasing DistLock %s: %w", l.View.Name, lockerr.ErrClosed)
 	}
-	l.renewing.Lock() // the end of the hold has canceled the renewal
-	defer l.renewing.Unlock()
+	l.renewing <- struct{}{} // the end of the hold has canceled the renewal
+	<-l.renewing
 	err := l.release(ctx)
 	if l.claim != nil { // also if the hold is left to expire
 		l.deleteClaim.Do(func() {

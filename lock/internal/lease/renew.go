@@ -50,11 +50,11 @@ func (l *Lease) renewAndReport(result chan<- error) {
 	ctx, cancel := retry.Either(l.backend.Lifetime, l.Hold.Lifetime()) // without the caller's context values
 	defer cancel()
 	var err error
-	l.renewing.Lock()
+	l.renewing <- struct{}{}
 	if l.Hold.Active() {
 		err = l.renew(ctx, l.joinSession(ctx))
 	}
-	l.renewing.Unlock()
+	<-l.renewing
 	result <- err // first, so that a slow hook cannot delay the next renewal
 	if err != nil && !lockerr.IsLoss(err) && !errors.Is(l.Hold.Err(), lockerr.ErrNotHeld) {
 		l.backend.OnRenewalFailure(l.Hold, err)

@@ -1,0 +1,201 @@
+// Package memory models the API server and the controller for one namespace, as far as the Go client
+// uses them. Package protocol makes every decision and validates every write, as in a real cluster.
+package memory
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/uuid"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Namespace is the namespace of all objects.
+const Namespace = "default"
+
+var (
+	lockResource  = v1alpha1.GroupVersion.WithResource("distlocks").GroupResource()
+	claimResource = v1alpha1.GroupVersion.WithResource("lockclaims").GroupResource()
+	errModified   = errors.New("the object has been modified")
+)
+
+// Cluster stores locks and claims, and reconciles them after each change. Stored locks are immutable.
+// It is safe for concurrent use.
+type Cluster struct {
+	mu       sync.Mutex
+	version  int64
+	locks    map[string]*entry
+	claims   []*claim // in creation order
+	watchers sets.Set[*watcher]
+	dirty    sets.Set[string] // locks to reconcile
+	bound    sets.Set[string] // locks with a hold in a session
+	paused   bool
+}
+
+// entry is a lock and the controller's observations of it.
+type entry struct {
+	lock     *v1alpha1.DistLock
+	holds    map[string]protocol.HoldSeen[time.Time]
+	cooldown protocol.ClosingSeen[time.Time]
+	timer    *time.Timer
+}
+
+type claim struct {
+	*v1alpha1.LockClaim
+	served bool // it has held its lock, and must not queue again
+}
+
+// New returns an empty Cluster.
+func New() *Cluster {
+	return &Cluster{locks: map[string]*entry{}, watchers: sets.New[*watcher](), dirty: sets.New[string](), bound: sets.New[string]()}
+}
+
+// transact runs f atomically, followed by the controller.
+func (c *Cluster) transact(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+	for !c.paused && c.dirty.Len() > 0 {
+		for _, name := range sets.List(c.dirty) {
+			c.dirty.Delete(name)
+			c.reconcile(name)
+		}
+	}
+}
+
+// PauseController stops or restarts the controller.
+func (c *Cluster) PauseController(paused bool) { c.transact(func() { c.paused = paused }) }
+
+// Apply creates a lock or replaces its spec.
+func (c *Cluster) Apply(name string, spec v1alpha1.DistLockSpec) {
+	c.transact(func() {
+		next := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		if e := c.locks[name]; e != nil {
+			next = e.lock.DeepCopy()
+		}
+		next.Spec = *spec.DeepCopy()
+		next.Spec.LeaseDurationSeconds = cmp.Or(spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds)
+		c.commit(next)
+	})
+}
+
+// Status returns a copy of a lock's status, which is empty if the lock does not exist.
+func (c *Cluster) Status(name string) (status v1alpha1.DistLockStatus) {
+	c.transact(func() {
+		if e := c.locks[name]; e != nil {
+			status = *e.lock.Status.DeepCopy()
+		}
+	})
+	return status
+}
+
+// EndHolds applies a transition to each hold of a lock, and returns the holds.
+func (c *Cluster) EndHolds(name string, end func(protocol.State, v1alpha1.Hold) (protocol.State, error)) (holds []v1alpha1.Hold) {
+	c.transact(func() {
+		if e := c.locks[name]; e != nil {
+			holds = e.lock.Status.Holders
+		}
+		for _, h := range holds {
+			if next, err := end(c.state(name), h); err == nil {
+				c.store(name, next.Status)
+			}
+		}
+	})
+	return holds
+}
+
+func (c *Cluster) state(name string) protocol.State {
+	e := c.locks[name]
+	if e == nil {
+		return protocol.State{Missing: true}
+	}
+	s, _ := protocol.StateOf(e.lock) // the resourceVersion is an integer
+	return s
+}
+
+func (c *Cluster) store(name string, status v1alpha1.DistLockStatus) *v1alpha1.DistLock {
+	next := *c.locks[name].lock
+	if !equality.Semantic.DeepEqual(next.Status, status) {
+		next.Status = status
+		c.commit(&next)
+	}
+	return &next
+}
+
+func (c *Cluster) stamp(kind string, t *metav1.TypeMeta, o *metav1.ObjectMeta) {
+	c.version++
+	t.APIVersion, t.Kind = v1alpha1.GroupVersion.String(), kind
+	o.Namespace, o.ResourceVersion = Namespace, strconv.FormatInt(c.version, 10)
+	if o.UID == "" {
+		o.UID, o.CreationTimestamp = uuid.NewUUID(), metav1.Now()
+	}
+}
+
+// commit stores a new version of a lock, and notifies the watchers and the controller.
+func (c *Cluster) commit(next *v1alpha1.DistLock) {
+	c.stamp("DistLock", &next.TypeMeta, &next.ObjectMeta)
+	e := cmp.Or(c.locks[next.Name], &entry{})
+	for w := range c.watchers {
+		w.notify(e.lock, next)
+	}
+	c.locks[next.Name], e.lock = e, next
+	c.observe(e)
+}
+
+func (c *Cluster) getLock(name string) (*v1alpha1.DistLock, error) {
+	if e := c.locks[name]; e != nil {
+		return e.lock, nil
+	}
+	return nil, apierrors.NewNotFound(lockResource, name)
+}
+
+func (c *Cluster) updateStatus(next *v1alpha1.DistLock) (*v1alpha1.DistLock, error) {
+	before, err := c.getLock(next.Name)
+	if err != nil {
+		return nil, err
+	}
+	if before.ResourceVersion != next.ResourceVersion {
+		return nil, apierrors.NewConflict(lockResource, next.Name, errModified)
+	}
+	if err := protocol.Validate(before.Spec, before.Status, next.Status); err != nil {
+		return nil, err
+	}
+	return c.store(next.Name, next.Status), nil
+}
+
+func (c *Cluster) getClaim(name string) (*v1alpha1.LockClaim, error) {
+	if i := slices.IndexFunc(c.claims, func(other *claim) bool { return other.Name == name }); i >= 0 {
+		return c.claims[i].DeepCopy(), nil
+	}
+	return nil, apierrors.NewNotFound(claimResource, name)
+}
+
+func (c *Cluster) createClaim(created *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+	if _, err := c.getClaim(created.Name); err == nil {
+		return nil, apierrors.NewAlreadyExists(claimResource, created.Name)
+	}
+	c.stamp("LockClaim", &created.TypeMeta, &created.ObjectMeta)
+	c.claims = append(c.claims, &claim{LockClaim: created.DeepCopy()})
+	c.dirty.Insert(protocol.LockNames(created.Spec.LockName)...)
+	return created, nil
+}
+
+// deleteClaim needs no precondition, because the client never reuses a name.
+func (c *Cluster) deleteClaim(name string) (*v1alpha1.LockClaim, error) {
+	deleted, err := c.getClaim(name)
+	if err == nil {
+		c.claims = slices.DeleteFunc(c.claims, func(other *claim) bool { return other.Name == name })
+		c.dirty.Insert(protocol.LockNames(deleted.Spec.LockName)...)
+	}
+	return deleted, err
+}

@@ -1,0 +1,138 @@
+package locktest_test
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// slowToStop runs a callback that needs several leases to return after it is canceled.
+func slowToStop(t *testing.T, h holder) <-chan error {
+	result := background(func() error {
+		return h.do(t.Context(), func(ctx context.Context) error {
+			<-ctx.Done()
+			wantIs(t, context.Cause(ctx), lock.ErrClosed)
+			advance(time.Minute)
+			return nil
+		})
+	})
+	advance(20 * time.Second) // long enough to join a session
+	return result
+}
+
+func TestCloseKeepsTheLockUntilTheCallbackReturns(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
+		did := slowToStop(t, h)
+		closed := background(func() error { return h.clients[0].Close(t.Context()) })
+		if advance(59 * time.Second); !s.Held("a") || len(closed) > 0 {
+			t.Error("Close did not wait for the callback")
+		}
+		must(t, <-closed)
+		if err := <-did; !errors.Is(err, lock.ErrClosed) || errors.Is(err, lock.ErrLost) || s.Held("a") {
+			t.Errorf("Do returned %v; status %+v", err, s.Status("a"))
+		}
+	})
+}
+
+func TestCloseLetsTheLeaseExpireIfTheCallbackOutlastsItsContext(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
+		did := slowToStop(t, h)
+		_, err := h.clients[0].Acquire(t.Context(), "b.unrelated")
+		must(t, err)
+		wantIs(t, h.clients[0].Close(within(t, time.Second)), context.DeadlineExceeded)
+		if advance(5 * time.Second); !s.Held("a") || s.Held("b.unrelated") {
+			t.Errorf("held: callback's lock %v, unrelated lock %v", s.Held("a"), s.Held("b.unrelated"))
+		}
+		if advance(15 * time.Second); s.Held("a") {
+			t.Error("the lease did not expire")
+		}
+		wantIs(t, <-did, lock.ErrClosed, lock.ErrLost)
+	})
+}
+
+func TestARevocationStopsEveryRenewalAndFreezesTheDeadline(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, holder holder) {
+		h, err := holder.acquire(t.Context())
+		must(t, err)
+		advance(21 * time.Second)
+		if bound := protocol.InSession(s.Status("a").Holders[0]); bound != (holder.kind == "session") {
+			t.Errorf("in a session: %v", bound)
+		}
+		s.Revoke("a")
+		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
+		deadline := h.ValidUntil()
+		if advance(time.Until(deadline)); !s.Held("a") {
+			t.Error("the lock was free before the deadline")
+		}
+		if advance(10 * time.Second); !h.ValidUntil().Equal(deadline) || s.Held("a") || s.Held("b") {
+			t.Errorf("the deadline moved by %s; held: %v, %v", h.ValidUntil().Sub(deadline), s.Held("a"), s.Held("b"))
+		}
+	})
+}
+
+func TestALimitOnTheSessionParentEndsNoHold(t *testing.T) {
+	simulate(t, "maxHoldSeconds", func(t *testing.T, s *locktest.Server) {
+		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true, MaxHoldSeconds: new(int32(30))})
+		var logged bytes.Buffer
+		c := s.Client(lock.Sessions("sessions"), lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))))
+		must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { advance(5 * time.Minute); return nil }))
+		if must(t, c.Close(t.Context())); !strings.Contains(logged.String(), "spec.maxHoldSeconds") {
+			t.Errorf("logged %q", &logged)
+		}
+	})
+}
+
+func TestHooksAndTheLoggerSeeWaitsFailedRenewalsAndLosses(t *testing.T) {
+	simulate(t, "partition", func(t *testing.T, s *locktest.Server) {
+		var logged bytes.Buffer
+		events := make(chan lock.Event, 1000)
+		c := s.Client(lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))),
+			lock.OnEvent(func(context.Context, lock.Event) { panic("bug") }), lock.OnEvent(func(_ context.Context, e lock.Event) { events <- e }))
+		other := s.Hold("a")
+		time.AfterFunc(time.Minute, func() { _ = other.Release(t.Context()) })
+		wantIs(t, c.Do(t.Context(), "a", func(ctx context.Context, _ *lock.Hold) error {
+			defer s.Partition(c)()
+			<-ctx.Done()
+			return nil
+		}), lock.ErrLost)
+		must(t, c.Close(t.Context()))
+		close(events)
+		var got []string
+		for e := range events {
+			if text := fmt.Sprint(e.Kind, " ", e.Duration.Truncate(time.Minute)); !slices.Contains(got, text) {
+				got = append(got, text)
+			}
+		}
+		if want := []string{"waiting 0s", "acquired 1m0s", "renewal_failed 0s", "lost 0s"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		for _, want := range []string{`INFO msg="Waiting`, `WARN msg="Failed to renew`, `ERROR msg="Lost lock"`, "panic=bug"} {
+			if !strings.Contains(logged.String(), want) {
+				t.Errorf("the log lacks %s", want)
+			}
+		}
+	})
+}
+
+func TestTheCallbackSeesALossAsSoonAsTheHoldDoes(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
+		name := cmp.Or(map[string]string{"multi": "b.outer"}[h.kind], "a")
+		wantIs(t, h.do(t.Context(), func(ctx context.Context) error {
+			s.Revoke(name)
+			wantIs(t, context.Cause(ctx), lock.ErrRevoked)
+			return nil
+		}), lock.ErrRevoked)
+	})
+}

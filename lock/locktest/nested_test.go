@@ -1,0 +1,71 @@
+package locktest_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+func TestANestedAcquisitionFailsImmediatelyOrReenters(t *testing.T) {
+	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
+		outer, err := h.acquire(t.Context())
+		must(t, err)
+		_, err = h.acquire(outer.Context(), lock.Wait(time.Hour))
+		wantIs(t, err, lock.ErrNested, lock.ErrHeld)
+		wantIs(t, s.Client().Do(outer.Context(), "a", nothing, lock.Wait(time.Hour)), lock.ErrNested)
+		inner, err := h.acquire(outer.Context(), lock.Reentrant())
+		must(t, err)
+		if must(t, inner.Release(t.Context())); inner.Token() != outer.Token() || outer.Check(t.Context()) != nil {
+			t.Errorf("tokens %d and %d; outer hold: %v", inner.Token(), outer.Token(), outer.Check(t.Context()))
+		}
+		inner, err = h.acquire(outer.Context(), lock.Reentrant())
+		must(t, err)
+		must(t, outer.Release(t.Context()))
+		wantIs(t, context.Cause(inner.Context()), lock.ErrLost)
+		must(t, h.cycle(context.WithoutCancel(outer.Context()))) // an ended hold encloses nothing
+	})
+}
+
+func TestANestedRequestWaitsIfItCanBeGranted(t *testing.T) {
+	simulate(t, "semaphore", func(t *testing.T, s *locktest.Server) {
+		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(2))})
+		c, ctx, other := s.Client(), s.Hold("a").Context(), s.Hold("a")
+		time.AfterFunc(time.Minute, func() { _ = other.Release(t.Context()) })
+		must(t, c.Do(ctx, "a", nothing))
+		for _, stronger := range []lock.Option{lock.Permits(2), lock.Exclusive()} {
+			wantIs(t, c.Do(ctx, "a", nothing, stronger, lock.Reentrant(), lock.Wait(time.Hour)), lock.ErrNested)
+		}
+	})
+	simulate(t, "but not behind a blocked writer", func(t *testing.T, s *locktest.Server) {
+		c, ctx := s.Client(), s.Hold("a", lock.Shared()).Context()
+		background(func() error { return c.Do(t.Context(), "a", nothing) })
+		synctest.Wait()
+		wantIs(t, c.Do(ctx, "a", nothing, lock.Shared(), lock.Wait(time.Hour)), lock.ErrNested)
+		must(t, c.Do(ctx, "a", nothing, lock.Shared(), lock.Reentrant()))
+	})
+}
+
+func TestTheEnvironmentEnclosesAProcessOnlyWhileItsHoldLasts(t *testing.T) {
+	t.Setenv(v1alpha1.LockNameEnv, "b,default/a")
+	t.Setenv(v1alpha1.TokenEnv, "1")
+	synctest.Test(t, func(t *testing.T) {
+		s := locktest.New(t, "a")
+		job, c := s.Hold("a"), s.Client()
+		wantIs(t, c.Do(t.Context(), "a", nothing, lock.Wait(time.Hour)), lock.ErrNested)
+		h, err := c.Acquire(t.Context(), "a", lock.Reentrant())
+		must(t, err)
+		if advance(time.Minute); h.Token() != job.Token() || h.Context().Err() != nil {
+			t.Errorf("token %d: %v", h.Token(), context.Cause(h.Context()))
+		}
+		must(t, job.Release(t.Context()))
+		s.Hold("a")
+		advance(5 * time.Second)
+		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
+		wantIs(t, c.Do(t.Context(), "a", nothing, lock.Reentrant(), lock.Wait(time.Second)), lock.ErrHeld, context.DeadlineExceeded)
+	})
+}

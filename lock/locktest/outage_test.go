@@ -1,0 +1,155 @@
+package locktest_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+var outages = map[string]network{
+	"refused": func(*http.Request) (*http.Response, error) { return nil, &net.OpError{Op: "dial", Err: io.EOF} },
+	"reset":   func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF },
+	"silent": func(req *http.Request) (*http.Response, error) {
+		<-req.Context().Done()
+		return nil, req.Context().Err()
+	},
+}
+
+type switchboard struct {
+	down     atomic.Bool
+	requests atomic.Int64
+}
+
+func eachOutage(t *testing.T, test func(*testing.T, *locktest.Server, holder, *switchboard)) {
+	for name, fail := range outages {
+		for _, kind := range kinds {
+			simulate(t, name+"/"+kind, func(t *testing.T, s *locktest.Server) {
+				board := &switchboard{}
+				test(t, s, newHolder(t, kind, s, func(s *locktest.Server, opts ...lock.ClientOption) *lock.Client {
+					return faultyClient(t, s, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+						if board.requests.Add(1); board.down.Load() {
+							return fail(req)
+						}
+						return next.RoundTrip(req)
+					}, opts...)
+				}), board)
+			})
+		}
+	}
+}
+
+// wantUnavailable checks that a call reports the outage within half a second of its deadline.
+func wantUnavailable(t *testing.T, timeout time.Duration, call func(context.Context) error) {
+	t.Helper()
+	began := time.Now()
+	err := call(within(t, timeout))
+	if took := time.Since(began); !errors.Is(err, lock.ErrUnavailable) || errors.Is(err, lock.ErrHeld) || took > timeout+500*time.Millisecond {
+		t.Errorf("after %s: %v", took, err)
+	}
+}
+
+func (h holder) cycle(ctx context.Context) error {
+	held, err := h.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	return held.Release(ctx)
+}
+
+func TestAnOutageIsReportedAtTheDeadlineAndNeverAsHeld(t *testing.T) {
+	eachOutage(t, func(t *testing.T, _ *locktest.Server, h holder, board *switchboard) {
+		for range 2 { // without and with a cached lock
+			board.down.Store(true)
+			wantUnavailable(t, time.Second, h.cycle)
+			board.down.Store(false)
+			must(t, h.cycle(t.Context()))
+			advance(time.Minute)
+		}
+		held, err := h.acquire(t.Context())
+		must(t, err)
+		board.down.Store(true)
+		wantUnavailable(t, time.Second, held.Check)
+		wantUnavailable(t, time.Second, held.Release)
+		wantUnavailable(t, time.Second, h.clients[0].Close)
+		wantUnavailable(t, 10*time.Second, func(ctx context.Context) error { return h.clients[0].Close(context.WithoutCancel(ctx)) })
+	})
+}
+
+func TestAWaiterReportsAnOutageThatOutlastsItsObservation(t *testing.T) {
+	eachOutage(t, func(t *testing.T, s *locktest.Server, h holder, board *switchboard) {
+		_, err := h.acquire(t.Context())
+		must(t, err)
+		if _, ok := errors.AsType[*lock.HeldError](h.cycle(within(t, time.Second))); !ok {
+			t.Error("a held lock is not reported")
+		}
+		time.AfterFunc(time.Second, func() { board.down.Store(true) })
+		wantUnavailable(t, time.Minute, h.cycle)
+		advance(10 * time.Minute)
+		before := board.requests.Load()
+		if advance(time.Hour); board.requests.Load() != before {
+			t.Error("the cleanup is unbounded")
+		}
+	})
+}
+
+func TestACanceledContextSendsNoRequest(t *testing.T) {
+	eachOutage(t, func(t *testing.T, _ *locktest.Server, h holder, board *switchboard) {
+		must(t, h.cycle(t.Context()))
+		advance(time.Minute)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		before, err := board.requests.Load(), h.cycle(ctx)
+		if advance(time.Minute); !errors.Is(err, context.Canceled) || errors.Is(err, lock.ErrHeld) || board.requests.Load() != before {
+			t.Errorf("%d requests: %v", board.requests.Load()-before, err)
+		}
+	})
+}
+
+func TestOnlyAStoppedControllerIsBlamed(t *testing.T) {
+	simulate(t, "stopped", func(t *testing.T, s *locktest.Server) {
+		s.StopController()
+		for _, names := range [][]string{{"a.new"}, {"a", "b"}, {"a.1", "a.2"}} {
+			wantUnavailable(t, 3*time.Second, func(ctx context.Context) error {
+				_, err := s.Client().AcquireAll(ctx, names)
+				wantIs(t, err, lockerr.ErrNoController)
+				return err
+			})
+		}
+	})
+	simulate(t, "released at the deadline", func(t *testing.T, s *locktest.Server) {
+		h := s.Hold("b")
+		s.StopController()
+		time.AfterFunc(4*time.Second, func() { _ = h.Release(t.Context()) })
+		_, err := s.Client().AcquireAll(within(t, 5*time.Second), []string{"a", "b"})
+		if held, ok := errors.AsType[*lock.HeldError](err); !ok || held.Lock != "b" {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestANewKeyCostsThreeRequestsAndNoSleep(t *testing.T) {
+	simulate(t, "known parent", func(t *testing.T, s *locktest.Server) {
+		var requests atomic.Int32
+		c := faultyClient(t, s, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			requests.Add(1)
+			return next.RoundTrip(req)
+		})
+		for i, want := range []int32{4, 3, 3} {
+			began := time.Now()
+			_, err := c.TryAcquire(t.Context(), lock.Key("a", strconv.Itoa(i)))
+			if got := requests.Swap(0); err != nil || got != want || time.Since(began) > 0 {
+				t.Errorf("key %d: %d requests in %s: %v", i, got, time.Since(began), err)
+			}
+		}
+	})
+}

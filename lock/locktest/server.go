@@ -1,0 +1,202 @@
+// Package locktest runs the real lock.Client against an in-memory cluster, for unit tests.
+//
+//	func TestBusyOrder(t *testing.T) {
+//		cluster := locktest.New(t, "orders")
+//		service := NewService(cluster.Client())
+//		cluster.Hold(lock.Key("orders", "pi_3MtwBw")) // another replica has the order
+//		...
+//	}
+//
+// It uses no network, so it works in a testing/synctest bubble, where leases and timeouts take no real
+// time. It does not model Jobs, RBAC, admission policies, spec validation, hubs, multi-lock
+// reservations, or the limit and deletion of per-key locks.
+package locktest
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/client-go/rest"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/internal/acquire"
+	"github.com/distlock-dev/distlock/lock/internal/memory"
+)
+
+// TB is the part of testing.TB that a Server uses.
+type TB interface {
+	Helper()
+	Cleanup(f func())
+	Errorf(format string, args ...any)
+}
+
+// Server is an in-memory API server and controller. It is safe for concurrent use.
+type Server struct {
+	t       TB // nil for NewServer
+	cluster *memory.Cluster
+	host    string
+	network *link
+
+	mu      sync.Mutex
+	clients map[*lock.Client]*link
+	holds   sets.Set[*lock.Hold]
+}
+
+// New returns a Server that is closed when the test ends. It has the named mutexes, each of which
+// allows per-key locks and run-once work. For other settings, use [Server.Apply]. Misuse, such as
+// revoking a free lock, fails the test.
+func New(t TB, locks ...string) *Server {
+	s := NewServer(locks...)
+	s.t = t
+	t.Cleanup(s.Close)
+	return s
+}
+
+// NewServer is [New] for use outside a test. Misuse panics. The caller must call [Server.Close].
+func NewServer(locks ...string) *Server {
+	cluster := memory.New()
+	s := &Server{
+		cluster: cluster, host: fmt.Sprintf("http://%.8s.locktest.invalid", uuid.NewUUID()), network: newLink(cluster),
+		clients: map[*lock.Client]*link{}, holds: sets.New[*lock.Hold](),
+	}
+	for _, name := range locks {
+		s.Apply(name, v1alpha1.DistLockSpec{PerKey: true, Remember: 100})
+	}
+	return s
+}
+
+// Apply creates a lock or replaces its spec.
+func (s *Server) Apply(name string, spec v1alpha1.DistLockSpec) {
+	if err := acquire.CheckNames(name); err != nil {
+		s.fail("Apply: %v", err)
+	}
+	s.cluster.Apply(name, spec)
+}
+
+// Client returns a new client, which acts as a separate process. The Server closes it.
+func (s *Server) Client(opts ...lock.ClientOption) *lock.Client {
+	network := newLink(s.network)
+	c, err := lock.NewClient(&rest.Config{Host: s.host, Transport: network}, append(slices.Clip(opts), lock.Namespace(memory.Namespace), lock.OnEvent(s.track))...)
+	if err != nil {
+		panic(err) // the config is constant
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clients[c] = network
+	return c
+}
+
+// Config returns a config for code that calls lock.NewClient itself, with the namespace "default".
+// Such a client notices Revoke and Expire at its next renewal.
+func (s *Server) Config() *rest.Config { return &rest.Config{Host: s.host, Transport: s.network} }
+
+func (s *Server) track(_ context.Context, e lock.Event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e.Kind == lock.EventAcquired {
+		s.holds.Insert(e.Hold)
+	} else {
+		s.holds.Delete(e.Hold)
+	}
+}
+
+// Hold acquires a free lock as another process would, and keeps it until it is released.
+func (s *Server) Hold(name string, opts ...lock.Option) *lock.Hold {
+	h, err := s.Client().TryAcquire(context.Background(), name, opts...)
+	if err != nil {
+		s.fail("Hold(%q): %v", name, err)
+	}
+	return h
+}
+
+// Status returns a lock's holders, queue and run-once records. It is empty if the lock does not exist.
+func (s *Server) Status(name string) v1alpha1.DistLockStatus { return s.cluster.Status(name) }
+
+// Held reports whether a lock has a holder.
+func (s *Server) Held(name string) bool { return len(s.Status(name).Holders) > 0 }
+
+// Revoke revokes a lock's holds, as an administrator would. When it returns, the contexts of connected
+// holders are canceled with lock.ErrRevoked. The lock stays held until they release it or it expires.
+func (s *Server) Revoke(name string) {
+	s.end("Revoke", name, func(state protocol.State, h v1alpha1.Hold) (protocol.State, error) {
+		return state.Revoke(h.Owner, time.Now())
+	})
+}
+
+// Expire ends a lock's holds as if their processes had been paused for a whole lease, and grants the
+// lock to the next waiter. When it returns, the contexts of connected holders are canceled with
+// lock.ErrLost. To test fencing with a holder that does not notice, call [Server.Partition] first.
+func (s *Server) Expire(name string) {
+	s.end("Expire", name, func(state protocol.State, h v1alpha1.Hold) (protocol.State, error) {
+		return state.Expire(h.Owner, h.FencingToken, time.Since(h.AcquireTime.Time), time.Now())
+	})
+}
+
+func (s *Server) end(action, name string, transition func(protocol.State, v1alpha1.Hold) (protocol.State, error)) {
+	if len(s.cluster.EndHolds(name, transition)) == 0 {
+		s.fail("%s(%q): the lock is not held; for a per-key lock, pass lock.Key(parent, key)", action, name)
+	}
+	s.mu.Lock()
+	holds := s.holds.UnsortedList()
+	s.mu.Unlock()
+	for _, h := range holds {
+		if slices.Contains(protocol.LockNames(h.Name()), name) {
+			_ = h.Check(context.Background()) // ends the hold
+		}
+	}
+}
+
+// Outage makes the API server unreachable for all clients until restore is called. Acquisitions fail
+// with lock.ErrUnavailable, and holds are lost when their leases run out.
+func (s *Server) Outage() (restore func()) { return s.network.cut() }
+
+// Partition is [Server.Outage] for one of the Server's clients.
+func (s *Server) Partition(c *lock.Client) (restore func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.clients[c] == nil {
+		s.fail("Partition: the client does not come from this Server's Client method")
+		return func() {}
+	}
+	return s.clients[c].cut()
+}
+
+// StopController stops the controller until restart is called. Existing locks keep working, but new
+// per-key locks and multi-lock acquisitions do not.
+func (s *Server) StopController() (restart func()) {
+	s.cluster.PauseController(true)
+	return func() { s.cluster.PauseController(false) }
+}
+
+// Close ends all outages, closes the clients and stops the controller.
+func (s *Server) Close() {
+	s.mu.Lock()
+	clients := maps.Clone(s.clients)
+	s.mu.Unlock()
+	s.network.restoreAll()
+	ctx, cancel := context.WithTimeout(context.Background(), 0) // Close's own grace period is enough in memory
+	defer cancel()
+	var closing sync.WaitGroup
+	for c, network := range clients {
+		network.restoreAll()
+		closing.Go(func() { _ = c.Close(ctx) }) // a test can leave lost holds behind
+	}
+	closing.Wait()
+	s.cluster.PauseController(true)
+}
+
+func (s *Server) fail(format string, args ...any) {
+	if s.t == nil {
+		panic(fmt.Sprintf("locktest: "+format, args...))
+	}
+	s.t.Helper()
+	s.t.Errorf("locktest: "+format, args...)
+}
