@@ -94,8 +94,8 @@ func (a *Agent) hold(ctx context.Context, w http.ResponseWriter, h *held) {
 	forget := func() { a.holds.Delete(h.id) }
 	a.holds.Store(h.id, h)
 	promised := a.stream(ctx, w, h)
-	h.releasing.Lock()
-	defer h.releasing.Unlock()
+	h.releasing <- struct{}{}
+	defer func() { <-h.releasing }()
 	if err := h.Release(context.WithoutCancel(ctx)); err != nil && !errors.Is(err, lock.ErrNotHeld) {
 		a.Logf("%v; the hold ends when its lease expires", err)
 		time.AfterFunc(max(time.Until(promised), time.Minute), forget) // the client can retry its DELETE

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"sync"
 
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/utils/ptr"
@@ -20,7 +19,7 @@ type held struct {
 	*lock.Hold
 	id        string
 	once      bool
-	releasing sync.Mutex // gives a DELETE the result of its own release
+	releasing chan struct{} // held during a release, so that a DELETE gets its own result
 }
 
 func newHeld(h *lock.Hold, req request) *held {
@@ -28,7 +27,7 @@ func newHeld(h *lock.Hold, req request) *held {
 	if ptr.Deref(req.reentrant, false) { // it can have the same owner as the enclosing hold
 		id = string(uuid.NewUUID())
 	}
-	return &held{Hold: h, id: id, once: req.once != nil}
+	return &held{Hold: h, id: id, once: req.once != nil, releasing: make(chan struct{}, 1)}
 }
 
 // find returns a hold, or responds with an error and returns nil.
@@ -93,8 +92,8 @@ func parseDone(u *url.URL, body []byte) (bool, error) {
 }
 
 func (a *Agent) finish(ctx context.Context, w http.ResponseWriter, h *held, release func(context.Context) error) {
-	h.releasing.Lock()
-	defer h.releasing.Unlock()
+	h.releasing <- struct{}{}
+	defer func() { <-h.releasing }()
 	err := release(ctx)
 	if err == nil || errors.Is(err, lock.ErrNotHeld) { // otherwise the client can retry
 		a.holds.Delete(h.id)
