@@ -68,7 +68,7 @@ func (c *Client) observe(ctx context.Context, name string, obtain func(*acquire.
 	if len(c.observers) > 0 || c.config.Log != discard {
 		h.reporter = &endReporter{client: c, acquired: time.Now()}
 		c.emit(ctx, Event{Kind: EventAcquired, Lock: name, Hold: h, Duration: time.Since(began)})
-		granted.OnEnd(func(cause error) { //nolint:contextcheck // the event has the hold's context
+		granted.OnEnd(func(cause error) {
 			if !errors.Is(cause, hold.ErrReleased) { // the releasing call reports that
 				c.backend.Go(h.reportEnd) // a hook must not delay stopping other holders
 			}
@@ -84,6 +84,8 @@ type endReporter struct {
 }
 
 // reportEnd reports the end of a hold once.
+//
+//nolint:contextcheck // the event has the acquiring context
 func (h *Hold) reportEnd() {
 	r := h.reporter
 	if r == nil || r.reported.Swap(true) {

@@ -36,7 +36,8 @@ func TestCloseKeepsTheLockUntilTheCallbackReturns(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		did := slowToStop(t, h)
 		closed := background(func() error { return h.clients[0].Close(t.Context()) })
-		if advance(59 * time.Second); !s.Held("a") || len(closed) > 0 {
+		advance(59 * time.Second)
+		if !s.Held("a") || len(closed) > 0 {
 			t.Error("Close did not wait for the callback")
 		}
 		must(t, <-closed)
@@ -52,10 +53,12 @@ func TestCloseLetsTheLeaseExpireIfTheCallbackOutlastsItsContext(t *testing.T) {
 		_, err := h.clients[0].Acquire(t.Context(), "b.unrelated")
 		must(t, err)
 		wantIs(t, h.clients[0].Close(within(t, time.Second)), context.DeadlineExceeded)
-		if advance(5 * time.Second); !s.Held("a") || s.Held("b.unrelated") {
+		advance(5 * time.Second)
+		if !s.Held("a") || s.Held("b.unrelated") {
 			t.Errorf("held: callback's lock %v, unrelated lock %v", s.Held("a"), s.Held("b.unrelated"))
 		}
-		if advance(15 * time.Second); s.Held("a") {
+		advance(15 * time.Second)
+		if s.Held("a") {
 			t.Error("the lease did not expire")
 		}
 		wantIs(t, <-did, lock.ErrClosed, lock.ErrLost)
@@ -73,10 +76,12 @@ func TestARevocationStopsEveryRenewalAndFreezesTheDeadline(t *testing.T) {
 		s.Revoke("a")
 		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
 		deadline := h.ValidUntil()
-		if advance(time.Until(deadline)); !s.Held("a") {
+		advance(time.Until(deadline))
+		if !s.Held("a") {
 			t.Error("the lock was free before the deadline")
 		}
-		if advance(10 * time.Second); !h.ValidUntil().Equal(deadline) || s.Held("a") || s.Held("b") {
+		advance(10 * time.Second)
+		if !h.ValidUntil().Equal(deadline) || s.Held("a") || s.Held("b") {
 			t.Errorf("the deadline moved by %s; held: %v, %v", h.ValidUntil().Sub(deadline), s.Held("a"), s.Held("b"))
 		}
 	})
@@ -88,7 +93,8 @@ func TestALimitOnTheSessionParentEndsNoHold(t *testing.T) {
 		var logged bytes.Buffer
 		c := s.Client(lock.Sessions("sessions"), lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))))
 		must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { advance(5 * time.Minute); return nil }))
-		if must(t, c.Close(t.Context())); !strings.Contains(logged.String(), "spec.maxHoldSeconds") {
+		must(t, c.Close(t.Context()))
+		if !strings.Contains(logged.String(), "spec.maxHoldSeconds") {
 			t.Errorf("logged %q", &logged)
 		}
 	})

@@ -20,7 +20,8 @@ func TestANestedAcquisitionFailsImmediatelyOrReenters(t *testing.T) {
 		wantIs(t, s.Client().Do(outer.Context(), "a", nothing, lock.Wait(time.Hour)), lock.ErrNested)
 		inner, err := h.acquire(outer.Context(), lock.Reentrant())
 		must(t, err)
-		if must(t, inner.Release(t.Context())); inner.Token() != outer.Token() || outer.Check(t.Context()) != nil {
+		must(t, inner.Release(t.Context()))
+		if inner.Token() != outer.Token() || outer.Check(t.Context()) != nil {
 			t.Errorf("tokens %d and %d; outer hold: %v", inner.Token(), outer.Token(), outer.Check(t.Context()))
 		}
 		inner, err = h.acquire(outer.Context(), lock.Reentrant())
@@ -59,7 +60,8 @@ func TestTheEnvironmentEnclosesAProcessOnlyWhileItsHoldLasts(t *testing.T) {
 		wantIs(t, c.Do(t.Context(), "a", nothing, lock.Wait(time.Hour)), lock.ErrNested)
 		h, err := c.Acquire(t.Context(), "a", lock.Reentrant())
 		must(t, err)
-		if advance(time.Minute); h.Token() != job.Token() || h.Context().Err() != nil {
+		advance(time.Minute)
+		if h.Token() != job.Token() || h.Context().Err() != nil {
 			t.Errorf("token %d: %v", h.Token(), context.Cause(h.Context()))
 		}
 		must(t, job.Release(t.Context()))

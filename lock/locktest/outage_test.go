@@ -37,7 +37,8 @@ func eachOutage(t *testing.T, test func(*testing.T, *locktest.Server, holder, *s
 				board := &switchboard{}
 				test(t, s, newHolder(t, kind, s, func(s *locktest.Server, opts ...lock.ClientOption) *lock.Client {
 					return faultyClient(t, s, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
-						if board.requests.Add(1); board.down.Load() {
+						board.requests.Add(1)
+						if board.down.Load() {
 							return fail(req)
 						}
 						return next.RoundTrip(req)
@@ -96,7 +97,8 @@ func TestAWaiterReportsAnOutageThatOutlastsItsObservation(t *testing.T) {
 		wantUnavailable(t, time.Minute, h.cycle)
 		advance(10 * time.Minute)
 		before := board.requests.Load()
-		if advance(time.Hour); board.requests.Load() != before {
+		advance(time.Hour)
+		if board.requests.Load() != before {
 			t.Error("the cleanup is unbounded")
 		}
 	})
@@ -109,7 +111,8 @@ func TestACanceledContextSendsNoRequest(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		before, err := board.requests.Load(), h.cycle(ctx)
-		if advance(time.Minute); !errors.Is(err, context.Canceled) || errors.Is(err, lock.ErrHeld) || board.requests.Load() != before {
+		advance(time.Minute)
+		if !errors.Is(err, context.Canceled) || errors.Is(err, lock.ErrHeld) || board.requests.Load() != before {
 			t.Errorf("%d requests: %v", board.requests.Load()-before, err)
 		}
 	})

@@ -120,7 +120,8 @@ func (w *workload) run() {
 	}
 	workers.Wait()
 	w.calm.Store(true)
-	if advance(time.Minute); s.Held(w.lock) || s.Held("b") || s.Status(w.lock).Waiting > 0 {
+	advance(time.Minute)
+	if s.Held(w.lock) || s.Held("b") || s.Status(w.lock).Waiting > 0 {
 		t.Errorf("left behind: %+v", s.Status(w.lock))
 	}
 	for i, c := range clients {
@@ -223,7 +224,8 @@ func (w *workload) attempt(r *rand.Rand, c *lock.Client, featured bool, work str
 	if h.Complete(t.Context()) == nil && once {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.done[work] = true; !slices.Contains(w.server.Status(w.lock).Done, work) {
+		w.done[work] = true
+		if !slices.Contains(w.server.Status(w.lock).Done, work) {
 			t.Errorf("work %s is not recorded", work)
 		}
 	}

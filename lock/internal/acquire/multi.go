@@ -39,7 +39,7 @@ func All(ctx context.Context, b *backend.Backend, names []string, o Options, p *
 			}
 			return hold.Group(ctx, parts), nil
 		}
-		if !lockerr.IsLoss(err) || ctx.Err() != nil {
+		if err := m.finalError(ctx, err); err != nil {
 			return nil, err
 		}
 	}

@@ -82,6 +82,20 @@ func (r *request) run(ctx context.Context, obtain func(context.Context) error) (
 	return leases, nil
 }
 
+// finalError returns the caller's error for a failed run, or nil to start a new request because the
+// grant was lost before the caller could use it.
+func (r *request) finalError(ctx context.Context, err error) error {
+	switch {
+	case !lockerr.IsLoss(err):
+		return err
+	case ctx.Err() != nil: // possibly only since the withdrawal
+		return r.progress.Explain(ctx, r.backend, r.name(), ctx.Err())
+	case r.options.NoWait:
+		return lockerr.Unavailable(err)
+	}
+	return nil
+}
+
 // waiter returns the request as an entry in a lock's queue.
 func (r *request) waiter(spec v1alpha1.DistLockSpec) v1alpha1.Waiter {
 	if r.claim != nil {

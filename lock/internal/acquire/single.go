@@ -42,7 +42,7 @@ func One(ctx context.Context, b *backend.Backend, name string, o Options, p *Pro
 		if err == nil {
 			return leases[0], nil
 		}
-		if !lockerr.IsLoss(err) || o.NoWait || ctx.Err() != nil {
+		if err := s.request.finalError(ctx, err); err != nil {
 			return nil, err
 		}
 	}

@@ -63,7 +63,7 @@ func (b *Backend) inUse() sets.Set[*hold.Hold] {
 	defer b.mu.Unlock()
 	holds := sets.New[*hold.Hold]()
 	for h := range b.running {
-		if !errors.Is(context.Cause(h.Lifetime()), hold.ErrReleased) {
+		if !h.EndedByRelease() {
 			holds.Insert(h.Tree()...)
 		}
 	}

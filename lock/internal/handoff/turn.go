@@ -52,7 +52,7 @@ func (t *turn) Release(ctx context.Context) error {
 	if retry.Await(ctx, t.decided) {
 		return t.releaseLease(ctx)
 	}
-	t.backend.Go(func() { //nolint:contextcheck // cleanup outlives the call
+	t.backend.Go(func() {
 		<-t.decided
 		_ = t.releaseLease(t.backend.Lifetime) // the lease keeps retrying
 	})

@@ -13,6 +13,9 @@ import (
 // ErrReleased ends a hold that its holder releases.
 var ErrReleased = fmt.Errorf("%w: it was released", lockerr.ErrNotHeld)
 
+// EndedByRelease reports whether the holder has begun to release the hold.
+func (h *Hold) EndedByRelease() bool { return errors.Is(context.Cause(h.lifetime), ErrReleased) }
+
 // Release ends and frees the hold. It outlasts ctx as described in retry.ForCleanup.
 func (h *Hold) Release(ctx context.Context) error {
 	ctx, cancel := retry.ForCleanup(retry.IgnoreCanceled(ctx))
@@ -64,7 +67,7 @@ func (h *Hold) isReleased() bool {
 // Complete is Release that also records the run-once work. It returns nil only if that is stored.
 func (h *Hold) Complete(ctx context.Context) error {
 	h.succeeded.Store(true)
-	before := context.Cause(h.lifetime)
+	before := h.Err()
 	err := h.Release(ctx)
 	if h.Once == "" {
 		return err
@@ -90,6 +93,8 @@ func (h *Hold) MarkRecorded() { h.recorded.Store(true) }
 
 // Run calls f and releases the hold, even if f panics. interrupted is the loss, revocation or shutdown
 // that f ran into. err is f's error, or ErrNotRecorded.
+//
+//nolint:contextcheck // the callback also follows the hold's own context
 func (h *Hold) Run(ctx context.Context, f func(context.Context) error) (interrupted, err error) {
 	returned := false
 	defer func() {

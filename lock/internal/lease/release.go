@@ -15,8 +15,6 @@ import (
 )
 
 // Release implements hold.Backing. After a failure, it keeps trying in the background.
-//
-//nolint:contextcheck // cleanup outlives the call
 func (l *Lease) Release(ctx context.Context) error {
 	b := l.backend
 	if b.Renewals.Current().Closed() {
@@ -77,7 +75,8 @@ func (l *Lease) release(ctx context.Context) error {
 		case err == nil, loop.Permanent(err, began.Mono):
 			return l.describe("releasing", err)
 		}
-		if loop.Sleep(ctx); ctx.Err() != nil {
+		loop.Sleep(ctx)
+		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", l.describe("releasing", err), context.Cause(ctx))
 		}
 	}

@@ -20,10 +20,12 @@ func (c *Cluster) observe(e *entry) {
 		_, holder := holds[protocol.ClaimOwner(claim.UID)]
 		claim.served = claim.served || holder
 	}
-	if c.bound.Delete(name); slices.ContainsFunc(status.Holders, protocol.InSession) {
+	c.bound.Delete(name)
+	if slices.ContainsFunc(status.Holders, protocol.InSession) {
 		c.bound.Insert(name)
 	}
-	if c.dirty.Insert(name); len(holds) == 0 { // it might be a session
+	c.dirty.Insert(name)
+	if len(holds) == 0 { // it might be a session
 		c.dirty.Insert(c.bound.UnsortedList()...)
 	}
 }

@@ -59,7 +59,7 @@ func (w *watcher) notify(before, after *v1alpha1.DistLock) {
 }
 
 func (w *watcher) send(kind watch.EventType, l *v1alpha1.DistLock) {
-	if json.NewEncoder(&w.pending).Encode(map[string]any{"type": kind, "object": l}) != nil {
+	if err := json.NewEncoder(&w.pending).Encode(map[string]any{"type": kind, "object": l}); err != nil {
 		w.stop()
 	}
 	select {

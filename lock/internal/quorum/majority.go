@@ -55,7 +55,8 @@ func (m *majority) maintain(res result) {
 			}
 			res.discard(ctx) // it might still be stored, and would block the next attempt
 		}
-		if retry.Sleep(ctx, wait.Jitter(m.request.lease/3, 0.3)); ctx.Err() != nil {
+		retry.Sleep(ctx, wait.Jitter(m.request.lease/3, 0.3))
+		if ctx.Err() != nil {
 			return
 		}
 	}
@@ -181,7 +182,8 @@ func release(ctx context.Context, holds []*hold.Hold, needed int) error {
 		}
 		go func() { results <- h.Release(context.WithoutCancel(ctx)) }()
 	}
-	if await(needed, len(holds)); released >= needed {
+	await(needed, len(holds))
+	if released >= needed {
 		return nil
 	}
 	return errors.Join(errs...)
