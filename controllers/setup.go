@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/engine"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/finish"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
@@ -90,14 +91,14 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		return err
 	}
 	recorder := events.NewRecorder(api.EventsV1(), mgr.GetScheme(), r.Clock)
-	if err := errors.Join(mgr.Add(recorder), mgr.Add(deletedBeforeStart{r.engine.Reader})); err != nil {
+	if err := errors.Join(mgr.Add(recorder), finish.AddTo(mgr, recorder), mgr.Add(deletedBeforeStart{r.engine.Reader})); err != nil {
 		return err
 	}
 	r.Client, r.Live, r.Events, r.Elected = mgr.GetClient(), mgr.GetAPIReader(), recorder, mgr.Elected()
 	r.Cluster.Client = &clientField{r.Client, r}
 	r.engine.Pods = gather.NewPodEnds(ctx, api)
 	r.engine.Hubs = hub.New(ctx, r.HubsDir, r.engine.Identity, r.Leads, r.engine.HeldFrom)
-	r.engine.Metrics.Hubs = r.engine.Hubs.Reachable
+	r.engine.Metrics.Hubs = func() map[string]bool { return r.engine.Hubs.Reachable(ctx, mgr.GetCache()) }
 	if err := mgr.Add(r.engine.Hubs); err != nil {
 		return err
 	}

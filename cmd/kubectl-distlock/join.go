@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/x509"
 	"fmt"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+	"k8s.io/client-go/util/cert"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -28,7 +32,7 @@ const memberAccount = "distlock-member"
 const tokenPatience = 30 * time.Second
 
 func (p *plugin) joinCommand() *cobra.Command {
-	var address string
+	var hub hubEndpoint
 	cmd := &cobra.Command{
 		Use:   "join CLUSTER",
 		Short: "Register a member cluster and print its kubeconfig",
@@ -41,17 +45,18 @@ To remove a member, stop its Jobs and then delete the namespace, which ends all 
 			kubectl distlock fleet join east --context main > main
 			kubectl create secret generic distlock-hubs -n distlock-system --context east --from-file=main`),
 		Args: checkArguments,
-		RunE: p.verb(func(ctx context.Context, c *cluster, args []string) error { return c.join(ctx, args[0], address) }),
+		RunE: p.verb(func(ctx context.Context, c *cluster, args []string) error { return c.join(ctx, args[0], hub) }),
 	}
-	cmd.Flags().StringVar(&address, "address", "", "URL at which the member reaches the hub's API server. Defaults to the URL in your kubeconfig.")
+	cmd.Flags().StringVar(&hub.address, "address", "", "URL at which the member reaches the hub's API server. Defaults to the URL in your kubeconfig.")
+	cmd.Flags().BoolVar(&hub.keepTLS, "keep-tls", false, "Verify --address with the TLS settings of your kubeconfig only, without adding the API server's own CA.")
 	restrict(cmd, "address", "must be a URL such as https://10.0.0.1:6443", func() bool {
-		u, err := url.Parse(address)
+		u, err := url.Parse(hub.address)
 		return err == nil && u.Scheme == "https" && u.Host != ""
 	})
 	return cmd
 }
 
-func (c *cluster) join(ctx context.Context, name, address string) error {
+func (c *cluster) join(ctx context.Context, name string, hub hubEndpoint) error {
 	if problems := validation.IsDNS1123Label(name); len(problems) > 0 {
 		return usageError("CLUSTER: %q: %s", name, problems[0])
 	}
@@ -61,7 +66,7 @@ func (c *cluster) join(ctx context.Context, name, address string) error {
 			return err
 		}
 		if space.Labels[v1alpha1.MemberLabel] != "true" {
-			return usageError("CLUSTER: %q: there is a namespace of this name for something else: choose another name", name)
+			return usageError("CLUSTER: %q: a namespace with this name is already used for something else: choose another name", name)
 		}
 	} else if err != nil {
 		return err
@@ -82,7 +87,7 @@ func (c *cluster) join(ctx context.Context, name, address string) error {
 			return err
 		}
 	}
-	waiting, cancel := context.WithTimeoutCause(ctx, tokenPatience, fmt.Errorf("the cluster makes no token for Secret %s/%s", name, memberAccount))
+	waiting, cancel := context.WithTimeoutCause(ctx, tokenPatience, fmt.Errorf("timed out waiting for a token in Secret %s/%s", name, memberAccount))
 	defer cancel()
 	err := c.follow(waiting, &corev1.SecretList{}, func(o runtime.Object) bool {
 		s, there := o.(*corev1.Secret)
@@ -94,21 +99,18 @@ func (c *cluster) join(ctx context.Context, name, address string) error {
 	if err != nil {
 		return err
 	}
-	return c.printKubeconfig(name, address, string(token.Data[corev1.ServiceAccountTokenKey]))
+	return c.printKubeconfig(name, hub, token)
 }
 
 // printKubeconfig prints a kubeconfig that needs no other file.
-func (c *cluster) printKubeconfig(namespace, address, token string) error {
+func (c *cluster) printKubeconfig(namespace string, hub hubEndpoint, token *corev1.Secret) error {
 	config := rest.CopyConfig(c.config)
 	if err := rest.LoadTLSFiles(config); err != nil {
 		return err
 	}
-	if address == "" {
-		address = config.Host
-	}
 	k := clientcmdapi.NewConfig()
-	k.Clusters["hub"] = &clientcmdapi.Cluster{Server: address, CertificateAuthorityData: config.CAData, TLSServerName: config.ServerName, InsecureSkipTLSVerify: config.Insecure}
-	k.AuthInfos[memberAccount] = &clientcmdapi.AuthInfo{Token: token}
+	k.Clusters["hub"] = hub.cluster(config, token.Data[corev1.ServiceAccountRootCAKey])
+	k.AuthInfos[memberAccount] = &clientcmdapi.AuthInfo{Token: string(token.Data[corev1.ServiceAccountTokenKey])}
 	k.Contexts["hub"] = &clientcmdapi.Context{Cluster: "hub", AuthInfo: memberAccount, Namespace: namespace}
 	k.CurrentContext = "hub"
 	content, err := clientcmd.Write(*k)
@@ -117,4 +119,30 @@ func (c *cluster) printKubeconfig(namespace, address, token string) error {
 	}
 	_, err = c.Out.Write(content)
 	return err
+}
+
+// hubEndpoint describes how a member reaches the hub's API server.
+type hubEndpoint struct {
+	address string // empty: as the user does
+	keepTLS bool
+}
+
+// cluster returns the member's kubeconfig entry. A user whose kubeconfig does not trust the API
+// server's own CA connects through an access proxy, whose CA and server name don't apply to another
+// address.
+func (e hubEndpoint) cluster(user *rest.Config, serverCA []byte) *clientcmdapi.Cluster {
+	c := &clientcmdapi.Cluster{
+		Server: cmp.Or(e.address, user.Host), CertificateAuthorityData: user.CAData, TLSServerName: user.ServerName, InsecureSkipTLSVerify: user.Insecure,
+	}
+	if c.Server != user.Host && !e.keepTLS && !user.Insecure && len(serverCA) > 0 && !shareCertificate(user.CAData, serverCA) {
+		c.CertificateAuthorityData, c.TLSServerName = slices.Concat(serverCA, []byte("\n"), user.CAData), ""
+	}
+	return c
+}
+
+// shareCertificate reports whether two PEM bundles have a certificate in common.
+func shareCertificate(a, b []byte) bool {
+	first, _ := cert.ParseCertsPEM(a) // an empty or invalid bundle has none
+	second, _ := cert.ParseCertsPEM(b)
+	return slices.ContainsFunc(first, func(c *x509.Certificate) bool { return slices.ContainsFunc(second, c.Equal) })
 }

@@ -11,6 +11,7 @@ const (
 	TooManyPermits  = "TooManyPermits"
 	BadRequest      = "BadLockRequest"
 	Skipped         = "LockSkipped"
+	AlreadyDone     = "AlreadyDone"
 	Revoked         = "LockRevoked"
 	Expired         = "LeaseExpired"
 	Refused         = "JobUpdateRefused"

@@ -30,9 +30,21 @@ type Connection struct {
 // spec.lockName. It calls changed for each event; nil stands for a claim that doesn't exist.
 type WatchFunc func(ctx context.Context, changed func(before, after *v1alpha1.LockClaim)) (claims client.Reader, synced func() bool, err error)
 
-// dial returns the connection that a kubeconfig describes. It sends no request.
-func dial(kubeconfig []byte) (Connection, error) {
-	parsed, err := clientcmd.NewClientConfigFromBytes(kubeconfig)
+// load parses a kubeconfig and resolves its relative paths against dir, as kubectl does.
+func load(kubeconfig []byte, dir string) (clientcmd.ClientConfig, error) {
+	config, err := clientcmd.Load(kubeconfig)
+	if err != nil {
+		return nil, err
+	}
+	if err := clientcmd.ResolveConfigPaths(config, dir); err != nil {
+		return nil, err
+	}
+	return clientcmd.NewDefaultClientConfig(*config, &clientcmd.ConfigOverrides{}), nil
+}
+
+// dial returns the connection that a kubeconfig in dir describes. It sends no request.
+func dial(kubeconfig []byte, dir string) (Connection, error) {
+	parsed, err := load(kubeconfig, dir)
 	if err != nil {
 		return Connection{}, err
 	}

@@ -2,9 +2,12 @@ package hub
 
 import (
 	"context"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -24,11 +27,28 @@ func TestRequestsToAHubAreNotThrottled(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	c, err := dial(fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "hub", "clusters": [{"name": "hub", "cluster": {"server": %q}}],
-		"contexts": [{"name": "hub", "context": {"cluster": "hub", "namespace": "east"}}]}`, server.URL))
+		"contexts": [{"name": "hub", "context": {"cluster": "hub", "namespace": "east"}}]}`, server.URL), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Client.Get(overdue{t.Context()}, client.ObjectKey{Namespace: "east", Name: "a"}, &v1alpha1.LockClaim{}); !apierrors.IsNotFound(err) {
+		t.Errorf("got %v, want the hub's response", err)
+	}
+}
+
+func TestRelativePathsResolveAgainstTheKubeconfigsDirectory(t *testing.T) {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	defer server.Close()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "ca.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := dial(fmt.Appendf(nil, `{"current-context": "hub", "clusters": [{"name": "hub", "cluster": {"server": %q, "certificate-authority": "ca.crt"}}],
+		"contexts": [{"name": "hub", "context": {"cluster": "hub", "namespace": "east"}}]}`, server.URL), dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Client.Get(t.Context(), client.ObjectKey{Namespace: "east", Name: "a"}, &v1alpha1.LockClaim{}); !apierrors.IsNotFound(err) {
 		t.Errorf("got %v, want the hub's response", err)
 	}
 }

@@ -130,7 +130,7 @@ func (h *Hub) renewLease(ctx context.Context) error {
 		return err
 	}
 	if holder := ptr.Deref(lease.Spec.HolderIdentity, identity); holder != identity {
-		return fmt.Errorf("%w uses namespace %s there: give each a kubeconfig of its own, with kubectl distlock fleet join; if the other one is gone, and nothing runs there, delete Lease %s", errOther, h.Namespace, lease.Name)
+		return fmt.Errorf("%w uses namespace %s at the hub: create one kubeconfig per cluster with kubectl distlock fleet join; if the other cluster and its workloads are gone, delete Lease %s", errOther, h.Namespace, lease.Name)
 	}
 	if !missing && (!h.own.leads() || time.Since(ptr.Deref(lease.Spec.RenewTime, metav1.MicroTime{}).Time).Abs() < renewLeaseEvery) {
 		return nil

@@ -62,7 +62,7 @@ type rest struct {
 }
 
 // ErrNew means that the hub has yet to answer for the first time.
-var ErrNew = errors.New("the connection is new")
+var ErrNew = errors.New("still connecting")
 
 // errOther begins what is said if the kubeconfig of this cluster is in use elsewhere.
 var errOther = errors.New("another cluster")
@@ -136,7 +136,7 @@ func (h *Hub) Create(ctx context.Context, c *v1alpha1.LockClaim) error {
 		return nil // by another replica, or an earlier one is still being deleted
 	}
 	if err == nil && (c.Spec.Once != wanted.Once || (c.Spec.RenewSeconds == nil) != (wanted.RenewSeconds == nil)) {
-		return errors.Join(fmt.Errorf("hub %s: DistLock is older there: update it", h.Name), h.Delete(ctx, c))
+		return errors.Join(fmt.Errorf("hub %s: its DistLock version does not support this request: upgrade the hub", h.Name), h.Delete(ctx, c))
 	}
 	return h.failed(err)
 }
@@ -203,9 +203,9 @@ func (h *Hub) explain(err error) error {
 	case refused(err), errors.Is(err, errOther):
 		return fmt.Errorf("hub %s: %w", h.Name, err)
 	case errors.Is(err, ErrNew):
-		return fmt.Errorf("hub %s has yet to answer: %w", h.Name, err)
+		return fmt.Errorf("hub %s has not responded yet: %w", h.Name, err)
 	}
-	return fmt.Errorf("hub %s does not answer: %w", h.Name, err)
+	return fmt.Errorf("hub %s is unreachable: %w", h.Name, err)
 }
 
 // refused reports whether an error is an answer of the API server.

@@ -2,6 +2,9 @@ package hub
 
 import (
 	"context"
+	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -59,7 +62,7 @@ func TestAHubWithAnOlderDistLockAnswers(t *testing.T) {
 	}}
 	h := &Hub{Name: "main", Namespace: "east", client: fake.NewClientBuilder().WithScheme(scheme).WithInterceptorFuncs(older).Build()}
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: "first", UID: "1"}, Spec: v1alpha1.LockClaimSpec{RenewSeconds: ptr.To[int32](30)}}
-	if err := h.Create(t.Context(), claim); err == nil || !strings.Contains(err.Error(), "hub main: DistLock is older there") {
+	if err := h.Create(t.Context(), claim); err == nil || !strings.Contains(err.Error(), "hub main: its DistLock version does not support") {
 		t.Errorf("the error is %v", err)
 	}
 	if err := h.Trouble(); err != nil {
@@ -89,5 +92,27 @@ func TestAHubIsAwayOnlyAfterAWhile(t *testing.T) {
 		if h.IsAway() != step.away {
 			t.Errorf("a hub that is %s: away is %t", step.what, !step.away)
 		}
+	}
+}
+
+func TestAHubWithoutAUsableKubeconfigIsUnreachableIfALockNamesIt(t *testing.T) {
+	scheme, dir := runtime.NewScheme(), t.TempDir()
+	if err := v1alpha1.AddToScheme(scheme); err != nil {
+		t.Fatal(err)
+	}
+	hubs, locks := New(t.Context(), dir, nil, nil, nil), fake.NewClientBuilder().WithScheme(scheme)
+	for _, file := range []string{"invalid", "ca.crt"} {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte("not a kubeconfig"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := hubs.Of(file); err == nil {
+			t.Fatalf("%s was accepted", file)
+		}
+	}
+	for _, name := range []string{"missing", "invalid"} {
+		locks.WithObjects(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: name}}})
+	}
+	if got, want := hubs.Reachable(t.Context(), locks.Build()), map[string]bool{"missing": false, "invalid": false}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -119,14 +120,14 @@ func (h *Hubs) Of(name string) (*Hub, error) {
 		delete(h.hubs, name)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no hub %s: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs in the controller's namespace", name)
+		return nil, fmt.Errorf("hub %s has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs in the controller's namespace", name)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the kubeconfig of hub %s: %w", name, err)
 	}
 	next, err := h.connect(h.ctx, name, kubeconfig)
 	if err != nil {
-		return nil, fmt.Errorf("the kubeconfig of hub %s: %w", name, err)
+		return nil, fmt.Errorf("invalid kubeconfig for hub %s: %w", name, err)
 	}
 	h.hubs[name] = next
 	return next, nil
@@ -134,7 +135,7 @@ func (h *Hubs) Of(name string) (*Hub, error) {
 
 // connect starts watching and probing a hub. It doesn't wait for a response.
 func (h *Hubs) connect(ctx context.Context, name string, kubeconfig []byte) (*Hub, error) {
-	c, err := dial(kubeconfig)
+	c, err := dial(kubeconfig, h.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -169,11 +170,21 @@ func (h *Hubs) newHub(name string, c Connection, wake func(context.Context, type
 	}
 }
 
-// Reachable returns for each hub that is in use whether it answers.
-func (h *Hubs) Reachable() map[string]bool {
+// Reachable reports whether each hub responds. A hub that one of the cached locks names is
+// unreachable if its kubeconfig is missing or invalid.
+func (h *Hubs) Reachable(ctx context.Context, cache client.Reader) map[string]bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var locks v1alpha1.DistLockList
+	_ = cache.List(ctx, &locks, client.UnsafeDisableDeepCopy) // fails only until the cache has synced
+	answers := map[string]bool{}
+	for i := range locks.Items {
+		if hub := locks.Items[i].Spec.Hub; hub != nil {
+			answers[hub.Name] = false
+		}
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	answers := make(map[string]bool, len(h.hubs))
 	for name, hub := range h.hubs {
 		answers[name] = hub.Trouble() == nil
 	}

@@ -127,7 +127,7 @@ func untilTold(t *testing.T, c *fleet.Cluster, ns, text string) {
 func untilToldWhy(t *testing.T, c *fleet.Cluster, ns, text string) {
 	t.Helper()
 	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
-		return strings.Contains(e.Note, text) || strings.Contains(e.Note, "hub main does not answer")
+		return strings.Contains(e.Note, text) || strings.Contains(e.Note, "hub main is unreachable")
 	})
 }
 

@@ -114,7 +114,7 @@ func TestWhileTheHubIsAwayNobodyStartsAndHoldersGoOn(t *testing.T) {
 	t.Cleanup(func() { east.Link.Cut(false) })
 	jobIn(t, east, ns, "second", work(dir, "second"))
 	jobIn(t, west, ns, "third", work(dir, "third"))
-	untilTold(t, east, ns, "hub main does not answer")
+	untilTold(t, east, ns, "hub main is unreachable")
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 	untilTold(t, west, ns, "Waits for DistLock ledger")
@@ -302,7 +302,7 @@ func TestTwoClustersDoNotShareAPlaceAtTheHub(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "copied"}}}
 	must(t, west.Client.Create(t.Context(), l))
 	jobIn(t, west, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
-	untilTold(t, west, ns, "hub copied: another cluster uses namespace east there")
+	untilTold(t, west, ns, "hub copied: another cluster uses namespace east at the hub")
 }
 
 func TestAHubWhoseControllerIsAwayIsNamed(t *testing.T) {
@@ -322,5 +322,5 @@ func TestAHubThatIsNotConnectedIsNamed(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "nowhere"}}}
 	must(t, east.Client.Create(t.Context(), l))
 	jobIn(t, east, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
-	untilTold(t, east, ns, "there is no hub nowhere: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs")
+	untilTold(t, east, ns, "hub nowhere has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs")
 }

@@ -1,0 +1,94 @@
+// Package finish makes a Job that ended while suspended look like any other finished Job. Argo CD
+// and Flux check for suspension before they check the outcome, and Helm 3 reads status.succeeded.
+//
+// It acts only after a Job is Complete or Failed. These conditions are irreversible, so resuming the
+// Job starts no pod, and no controller version mistakes it for a Job running without its lock.
+package finish
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	clientevents "k8s.io/client-go/tools/events"
+	"k8s.io/utils/ptr"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/predicate"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+)
+
+// AddTo adds the controller to a manager that caches gated Jobs. It runs on the leader.
+func AddTo(mgr ctrl.Manager, recorder clientevents.EventRecorder) error {
+	return ctrl.NewControllerManagedBy(mgr).
+		Named("finished-jobs").
+		For(&batchv1.Job{}, builder.WithPredicates(predicate.NewPredicateFuncs(func(o client.Object) bool { return endedSuspended(o.(*batchv1.Job)) }))).
+		Complete(reconcile.AsReconciler(mgr.GetClient(), finisher{mgr.GetClient(), recorder}))
+}
+
+func endedSuspended(job *batchv1.Job) bool {
+	ended := objects.HasCondition(job, batchv1.JobComplete) || objects.HasCondition(job, batchv1.JobFailed)
+	return ended && ptr.Deref(job.Spec.Suspend, false) && job.DeletionTimestamp == nil
+}
+
+type finisher struct {
+	client client.Client
+	events clientevents.EventRecorder
+}
+
+// Reconcile implements reconcile.ObjectReconciler.
+func (f finisher) Reconcile(ctx context.Context, job *batchv1.Job) (reconcile.Result, error) {
+	if !endedSuspended(job) {
+		return reconcile.Result{}, nil
+	}
+	if err := f.finish(ctx, job); client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) { // a conflict brings its own event
+		return reconcile.Result{}, fmt.Errorf("unsuspending the finished Job: %w", err)
+	}
+	return reconcile.Result{}, nil
+}
+
+// finish clears spec.suspend last, because that field marks the Jobs that still need it.
+func (f finisher) finish(ctx context.Context, job *batchv1.Job) error {
+	changes := func() client.Patch {
+		return client.MergeFromWithOptions(job.DeepCopy(), client.MergeFromWithOptimisticLock{})
+	}
+	patch := changes()
+	job.Status.Conditions = slices.DeleteFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobSuspended })
+	alreadyDone := slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Reason == v1alpha1.ReasonAlreadyDone })
+	if alreadyDone {
+		countAsSucceeded(job)
+	}
+	if err := f.client.Status().Patch(ctx, job, patch); err != nil {
+		return err
+	}
+	patch = changes()
+	job.Spec.Suspend = new(false)
+	if err := f.client.Patch(ctx, job, patch); err != nil {
+		return err
+	}
+	if alreadyDone { // the Job controller reports the reason of a failure, but not of a success
+		f.events.Eventf(job, nil, corev1.EventTypeNormal, events.AlreadyDone, "Complete",
+			"Completed without running a pod: DistLock %s has already recorded the work %s", objects.LockAnnotation(job), objects.FactsOf(job).Once)
+	}
+	return nil
+}
+
+func countAsSucceeded(job *batchv1.Job) {
+	completions := ptr.Deref(job.Spec.Completions, 1)
+	job.Status.Succeeded = max(job.Status.Succeeded, completions)
+	switch {
+	case ptr.Deref(job.Spec.CompletionMode, "") != batchv1.IndexedCompletion:
+	case completions == 1:
+		job.Status.CompletedIndexes = "0"
+	case completions > 1:
+		job.Status.CompletedIndexes = fmt.Sprintf("0-%d", completions-1)
+	}
+}
