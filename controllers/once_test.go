@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
 func TestWorkThatHasSucceededIsNotDoneAgain(t *testing.T) {
@@ -44,7 +45,7 @@ func TestWorkThatRanOutOfTimeIsDoneAgain(t *testing.T) {
 	late := jobOn(t, ns, "late", "ledger", once, func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = new(int64(2)) })
 	pod := podOf(t, late)
 	untilJob(t, ns, late.Name, "out of time", func(j *batchv1.Job) bool {
-		return len(j.Status.Conditions) > 0 && !suspended(j) && j.Status.Active == 0
+		return objects.HasCondition(j, batchv1.JobFailureTarget) && j.Status.Active == 0
 	})
 	setPhase(t, pod, corev1.PodSucceeded)
 	again := jobOn(t, ns, "again", "ledger", once)

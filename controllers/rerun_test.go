@@ -24,7 +24,7 @@ func TestThePodOfAnEarlierRunDoesNotEndTheHoldOfTheNext(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
+	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	reached, letGo := holdUpPods(t, ns, "a")
 	endWellWhenRevoked(t, a, pod) // the kubelet doesn't remove the pod for a while
@@ -44,7 +44,7 @@ func TestAJobThatWaitsAgainIsNotForgottenHoweverLateItsSuspensionIsSeen(t *testi
 	ns := namespace(t)
 	first := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
+	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	second := startController(t, ns)
 	look(t, ns, "nightly")
@@ -90,3 +90,6 @@ func endWellWhenRevoked(t *testing.T, j *batchv1.Job, pod *corev1.Pod) {
 	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	setPhase(t, pod, corev1.PodSucceeded)
 }
+
+// canSucceedWhileTerminating stops the gate from marking an interrupted pod as Failed.
+func canSucceedWhileTerminating(j *batchv1.Job) { j.Spec.PodReplacementPolicy = new(batchv1.Failed) }

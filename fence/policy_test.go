@@ -22,7 +22,7 @@ import (
 
 const (
 	noToken = "null"
-	takesIt = "a write carries the fencing token"
+	takesIt = "set the annotation to the fencing token"
 	isStale = "stale fencing token 6, the object has seen 7"
 )
 
@@ -61,7 +61,7 @@ func TestTheAPIServerRefusesALowerToken(t *testing.T) {
 		{`"-8"`, `"-8" is not a fencing token`, "7"},
 		{`"08"`, `"08" is not a fencing token`, "7"},
 		{`"8x"`, `"8x" is not a fencing token`, "7"},
-		{`"9223372036854774785"`, `"9223372036854774785" is not a fencing token: want 1 to 9223372036854774784`, "7"},
+		{`"9223372036854774785"`, `"9223372036854774785" is not a fencing token: must be from 1 to 9223372036854774784`, "7"},
 		{`"9223372036854775808"`, `"9223372036854775808" is not a fencing token`, "7"}, // no integer to CEL
 		{`"99999999999999999999"`, "is not a fencing token", "7"},
 		{`"10"`, "", "10"}, // as numbers, not as text

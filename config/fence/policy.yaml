@@ -1,9 +1,7 @@
-# The API server refuses a write that carries a lower fencing token than the object bears, or takes the token off.
-# It concerns objects with the label alone, of whatever kind, before or after the write: a write that takes both
-# away is refused. To take an object out, remove the label in a write that leaves the token as it is.
+# Rejects a write that lowers or removes the fencing token of a labeled object of any kind. To stop fencing an object, remove
+# the label in a write that keeps the token.
 #
-# What it cannot see: a deletion; a write to the subresource scale, which shows no labels; and who is behind a write
-# that leaves the token as it is.
+# The policy cannot see deletions, writes to the scale subresource, or the token of a writer that leaves the annotation unchanged.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -44,23 +42,23 @@ spec:
   - expression: variables.key in variables.new || !(variables.key in variables.old)
     messageExpression: >
       'metadata.annotations[' + variables.key + ']: this object is fenced and was written with token ' + variables.mark
-      + '; a write carries the fencing token of the lock that its writer holds'
+      + '; set the annotation to the fencing token of your hold'
     reason: Forbidden
   # One that was no token before the policy came stays until it is mended, and stops nobody's writes that leave it.
   - expression: "!(variables.key in variables.new) || variables.isToken || variables.new[?variables.key] == variables.old[?variables.key]"
     messageExpression: >
-      'metadata.annotations[' + variables.key + ']: "' + variables.token + '" is not a fencing token: want 1 to 9223372036854774784'
+      'metadata.annotations[' + variables.key + ']: "' + variables.token + '" is not a fencing token: must be from 1 to 9223372036854774784'
     reason: Forbidden
   - expression: "!variables.isToken || variables.isMark || !(variables.key in variables.old)"
     messageExpression: >
-      'metadata.annotations[' + variables.key + ']: the object bears "' + variables.mark + '", which is not a fencing token, so'
-      + ' nobody knows which tokens are stale: remove the label fence.distlock.dev/fenced, set the annotation to the greatest'
-      + ' token that the object may have seen, and put the label back'
+      'metadata.annotations[' + variables.key + ']: the stored value is "' + variables.mark + '", which is not a fencing token, so'
+      + ' stale tokens cannot be detected: remove the label fence.distlock.dev/fenced, set the annotation to the greatest'
+      + ' token that the object may have seen, and restore the label'
     reason: Forbidden
   - expression: "!variables.isToken || !variables.isMark || int(variables.token) >= int(variables.mark)"
     messageExpression: >
       'metadata.annotations[' + variables.key + ']: stale fencing token ' + variables.token + ', the object has seen '
-      + variables.mark + ': another holds the lock by now'
+      + variables.mark + ': the lock has a newer holder'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,4 +1,4 @@
-# What a CronJob whose Jobs take a lock must be, beside what distlock-check-request asks of it.
+# Validates the CronJob-specific fields of a request. distlock-check-request validates the rest.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -19,21 +19,20 @@ spec:
       'distlock.dev/lock' in object.metadata.?annotations.orValue({})
       || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
   variables:
-  - name: handed
-    expression: >
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once'].filter(k, k in object.metadata.?annotations.orValue({}))
+  - name: copied
+    expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
   validations:
   # Replace deletes the Job that waits each time another one is due, so none might ever get its turn.
   - expression: object.spec.?concurrencyPolicy.orValue('Allow') != 'Replace'
     message: >-
-      spec.concurrencyPolicy: Replace deletes a Job that waits for its lock whenever the next one is due; with
-      distlock.dev/lock use Forbid (skips a run while one waits or runs) or Allow (every run waits its turn)
+      spec.concurrencyPolicy: Replace would delete a waiting Job whenever the next run is due; with distlock.dev/lock, use
+      Forbid (skip runs while a Job is waiting or running) or Allow (queue every run)
   # As in distlock-check-gated: something after the gate may have taken it out.
-  - expression: variables.handed.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k])
+  - expression: variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k])
     message: >-
-      spec.jobTemplate.metadata.annotations: must have the distlock.dev/ annotations of metadata.annotations, and DistLock
-      puts them there; if another admission policy or webhook takes them out, keep annotated CronJobs out of that one, and
-      if DistLock was installed a moment ago, try again
+      spec.jobTemplate.metadata.annotations: must have the distlock.dev/ annotations of metadata.annotations, which the gate
+      copies there. Check that the gate covers this namespace and that no other webhook or policy removes them. If DistLock
+      was just installed, retry
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,6 +1,5 @@
-# The gate's own work, checked after every mutation: a Job with the annotation is admitted only with all that
-# distlock-gate-jobs gave it. Another mutating policy or webhook may have taken something back, or the gate may
-# not be in effect yet. Never started ungated, rather refused.
+# Verifies the changes of distlock-gate-jobs after all mutations, because another policy or webhook can undo them.
+# distlock-check-request rejects an annotated Job without the label.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -8,6 +7,9 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
@@ -26,33 +28,32 @@ spec:
   - name: environments
     expression: >
       (variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])).map(c, c.?env.orValue([]))
-  - name: wayOut
+  - name: remedy
     expression: >
-      ' when the Job is created. Another admission policy or webhook has changed it, or added the annotation too late:'
-      + ' keep annotated Jobs out of the one, and have the other annotate CronJobs in spec.jobTemplate instead.'
-      + ' If DistLock was installed a moment ago, try again'
+      ' on creation. Another admission policy or webhook has changed it: exclude Jobs with distlock.dev/lock from that one.'
+      + ' If DistLock was just installed, retry'
   validations:
   - expression: object.spec.?suspend.orValue(false) == true
-    messageExpression: "'spec.suspend: must be true in a new Job with distlock.dev/lock, and DistLock sets it' + variables.wayOut"
+    messageExpression: "'spec.suspend: must be true in a new Job with distlock.dev/lock, and DistLock sets it' + variables.remedy"
   - expression: object.spec.?podReplacementPolicy.orValue('') == 'Failed'
     messageExpression: >
-      'spec.podReplacementPolicy: must be Failed in a Job with distlock.dev/lock, and DistLock sets it' + variables.wayOut
+      'spec.podReplacementPolicy: must be Failed in a Job with distlock.dev/lock, and DistLock sets it' + variables.remedy
   - expression: object.metadata.?labels['distlock.dev/gated'].orValue('') == variables.gated
-    messageExpression: "'metadata.labels[distlock.dev/gated]: must be ' + variables.gated + ', and DistLock sets it' + variables.wayOut"
+    messageExpression: "'metadata.labels[distlock.dev/gated]: must be ' + variables.gated + ', and DistLock sets it' + variables.remedy"
   - expression: variables.template.?metadata.?labels['distlock.dev/gated'].orValue('') == variables.gated
-    messageExpression: "'spec.template.metadata.labels[distlock.dev/gated]: must be ' + variables.gated + ', and DistLock sets it' + variables.wayOut"
+    messageExpression: "'spec.template.metadata.labels[distlock.dev/gated]: must be ' + variables.gated + ', and DistLock sets it' + variables.remedy"
   - expression: variables.template.?metadata.?annotations['distlock.dev/lock'].orValue('') == variables.lock
     messageExpression: >
-      'spec.template.metadata.annotations[distlock.dev/lock]: must be as in metadata.annotations, and DistLock sets it'
-      + variables.wayOut
-  # That what is there under these names is right, distlock-check-request says.
+      'spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations, and DistLock sets it'
+      + variables.remedy
+  # distlock-check-request validates the values of these variables.
   - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_NAME'))
     messageExpression: >
-      'spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container, and DistLock sets it' + variables.wayOut
+      'spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container, and DistLock sets it' + variables.remedy
   - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_FENCING_TOKEN'))
     messageExpression: >
       'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: must be in every container, and DistLock sets it'
-      + variables.wayOut
+      + variables.remedy
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,9 +1,7 @@
-# What the author of a Job or CronJob may ask for. Everything under distlock.dev/ is either known and right or
-# refused, because an annotation misspelt or put in the wrong place would mean a Job that runs without its
-# lock and nobody notices. A CronJob is checked as a whole and early: else its Jobs would be refused one after
-# the other, with nobody watching.
+# Validates the request of a Job or CronJob. Unknown or misplaced distlock.dev/ keys are rejected, because ignoring one could
+# let a Job run unlocked. A CronJob is validated up front, since its author would not see its Jobs being rejected.
 #
-# A CronJob that is being deleted is left alone: the garbage collector still has to update it.
+# A CronJob that is being deleted is exempt, because the garbage collector has to update it.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -30,7 +28,7 @@ spec:
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?annotations,
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?labels,
        dyn(object).spec.?template.?metadata.?annotations, dyn(object).spec.?template.?metadata.?labels]
-      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/')))
+      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/') || k == 'cronjob.distlock.dev/lock'))
   variables:
   - name: isCronJob
     expression: has(dyn(object).spec.jobTemplate)
@@ -47,31 +45,56 @@ spec:
     expression: variables.job.spec.template
   - name: containers
     expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
-  - name: asked
-    expression: >
+  - name: known
+    expression: > # generated: request-annotations
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
-  # The annotations of a CronJob's own metadata, which come from there into its jobTemplate.
+  - name: durationPattern
+    expression: > # generated: duration-pattern
+      '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
+  - name: workNamePattern
+    expression: > # generated: work-name-pattern
+      '^[A-Za-z0-9]([-A-Za-z0-9._+]{0,98}[A-Za-z0-9])?$'
+  - name: workNameRule
+    expression: > # generated: work-name-rule
+      'must be 1 to 100 letters, digits, -, _, + and dots, and begin and end with a letter or digit'
+  # A CronJob's own annotations, which the gate has copied to its Job template.
   - name: own
     expression: "variables.isCronJob ? object.metadata.?annotations.orValue({}) : {}"
-  # Where each of what was asked stands, and what it is, in the order of variables.asked. Messages may have 5 kB.
-  - name: said
+  - name: pods
+    expression: variables.template.?metadata.?annotations.orValue({})
+  - name: typed
     expression: >
-      variables.asked.map(k, (k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']: '
-        + strings.quote(variables.annotations[?k].orValue('').size() > 260
-          ? variables.annotations[k].substring(0, 260) + '…' : variables.annotations[?k].orValue('')))
-  # Everything that is not for authors, by where it was found.
-  - name: strangeAnnotations
+      variables.known.filter(k, k in variables.annotations).map(k, {'key': string(k), 'value': string(variables.annotations[k]),
+        'path': (k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']'})
+  - name: canonical
+    expression: > # generated: canonical
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
+  # The field and value of each annotation, for messages, which are limited to 5 kB.
+  - name: shown
     expression: >
-      (variables.isCronJob ? object.metadata.?annotations.orValue({})
-        .filter(k, k.startsWith('distlock.dev/') && !(k in variables.asked))
-        .map(k, 'metadata.annotations[' + k + ']') : [])
-      + variables.annotations
-        .filter(k, k.startsWith('distlock.dev/') && !(k in variables.asked))
+      variables.typed.map(t, t.path + ': ' + strings.quote(t.value.size() > 260 ? t.value.substring(0, 260) + '…' : t.value))
+  - name: keys
+    expression: variables.typed.map(t, t.key.split('/')[1])
+  - name: unknownAnnotations
+    expression: >
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']')
+      + variables.annotations.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
-      + variables.template.?metadata.?annotations.orValue({})
-        .filter(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/lock')
+      + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
-  - name: strangeLabels
+  # The pod template can repeat the request. The gate replaces a different lock there, with a warning.
+  - name: misplaced
+    expression: >
+      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && variables.pods[?k] != variables.annotations[?k])
+  - name: unknownLabels
     expression: >
       (variables.isCronJob ? object.metadata.?labels.orValue({})
         .filter(k, k.startsWith('distlock.dev/'))
@@ -83,131 +106,167 @@ spec:
         .filter(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/gated')
         .map(k, variables.at + 'spec.template.metadata.labels[' + k + ']')
   - name: locks
-    expression: variables.annotations[?'distlock.dev/lock'].orValue('').split(',')
+    expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock')[?0].?value.orValue('').split(',')
+  - name: mode
+    expression: variables.canonical.filter(c, c.key == 'distlock.dev/mode')[?0].?value.orValue('Shared')
+  - name: ifHeld
+    expression: variables.canonical.filter(c, c.key == 'distlock.dev/if-held')[?0].?value.orValue('Wait')
+  - name: timeout
+    expression: variables.canonical.filter(c, c.key == 'distlock.dev/wait-timeout')[?0].?value.orValue('1h')
+  - name: ahead
+    expression: variables.canonical.filter(c, c.key == 'distlock.dev/ahead')[?0].?value.orValue('0s')
   - name: permits
     expression: variables.annotations[?'distlock.dev/permits'].orValue('1')
-  - name: timeout
-    expression: variables.annotations[?'distlock.dev/wait-timeout'].orValue('1h')
-  - name: ahead
-    expression: variables.annotations[?'distlock.dev/ahead'].orValue('0s')
-  # A list in braces, such as {distlock.dev/lock: a,b}, is a lock a and an annotation b without a value. Only
-  # who writes it now is told: what was stored before goes on working, and so do the Jobs that come from it.
+  # YAML parses {distlock.dev/lock: a,b} as the lock a and an annotation b, which admission cannot tell from b: "". So a new,
+  # empty, unprefixed annotation is rejected, unless it is a common descriptive key, the list was evidently quoted, or the Job
+  # comes from a template that is already stored.
   - name: stored
     expression: >
       oldObject == null ? [] : [oldObject.metadata.?annotations.orValue({}), dyn(oldObject).spec.?jobTemplate.?metadata.?annotations.orValue({})]
-  - name: isMade
-    expression: object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
+  - name: fromTemplate
+    expression: >
+      object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
+      || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
   - name: cutOff
     expression: >
-      ('distlock.dev/lock' in variables.annotations && !variables.isMade ? variables.annotations : {})
-        .filter(k, variables.annotations[k] == '' && !k.contains('/') && !variables.stored.exists(m, m[?k].orValue('x') == ''))
-        .map(k, variables.at + 'metadata.annotations[' + k + ']')
-      + ('distlock.dev/lock' in variables.own && !variables.isMade ? variables.own : {})
-        .filter(k, variables.own[k] == '' && !k.contains('/') && !variables.stored.exists(m, m[?k].orValue('x') == ''))
-        .map(k, 'metadata.annotations[' + k + ']')
+      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.annotations), dyn(variables.own)]
+        .filter(m, 'distlock.dev/lock' in m)
+        .map(m, m.filter(k, m[k] == '' && !k.contains('/') && !(k in ['description', 'comment', 'note', 'owner'])
+          && !variables.stored.exists(s, s[?k].orValue('x') == '')))
+        .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
   # Both of these start and suspend the Jobs they own, as DistLock does. Queues that hold back pods (Volcano,
   # YuniKorn, scheduling gates) leave spec.suspend alone and may stay.
   - name: otherOwners
     expression: >
       ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].filter(k, k in variables.labels)
   validations:
-  - expression: variables.strangeAnnotations.size() == 0
+  - expression: variables.unknownAnnotations.size() == 0
     messageExpression: >
-      variables.strangeAnnotations.join(', ')
-      + ': not known, or not for authors; remove it. A Job or CronJob asks for its lock in its own metadata.annotations, with distlock.dev/lock, and with'
-      + ' distlock.dev/mode, permits, ahead, wait-timeout, if-held and once; DistLock writes distlock.dev/queued-at and'
-      + ' distlock.dev/fencing-token itself'
-  - expression: variables.strangeLabels.size() == 0
+      variables.unknownAnnotations.join(', ') + ': unknown or reserved annotation; the supported ones are ' + variables.known.join(', ')
+  - expression: variables.unknownLabels.size() == 0
     messageExpression: >
-      variables.strangeLabels.join(', ') + ': not known; DistLock is asked with annotations, so set it under metadata.annotations'
-  # In its own metadata does for a CronJob: that it is in the jobTemplate too, distlock-check-cronjobs says.
+      variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
+  # distlock-check-cronjobs verifies that a CronJob's own annotation has reached its Job template.
   - expression: >
       'distlock.dev/lock' in variables.annotations
       || variables.isCronJob && 'distlock.dev/lock' in object.metadata.?annotations.orValue({})
-    messageExpression: >
-      'metadata.annotations[distlock.dev/lock]: missing, but there are other'
-      + ' distlock.dev/ annotations or labels; name the lock there (the pod template is not read), or remove the others'
+    message: >-
+      metadata.annotations[distlock.dev/lock]: missing, but the object or its pod template has other DistLock annotations or
+      labels; name the lock in metadata.annotations, or remove them
   - expression: >
       !('distlock.dev/lock' in variables.annotations)
-      || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue()))
+      || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())
+        && !(l.contains('/') && format.dns1123Label().validate(l.split('/')[0]).hasValue()))
     messageExpression: >
-      variables.said[0] + ' must be the name of a DistLock in the same namespace, or NAMESPACE/NAME:'
-      + ' lower case letters, digits, - and . (a DNS-1123 subdomain); several are separated by commas, without spaces'
+      variables.shown[variables.keys.indexOf('lock')]
+      + ' must be the name of a DistLock (lowercase letters, digits, - and dots), a comma-separated list of names,'
+      + ' or NAMESPACE/NAME, where NAMESPACE has no dots'
+  - expression: variables.misplaced.size() == 0
+    messageExpression: >
+      variables.at + 'spec.template.metadata.annotations[' + variables.misplaced[0] + ']: has no effect on the pod template;'
+      + ' set the same value in metadata.annotations, or remove it'
   - expression: variables.cutOff.size() == 0
     messageExpression: >
-      variables.cutOff[0] + ': has no value, and stands beside distlock.dev/lock. If it is the name of a'
-      + ' second lock, put quotes around both, as in distlock.dev/lock: "a,b"; otherwise, give it a value'
+      variables.cutOff[0] + ': has no value, so it may be part of an unquoted list of locks; quote the list,'
+      + ' as in distlock.dev/lock: "a,b", or give the annotation a value or a prefix'
   - expression: variables.locks.size() <= 8 && variables.locks.all(l, variables.locks.exists_one(m, m == l))
-    messageExpression: "variables.said[0] + ' must name each lock once, and at most 8'"
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('lock')]
+      + ' must name each lock once, and at most 8'
   - expression: >
       variables.locks.size() == 1 || !('distlock.dev/permits' in variables.annotations) && !('distlock.dev/once' in variables.annotations)
     messageExpression: >
-      variables.said[0] + ' names several locks, and distlock.dev/permits and distlock.dev/once go with one; leave them out'
+      variables.shown[variables.keys.indexOf('lock')]
+      + ' names multiple locks, which distlock.dev/permits and distlock.dev/once do not support; remove them, or name one lock'
   - expression: variables.locks.size() == 1 || !variables.locks.exists(l, l.contains('/'))
-    messageExpression: "variables.said[0] + ' names several locks, and one of another namespace goes alone'"
-  - expression: variables.annotations[?'distlock.dev/mode'].orValue('Shared') in ['Exclusive', 'Shared']
-    messageExpression: "variables.said[1] + ' must be Exclusive or Shared'"
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('lock')]
+      + ' names multiple locks, so all must be in this namespace'
+  - expression: variables.mode in ['Exclusive', 'Shared']
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('mode')]
+      + ' must be Exclusive or Shared'
   - expression: variables.permits.matches('^[1-9][0-9]{0,6}$') && int(variables.permits) <= 1000000
-    messageExpression: "variables.said[2] + ' must be a whole number from 1 to 1000000'"
-  - expression: variables.permits == '1' || variables.annotations[?'distlock.dev/mode'].orValue('Shared') == 'Shared'
     messageExpression: >
-      variables.said[2] + ' goes with mode Shared; leave it out, or set'
-      + ' distlock.dev/mode to Shared'
+      variables.shown[variables.keys.indexOf('permits')]
+      + ' must be a whole number from 1 to 1000000'
+  - expression: variables.permits == '1' || variables.mode == 'Shared'
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('permits')]
+      + ' requires mode Shared; remove it, or set distlock.dev/mode to Shared'
   - expression: >
-      variables.ahead != '' && variables.ahead.matches('^([0-9]{1,5}h)?([0-9]{1,6}m)?([0-9]{1,7}s)?$') && duration(variables.ahead) <= duration('1h')
-    messageExpression: "variables.said[3] + ' must be a duration of at most an hour, such as 10m or 90s'"
+      !('ahead' in variables.keys) || variables.ahead != '' && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('ahead')]
+      + ' must be a duration of at most an hour, such as 10m or 90s'
   - expression: >
-      variables.timeout != '' && variables.timeout.matches('^([0-9]{1,5}h)?([0-9]{1,6}m)?([0-9]{1,7}s)?$') && duration(variables.timeout) > duration('0s')
+      !('wait-timeout' in variables.keys) || variables.timeout != '' && variables.timeout.matches(variables.durationPattern) && duration(variables.timeout) > duration('0s')
     messageExpression: >
-      variables.said[4] + ' must be a duration, such as 30m or 1h30m; to not wait at all, set distlock.dev/if-held to Skip'
-  - expression: variables.annotations[?'distlock.dev/if-held'].orValue('Wait') in ['Wait', 'Skip']
-    messageExpression: "variables.said[5] + ' must be Wait or Skip'"
+      variables.shown[variables.keys.indexOf('wait-timeout')]
+      + ' must be a duration, such as 30m, 1.5h or 1d; to disable waiting, set distlock.dev/if-held to Skip'
+  - expression: variables.ifHeld in ['Wait', 'Skip']
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('if-held')]
+      + ' must be Wait or Skip'
   - expression: >
-      !('distlock.dev/wait-timeout' in variables.annotations) || variables.annotations[?'distlock.dev/if-held'].orValue('Wait') != 'Skip'
+      !('distlock.dev/wait-timeout' in variables.annotations) || variables.ifHeld != 'Skip'
     messageExpression: >
-      variables.said[4] + ' goes with waiting, and distlock.dev/if-held is Skip; leave one of them out'
-  - expression: variables.annotations[?'distlock.dev/once'].orValue('x').matches('^[A-Za-z0-9]([-A-Za-z0-9._]{0,98}[A-Za-z0-9])?$')
+      variables.shown[variables.keys.indexOf('wait-timeout')]
+      + ' cannot be combined with distlock.dev/if-held Skip; remove one of them'
+  - expression: variables.annotations[?'distlock.dev/once'].optMap(name, name.matches(variables.workNamePattern)).orValue(true)
     messageExpression: >
-      variables.said[6] + ' must name the work with at most 100 letters, digits, -, _ and dots, and begin and end with a letter or digit'
+      variables.shown[variables.keys.indexOf('once')]
+      + ' ' + variables.workNameRule
   - expression: >
-      !('distlock.dev/once' in variables.annotations) || variables.annotations[?'distlock.dev/if-held'].orValue('Wait') != 'Skip'
-      && variables.annotations[?'distlock.dev/mode'].orValue('Exclusive') == 'Exclusive' && variables.permits == '1'
+      !('distlock.dev/once' in variables.annotations) || variables.ifHeld != 'Skip'
+      && (!('distlock.dev/mode' in variables.annotations) || variables.mode == 'Exclusive') && variables.permits == '1'
     messageExpression: >
-      variables.said[6] + ' needs to hold the lock alone, and to wait for who does the work now: leave distlock.dev/if-held,'
-      + ' distlock.dev/mode and distlock.dev/permits out'
-  # While no controller runs, nobody sees that a Job has succeeded that is gone at once.
+      variables.shown[variables.keys.indexOf('once')]
+      + ' requires an Exclusive request that waits; remove distlock.dev/if-held, distlock.dev/mode and distlock.dev/permits'
+  # The Job has to outlast a controller outage.
   - expression: "!('distlock.dev/once' in variables.annotations) || variables.job.spec.?ttlSecondsAfterFinished.orValue(300) >= 300"
     messageExpression: >
       variables.at + 'spec.ttlSecondsAfterFinished: ' + string(variables.job.spec.ttlSecondsAfterFinished)
-      + ' is too short with distlock.dev/once, which has to see that the Job has succeeded; let it stay for 300 seconds or longer'
+      + ' is too short with distlock.dev/once, because the Job could be deleted before its work is recorded; use 300 or more'
   - expression: >
       !variables.isCronJob || !('distlock.dev/once' in variables.annotations) || !dyn(object).spec.schedule.startsWith('@every')
-    messageExpression: >
-      'spec.schedule: @every has other times for each CronJob, so that distlock.dev/once has no effect; name the times'
+    message: >-
+      spec.schedule: @every yields different times for each CronJob, so distlock.dev/once would have no effect; use a cron
+      expression
   - expression: "!variables.job.spec.?manualSelector.orValue(false)"
     messageExpression: >
-      variables.at + 'spec.manualSelector: not with distlock.dev/lock, because the pods of the Job are found by the selector'
-      + ' that is generated; leave manualSelector and selector out'
+      variables.at + 'spec.manualSelector: not supported with distlock.dev/lock, which tracks pods by the generated selector;'
+      + ' remove manualSelector and selector'
   - expression: variables.job.spec.?managedBy.orValue('kubernetes.io/job-controller') == 'kubernetes.io/job-controller'
     messageExpression: >
-      variables.at + 'spec.managedBy: not with distlock.dev/lock, because only the Job controller of Kubernetes is known to'
-      + ' start no pod of a suspended Job; leave managedBy out'
+      variables.at + 'spec.managedBy: not supported with distlock.dev/lock, which relies on the built-in Job controller; remove it'
   - expression: variables.otherOwners.size() == 0
     messageExpression: >
-      variables.at + 'metadata.labels[' + variables.otherOwners.join(', ') + ']: not with distlock.dev/lock, because both would'
-      + ' start and suspend the Job; remove the one or the other'
-      + (variables.labels[?'kueue.x-k8s.io/queue-name'].orValue('') == 'default' ? '. Where nobody has set it: Kueue gives it to'
-        + ' every Job of a namespace that has a LocalQueue named default; give that queue another name, or take another namespace' : '')
+      variables.at + 'metadata.labels[' + variables.otherOwners.join(', ') + ']: not supported with distlock.dev/lock, because two'
+      + ' controllers would manage spec.suspend; remove the label or the annotation'
+      + (variables.labels[?'kueue.x-k8s.io/queue-name'].orValue('') == 'default' ? '. Kueue adds this label in a namespace that has'
+        + ' a LocalQueue named default; rename that queue, or use another namespace' : '')
   - expression: >
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
         || e.?value.orValue('') == variables.annotations[?'distlock.dev/lock'].orValue('')))
     messageExpression: >
-      variables.at + 'spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock in every container; leave it out'
+      variables.at + 'spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock in every container; remove it'
   - expression: >
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_FENCING_TOKEN'
         || e.?valueFrom.?fieldRef.?fieldPath.orValue('') == "metadata.annotations['distlock.dev/fencing-token']"))
     messageExpression: >
-      variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; leave it out'
+      variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; remove it'
+  # distlock-check-gated verifies the gate's other changes, on Jobs that have this label.
+  - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
+    message: >-
+      metadata.labels[distlock.dev/gated]: must be set by the DistLock gate. Check that the gate is installed and covers this
+      namespace, and that no other webhook or policy removes the label or adds distlock.dev/lock after the gate. If DistLock was
+      just installed, retry
+  # During an upgrade, an older replica can serve the webhook. It neither converts nor understands the other spellings.
+  - expression: variables.isCronJob || variables.canonical == variables.typed
+    messageExpression: >
+      variables.canonical.filter(c, !(c in variables.typed)).map(c, c.path + ': the gate did not convert this value to ' + strings.quote(c.value))[0]
+      + '; use that spelling, or retry when the DistLock upgrade has finished'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

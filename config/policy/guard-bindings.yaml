@@ -1,5 +1,4 @@
-# Whoever binds a pod to a node can set annotations and labels on it, over those it has, and no policy for pods
-# sees it. No scheduler has a reason to set these.
+# A Binding can set a pod's annotations and labels without passing the policies for pods.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -21,7 +20,7 @@ spec:
   - expression: variables.refused.all(r, r.size() == 0)
     messageExpression: >
       'metadata: a Binding must not set ' + variables.refused.filter(r, r.size() > 0).map(r, r.join(', ')).join(', ')
-      + ' on a pod, by which the pods of a Job with distlock.dev/lock are known; leave it out'
+      + ' on a pod, because DistLock uses it to track gated pods; remove it'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

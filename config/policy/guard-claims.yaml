@@ -1,6 +1,5 @@
-# A LockClaim is a place in the queue, and then a hold. In a namespace with the label distlock.dev/guard-holds: "true", a
-# pod makes and deletes only claims of its own. They are known by their names, because that is what a hold says of its
-# claim. People, and the cluster's own controllers, are in no pod, and delete any claim.
+# In a namespace labeled distlock.dev/guard-holds: "true", a pod can change only its own LockClaims. Ownership is encoded in the
+# name, because a hold refers to its claim by name. Callers outside a pod can delete any claim.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -30,17 +29,17 @@ spec:
   validations:
   - expression: variables.pod == '' || variables.claim.metadata.name.endsWith('-' + variables.pod)
     messageExpression: >
-      'metadata.name: in this namespace, a pod makes and deletes only its own LockClaims: their names end with -'
-      + variables.pod + ', the uid of the pod'
+      'metadata.name: in this namespace, a pod can change only its own LockClaims, whose names end with -' + variables.pod + ', the UID of the pod'
     reason: Forbidden
   - expression: variables.pod == '' || variables.claim.spec.?client.orValue(variables.pod).startsWith(variables.pod)
-    messageExpression: "'spec.client: in this namespace, it must begin with ' + variables.pod + ', the uid of your pod; or leave it out'"
+    messageExpression: >
+      'spec.client: in this namespace, it must begin with ' + variables.pod + ', the UID of the pod, or be omitted'
     reason: Forbidden
   # Nobody could renew its hold, and it would be lost while somebody works.
   - expression: variables.pod != '' || oldObject != null || !has(object.spec.leaseDurationSeconds)
     message: >-
-      spec.leaseDurationSeconds: in this namespace, only a pod can renew a hold; leave it out, as kubectl distlock acquire
-      does, or run the program in a pod
+      spec.leaseDurationSeconds: in this namespace, only a pod can renew a hold; omit the field, as kubectl distlock acquire
+      does, or run the client in a pod
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,6 +1,4 @@
-# A write to cronjobs/status may change annotations, but nothing in spec: the lock would be on the CronJob and
-# not on its Jobs. So the annotations are changed on the CronJob itself, where distlock-gate-cronjobs hands
-# them down.
+# A write to cronjobs/status can change annotations but not the spec, so the request would not reach the Job template.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -20,8 +18,8 @@ spec:
     expression: oldObject.metadata.?annotations.orValue({})
   validations:
   - expression: >
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
-      .all(k, variables.annotations[?k] == variables.annotationsBefore[?k])
+      [variables.annotations, variables.annotationsBefore].all(m,
+        m.all(k, !k.startsWith('distlock.dev/') || variables.annotations[?k] == variables.annotationsBefore[?k]))
     message: >-
       metadata.annotations: the distlock.dev/ annotations cannot be changed through cronjobs/status, which would not reach
       spec.jobTemplate; change them on the CronJob itself

@@ -1,5 +1,4 @@
-# The controller may delete Jobs, because a CronJob's run is gone when it skips a lock that is held
-# (distlock.dev/if-held), or has nothing to do (distlock.dev/once). Only such Jobs, if they have never held their lock.
+# Restricts the controller's permission to delete Jobs to skipped runs.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -21,7 +20,8 @@ spec:
         || 'distlock.dev/once' in oldObject.metadata.?annotations.orValue({}))
       && oldObject.spec.?suspend.orValue(false) && !has(oldObject.status.startTime)
       && !('distlock.dev/fencing-token' in oldObject.spec.template.?metadata.?annotations.orValue({}))
-    message: DistLock deletes only Jobs that skip a lock that is held, or have distlock.dev/once, and have never held their lock
+    message: >-
+      DistLock deletes only Jobs that have distlock.dev/if-held Skip or distlock.dev/once and have never held their lock
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

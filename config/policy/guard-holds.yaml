@@ -1,12 +1,11 @@
-# In a namespace with the label distlock.dev/guard-holds: "true", a pod ends, renews, revokes and takes only holds of its
-# own. Everybody who may write distlocks/status can do more than that elsewhere, because holders write it themselves.
+# In a namespace labeled distlock.dev/guard-holds: "true", a pod can acquire, renew, revoke and release only its own holds.
+# The controller and callers with the verb oversee on distlocks are exempt.
 #
-# The API server says in which pod a service account's token is. A hold is a pod's own if it names the pod, or a LockClaim
-# whose name ends with the pod's uid: distlock-guard-claims lets nobody else make such a claim. The controller may do all it
-# does, and so may those with the verb oversee on distlocks.
+# The API server identifies the pod from its service account token. A pod owns a hold that refers to it, or to a LockClaim whose
+# name ends with its UID (see distlock-guard-claims). The fields waiting, lastSlot and rules are hints and are not guarded.
 #
-# A lock has up to 256 holds. So nothing here compares each with each other one: holds keep their order, and new ones come
-# last. waiting, lastSlot and rules are only hints, and free.
+# Comparing 256 owners pairwise with == exceeds the CEL cost limit. Compare whole lists, which keep their order, or use `in`,
+# whose cost does not depend on string length.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -50,6 +49,10 @@ spec:
         !has(h.ref) ? h.owner.contains('/' + variables.pod + '/')
         : h.ref.kind == 'Pod' ? h.ref.uid == variables.pod
         : h.ref.kind == 'LockClaim' && h.ref.name.endsWith('-' + variables.pod))).map(h, h.owner)
+  - name: refs
+    expression: variables.holders.map(h, [dyn(h.owner), dyn(h.?ref.orValue(dyn('')))])
+  - name: owners
+    expression: variables.new.?holders.orValue([]).map(h, h.owner)
   - name: kept
     expression: variables.new.?holders.orValue([]).filter(h, h.fencingToken <= variables.token)
   - name: granted
@@ -77,13 +80,14 @@ spec:
   - expression: >
       variables.holders.filter(h, !(h.owner in variables.mine)) == variables.kept.filter(h, !(h.owner in variables.mine))
     message: >-
-      status.holders: in this namespace, only the holder ends, renews or revokes its hold, from its own pod; to do it for
-      others, you need the verb oversee on distlocks
+      status.holders: in this namespace, only the holder's pod can release, renew or revoke a hold; changing other holds
+      requires the verb oversee on distlocks
     reason: Forbidden
   - expression: >
       variables.kept.filter(h, h.owner in variables.mine)
-        .all(h, variables.holders.exists(o, o.owner == h.owner && o.?ref == h.?ref))
-    message: "status.holders: a hold keeps its ref; write it back as it was read"
+        .all(h, [dyn(h.owner), dyn(h.?ref.orValue(dyn('')))] in variables.refs)
+    message: >-
+      status.holders: the ref of a hold is immutable; write it back as it was read
     reason: Forbidden
   # Nobody takes the name of a Job or a claim: their holds come from the queue, which the controller writes.
   - expression: >
@@ -96,20 +100,22 @@ spec:
           && (!has(w.leaseDurationSeconds) || h.leaseDurationSeconds == w.leaseDurationSeconds
             || h.leaseDurationSeconds > w.leaseDurationSeconds && h.leaseDurationSeconds <= variables.new.holders.size() * 3 / 2)))
     message: >-
-      status.holders: in this namespace, a pod takes a lock only for itself or for those in status.queue, as they are there;
-      from outside of a pod, take it with a LockClaim without a lease, as kubectl distlock acquire does
+      status.holders: in this namespace, a pod can grant a lock only to itself or to an unchanged entry of status.queue;
+      outside a pod, use a LockClaim without a lease, as kubectl distlock acquire does
     reason: Forbidden
   - expression: >
       variables.waiting.size() == 0 || variables.grantedTo.all(o, o in variables.waited
         && variables.waited.indexOf(o) < variables.waited.indexOf(variables.waiting[0]))
-    message: "status.holders: others in status.queue come first; wait for your turn with a LockClaim"
+    message: >-
+      status.holders: earlier waiters in status.queue must be granted first; to wait, create a LockClaim
     reason: Forbidden
   - expression: >
       variables.new.?queue.orValue([]) == variables.queue.filter(w, w.owner in variables.waiting)
       && variables.queue.all(w, w.owner in variables.waiting || w.owner in variables.mine
-        || variables.new.?holders.orValue([]).exists(h, h.owner == w.owner)
+        || w.owner in variables.owners
         || w.mode == 'Shared' && w.permits > variables.permits)
-    message: "status.queue: others leave it only when they hold the lock; to wait, create a LockClaim"
+    message: >-
+      status.queue: other waiters can be removed only by granting them the lock; to wait, create a LockClaim
     reason: Forbidden
   # Earlier clients drop this field, so removing it is allowed.
   - expression: variables.old.?queuedWithCapacity.orValue(false) || !variables.new.?queuedWithCapacity.orValue(false)
@@ -119,18 +125,20 @@ spec:
   - expression: >
       variables.new.?fencingToken.orValue(0) <= [variables.token + 1, int(oldObject.metadata.resourceVersion),
         int(variables.spec.?minFencingToken.orValue(0))].max()
-    message: "status.fencingToken: must be the next token; to raise it further, you need the verb oversee on distlocks"
+    message: >-
+      status.fencingToken: must be the next token; raising it further requires the verb oversee on distlocks
     reason: Forbidden
   - expression: >
       variables.closes == variables.closed || variables.closes > variables.closed
         && variables.kept.size() < variables.holders.size()
         && variables.closes <= [int(variables.spec.?minHoldSeconds.orValue(0)), int(variables.spec.?lockDelaySeconds.orValue(0))].max()
     message: >-
-      status.closedSeconds: you close the lock only when you end your hold, and for no longer than spec.minHoldSeconds or
-      spec.lockDelaySeconds; the controller opens it again
+      status.closedSeconds: a cooldown can start only with a release and cannot exceed spec.minHoldSeconds or
+      spec.lockDelaySeconds; only the controller ends it
     reason: Forbidden
   - expression: variables.closes == 0 || variables.granted.size() == 0
-    message: "status.holders: the lock is closed for a while (status.closedSeconds); wait until the controller opens it"
+    message: >-
+      status.holders: the lock is in cooldown (status.closedSeconds); wait until the controller ends it
     reason: Forbidden
   # spec.remember limits named work and CronJob ticks (NAME@TIME) separately. Earlier clients apply it to the whole list.
   - expression: >
@@ -140,7 +148,8 @@ spec:
           || variables.does.filter(d, d.contains('@')) == variables.done.filter(d, d.contains('@'))
             && variables.does.filter(d, !d.contains('@')).size()
               == [variables.done.filter(d, !d.contains('@')).size() + 1, int(variables.spec.?remember.orValue(0))].min())
-    message: "status.done: you add your work only when you end the hold under which it was done"
+    message: >-
+      status.done: work can be recorded only in the write that releases its hold
     reason: Forbidden
   - expression: >
       variables.old.?slots.orValue([]).filter(s, !(s.owner in variables.mine))
@@ -148,7 +157,8 @@ spec:
       && (!has(variables.spec.slots) || variables.granted.all(h,
         variables.new.?slots.orValue([]).filter(s, s.owner == h.owner && s.name in variables.spec.slots).size()
           == (h.mode == 'Shared' ? h.permits : variables.spec.slots.size())))
-    message: "status.slots: others keep theirs, and each new hold gets as many of spec.slots as it has permits"
+    message: >-
+      status.slots: other holders' slots must not change, and each new hold must get one of spec.slots per permit
     reason: Forbidden
   # When a client dies, the controller removes its places in the queue. This says which client that is.
   - expression: >
@@ -157,7 +167,8 @@ spec:
         && (!has(variables.new.lastClient)
           || variables.pod != '' && variables.new.lastClient.startsWith(variables.pod)
           || variables.queue.exists(w, w.owner == variables.new.lastGranted && w.?client == variables.new.?lastClient))
-    message: "status.lastClient: must be the client of the hold in status.lastGranted, and begin with the uid of its pod"
+    message: >-
+      status.lastClient: must be the client of the hold in status.lastGranted, and begin with the UID of its pod
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

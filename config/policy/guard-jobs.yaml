@@ -1,14 +1,7 @@
-# A gated Job starts, and is what it was made, by the controller's hand alone. It is asked for at creation, and
-# what was asked stays as it is until the Job has finished: otherwise taking the annotation off and then setting
-# suspend to false would be the way around the lock.
+# Only the controller can resume a gated Job or change its distlock.dev/ metadata. Otherwise, removing the annotation and then
+# resuming the Job would bypass the lock. jobs/status is included because a status write can also change metadata.
 #
-# The policy compares and does not ask who writes (but for the controller), so the Job controller, the garbage
-# collector and everybody else are free in all that it does not name. jobs/status is in it because a write there
-# may change metadata too.
-#
-# A finished Job is free. Somebody with the right to write jobs/status can make a Job look finished that is not,
-# but not undo it (the API server refuses to take Complete or Failed away), and a finished Job is never run
-# again; pods it still has keep its lock until they have ended.
+# A finished Job is exempt: Complete and Failed are irreversible, and remaining pods keep the lock until they terminate.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -58,32 +51,33 @@ spec:
   - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: >
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + (variables.gated
-        ? ': cannot be changed while the Job waits or runs; delete the Job and create it again as it should be'
-        : ': a Job is put behind a lock when it is created; delete it and create it again with the annotation distlock.dev/lock')
+        ? ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
+        : ': a Job can request a lock only on creation; delete it and recreate it with the annotation distlock.dev/lock')
     reason: Forbidden
   - expression: "!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)"
     message: >-
-      spec.suspend: belongs to DistLock in a Job with distlock.dev/lock, which starts it when it holds the lock; leave it
-      out, and to give up the Job's turn delete the Job
+      spec.suspend: is managed by DistLock in a Job with distlock.dev/lock. The Job resumes when it acquires the lock; to
+      cancel it, delete it
     reason: Forbidden
   - expression: >
       !variables.gated || object.spec.?podReplacementPolicy.orValue('') == oldObject.spec.?podReplacementPolicy.orValue('')
     message: >-
-      spec.podReplacementPolicy: stays Failed in a Job with distlock.dev/lock, else two of its pods could run at once;
-      leave it out
+      spec.podReplacementPolicy: must remain Failed in a Job with distlock.dev/lock, so that a replacement pod cannot overlap
+      the terminating one
     reason: Forbidden
   - expression: >
       !variables.gated || ['batch.kubernetes.io/controller-uid', 'controller-uid'].all(k,
         object.spec.template.?metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
     message: >-
-      spec.template.metadata.labels[controller-uid]: the pods of a Job with distlock.dev/lock are found by it; leave it as it is
+      spec.template.metadata.labels[controller-uid]: is immutable in a Job with distlock.dev/lock, because DistLock uses it to
+      track pods
     reason: Forbidden
   - expression: >
       !variables.gated || ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].all(k,
         !(k in object.metadata.?labels.orValue({})) || k in oldObject.metadata.?labels.orValue({}))
     message: >-
-      metadata.labels: a Job with distlock.dev/lock cannot be given to Kueue or a JobSet, because both would start and
-      suspend it; leave kueue.x-k8s.io/queue-name and jobset.sigs.k8s.io/jobset-name out
+      metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue or a JobSet, because two controllers would
+      manage spec.suspend; remove kueue.x-k8s.io/queue-name and jobset.sigs.k8s.io/jobset-name
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,5 +1,4 @@
-# The controller makes a lock when somebody asks for a key of one with spec.perKey, and removes it when nobody uses it.
-# It may create, update and delete only such locks: orders.4711, if it belongs to orders.
+# Restricts the controller's permission to create, update and delete locks to per-key locks, such as orders.4711 owned by orders.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -23,7 +22,8 @@ spec:
       variables.metadata.?ownerReferences.orValue([]).exists(o,
         o.apiVersion.startsWith('distlock.dev/') && o.kind == 'DistLock' && o.?controller.orValue(false)
         && variables.metadata.name.startsWith(o.name + '.') && !variables.metadata.name.substring(size(o.name) + 1).contains('.'))
-    message: DistLock creates, updates and deletes only locks for a key, which belong to a lock with spec.perKey
+    message: >-
+      DistLock creates, updates and deletes only per-key locks, which are owned by a lock with spec.perKey
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,7 +1,5 @@
-# A lock that somebody holds is not deleted, neither by kubectl delete nor by kubectl replace --force: the next
-# one by its name would be free while the holder still works. With its namespace it goes, holders and all.
-#
-# An administrator who must delete a held lock nevertheless deletes this policy's binding first.
+# Rejects deleting a held lock, except with its namespace, because a recreated lock would be free while the holder is running.
+# To override this, delete the policy's binding.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -23,7 +21,7 @@ spec:
       'status.holders: held by ' + variables.holders[0].owner
       + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '')
       + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '')
-      + '; let the holders finish, or delete their Jobs and LockClaims or revoke them, and delete the lock then'
+      + '; before deleting the lock, wait for the holders, revoke them, or delete their Jobs and LockClaims'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,11 +1,7 @@
-# The pods of a gated Job are found by their labels, and read their token from an annotation. Nobody but the
-# controller changes either. As in guard-jobs.yaml only what changes counts, not who writes; so kubelet, scheduler
-# and Job controller are free. The other subresources (ephemeralcontainers, resize) change no metadata, except for
-# binding: see guard-bindings.yaml.
+# Protects the labels by which the controller tracks gated pods, and the annotation with their token. Of the other subresources,
+# only binding can change metadata: see guard-bindings.yaml.
 #
-# Creating a pod with these marks is not refused: it is no way to a lock, and whoever may create pods may run the
-# same containers without them. A pod with the controller-uid of a Job is adopted by the Job controller, which
-# counts it, or deletes it while the Job is suspended; at most it keeps the lock longer.
+# Also rejects a copy of a gated pod, as a restore creates it. It has no owner, so it would run with a stale token and no lock.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -19,7 +15,7 @@ spec:
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
-      operations: [UPDATE]
+      operations: [CREATE, UPDATE]
       resources: [pods, pods/status]
   matchConditions:
   - name: not-the-controller
@@ -37,11 +33,31 @@ spec:
         .filter(k, k.startsWith('distlock.dev/') || k in ['batch.kubernetes.io/controller-uid', 'controller-uid'])
         .filter(k, m.old[?k] != m.new[?k])
         .map(k, m.at + '[' + k + ']'))
+  - name: interrupted
+    expression: > # generated: interrupted
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
+      && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({})
+      && (has(oldObject.metadata.deletionTimestamp)
+        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
+          && object.status.?conditions.orValue([]).exists(c,
+            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
   validations:
-  - expression: variables.changed.all(c, c.size() == 0)
+  - expression: >
+      oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
+      || object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false))
+    message: >-
+      metadata.annotations[distlock.dev/fencing-token]: this is a copy of a gated Job's pod and would run without the lock;
+      restore or recreate the Job instead, which creates new pods when it acquires the lock
+    reason: Forbidden
+  - expression: "!variables.interrupted || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] != 'Always'"
+    message: >-
+      status.phase: an interrupted pod with run-once work must not succeed, and the DistLock gate did not mark it as Failed;
+      check that the DistLock controller is running
+    reason: Forbidden
+  - expression: oldObject == null || variables.changed.all(c, c.size() == 0)
     messageExpression: >
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ')
-      + ': the pods of a Job with distlock.dev/lock are known by it; leave it as it is, and to end the pod delete it'
+      + ': is immutable, because DistLock uses it to track gated pods; to stop the pod, delete it'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,16 +1,9 @@
-# A Job with a lock may be applied again, whatever the manifest says of the two fields that DistLock owns: they stay
-# as they are. Without this the second apply of a file would be refused, by distlock-guard-jobs, or by a conflict
-# between field managers: the API server notes who owns which field before it admits an object, so the author of a
-# Job owns the defaults of both fields, drops them with the next server-side apply, or meets the controller's.
+# Lets a gated Job's manifest be reapplied. It restores spec.suspend and spec.podReplacementPolicy, and removes them from
+# managedFields to prevent server-side apply conflicts. It also restores the gate's additions to a list or map that an empty
+# field (`env:`) has removed, and converts the request to its stored, canonical form.
 #
-# So nobody is noted as their owner, and what others write there is put back. Whoever writes with kubectl patch or
-# edit means it, and learns from distlock-guard-jobs why it is refused; others learn from distlock-warn-jobs why a Job
-# does not start.
-#
-# An empty field in a manifest (`env:`), as templates write them, has kubectl remove the whole list or map, and with it
-# what the gate put there: that is put back, too.
-#
-# It guards nothing: where it fails, distlock-guard-jobs refuses what it would have put back.
+# kubectl patch and kubectl edit are deliberate, so distlock-guard-jobs rejects them with an explanation instead. That policy
+# also rejects whatever this one fails to restore.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -55,7 +48,7 @@ spec:
       + (!object.spec.template.?metadata.?annotations.hasValue() && 'distlock.dev/lock' in oldObject.spec.template.?metadata.?annotations.orValue({})
           ? [{'path': dyn('/spec/template/metadata/annotations'),
               'marks': dyn({'distlock.dev/lock': oldObject.spec.template.metadata.annotations['distlock.dev/lock']})}]
-            + ['distlock.dev/fencing-token', 'distlock.dev/slot'].filter(k, k in oldObject.spec.template.metadata.annotations).map(k, {
+            + oldObject.spec.template.metadata.annotations.filter(k, k.contains('distlock.dev/')).map(k, {
               'path': dyn('/spec/template/metadata/annotations/' + k.replace('/', '~1')),
               'marks': dyn(oldObject.spec.template.metadata.annotations[k])}) : [])
       + lists.range(object.spec.template.spec.containers.size())
@@ -74,11 +67,31 @@ spec:
         'owns': dyn(dyn(object.metadata.managedFields[i]).?fieldsV1[?'f:spec'].orValue(dyn({})))})
   - name: fields
     expression: "['f:suspend', 'f:podReplacementPolicy']"
+  - name: typed
+    expression: >
+      oldObject == null ? []
+      : [{'path': dyn('/metadata/annotations/'), 'old': dyn(oldObject), 'new': dyn(object)},
+         {'path': dyn('/spec/template/metadata/annotations/'), 'old': dyn(oldObject.spec.template), 'new': dyn(object.spec.template)}]
+        .map(m, m.new.?metadata.?annotations.orValue({})
+          .filter(k, k.startsWith('distlock.dev/') && m.new.metadata.annotations[?k] != m.old.?metadata.?annotations[?k])
+          .map(k, {'path': string(m.path), 'key': string(k), 'value': string(m.new.metadata.annotations[k])})).flatten()
+  - name: canonical
+    expression: > # generated: canonical
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
   mutations:
   - patchType: JSONPatch
     jsonPatch:
       expression: >
         variables.changed.map(f, JSONPatch{op: 'add', path: f.path, value: f.old})
+        + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
         + variables.emptied.map(m, JSONPatch{op: 'add', path: m.path, value: m.marks})
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
           m.owns.all(f, f in variables.fields)

@@ -5,6 +5,9 @@ kind: Kustomization
 resources:
 - gate-jobs.yaml
 - gate-cronjobs.yaml
+- gate-claims.yaml
+- gate-job-status.yaml
+- gate-pod-status.yaml
 - keep-jobs.yaml
 - check-request.yaml
 - check-gated.yaml
@@ -22,3 +25,4 @@ resources:
 - warn-cronjobs.yaml
 - warn-once.yaml
 - warn-locks.yaml
+- warn-workloads.yaml

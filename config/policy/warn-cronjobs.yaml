@@ -1,7 +1,4 @@
-# Says aloud that a CronJob's Jobs take no lock any more. Taking the annotation off a CronJob and moving it
-# from the CronJob to its spec.jobTemplate look the same to the API server (the template had it before, handed
-# down, and has it after), so distlock-gate-cronjobs takes it out in both cases; whoever meant to move it
-# learns it here.
+# Warns when runs of a CronJob are not protected by its lock.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -12,16 +9,35 @@ spec:
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
-      operations: [UPDATE]
+      operations: [CREATE, UPDATE]
       resources: [cronjobs]
   matchConditions:
-  - name: had-the-annotation
-    expression: "'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({})"
+  - name: annotated
+    expression: >
+      (oldObject == null ? [object] : [object, oldObject]).exists(o, 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
+  variables:
+  - name: lock
+    expression: object.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('')
+  - name: locksBefore
+    expression: oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('').split(',').map(l, l.trim())
   validations:
-  - expression: "'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})"
+  # Admission cannot distinguish removing the annotation from moving it to spec.jobTemplate, which already has a copy.
+  - expression: "variables.lock != '' || oldObject == null || !('distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}))"
     message: >-
-      metadata.annotations[distlock.dev/lock] was removed, and with it the one in spec.jobTemplate: the next Jobs of this
-      CronJob take no lock. If you meant to move it to spec.jobTemplate, apply again
+      metadata.annotations[distlock.dev/lock] was removed, along with its copy in spec.jobTemplate, so later runs are not
+      locked. If you meant to move it to spec.jobTemplate, apply again
+  - expression: >
+      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0
+      || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
+    messageExpression: >
+      'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock '
+      + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them'
+  - expression: >
+      has(object.metadata.deletionTimestamp)
+      || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock
+    message: >-
+      spec.jobTemplate.spec.template: the gate did not update its copy of the request, so a run triggered from a dashboard
+      can start unlocked; apply again when the DistLock installation or upgrade has finished
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,6 +1,5 @@
-# Says why nothing has happened to whoever tried to start or suspend a Job with a program or a button: distlock-keep-jobs
-# has put spec.suspend back, so the write changes nothing. Tools that apply manifests name themselves as field managers;
-# for them that is as it should be.
+# Explains why suspending or resuming a gated Job had no effect: distlock-keep-jobs has restored spec.suspend. Tools that apply
+# manifests set a field manager and get no warning.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -8,6 +7,9 @@ metadata:
 spec:
   failurePolicy: Ignore
   matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
@@ -27,8 +29,8 @@ spec:
       object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels
       || object.metadata.?annotations != oldObject.metadata.?annotations
     messageExpression: >
-      'nothing has changed: the Job ' + (oldObject.spec.?suspend.orValue(false) ? 'waits for' : 'holds')
-      + ' DistLock ' + oldObject.metadata.annotations['distlock.dev/lock'] + ', which alone starts and suspends it'
+      'the update had no effect: the Job ' + (oldObject.spec.?suspend.orValue(false) ? 'is waiting for' : 'holds')
+      + ' DistLock ' + oldObject.metadata.annotations['distlock.dev/lock'] + ', and only DistLock can resume or suspend it'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -43,6 +43,11 @@ spec:
       + (variables.parents.size() > 0 ? 'run: kubectl distlock raise ' + string(variables.parents[0].name)
         : 'recreate it and run: kubectl distlock raise ' + oldObject.metadata.name)
       + ' -n ' + request.namespace + ' --to ' + string(variables.token)
+  - expression: "!variables.losesTokens || dyn(oldObject).?status.?done.orValue([]).size() == 0"
+    messageExpression: >
+      'status.done: the run-once records of this lock are lost, so work such as '
+      + strings.quote(string(dyn(oldObject).status.done[dyn(oldObject).status.done.size() - 1]))
+      + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

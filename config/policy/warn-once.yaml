@@ -1,4 +1,4 @@
-# Warns when the only evidence that run-once work has succeeded can disappear before the controller sees it.
+# Warns when run-once work may not be recorded as its author expects.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -13,12 +13,20 @@ spec:
       resources: [cronjobs]
     - apiGroups: [distlock.dev]
       apiVersions: ["*"]
-      operations: [DELETE]
+      operations: [CREATE, UPDATE, DELETE]
       resources: [lockclaims]
+  matchConditions:
+  - name: run-once
+    expression: >
+      [dyn(object == null ? oldObject : object).spec].exists(s,
+        has(s.once) || 'distlock.dev/once' in s.?jobTemplate.?metadata.?annotations.orValue({}))
+  variables:
+  - name: booleans
+    expression: > # generated: booleans
+      ['true', 'false', 'yes', 'no', 'on', 'off']
   validations:
   - expression: >
       request.operation == 'DELETE' || dyn(object).spec.?successfulJobsHistoryLimit.orValue(3) > 0
-      || !('distlock.dev/once' in dyn(object).spec.jobTemplate.?metadata.?annotations.orValue({}))
     message: >-
       spec.successfulJobsHistoryLimit: 0 deletes a Job as soon as it succeeds, so with distlock.dev/once a tick can run twice
       if the DistLock controller is unavailable at that moment; set it to 1 or more
@@ -29,6 +37,13 @@ spec:
     messageExpression: >
       'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is'
       + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false before deleting a LockClaim'
+  - expression: object == null || object.metadata.?annotations[?'distlock.dev/done'].orValue('true').lowerAscii() in ['true', 'false']
+    message: >-
+      metadata.annotations[distlock.dev/done]: this value is ignored; set it to "true" to record the work
+  - expression: request.operation != 'CREATE' || !(dyn(object).spec.?once.orValue('').lowerAscii() in variables.booleans)
+    messageExpression: >
+      'spec.once: ' + strings.quote(string(dyn(object).spec.once)) + ' is the name of the work, not a switch, so all requests with'
+      + ' this value count as the same work; use a unique name, such as schema-42'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -103,7 +103,7 @@ func (cs certificates) renewed(terms Terms, namespace string) (certificates, err
 	}
 	c, err := newCertificate(terms, namespace)
 	if err != nil {
-		return nil, fmt.Errorf("making a certificate for the webhook: %w", err)
+		return nil, fmt.Errorf("issuing the webhook certificate: %w", err)
 	}
 	return append(left, c), nil
 }

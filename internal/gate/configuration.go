@@ -44,6 +44,7 @@ func webhookOf(p *admissionregistrationv1.MutatingAdmissionPolicy, namespace str
 		}},
 		FailurePolicy:           p.Spec.FailurePolicy,
 		ReinvocationPolicy:      ptr.To(p.Spec.ReinvocationPolicy),
+		ObjectSelector:          p.Spec.MatchConstraints.ObjectSelector,
 		MatchConditions:         p.Spec.MatchConditions,
 		SideEffects:             ptr.To(admissionregistrationv1.SideEffectClassNone),
 		TimeoutSeconds:          ptr.To[int32](timeoutSeconds),

@@ -107,7 +107,7 @@ func (s *Server) Ready(*http.Request) error {
 	return nil
 }
 
-var errNotLooked = errors.New("it is not known yet whether the gate is a webhook here")
+var errNotLooked = errors.New("the webhook configuration has not been checked yet")
 
 // Start implements manager.Runnable.
 func (s *Server) Start(ctx context.Context) error {
@@ -118,7 +118,7 @@ func (s *Server) Start(ctx context.Context) error {
 	for {
 		pause := min(certificatesReadEvery, s.Terms.Trusted/2)
 		if err := s.serve(ctx); err != nil && ctx.Err() == nil {
-			ctrl.LoggerFrom(ctx).WithName("gate").Error(err, "the webhook is not served as it must be: Jobs and CronJobs with a lock may be refused")
+			ctrl.LoggerFrom(ctx).WithName("gate").Error(err, "Failed to serve the webhook; annotated Jobs and CronJobs may be rejected")
 			s.problem.Store(&err)
 			pause = retryAfter
 		} else {

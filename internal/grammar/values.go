@@ -74,3 +74,34 @@ func ParseDuration(text string) (time.Duration, error) {
 	}
 	return days + d, nil
 }
+
+// CanonicalAnnotation returns the value that the gate stores for an annotation of a Job. Invalid
+// values stay invalid. hack/policies/canonical.cel is the same function in CEL.
+func CanonicalAnnotation(key, value string) string {
+	trimmed := strings.TrimSpace(value)
+	switch key {
+	case v1alpha1.LockAnnotation:
+		return CanonicalList(value)
+	case v1alpha1.ModeAnnotation, v1alpha1.IfHeldAnnotation:
+		for _, word := range []string{string(v1alpha1.Exclusive), string(v1alpha1.Shared), "Wait", v1alpha1.SkipIfHeld} {
+			if strings.EqualFold(trimmed, word) {
+				return word
+			}
+		}
+	case v1alpha1.AheadAnnotation, v1alpha1.WaitTimeoutAnnotation:
+		return withoutDays(trimmed)
+	}
+	return value
+}
+
+// withoutDays rewrites a duration for time.ParseDuration, which controllers use.
+func withoutDays(text string) string {
+	d, err := ParseDuration(text)
+	switch {
+	case err != nil || !withDays.MatchString(text):
+		return text
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	}
+	return fmt.Sprintf("%.0fs", d.Seconds())
+}

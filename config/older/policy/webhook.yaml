@@ -10,17 +10,47 @@ webhooks:
     service:
       name: distlock-gate
       namespace: distlock-system
+      path: /distlock-gate-claims
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      [object.?spec.?lockName.orValue('')].exists(v, type(v) == string && v.matches('[[:space:]]')) || [object.?spec.?mode.orValue('Shared'), object.?spec.?ifHeld.orValue('Wait')].exists(v,
+        type(v) == string && !(v in ['Exclusive', 'Shared', 'Wait', 'Skip']))
+      || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
+    name: not-canonical
+  name: gate-claims.distlock.dev
+  reinvocationPolicy: IfNeeded
+  rules:
+  - apiGroups:
+    - distlock.dev
+    apiVersions:
+    - v1alpha1
+    operations:
+    - CREATE
+    - UPDATE
+    resources:
+    - lockclaims
+  sideEffects: None
+  timeoutSeconds: 5
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: distlock-gate
+      namespace: distlock-system
       path: /distlock-gate-cronjobs
   failurePolicy: Fail
   matchConditions:
   - expression: '!has(object.metadata.deletionTimestamp)'
     name: not-being-deleted
   - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once'].exists(k,
-        object.metadata.?annotations[?k] != object.spec.jobTemplate.?metadata.?annotations[?k]
-        && (k in object.metadata.?annotations.orValue({})
-          || oldObject != null && k in oldObject.metadata.?annotations.orValue({})))
-    name: not-handed-down-yet
+      (oldObject == null ? [object] : [object, oldObject]).exists(o, o.metadata.?annotations.orValue({}).exists(k,
+        k.startsWith('distlock.dev/') && object.metadata.?annotations[?k] != object.spec.jobTemplate.?metadata.?annotations[?k]))
+      || [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(job,
+        [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
+          job.exists(k, k.startsWith('distlock.dev/') && pods[?('cronjob.' + k)] != job[?k])
+          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !(k.substring(size('cronjob.')) in job))))
+    name: copies-are-stale
   name: gate-cronjobs.distlock.dev
   reinvocationPolicy: IfNeeded
   rules:
@@ -41,10 +71,40 @@ webhooks:
     service:
       name: distlock-gate
       namespace: distlock-system
+      path: /distlock-gate-job-status
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: |
+      !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
+    name: resumed
+  name: gate-job-status.distlock.dev
+  objectSelector:
+    matchExpressions:
+    - key: distlock.dev/gated
+      operator: Exists
+  reinvocationPolicy: IfNeeded
+  rules:
+  - apiGroups:
+    - batch
+    apiVersions:
+    - v1
+    operations:
+    - UPDATE
+    resources:
+    - jobs/status
+  sideEffects: None
+  timeoutSeconds: 5
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: distlock-gate
+      namespace: distlock-system
       path: /distlock-gate-jobs
   failurePolicy: Fail
   matchConditions:
-  - expression: '''distlock.dev/lock'' in object.metadata.?annotations.orValue({})'
+  - expression: |
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
     name: annotated
   name: gate-jobs.distlock.dev
   reinvocationPolicy: IfNeeded
@@ -57,6 +117,38 @@ webhooks:
     - CREATE
     resources:
     - jobs
+  sideEffects: None
+  timeoutSeconds: 5
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: distlock-gate
+      namespace: distlock-system
+      path: /distlock-gate-pod-status
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: |
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({}) && (has(oldObject.metadata.deletionTimestamp)
+        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
+          && object.status.?conditions.orValue([]).exists(c,
+            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+    name: interrupted
+  name: gate-pod-status.distlock.dev
+  objectSelector:
+    matchExpressions:
+    - key: distlock.dev/gated
+      operator: Exists
+  reinvocationPolicy: IfNeeded
+  rules:
+  - apiGroups:
+    - ""
+    apiVersions:
+    - v1
+    operations:
+    - UPDATE
+    resources:
+    - pods/status
   sideEffects: None
   timeoutSeconds: 5
 - admissionReviewVersions:

@@ -110,7 +110,7 @@ func findFaults(ctx context.Context, cluster client.Reader, shipped []client.Obj
 			return nil, "", fmt.Errorf("comparing %s: %w", name, err)
 		}
 		if len(differ) > 0 {
-			faults = append(faults, name+" is not as this version needs it: "+strings.Join(differ, ", "))
+			faults = append(faults, name+" does not match this version: "+strings.Join(differ, ", "))
 			continue
 		}
 		for _, w := range typeWarnings(have) {

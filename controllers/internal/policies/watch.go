@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/internal/gate"
 )
 
 // lookAgainAfter is the pause after a look at the policies that failed.
@@ -44,6 +45,7 @@ type Watch struct {
 	mu      sync.Mutex
 	looked  bool
 	faults  []string
+	webhook bool      // the webhook is configured
 	served  bool      // this Kubernetes has the kinds of the gate's policies, and they are watched
 	upgrade sync.Once // advises once to stop using the webhook
 }
@@ -68,11 +70,11 @@ type Options struct {
 
 // NewWatch returns a Watch, and adds it to a manager whose cache uses StripOther.
 func NewWatch(ctx context.Context, mgr ctrl.Manager, o Options) (*Watch, error) {
-	gate, others, err := shippedPolicies(o.Namespace)
+	mutating, others, err := shippedPolicies(o.Namespace)
 	if err != nil {
 		return nil, err
 	}
-	p := &Watch{cluster: mgr.GetCache(), kinds: mgr.GetRESTMapper(), gate: gate, others: others, options: o, changed: NewBell()}
+	p := &Watch{cluster: mgr.GetCache(), kinds: mgr.GetRESTMapper(), gate: mutating, others: others, options: o, changed: NewBell()}
 	if err := p.observe(ctx, policyKinds()); err != nil {
 		return nil, err
 	}
@@ -115,7 +117,7 @@ func (p *Watch) Start(ctx context.Context) error {
 		if faults, _, err := p.Look(ctx); err == nil {
 			p.tell(ctx, faults)
 		} else { // the API server may be away, and before Kubernetes 1.36 it is asked
-			ctrl.LoggerFrom(ctx).WithName("policies").Error(err, "cannot look at the policies, and will try again")
+			ctrl.LoggerFrom(ctx).WithName("policies").Error(err, "Failed to check the admission policies; retrying")
 			again = time.After(lookAgainAfter)
 		}
 		select {
@@ -152,7 +154,7 @@ func (p *Watch) Look(ctx context.Context) (faults []string, fingerprint string, 
 	case len(byWebhook) == 0:
 		if served {
 			p.upgrade.Do(func() {
-				ctrl.LoggerFrom(ctx).WithName("policies").Info("this Kubernetes needs no webhook any more: with Helm, run the same upgrade again; otherwise apply config/default, then delete MutatingWebhookConfiguration distlock-gate")
+				ctrl.LoggerFrom(ctx).WithName("policies").Info("The webhook is unnecessary on this Kubernetes version. To remove it with Helm, run the same upgrade again; otherwise apply config/default, then delete MutatingWebhookConfiguration distlock-gate")
 			})
 		}
 		return faults, fingerprint + webhookFingerprint, nil
@@ -184,7 +186,9 @@ func (p *Watch) gateIsServed(ctx context.Context) (bool, error) {
 
 // tell tells people if the faults have changed since the last look.
 func (p *Watch) tell(ctx context.Context, faults []string) {
+	webhook := p.cluster.Get(ctx, client.ObjectKey{Name: gate.Name}, &admissionregistrationv1.MutatingWebhookConfiguration{}) == nil
 	p.mu.Lock()
+	p.webhook = webhook
 	before, first := p.faults, !p.looked
 	p.faults, p.looked = faults, true
 	open := "Annotated Jobs may start without their lock: apply config/policy of this version"
@@ -197,9 +201,9 @@ func (p *Watch) tell(ctx context.Context, faults []string) {
 	switch {
 	case !first && slices.Equal(before, faults), first && len(faults) == 0:
 	case len(faults) == 0:
-		log.Info("the policies are as they must be again")
+		log.Info("The admission policies are restored")
 		p.options.Events.Eventf(p.options.About, nil, corev1.EventTypeNormal, events.PoliciesSound, "Gate",
-			"DistLock's policies are as they must be again; Jobs and CronJobs that were annotated meanwhile are taken in")
+			"The admission policies are restored; adopting Jobs and CronJobs that were annotated in the meantime")
 	default:
 		log.Error(errFaulty(faults), open)
 		p.options.Events.Eventf(p.options.About, nil, corev1.EventTypeWarning, events.PoliciesFaulty, "Gate", "%s",
@@ -209,13 +213,19 @@ func (p *Watch) tell(ctx context.Context, faults []string) {
 
 func errFaulty(faults []string) error { return errors.New(strings.Join(faults, "; ")) }
 
-// Ready is a healthz.Checker. It fails, and names the policy, while a policy is missing,
-// differs or doesn't compile. It also fails while the sweep of this replica fails.
+// Ready is a healthz.Checker. It fails while a policy is missing, differs or doesn't compile, or
+// while this replica's sweep fails.
+//
+// After the first check, it passes if the webhook is configured. An unready replica leaves the webhook's Service,
+// which would turn any policy change, including an upgrade, into the rejection of all gated Jobs.
 func (p *Watch) Ready(*http.Request) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.looked {
-		return errors.New("the policies have not been looked at yet")
+		return errors.New("the admission policies have not been checked yet")
+	}
+	if p.webhook {
+		return nil
 	}
 	if len(p.faults) > 0 {
 		return errFaulty(p.faults)

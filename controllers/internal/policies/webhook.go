@@ -1,6 +1,7 @@
 package policies
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -26,8 +27,7 @@ func webhookFaults(ctx context.Context, cluster client.Reader, namespace string)
 	have := &admissionregistrationv1.MutatingWebhookConfiguration{}
 	err = cluster.Get(ctx, client.ObjectKeyFromObject(want), have)
 	if apierrors.IsNotFound(err) {
-		return []string{"MutatingWebhookConfiguration " + want.Name + " is missing, which stands in for the MutatingAdmissionPolicies " +
-			"that Kubernetes has only from 1.36 on: apply config/older, not config/default"}, "", nil
+		return []string{"MutatingWebhookConfiguration " + want.Name + " is missing: before Kubernetes 1.36, apply config/older instead of config/default"}, "", nil
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("reading the webhook's configuration: %w", err)
@@ -44,18 +44,20 @@ func webhookFaults(ctx context.Context, cluster client.Reader, namespace string)
 			return nil, "", err
 		}
 		if !same {
-			faults = append(faults, name+" is not as this version needs it")
+			faults = append(faults, name+" does not match this version")
 		}
 	}
 	return faults, string(have.UID) + " ", nil
 }
 
-// sameWebhook reports whether a webhook is as it must be. Where it is served may differ:
-// whoever installs DistLock decides that.
+// sameWebhook reports whether a webhook matches this version, apart from its address and its
+// namespaceSelector. AKS and GKE Autopilot add a selector to every webhook. That is safe, because
+// distlock-check-request rejects annotated Jobs in an excluded namespace.
 func sameWebhook(want, have admissionregistrationv1.MutatingWebhook) (bool, error) {
 	want.ClientConfig, have.ClientConfig = admissionregistrationv1.WebhookClientConfig{}, admissionregistrationv1.WebhookClientConfig{}
 	want.MatchPolicy = ptr.To(admissionregistrationv1.Equivalent)
-	want.NamespaceSelector, want.ObjectSelector = &metav1.LabelSelector{}, &metav1.LabelSelector{}
+	want.NamespaceSelector = have.NamespaceSelector
+	want.ObjectSelector = cmp.Or(want.ObjectSelector, &metav1.LabelSelector{})
 	for i := range want.Rules {
 		want.Rules[i].Scope = ptr.To(admissionregistrationv1.AllScopes)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -22,6 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -35,16 +37,16 @@ func (s *Sweeper) putAllBehindLocks(ctx context.Context, jobs []*batchv1.Job) (f
 		found += n
 		if err != nil && ctx.Err() == nil {
 			found++
-			ctrl.LoggerFrom(ctx).WithName("sweep").Error(err, "can't put it behind its lock; trying again", "kind", kindOf(o), "namespace", o.GetNamespace(), "name", o.GetName())
-			s.warnNotBehindLock(o, fmt.Errorf("%w; it is tried again", err))
+			ctrl.LoggerFrom(ctx).WithName("sweep").Error(err, "Failed to adopt an ungated workload; retrying", "kind", kindOf(o), "namespace", o.GetNamespace(), "name", o.GetName())
+			s.warnNotBehindLock(o, fmt.Errorf("%w; retrying", err))
 		}
 	}
 	for _, job := range jobs {
 		n, err := s.putJobBehindLock(ctx, job)
 		countFound(job, n, err)
 	}
-	err = s.eachAnnotated(ctx, &batchv1.CronJobList{}, func(o runtime.Object) {
-		if cron := o.(*batchv1.CronJob); !handsDownItsLock(cron) {
+	err = s.each(ctx, &batchv1.CronJobList{}, func(o runtime.Object) {
+		if cron := o.(*batchv1.CronJob); !handsDownItsLock(cron) || !podTemplateIsCurrent(cron) {
 			n, err := s.putCronJobBehindLock(ctx, cron)
 			countFound(cron, n, err)
 		}
@@ -59,17 +61,17 @@ func kindOf(o client.Object) string {
 	return "Job"
 }
 
-// eachAnnotated calls f for each object of a kind that names a lock. It reads the objects
+// each calls f for each object of a kind that is not being deleted. It reads the objects
 // at the API server, page by page. A cache of all Jobs would need memory for every Job that
 // wants no lock.
-func (s *Sweeper) eachAnnotated(ctx context.Context, empty client.ObjectList, f func(runtime.Object)) error {
+func (s *Sweeper) each(ctx context.Context, empty client.ObjectList, f func(runtime.Object)) error {
 	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 		page := empty.DeepCopyObject().(client.ObjectList)
 		return page, s.Live.List(ctx, page, client.Limit(o.Limit), client.Continue(o.Continue))
 	})
 	pages.PageBufferSize = 0 // to save memory
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
-		if m := o.(client.Object); m.GetDeletionTimestamp() == nil && objects.LockAnnotation(m) != "" {
+		if o.(client.Object).GetDeletionTimestamp() == nil {
 			f(o)
 		}
 		return nil
@@ -84,12 +86,33 @@ func (s *Sweeper) eachAnnotated(ctx context.Context, empty client.ObjectList, f 
 // distlock-check-cronjobs want it: its Job template has its annotations, and it doesn't
 // replace Jobs that run.
 func handsDownItsLock(cron *batchv1.CronJob) bool {
+	if objects.LockAnnotation(cron) == "" {
+		return true
+	}
 	for _, key := range v1alpha1.RequestAnnotations {
 		if v, ok := cron.Annotations[key]; ok && cron.Spec.JobTemplate.Annotations[key] != v {
 			return false
 		}
 	}
 	return cron.Spec.ConcurrencyPolicy != batchv1.ReplaceConcurrent
+}
+
+// podTemplateIsCurrent reports whether a CronJob's pod template has an exact copy of its request
+// (see v1alpha1.CronJobCopyPrefix). CronJobs stored by older versions have none.
+func podTemplateIsCurrent(cron *batchv1.CronJob) bool {
+	job := cron.Spec.JobTemplate
+	return !slices.ContainsFunc(v1alpha1.RequestAnnotations, func(key string) bool {
+		return job.Annotations[key] != job.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+key]
+	})
+}
+
+// withCanonicalRequest returns a copy of a Job with its request spelled as the gate would store it.
+func withCanonicalRequest(job *batchv1.Job) *batchv1.Job {
+	job = job.DeepCopy()
+	for key, value := range job.Annotations {
+		job.Annotations[key] = grammar.CanonicalAnnotation(key, value)
+	}
+	return job
 }
 
 // putCronJobBehindLock sends an empty patch to a CronJob. So the policies look at the
@@ -107,11 +130,11 @@ func (s *Sweeper) putCronJobBehindLock(ctx context.Context, cron *batchv1.CronJo
 	case err != nil:
 		return 0, err
 	}
-	if !handsDownItsLock(now) {
-		return 1, nil // the policy is not in effect yet
+	if !handsDownItsLock(now) || handsDownItsLock(cron) {
+		return 1, nil // the policy is not in effect yet, or scheduled runs were already gated
 	}
 	s.Events.Eventf(now, nil, corev1.EventTypeWarning, events.TakenIn, "Gate",
-		"Was annotated while DistLock's policies were not in effect; from now on its Jobs take DistLock %s", objects.LockAnnotation(now))
+		"Adopted this CronJob, which was annotated while the gate was inactive; later runs acquire DistLock %s", objects.LockAnnotation(now))
 	return 1, nil
 }
 
@@ -122,9 +145,9 @@ func (s *Sweeper) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 	list := &metav1.PartialObjectMetadataList{}
 	list.SetGroupVersionKind(batchv1.SchemeGroupVersion.WithKind("JobList"))
 	var errs []error
-	err = s.eachAnnotated(ctx, list, func(o runtime.Object) {
+	err = s.each(ctx, list, func(o runtime.Object) {
 		m := o.(*metav1.PartialObjectMetadata)
-		if m.Labels[v1alpha1.GatedLabel] == v1alpha1.GatedValue(objects.LockAnnotation(m)) {
+		if objects.LockAnnotation(m) == "" || m.Labels[v1alpha1.GatedLabel] == v1alpha1.GatedValue(objects.LockAnnotation(m)) {
 			return
 		}
 		job, err := s.LiveJob(ctx, &v1alpha1.ObjectRef{Name: m.Name, UID: m.UID}, m.Namespace)
@@ -136,12 +159,12 @@ func (s *Sweeper) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 		if !f.Waits() || f.Lock == "" {
 			return
 		}
-		if refused := whyRefused(job); refused != nil {
+		if refused := whyRefused(withCanonicalRequest(job)); refused != nil {
 			s.warnNotBehindLock(job, refused)
 			return
 		}
 		if f.MayRun() {
-			s.noteContender(job)
+			s.noteContender(withCanonicalRequest(job))
 		}
 		jobs = append(jobs, job)
 	})
@@ -159,7 +182,8 @@ func (s *Sweeper) putJobBehindLock(ctx context.Context, job *batchv1.Job) (found
 		objects.Test("/metadata/annotations", job.Annotations),
 		objects.Set("/spec/podReplacementPolicy", batchv1.Failed),
 	}
-	taken := job.DeepCopy()
+	taken := withCanonicalRequest(job)
+	ops = append(ops, objects.Set("/metadata/annotations", taken.Annotations))
 	if taken.Labels == nil {
 		taken.Labels = map[string]string{}
 		ops = append(ops, objects.Set("/metadata/labels", taken.Labels))
@@ -178,7 +202,7 @@ func (s *Sweeper) putJobBehindLock(ctx context.Context, job *batchv1.Job) (found
 	}
 	s.noteContender(taken)
 	s.Events.Eventf(job, nil, corev1.EventTypeWarning, events.TakenIn, "Gate",
-		"Was created while DistLock's policies were not in effect. From now on it is behind DistLock %s: if it runs, it is suspended and waits its turn. Its pods have no %s and no %s: to give them a token, delete the Job and create it again",
+		"Adopted this Job, which was created while the gate was inactive. It is suspended until it acquires DistLock %s. Its pods have no %s and no %s; to set them, recreate the Job",
 		objects.LockAnnotation(job), v1alpha1.LockNameEnv, v1alpha1.TokenEnv)
 	return 1, nil
 }
@@ -193,24 +217,28 @@ func (s *Sweeper) warnNotBehindLock(o client.Object, why error) {
 	if !s.Leads() {
 		return
 	}
+	lock := objects.LockAnnotation(o)
+	if cron, ok := o.(*batchv1.CronJob); ok && lock == "" {
+		lock = cron.Spec.JobTemplate.Annotations[v1alpha1.LockAnnotation]
+	}
 	s.Events.Eventf(o, nil, corev1.EventTypeWarning, events.NotTakenIn, "Gate",
-		"Names DistLock %q, but is not behind it: %v", objects.LockAnnotation(o), why)
+		"Requests DistLock %q, but could not be gated: %v", lock, why)
 }
 
 // whyRefused returns why the policy distlock-check-request would have refused this Job, or
 // nil. It doesn't look at the labels and annotations that only DistLock writes: they may be
 // right.
 func whyRefused(job *batchv1.Job) error {
-	const advice = "it runs without the lock; delete it and create it again without"
+	const advice = "the Job runs without the lock; recreate it without"
 	if ptr.Deref(job.Spec.ManualSelector, false) {
-		return fmt.Errorf("%s spec.manualSelector, because its pods are found by the selector that is generated", advice)
+		return fmt.Errorf("%s spec.manualSelector, because DistLock tracks pods by the generated selector", advice)
 	}
 	if by := ptr.Deref(job.Spec.ManagedBy, batchv1.JobControllerName); by != batchv1.JobControllerName {
-		return fmt.Errorf("%s spec.managedBy: %s is not known to start no pod of a suspended Job", advice, by)
+		return fmt.Errorf("%s spec.managedBy: %s might start pods while the Job is suspended", advice, by)
 	}
 	for _, owner := range []string{"kueue.x-k8s.io/queue-name", "jobset.sigs.k8s.io/jobset-name"} {
 		if _, ok := job.Labels[owner]; ok {
-			return fmt.Errorf("%s the label %s=%s: both would start and suspend it", advice, owner, job.Labels[owner])
+			return fmt.Errorf("%s the label %s=%s: two controllers would manage spec.suspend", advice, owner, job.Labels[owner])
 		}
 	}
 	for _, lock := range objects.LocksOf(job) {

@@ -144,7 +144,7 @@ func (s *Sweeper) sweepFailed(ctx context.Context, err error) time.Duration {
 		return 0
 	}
 	s.setFailure(err)
-	ctrl.LoggerFrom(ctx).WithName("sweep").Error(err, "looking for annotated Jobs and CronJobs that are not behind their lock")
+	ctrl.LoggerFrom(ctx).WithName("sweep").Error(err, "Failed to scan for ungated Jobs and CronJobs")
 	s.pause = min(max(2*s.pause, time.Second), gather.MaxBackoff)
 	return s.pause
 }
@@ -162,7 +162,7 @@ func (s *Sweeper) failure() error {
 	if s.err == nil {
 		return nil
 	}
-	return fmt.Errorf("looking for annotated Jobs and CronJobs that are not behind their lock: %w", s.err)
+	return fmt.Errorf("scanning for ungated Jobs and CronJobs: %w", s.err)
 }
 
 func (s *Sweeper) setGrantsAllowed(allowed bool) {

@@ -61,7 +61,7 @@ func TestFault37ThePoliciesAreDeletedAndComeBack(t *testing.T) {
 	s.untilEvent(s.ns, "CronJob", "cron", "TakenIn", "ledger")
 	for _, m := range []manager{leader, standby} {
 		m.untilReady()
-		m.untilLogged("the policies are as they must be again")
+		m.untilLogged("The admission policies are restored")
 	}
 	s.untilEvent(v1alpha1.ControllerNamespace, "ServiceAccount", v1alpha1.ControllerServiceAccount, "PoliciesSound", "")
 
@@ -234,8 +234,8 @@ func TestFault37OneThatCannotBeTakenInHoldsUpItsOwnLockAlone(t *testing.T) {
 	m.untilReady()
 	s.job("z", "taken in", takenIn)
 	until(s, later, "handed down", handedDown)
-	s.untilEvent(s.ns, "Job", "ungated", "NotTakenIn", "is tried again")
-	s.untilEvent(s.ns, "CronJob", "a", "NotTakenIn", "is tried again")
+	s.untilEvent(s.ns, "Job", "ungated", "NotTakenIn", "retrying")
+	s.untilEvent(s.ns, "CronJob", "a", "NotTakenIn", "retrying")
 	s.untilEvent(s.ns, "Job", "gated", "WaitingForLock", "ungated")
 
 	must(t, s.Client().Delete(t.Context(), webhook))
@@ -341,7 +341,7 @@ func TestFault37APolicyIsEdited(t *testing.T) {
 	} {
 		t.Run(r.name, func(t *testing.T) {
 			s.kubectl("patch", r.kind, r.object, "--type=json", "-p", r.patch)
-			m.untilReadyz("policies", http.StatusInternalServerError, r.object+" is not as this version needs it: "+r.want)
+			m.untilReadyz("policies", http.StatusInternalServerError, r.object+" does not match this version: "+r.want)
 			s.restorePolicies()
 			m.untilReadyz("policies", http.StatusOK, "ok")
 		})
@@ -349,7 +349,7 @@ func TestFault37APolicyIsEdited(t *testing.T) {
 	t.Run("with one more condition, which stays when it is applied and goes when it is replaced", func(t *testing.T) {
 		s.kubectl("patch", "validatingadmissionpolicy", "distlock-guard-jobs", "--type=json", "-p",
 			`[{"op": "add", "path": "/spec/matchConditions/-", "value": {"name": "added", "expression": "true"}}]`)
-		m.untilReadyz("policies", http.StatusInternalServerError, "distlock-guard-jobs is not as this version needs it: spec.matchConditions")
+		m.untilReadyz("policies", http.StatusInternalServerError, "distlock-guard-jobs does not match this version: spec.matchConditions")
 		s.restorePolicies()
 		if left := s.kubectl("get", "validatingadmissionpolicy", "distlock-guard-jobs", "-o", "jsonpath={.spec.matchConditions[*].name}"); !strings.Contains(left, "added") {
 			t.Errorf("applying it left the conditions %s", left)

@@ -84,7 +84,7 @@ func TestABadSpecIsRefusedWithAMessageThatNamesTheField(t *testing.T) {
 		{"LockClaim", spec{"lockName": "l", "ifHeld": "skip"}, `spec.ifHeld: Unsupported value: "skip": supported values: "Wait", "Skip"`},
 		{"LockClaim", spec{"lockName": "l", "ifHeld": "Wait", "waitTimeoutSeconds": int64(2592000)}, ""},
 		{"LockClaim", spec{"lockName": "l", "waitTimeoutSeconds": int64(0)}, "spec.waitTimeoutSeconds: Invalid value: 0"},
-		{"LockClaim", spec{"lockName": "l", "ifHeld": "Skip", "waitTimeoutSeconds": int64(1)}, "leave one of them out"},
+		{"LockClaim", spec{"lockName": "l", "ifHeld": "Skip", "waitTimeoutSeconds": int64(1)}, "remove one of them"},
 		{"LockClaim", spec{"lockName": "l", "leaseDurationSeconds": int64(15), "waitTimeoutSeconds": int64(1)}, "cannot be combined with spec.leaseDurationSeconds"},
 		{"LockClaim", spec{"lockName": "l", "leaseDurationSeconds": int64(2)}, "spec.leaseDurationSeconds: Invalid value: 2"},
 		{"LockClaim", spec{"lockName": "l", "leaseDurationSeconds": int64(3600)}, ""},

@@ -49,7 +49,7 @@ kubectl patch distlock ledger --subresource=status --type=merge -p '{"status": {
 func TestAWaitingJobIsNotStartedByHand(t *testing.T) {
 	ns := namespace(t, lock)
 	shell(t, ns, "cat >job.yaml <<'EOF'\n"+job("waiter")+"\nEOF\nkubectl apply -f job.yaml")
-	const says = "spec.suspend: belongs to DistLock in a Job with distlock.dev/lock"
+	const says = "spec.suspend: is managed by DistLock in a Job with distlock.dev/lock"
 	for _, command := range []string{
 		`kubectl patch job waiter --type=merge -p '{"spec": {"suspend": false}}'`,
 		`KUBE_EDITOR='sed -i "s/suspend: true/suspend: false/"' kubectl edit job waiter`,

@@ -81,7 +81,7 @@ func TestAJobThatGivesUpWaitingFailsWithoutAPod(t *testing.T) {
 		j.Annotations[asks[0]] = asks[1]
 		must(t, admin.Create(t.Context(), j))
 		failed := untilJob(t, ns, j.Name, func(j *batchv1.Job) bool {
-			return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed && c.Reason == reason })
+			return settled(j) && slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed && c.Reason == reason })
 		})
 		if failed.Status.Failed > 0 || failed.Status.Active > 0 || failed.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != "" {
 			t.Errorf("%s has had a pod, or the lock: %+v", j.Name, failed.Status)
@@ -94,16 +94,23 @@ func TestAJobWhoseWorkIsDoneSucceedsWithoutAPod(t *testing.T) {
 	must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
 	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5}}))
-	for i, name := range []string{"first", "second"} {
+	for _, name := range []string{"first", "second", "indexed"} {
 		j := newJob(ns, name, "true")
-		j.Annotations[v1alpha1.OnceAnnotation] = "schema-42"
-		must(t, admin.Create(t.Context(), j))
-		ended := untilJob(t, ns, name, func(j *batchv1.Job) bool {
-			return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobComplete })
-		})
-		if pods := 1 - i; int(ended.Status.Succeeded) != pods {
-			t.Errorf("%s has had %d pods that succeeded, want %d", name, ended.Status.Succeeded, pods)
+		j.Annotations[v1alpha1.OnceAnnotation] = "v1.2.3+abc"
+		if name == "indexed" {
+			j.Spec.CompletionMode, j.Spec.Completions = new(batchv1.IndexedCompletion), new(int32(3))
 		}
+		must(t, admin.Create(t.Context(), j))
+		ended := untilJob(t, ns, name, settled)
+		if !hasCondition(ended, batchv1.JobComplete) || hasCondition(ended, batchv1.JobSuspended) || ended.Status.Succeeded != *ended.Spec.Completions {
+			t.Errorf("%s does not look like a completed Job: %+v", name, ended.Status)
+		}
+	}
+	until(t, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+		return e.Regarding.Name == "second" && e.Reason == "AlreadyDone" && strings.Contains(e.Note, "v1.2.3+abc")
+	})
+	if pods := podsIn(t, ns); len(pods) != 1 {
+		t.Errorf("got %d pods, want only that of the first Job", len(pods))
 	}
 }
 
@@ -143,7 +150,7 @@ func TestWhoInstalledTheWrongFolderIsToldWhichToTake_Slow(t *testing.T) {
 	_, err = testEnv.Kubectl(t.Context(), "delete", "mutatingwebhookconfiguration", gate.Name)
 	must(t, err)
 	until(t, v1alpha1.ControllerNamespace, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
-		return strings.Contains(e.Note, "apply config/older, not config/default")
+		return strings.Contains(e.Note, "apply config/older instead of config/default")
 	})
 	must(t, testEnv.Install(t.Context(), env.Root(t)))
 	must(t, testEnv.AwaitGate(t.Context()))

@@ -155,7 +155,7 @@ func TestWhoeverTriesToStartAWaitingJobIsToldWhyItDoesNot(t *testing.T) {
 	if err := somebody.Patch(t.Context(), job, start); err != nil {
 		t.Fatal(err)
 	}
-	if !*job.Spec.Suspend || !strings.Contains(strings.Join(said.all(), ""), "waits for DistLock nightly") {
+	if !*job.Spec.Suspend || !strings.Contains(strings.Join(said.all(), ""), "is waiting for DistLock nightly") {
 		t.Errorf("suspend is %v, and it was said: %q", *job.Spec.Suspend, said.all())
 	}
 	must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error { // the Job controller writes, too

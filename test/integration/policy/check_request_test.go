@@ -38,30 +38,27 @@ var requests = []struct {
 	{"the gate's own labels are no harm", []edit{locked, label("distlock.dev/gated", "true"), labelPods("distlock.dev/gated", "true")}, ""},
 	{"an author's suspend is overridden, not refused", []edit{locked, spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) })}, ""},
 
-	{"an unknown annotation is refused", []edit{locked, annotate("distlock.dev/lease", "1")}, "metadata.annotations[distlock.dev/lease]: not known, or not for authors"},
-	{"a misspelt annotation is refused", []edit{annotate("distlock.dev/locks", "nightly")}, "metadata.annotations[distlock.dev/locks]: not known, or not for authors"},
-	{"a place in the queue cannot be chosen", []edit{locked, annotate("distlock.dev/queued-at", "2000-01-01T00:00:00.000000Z")}, "metadata.annotations[distlock.dev/queued-at]: not known, or not for authors"},
-	{"a token on the Job is refused", []edit{locked, annotate("distlock.dev/fencing-token", "7")}, "metadata.annotations[distlock.dev/fencing-token]: not known, or not for authors"},
-	{"a label for the lock is refused", []edit{label("distlock.dev/lock", "nightly")}, "metadata.labels[distlock.dev/lock]: not known"},
+	{"an unknown annotation is refused", []edit{locked, annotate("distlock.dev/lease", "1")}, "metadata.annotations[distlock.dev/lease]: unknown or reserved annotation"},
+	{"a misspelt annotation is refused", []edit{annotate("distlock.dev/locks", "nightly")}, "metadata.annotations[distlock.dev/locks]: unknown or reserved annotation"},
+	{"a token on the Job is refused", []edit{locked, annotate("distlock.dev/fencing-token", "7")}, "metadata.annotations[distlock.dev/fencing-token]: unknown or reserved annotation"},
+	{"a label for the lock is refused", []edit{label("distlock.dev/lock", "nightly")}, "metadata.labels[distlock.dev/lock]: unknown label"},
 	{"a mode without a lock is refused", []edit{mode("Shared")}, "metadata.annotations[distlock.dev/lock]: missing"},
 	{"permits without a lock are refused", []edit{permits("2")}, "metadata.annotations[distlock.dev/lock]: missing"},
 	{"an empty lock name is refused", []edit{lock("")}, wrong("lock", "", "must be the name of a DistLock")},
-	{"a space behind a lock name can be seen", []edit{lock("nightly ")}, wrong("lock", "nightly ", "must be the name of a DistLock")},
-	{"quotes and lines in a lock name stay what they are", []edit{lock("a\"\n")}, wrong("lock", "a\"\n", "must be the name of a DistLock")},
+	{"quotes and lines in a lock name stay what they are", []edit{lock("a\"\nb")}, wrong("lock", "a\"\nb", "must be the name of a DistLock")},
 	{"upper case in a lock name is refused", []edit{lock("Nightly")}, wrong("lock", "Nightly", "must be the name of a DistLock")},
 	{"a lock has one namespace", []edit{lock("a/b/c")}, wrong("lock", "a/b/c", "must be the name of a DistLock")},
 	{"a namespace alone is no lock", []edit{lock("other/")}, wrong("lock", "other/", "must be the name of a DistLock")},
-	{"several locks are of one namespace", []edit{lock("a,other/b")}, wrong("lock", "a,other/b", "names several locks, and one of another namespace goes alone")},
-	{"a second lock that YAML has cut off is refused", []edit{lock("a"), annotate("b", "")}, "metadata.annotations[b]: has no value, and stands beside distlock.dev/lock"},
+	{"several locks are of one namespace", []edit{lock("a,other/b")}, wrong("lock", "a,other/b", "names multiple locks, so all must be in this namespace")},
+	{"a second lock that YAML has cut off is refused", []edit{lock("a"), annotate("b", "")}, "metadata.annotations[b]: has no value, so it may be part of an unquoted list"},
 	{"an annotation without a value is no harm if it has a prefix", []edit{locked, annotate("example.com/b", "")}, ""},
-	{"a space between two locks is refused", []edit{lock("a, b")}, wrong("lock", "a, b", "must be the name of a DistLock")},
 	{"a comma behind a lock is refused", []edit{lock("a,")}, wrong("lock", "a,", "must be the name of a DistLock")},
 	{"a lock named twice is refused", []edit{lock("a,b,a")}, wrong("lock", "a,b,a", "must name each lock once, and at most 8")},
 	{"nine locks are refused", []edit{lock("a,b,c,d,e,f,g,h,i")}, wrong("lock", "a,b,c,d,e,f,g,h,i", "must name each lock once, and at most 8")},
-	{"permits of several locks are refused", []edit{lock("a,b"), permits("1")}, wrong("lock", "a,b", "names several locks")},
-	{"work to do once under several locks is refused", []edit{lock("a,b"), annotate("distlock.dev/once", "x")}, wrong("lock", "a,b", "names several locks")},
+	{"permits of several locks are refused", []edit{lock("a,b"), permits("1")}, wrong("lock", "a,b", "names multiple locks")},
+	{"work to do once under several locks is refused", []edit{lock("a,b"), annotate("distlock.dev/once", "x")}, wrong("lock", "a,b", "names multiple locks")},
 	{"an overlong lock name is refused", []edit{lock(strings.Repeat("abcdefg.", 31) + "abcdef")}, wrong("lock", strings.Repeat("abcdefg.", 31)+"abcdef", "must be the name of a DistLock")},
-	{"a mode in lower case is refused", []edit{locked, mode("exclusive")}, wrong("mode", "exclusive", "must be Exclusive or Shared")},
+	{"an unknown mode is refused", []edit{locked, mode("alone")}, wrong("mode", "alone", "must be Exclusive or Shared")},
 	{"an empty mode is refused", []edit{locked, mode("")}, wrong("mode", "", "must be Exclusive or Shared")},
 	{"no permits are refused", []edit{locked, permits("0")}, wrong("permits", "0", "must be a whole number from 1 to 1000000")},
 	{"negative permits are refused", []edit{locked, permits("-1")}, wrong("permits", "-1", "must be a whole number from 1 to 1000000")},
@@ -71,37 +68,36 @@ var requests = []struct {
 	{"permits in words are refused", []edit{locked, permits("two")}, wrong("permits", "two", "must be a whole number from 1 to 1000000")},
 	{"more than a million permits are refused", []edit{locked, permits("1000001")}, wrong("permits", "1000001", "must be a whole number from 1 to 1000000")},
 	{"permits beyond any integer are refused", []edit{locked, permits(strings.Repeat("9", 30))}, wrong("permits", strings.Repeat("9", 30), "must be a whole number from 1 to 1000000")},
-	{"permits with an exclusive lock are refused", []edit{locked, mode("Exclusive"), permits("2")}, wrong("permits", "2", "goes with mode Shared")},
+	{"permits with an exclusive lock are refused", []edit{locked, mode("Exclusive"), permits("2")}, wrong("permits", "2", "requires mode Shared")},
 	{"a Job may be ahead of others", []edit{locked, annotate("distlock.dev/ahead", "1h")}, ""},
 	{"more than an hour ahead is refused", []edit{locked, annotate("distlock.dev/ahead", "61m")}, wrong("ahead", "61m", "must be a duration of at most an hour")},
 	{"minutes without a unit are refused", []edit{locked, annotate("distlock.dev/ahead", "10")}, wrong("ahead", "10", "must be a duration of at most an hour")},
 	{"less than nothing ahead is refused", []edit{locked, annotate("distlock.dev/ahead", "-5m")}, wrong("ahead", "-5m", "must be a duration of at most an hour")},
 	{"a Job may wait at most", []edit{locked, annotate("distlock.dev/wait-timeout", "1h30m")}, ""},
-	{"a timeout of nothing is refused", []edit{locked, annotate("distlock.dev/wait-timeout", "0s")}, wrong("wait-timeout", "0s", "must be a duration, such as 30m or 1h30m; to not wait at all")},
+	{"a timeout of nothing is refused", []edit{locked, annotate("distlock.dev/wait-timeout", "0s")}, wrong("wait-timeout", "0s", "must be a duration, such as 30m, 1.5h or 1d; to disable waiting")},
 	{"an empty timeout is refused", []edit{locked, annotate("distlock.dev/wait-timeout", "")}, wrong("wait-timeout", "", "must be a duration")},
 	{"a timeout in words is refused", []edit{locked, annotate("distlock.dev/wait-timeout", "half an hour")}, wrong("wait-timeout", "half an hour", "must be a duration")},
 	{"a Job may skip a lock that is held", []edit{locked, annotate("distlock.dev/if-held", "Skip")}, ""},
 	{"a Job may say that it waits", []edit{locked, annotate("distlock.dev/if-held", "Wait"), annotate("distlock.dev/wait-timeout", "5m")}, ""},
-	{"an unknown way out is refused", []edit{locked, annotate("distlock.dev/if-held", "skip")}, wrong("if-held", "skip", "must be Wait or Skip")},
+	{"an unknown way out is refused", []edit{locked, annotate("distlock.dev/if-held", "drop")}, wrong("if-held", "drop", "must be Wait or Skip")},
 	{"work may have a name", []edit{locked, annotate("distlock.dev/once", "schema-42")}, ""},
-	{"work without a name is refused", []edit{locked, annotate("distlock.dev/once", "")}, wrong("once", "", "must name the work")},
+	{"work without a name is refused", []edit{locked, annotate("distlock.dev/once", "")}, wrong("once", "", "must be 1 to 100 letters")},
 	{"work whose Job is gone at once is refused", []edit{locked, annotate("distlock.dev/once", "a"), spec(func(s *batchv1.JobSpec) { s.TTLSecondsAfterFinished = new(int32) })}, "spec.ttlSecondsAfterFinished: 0 is too short with distlock.dev/once"},
 	{"a day in seconds is a duration", []edit{locked, annotate("distlock.dev/wait-timeout", "86400s")}, ""},
-	{"a name with spaces is refused", []edit{locked, annotate("distlock.dev/once", "a b")}, wrong("once", "a b", "must name the work")},
-	{"work is not done once beside others", []edit{locked, mode("Shared"), annotate("distlock.dev/once", "a")}, wrong("once", "a", "needs to hold the lock alone")},
+	{"a name with spaces is refused", []edit{locked, annotate("distlock.dev/once", "a b")}, wrong("once", "a b", "must be 1 to 100 letters")},
+	{"work is not done once beside others", []edit{locked, mode("Shared"), annotate("distlock.dev/once", "a")}, wrong("once", "a", "requires an Exclusive request that waits")},
 	{"who does work once may limit how long it waits", []edit{locked, annotate("distlock.dev/wait-timeout", "30m"), annotate("distlock.dev/once", "a")}, ""},
-	{"who does work once waits for it", []edit{locked, annotate("distlock.dev/if-held", "Skip"), annotate("distlock.dev/once", "a")}, wrong("once", "a", "needs to hold the lock alone")},
-	{"a timeout without waiting is refused", []edit{locked, annotate("distlock.dev/if-held", "Skip"), annotate("distlock.dev/wait-timeout", "5m")}, wrong("wait-timeout", "5m", "goes with waiting")},
-	{"a token on the pod template is refused", []edit{locked, annotatePods("distlock.dev/fencing-token", "7")}, "spec.template.metadata.annotations[distlock.dev/fencing-token]: not known, or not for authors"},
-	{"a mode on the pod template is refused", []edit{locked, annotatePods("distlock.dev/mode", "Shared")}, "spec.template.metadata.annotations[distlock.dev/mode]: not known, or not for authors"},
-	{"an unknown label on the pod template is refused", []edit{locked, labelPods("distlock.dev/lock", "nightly")}, "spec.template.metadata.labels[distlock.dev/lock]: not known"},
+	{"who does work once waits for it", []edit{locked, annotate("distlock.dev/if-held", "Skip"), annotate("distlock.dev/once", "a")}, wrong("once", "a", "requires an Exclusive request that waits")},
+	{"a timeout without waiting is refused", []edit{locked, annotate("distlock.dev/if-held", "Skip"), annotate("distlock.dev/wait-timeout", "5m")}, wrong("wait-timeout", "5m", "cannot be combined with distlock.dev/if-held Skip")},
+	{"a mode on the pod template is refused", []edit{locked, annotatePods("distlock.dev/mode", "Shared")}, "spec.template.metadata.annotations[distlock.dev/mode]: has no effect on the pod template"},
+	{"an unknown label on the pod template is refused", []edit{locked, labelPods("distlock.dev/lock", "nightly")}, "spec.template.metadata.labels[distlock.dev/lock]: unknown label"},
 	{"a lock on the pod template alone is refused", []edit{annotatePods("distlock.dev/lock", "nightly")}, "metadata.annotations[distlock.dev/lock]: missing"},
 	{"the gated label alone is refused", []edit{label("distlock.dev/gated", "true")}, "metadata.annotations[distlock.dev/lock]: missing"},
 	{"the gated label on the pod template alone is refused", []edit{labelPods("distlock.dev/gated", "true")}, "metadata.annotations[distlock.dev/lock]: missing"},
-	{"another controller of the Job is refused", []edit{locked, managedBy("example.com/other")}, "spec.managedBy: not with distlock.dev/lock"},
-	{"Kueue's label is refused", []edit{locked, label("kueue.x-k8s.io/queue-name", "q")}, "metadata.labels[kueue.x-k8s.io/queue-name]: not with distlock.dev/lock"},
-	{"Kueue's default queue is named as the cause", []edit{locked, label("kueue.x-k8s.io/queue-name", "default")}, "metadata.labels[kueue.x-k8s.io/queue-name]: not with distlock.dev/lock, because both would start and suspend the Job; remove the one or the other. Where nobody has set it: Kueue gives it to every Job of a namespace that has a LocalQueue named default"},
-	{"a JobSet's Job is refused", []edit{locked, label("jobset.sigs.k8s.io/jobset-name", "s")}, "metadata.labels[jobset.sigs.k8s.io/jobset-name]: not with distlock.dev/lock"},
+	{"another controller of the Job is refused", []edit{locked, managedBy("example.com/other")}, "spec.managedBy: not supported with distlock.dev/lock"},
+	{"Kueue's label is refused", []edit{locked, label("kueue.x-k8s.io/queue-name", "q")}, "metadata.labels[kueue.x-k8s.io/queue-name]: not supported with distlock.dev/lock"},
+	{"Kueue's default queue is named as the cause", []edit{locked, label("kueue.x-k8s.io/queue-name", "default")}, "metadata.labels[kueue.x-k8s.io/queue-name]: not supported with distlock.dev/lock, because two controllers would manage spec.suspend; remove the label or the annotation. Kueue adds this label in a namespace that has a LocalQueue named default"},
+	{"a JobSet's Job is refused", []edit{locked, label("jobset.sigs.k8s.io/jobset-name", "s")}, "metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock"},
 	{"an author's own DISTLOCK_NAME is refused", []edit{locked, variables(corev1.EnvVar{Name: "DISTLOCK_NAME", Value: "other"})}, "spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock"},
 	{"an author's own token is refused", []edit{locked, variables(corev1.EnvVar{Name: "DISTLOCK_FENCING_TOKEN", Value: "7"})}, "spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock"},
 	{"a token from another annotation is refused", []edit{locked, variables(fieldEnv("DISTLOCK_FENCING_TOKEN", "metadata.annotations['mine']"))}, "spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock"},
@@ -164,8 +160,8 @@ func TestACronJobIsCheckedAgainWhenItChanges(t *testing.T) {
 	if err := author.Create(t.Context(), cron); err != nil {
 		t.Fatal(err)
 	}
-	cron.Spec.JobTemplate.Annotations["distlock.dev/mode"] = "shared"
-	expect(t, author.Update(t.Context(), cron), "spec.jobTemplate."+wrong("mode", "shared", "must be Exclusive or Shared"))
+	cron.Spec.JobTemplate.Annotations["distlock.dev/mode"] = "together"
+	expect(t, author.Update(t.Context(), cron), "spec.jobTemplate."+wrong("mode", "together", "must be Exclusive or Shared"))
 }
 
 // A CronJob may have had an annotation without a value for long. It must go on making Jobs.
@@ -201,7 +197,7 @@ func TestAJobWithItsOwnSelectorIsRefused(t *testing.T) {
 		t.Spec.Template.Labels["app"] = "x"
 	}
 	expect(t, author.Create(t.Context(), newJob("default", own), client.DryRunAll), "")
-	expect(t, author.Create(t.Context(), newJob("default", own, locked), client.DryRunAll), "denied request: spec.manualSelector: not with distlock.dev/lock")
+	expect(t, author.Create(t.Context(), newJob("default", own, locked), client.DryRunAll), "denied request: spec.manualSelector: not supported with distlock.dev/lock")
 	expect(t, author.Create(t.Context(), newCronJob("default", own), client.DryRunAll), "spec.jobTemplate.spec.manualSelector: Unsupported value")
 }
 

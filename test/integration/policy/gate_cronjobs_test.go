@@ -138,8 +138,8 @@ func TestTakingTheAnnotationOffACronJobIsSaidAloud(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = "Validation failed for ValidatingAdmissionPolicy 'distlock-warn-cronjobs' with binding 'distlock-warn-cronjobs':" +
-		" metadata.annotations[distlock.dev/lock] was removed, and with it the one in spec.jobTemplate:" +
-		" the next Jobs of this CronJob take no lock. If you meant to move it to spec.jobTemplate, apply again"
+		" metadata.annotations[distlock.dev/lock] was removed, along with its copy in spec.jobTemplate," +
+		" so later runs are not locked. If you meant to move it to spec.jobTemplate, apply again"
 	if got := said.all(); !slices.Equal(got, []string{want}) {
 		t.Errorf("warned %q, want %q", got, want)
 	}
@@ -163,7 +163,7 @@ func (w *warnings) all() []string {
 }
 
 func TestFault40ReplaceIsRefusedWithALock(t *testing.T) {
-	const want = "spec.concurrencyPolicy: Replace deletes a Job that waits for its lock"
+	const want = "spec.concurrencyPolicy: Replace would delete a waiting Job"
 	onCron := func(c *batchv1.CronJob) { c.Annotations = annotations{"distlock.dev/lock": "a"} }
 	onJobs := func(c *batchv1.CronJob) { c.Spec.JobTemplate.Annotations = annotations{"distlock.dev/lock": "a"} }
 	for _, r := range []struct {

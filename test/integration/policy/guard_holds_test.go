@@ -148,17 +148,17 @@ func by(t *testing.T, f func(protocol.State) (protocol.State, error)) write {
 }
 
 const (
-	holdersRule = "status.holders: in this namespace, only the holder ends"
-	takeRule    = "status.holders: in this namespace, a pod takes a lock only for itself"
-	orderRule   = "status.holders: others in status.queue come first"
-	queueRule   = "status.queue: others leave it only"
+	holdersRule = "status.holders: in this namespace, only the holder's pod can release"
+	takeRule    = "status.holders: in this namespace, a pod can grant a lock only to itself"
+	orderRule   = "status.holders: earlier waiters in status.queue must be granted first"
+	queueRule   = "status.queue: other waiters can be removed only"
 	tokenRule   = "status.fencingToken: must be the next token"
-	closeRule   = "status.closedSeconds: you close the lock only"
-	closedRule  = "status.holders: the lock is closed for a while"
-	doneRule    = "status.done: you add your work only"
-	slotsRule   = "status.slots: others keep theirs"
+	closeRule   = "status.closedSeconds: a cooldown can start only"
+	closedRule  = "status.holders: the lock is in cooldown"
+	doneRule    = "status.done: work can be recorded only"
+	slotsRule   = "status.slots: other holders' slots must not change"
 	clientRule  = "status.lastClient: must be"
-	refRule     = "status.holders: a hold keeps its ref"
+	refRule     = "status.holders: the ref of a hold is immutable"
 )
 
 func release(c *caller, l *v1alpha1.DistLock) func(protocol.State) (protocol.State, error) {
@@ -310,7 +310,7 @@ func newClaim(namespace, name string, lease *int32) *v1alpha1.LockClaim {
 func TestAPodMakesAndDeletesOnlyItsOwnClaims(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other, person := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder), newCaller(t, ns, "", holder)
-	const nameRule, leaseRule = "metadata.name: in this namespace, a pod makes and deletes only its own LockClaims", "spec.leaseDurationSeconds: in this namespace"
+	const nameRule, leaseRule = "metadata.name: in this namespace, a pod can change only its own LockClaims", "spec.leaseDurationSeconds: in this namespace"
 	uid := string(me.pod.UID)
 	expect(t, me.Create(t.Context(), newClaim(ns, "any", nil)), nameRule)
 	expect(t, other.Create(t.Context(), newClaim(ns, "a-"+uid, nil)), nameRule)

@@ -40,10 +40,10 @@ func (c change) try(t *testing.T, as client.Client, o client.Object) {
 }
 
 const (
-	fixed        = "cannot be changed while the Job waits or runs"
-	onlyAtBirth  = "a Job is put behind a lock when it is created"
-	suspendIsOur = "spec.suspend: belongs to DistLock"
-	replacement  = "spec.podReplacementPolicy: stays Failed"
+	fixed        = "cannot be changed while the Job is waiting or running"
+	onlyAtBirth  = "a Job can request a lock only on creation"
+	suspendIsOur = "spec.suspend: is managed by DistLock"
+	replacement  = "spec.podReplacementPolicy: must remain Failed"
 )
 
 // guarded has changes that are refused for a Job that waits, and for one that runs. Faults
@@ -62,8 +62,8 @@ var guarded = []change{
 	{"annotation and label are taken off at once", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}, "labels": {"distlock.dev/gated": null}}}`, "metadata.annotations[distlock.dev/lock], metadata.labels[distlock.dev/gated]: " + fixed},
 	{"replacements are to overlap", false, `{"spec": {"podReplacementPolicy": "TerminatingOrFailed"}}`, replacement},
 	{"the policy for replacements is taken out", false, `{"spec": {"podReplacementPolicy": null}}`, replacement},
-	{"it is given to Kueue", false, `{"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "q"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be given to Kueue"},
-	{"it is given to a JobSet", false, `{"metadata": {"labels": {"jobset.sigs.k8s.io/jobset-name": "s"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be given to Kueue or a JobSet"},
+	{"it is given to Kueue", false, `{"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "q"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue"},
+	{"it is given to a JobSet", false, `{"metadata": {"labels": {"jobset.sigs.k8s.io/jobset-name": "s"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue or a JobSet"},
 
 	{"another label is added", false, `{"metadata": {"labels": {"team": "a"}}}`, ""},
 	{"another annotation is added", false, `{"metadata": {"annotations": {"example.com/lock": "a"}}}`, ""},

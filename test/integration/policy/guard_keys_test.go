@@ -20,7 +20,7 @@ func TestTheControllerMakesAndRemovesOnlyLocksForKeys(t *testing.T) {
 		change(&o)
 		return []metav1.OwnerReference{o}
 	}
-	const refused = "only locks for a key"
+	const refused = "only per-key locks"
 	for _, c := range []struct {
 		lock, want string
 		owners     []metav1.OwnerReference

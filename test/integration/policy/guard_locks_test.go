@@ -24,7 +24,7 @@ const heldBy = "status.holders: held by "
 func TestAHeldLockIsNotDeleted(t *testing.T) {
 	namespace := newNamespace(t)
 	lock := heldLock(t, namespace, "job/nightly/1")
-	expect(t, author.Delete(t.Context(), lock), heldBy+"job/nightly/1; let the holders finish")
+	expect(t, author.Delete(t.Context(), lock), heldBy+"job/nightly/1; before deleting the lock")
 	expect(t, author.Delete(t.Context(), lock, client.GracePeriodSeconds(0), client.PropagationPolicy(metav1.DeletePropagationBackground)), heldBy)
 	expect(t, author.Delete(t.Context(), lock, client.PropagationPolicy(metav1.DeletePropagationForeground)), heldBy)
 	expect(t, author.DeleteAllOf(t.Context(), &v1alpha1.DistLock{}, client.InNamespace(namespace)), heldBy)

@@ -39,10 +39,10 @@ var sabotages = map[string]struct {
 	"replaces-early": {func(j *batchv1.Job) {
 		j.Spec.PodReplacementPolicy = ptr.To(batchv1.TerminatingOrFailed)
 	}, "spec.podReplacementPolicy: must be Failed"},
-	"takes-the-label":      {func(j *batchv1.Job) { delete(j.Labels, "distlock.dev/gated") }, "metadata.labels[distlock.dev/gated]: must be true"},
+	"takes-the-label":      {func(j *batchv1.Job) { delete(j.Labels, "distlock.dev/gated") }, "metadata.labels[distlock.dev/gated]: must be set"},
 	"changes-the-label":    {func(j *batchv1.Job) { j.Labels["distlock.dev/gated"] = "false" }, "metadata.labels[distlock.dev/gated]: must be true"},
 	"takes-the-pods-label": {func(j *batchv1.Job) { delete(j.Spec.Template.Labels, "distlock.dev/gated") }, "spec.template.metadata.labels[distlock.dev/gated]: must be true"},
-	"takes-the-pods-lock":  {func(j *batchv1.Job) { j.Spec.Template.Annotations = nil }, "spec.template.metadata.annotations[distlock.dev/lock]: must be as in metadata.annotations"},
+	"takes-the-pods-lock":  {func(j *batchv1.Job) { j.Spec.Template.Annotations = nil }, "spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations"},
 	"takes-the-name":       {dropEnv("DISTLOCK_NAME"), "spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container"},
 	"takes-the-token":      {dropEnv("DISTLOCK_FENCING_TOKEN"), "spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: must be in every container"},
 	"takes-all-variables":  {func(j *batchv1.Job) { j.Spec.Template.Spec.Containers[0].Env = nil }, "spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container"},
@@ -78,7 +78,7 @@ func TestAWebhookCannotUndoTheGate(t *testing.T) {
 // Fault 34. The gate is not called again if it was not called before.
 func TestAnAnnotationThatAWebhookAddsIsRefused(t *testing.T) {
 	startWebhook(t)
-	expect(t, author.Create(t.Context(), newJob("default", label(sabotageLabel, "annotates")), client.DryRunAll), "spec.suspend: must be true")
+	expect(t, author.Create(t.Context(), newJob("default", label(sabotageLabel, "annotates")), client.DryRunAll), "must be set by the DistLock gate")
 	cron := newCronJob("default")
 	cron.Labels = map[string]string{sabotageLabel: "annotates"}
 	expect(t, author.Create(t.Context(), cron, client.DryRunAll), "spec.jobTemplate.metadata.annotations: must have")
@@ -110,7 +110,7 @@ func TestAnotherMutatingPolicyNeverLetsAJobStartUngated(t *testing.T) {
 			job := newJob("default", append(s.edits, label(sabotageLabel, s.name))...)
 			err := author.Create(t.Context(), job, client.DryRunAll)
 			switch {
-			case err != nil && strings.Contains(err.Error(), "spec.suspend: must be true"):
+			case err != nil && (strings.Contains(err.Error(), "spec.suspend: must be true") || strings.Contains(err.Error(), "must be set by the DistLock gate")):
 			case err != nil:
 				t.Error(err)
 			case gateMissing(job) != nil:

@@ -6,6 +6,60 @@ kind: MutatingAdmissionPolicy
 metadata:
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-claims
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      [object.?spec.?lockName.orValue('')].exists(v, type(v) == string && v.matches('[[:space:]]')) || [object.?spec.?mode.orValue('Shared'), object.?spec.?ifHeld.orValue('Wait')].exists(v,
+
+        type(v) == string && !(v in ['Exclusive', 'Shared', 'Wait', 'Skip']))
+      || [object.?metadata.?annotations[?'distlock.dev/done'].orValue('true')].exists(v, v != 'true' && v.trim().lowerAscii() == 'true')
+    name: not-canonical
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - distlock.dev
+      apiVersions:
+      - v1alpha1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - lockclaims
+  mutations:
+  - jsonPatch:
+      expression: |
+        variables.canonical.map(c, JSONPatch{op: 'add', path: c.path, value: c.value})
+    patchType: JSONPatch
+  reinvocationPolicy: IfNeeded
+  variables:
+  - expression: |
+      [['lockName', 'lock'], ['mode', 'mode'], ['ifHeld', 'if-held']].filter(f, has(object.spec) && f[0] in object.spec && type(object.spec[f[0]]) == string)
+
+        .map(f, {'path': '/spec/' + f[0], 'key': 'distlock.dev/' + f[1], 'value': string(object.spec[f[0]])})
+      + ['distlock.dev/done'].filter(k, k in object.?metadata.?annotations.orValue({}))
+
+        .map(k, {'path': '/metadata/annotations/distlock.dev~1done', 'key': k, 'value': string(object.metadata.annotations[k])})
+    name: typed
+  - expression: |
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
+    name: canonical
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-gate-cronjobs
 spec:
   failurePolicy: Fail
@@ -13,12 +67,15 @@ spec:
   - expression: '!has(object.metadata.deletionTimestamp)'
     name: not-being-deleted
   - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once'].exists(k,
+      (oldObject == null ? [object] : [object, oldObject]).exists(o, o.metadata.?annotations.orValue({}).exists(k,
 
-        object.metadata.?annotations[?k] != object.spec.jobTemplate.?metadata.?annotations[?k]
-        && (k in object.metadata.?annotations.orValue({})
-          || oldObject != null && k in oldObject.metadata.?annotations.orValue({})))
-    name: not-handed-down-yet
+        k.startsWith('distlock.dev/') && object.metadata.?annotations[?k] != object.spec.jobTemplate.?metadata.?annotations[?k]))
+      || [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(job,
+
+        [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
+          job.exists(k, k.startsWith('distlock.dev/') && pods[?('cronjob.' + k)] != job[?k])
+          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !(k.substring(size('cronjob.')) in job))))
+    name: copies-are-stale
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -33,32 +90,74 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        (has(object.spec.jobTemplate.metadata) ? [] : [JSONPatch{op: 'add', path: '/spec/jobTemplate/metadata', value: {{ `{}}` }}]) + (object.spec.jobTemplate.?metadata.?annotations.hasValue() ? []
-
-          : [JSONPatch{op: 'add', path: '/spec/jobTemplate/metadata/annotations', value: {{ `{}}` }}])
-        + variables.handed.filter(k, k in variables.own).map(k,
+        variables.missingMaps.map(path, JSONPatch{op: 'add', path: '/spec/jobTemplate/' + path, value: {{ `{}}` }}) + variables.copied.map(k,
 
           JSONPatch{op: 'add', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k), value: variables.own[k]})
-        + variables.left.map(k,
+        + variables.removed.map(k,
 
           JSONPatch{op: 'remove', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k)})
+        + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k,
+
+          JSONPatch{op: 'remove', path: '/spec/jobTemplate/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k)})
+        + variables.requested.map(k,
+
+          JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/metadata/annotations/cronjob.' + jsonpatch.escapeKey(k),
+            value: k in variables.own ? variables.own[k] : variables.jobs[k]})
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
-  - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
-    name: handed
   - expression: object.metadata.?annotations.orValue({})
     name: own
   - expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
     name: ownBefore
   - expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: jobs
+  - expression: object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})
+    name: pods
+  - expression: variables.own.filter(k, k.startsWith('distlock.dev/'))
+    name: copied
   - expression: |
-      variables.handed.filter(k, !(k in variables.own) && k in variables.ownBefore
-
-        && variables.jobs[?k] == variables.ownBefore[?k])
-    name: left
+      variables.ownBefore.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && variables.jobs[?k] == variables.ownBefore[?k])
+    name: removed
+  - expression: |
+      variables.copied + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !(k in variables.removed))
+    name: requested
+  - expression: |
+      (has(object.spec.jobTemplate.metadata) ? [] : ['metadata']) + (object.spec.jobTemplate.?metadata.?annotations.hasValue() ? [] : ['metadata/annotations']) + (has(object.spec.jobTemplate.spec.template.metadata) ? [] : ['spec/template/metadata']) + (object.spec.jobTemplate.spec.template.?metadata.?annotations.hasValue() ? [] : ['spec/template/metadata/annotations'])
+    name: missingMaps
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-job-status
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: |
+      !oldObject.?status.?startTime.hasValue() && object.?status.?conditions.orValue([]).exists(c, c.type == 'Suspended' && c.status == 'False')
+    name: resumed
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
+    resourceRules:
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - jobs/status
+  mutations:
+  - jsonPatch:
+      expression: |
+        [JSONPatch{op: 'remove', path: '/status/conditions/' + string(object.status.conditions.map(c, string(c.type)).indexOf('Suspended'))}]
+    patchType: JSONPatch
+  reinvocationPolicy: IfNeeded
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
@@ -69,7 +168,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: '''distlock.dev/lock'' in object.metadata.?annotations.orValue({})'
+  - expression: |
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
     name: annotated
   matchConstraints:
     resourceRules:
@@ -87,23 +187,49 @@ spec:
         [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
 
          JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
-        + (has(object.spec.template.metadata) ? [] : [JSONPatch{op: 'add', path: '/spec/template/metadata', value: {{ `{}}` }}]) + variables.marks.filter(m, !m.there).map(m, JSONPatch{op: 'add', path: m.map, value: {{ `{}}` }}) + variables.marks.map(m, JSONPatch{op: 'add', path: m.map + '/' + m.key, value: m.value})
-    patchType: JSONPatch
-  - jsonPatch:
-      expression: |
-        variables.environments.filter(c, c.env.size() == 0).map(c,
-
-          JSONPatch{op: 'add', path: c.path, value: []})
-        + variables.environments.map(c, variables.ours.filter(o, !c.env.exists(e, e.name == o.name)).map(o,
+        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {{ `{}}` }}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.earlierHold.map(path, JSONPatch{op: 'remove', path: path}) + variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.map(c, variables.ours.filter(o, !c.env.exists(e, e.name == o.name)).map(o,
 
           JSONPatch{op: 'add', path: c.path + '/0', value: o})).flatten()
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
-  - expression: object.metadata.annotations['distlock.dev/lock']
+  - expression: object.metadata.?annotations.orValue({})
+    name: own
+  - expression: object.spec.template.?metadata.?annotations.orValue({})
+    name: pods
+  - expression: |
+      'distlock.dev/lock' in variables.own ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k, k.substring(size('cronjob.'))).filter(k, !(k in variables.own))
+    name: inherited
+  - expression: |
+      variables.own.filter(k, k.startsWith('distlock.dev/')).map(k,
+
+        {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
+      + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])}) + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
+
+        {'path': '/spec/template/metadata/annotations/', 'key': string(k), 'value': string(variables.pods[k])})
+    name: typed
+  - expression: |
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
+    name: canonical
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock').map(c,
+      c.value)
+    name: locks
+  - expression: variables.locks[0]
     name: lock
   - expression: 'variables.lock.matches(''[,/]'') ? ''v2'' : ''true'''
     name: gated
+  - expression: |
+      variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
+    name: retry
   - expression: object.spec.template.spec
     name: template
   - expression: |
@@ -124,14 +250,58 @@ spec:
        {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
     name: ours
   - expression: |
-      [{'map': dyn('/metadata/labels'), 'there': dyn(object.metadata.?labels.hasValue()),
+      (has(object.metadata.labels) ? [] : ['/metadata/labels']) + (has(object.metadata.annotations) ? [] : ['/metadata/annotations']) + (has(object.spec.template.metadata) ? [] : ['/spec/template/metadata']) + (object.spec.template.?metadata.?labels.hasValue() ? [] : ['/spec/template/metadata/labels']) + (object.spec.template.?metadata.?annotations.hasValue() ? [] : ['/spec/template/metadata/annotations'])
+    name: missingMaps
+  - expression: |
+      [['/metadata/labels/distlock.dev~1gated', variables.gated],
 
-        'key': dyn('distlock.dev~1gated'), 'value': dyn(variables.gated)},
-       {'map': dyn('/spec/template/metadata/labels'), 'there': dyn(object.spec.template.?metadata.?labels.hasValue()),
-        'key': dyn('distlock.dev~1gated'), 'value': dyn(variables.gated)},
-       {'map': dyn('/spec/template/metadata/annotations'), 'there': dyn(object.spec.template.?metadata.?annotations.hasValue()),
-        'key': dyn('distlock.dev~1lock'), 'value': dyn(string(variables.lock))}]
+       ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
+       ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.inherited.size() == 0 ? [] : [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
     name: marks
+  - expression: |
+      ['queued-at', 'revoked-token'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k)
+    name: earlierHold
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-pod-status
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: |
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({}) && (has(oldObject.metadata.deletionTimestamp)
+
+        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
+          && object.status.?conditions.orValue([]).exists(c,
+            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+    name: interrupted
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - pods/status
+  mutations:
+  - jsonPatch:
+      expression: |
+        [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
+
+         JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
+         JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
+    patchType: JSONPatch
+  reinvocationPolicy: IfNeeded
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
@@ -162,7 +332,7 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.changed.map(f, JSONPatch{op: 'add', path: f.path, value: f.old}) + variables.emptied.map(m, JSONPatch{op: 'add', path: m.path, value: m.marks}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        variables.changed.map(f, JSONPatch{op: 'add', path: f.path, value: f.old}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.emptied.map(m, JSONPatch{op: 'add', path: m.path, value: m.marks}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -192,7 +362,7 @@ spec:
 
           ? [{'path': dyn('/spec/template/metadata/annotations'),
               'marks': dyn({'distlock.dev/lock': oldObject.spec.template.metadata.annotations['distlock.dev/lock']})}]
-            + ['distlock.dev/fencing-token', 'distlock.dev/slot'].filter(k, k in oldObject.spec.template.metadata.annotations).map(k, {
+            + oldObject.spec.template.metadata.annotations.filter(k, k.contains('distlock.dev/')).map(k, {
               'path': dyn('/spec/template/metadata/annotations/' + k.replace('/', '~1')),
               'marks': dyn(oldObject.spec.template.metadata.annotations[k])}) : [])
       + lists.range(object.spec.template.spec.containers.size())
@@ -214,6 +384,35 @@ spec:
     name: managers
   - expression: '[''f:suspend'', ''f:podReplacementPolicy'']'
     name: fields
+  - expression: |
+      oldObject == null ? [] : [{'path': dyn('/metadata/annotations/'), 'old': dyn(oldObject), 'new': dyn(object)},
+
+         {'path': dyn('/spec/template/metadata/annotations/'), 'old': dyn(oldObject.spec.template), 'new': dyn(object.spec.template)}]
+        .map(m, m.new.?metadata.?annotations.orValue({})
+          .filter(k, k.startsWith('distlock.dev/') && m.new.metadata.annotations[?k] != m.old.?metadata.?annotations[?k])
+          .map(k, {'path': string(m.path), 'key': string(k), 'value': string(m.new.metadata.annotations[k])})).flatten()
+    name: typed
+  - expression: |
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
+    name: canonical
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-claims
+spec:
+  policyName: distlock-gate-claims
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding
@@ -229,9 +428,27 @@ kind: MutatingAdmissionPolicyBinding
 metadata:
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-job-status
+spec:
+  policyName: distlock-gate-job-status
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-gate-jobs
 spec:
   policyName: distlock-gate-jobs
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-pod-status
+spec:
+  policyName: distlock-gate-pod-status
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

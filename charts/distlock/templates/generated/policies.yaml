@@ -27,19 +27,18 @@ spec:
       - cronjobs
   validations:
   - expression: object.spec.?concurrencyPolicy.orValue('Allow') != 'Replace'
-    message: 'spec.concurrencyPolicy: Replace deletes a Job that waits for its lock
-      whenever the next one is due; with distlock.dev/lock use Forbid (skips a run
-      while one waits or runs) or Allow (every run waits its turn)'
-  - expression: variables.handed.all(k, object.spec.jobTemplate.?metadata.?annotations[?k]
+    message: 'spec.concurrencyPolicy: Replace would delete a waiting Job whenever
+      the next run is due; with distlock.dev/lock, use Forbid (skip runs while a Job
+      is waiting or running) or Allow (queue every run)'
+  - expression: variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k]
       == object.metadata.annotations[?k])
     message: 'spec.jobTemplate.metadata.annotations: must have the distlock.dev/ annotations
-      of metadata.annotations, and DistLock puts them there; if another admission
-      policy or webhook takes them out, keep annotated CronJobs out of that one, and
-      if DistLock was installed a moment ago, try again'
+      of metadata.annotations, which the gate copies there. Check that the gate covers
+      this namespace and that no other webhook or policy removes them. If DistLock
+      was just installed, retry'
   variables:
-  - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once'].filter(k, k in object.metadata.?annotations.orValue({}))
-    name: handed
+  - expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
+    name: copied
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -53,6 +52,10 @@ spec:
   - expression: '''distlock.dev/lock'' in object.metadata.?annotations.orValue({})'
     name: annotated
   matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
     resourceRules:
     - apiGroups:
       - batch
@@ -65,27 +68,27 @@ spec:
   validations:
   - expression: object.spec.?suspend.orValue(false) == true
     messageExpression: '''spec.suspend: must be true in a new Job with distlock.dev/lock,
-      and DistLock sets it'' + variables.wayOut'
+      and DistLock sets it'' + variables.remedy'
   - expression: object.spec.?podReplacementPolicy.orValue('') == 'Failed'
     messageExpression: |
-      'spec.podReplacementPolicy: must be Failed in a Job with distlock.dev/lock, and DistLock sets it' + variables.wayOut
+      'spec.podReplacementPolicy: must be Failed in a Job with distlock.dev/lock, and DistLock sets it' + variables.remedy
   - expression: object.metadata.?labels['distlock.dev/gated'].orValue('') == variables.gated
     messageExpression: '''metadata.labels[distlock.dev/gated]: must be '' + variables.gated
-      + '', and DistLock sets it'' + variables.wayOut'
+      + '', and DistLock sets it'' + variables.remedy'
   - expression: variables.template.?metadata.?labels['distlock.dev/gated'].orValue('')
       == variables.gated
     messageExpression: '''spec.template.metadata.labels[distlock.dev/gated]: must
-      be '' + variables.gated + '', and DistLock sets it'' + variables.wayOut'
+      be '' + variables.gated + '', and DistLock sets it'' + variables.remedy'
   - expression: variables.template.?metadata.?annotations['distlock.dev/lock'].orValue('')
       == variables.lock
     messageExpression: |
-      'spec.template.metadata.annotations[distlock.dev/lock]: must be as in metadata.annotations, and DistLock sets it' + variables.wayOut
+      'spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations, and DistLock sets it' + variables.remedy
   - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_NAME'))
     messageExpression: |
-      'spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container, and DistLock sets it' + variables.wayOut
+      'spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container, and DistLock sets it' + variables.remedy
   - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_FENCING_TOKEN'))
     messageExpression: |
-      'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: must be in every container, and DistLock sets it' + variables.wayOut
+      'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: must be in every container, and DistLock sets it' + variables.remedy
   variables:
   - expression: object.metadata.annotations['distlock.dev/lock']
     name: lock
@@ -97,8 +100,8 @@ spec:
       (variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])).map(c, c.?env.orValue([]))
     name: environments
   - expression: |
-      ' when the Job is created. Another admission policy or webhook has changed it, or added the annotation too late:' + ' keep annotated Jobs out of the one, and have the other annotate CronJobs in spec.jobTemplate instead.' + ' If DistLock was installed a moment ago, try again'
-    name: wayOut
+      ' on creation. Another admission policy or webhook has changed it: exclude Jobs with distlock.dev/lock from that one.' + ' If DistLock was just installed, retry'
+    name: remedy
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -118,7 +121,7 @@ spec:
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?annotations,
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?labels,
        dyn(object).spec.?template.?metadata.?annotations, dyn(object).spec.?template.?metadata.?labels]
-      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/')))
+      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/') || k == 'cronjob.distlock.dev/lock'))
     name: marked
   matchConstraints:
     resourceRules:
@@ -140,98 +143,112 @@ spec:
       resources:
       - cronjobs
   validations:
-  - expression: variables.strangeAnnotations.size() == 0
+  - expression: variables.unknownAnnotations.size() == 0
     messageExpression: |
-      variables.strangeAnnotations.join(', ') + ': not known, or not for authors; remove it. A Job or CronJob asks for its lock in its own metadata.annotations, with distlock.dev/lock, and with' + ' distlock.dev/mode, permits, ahead, wait-timeout, if-held and once; DistLock writes distlock.dev/queued-at and' + ' distlock.dev/fencing-token itself'
-  - expression: variables.strangeLabels.size() == 0
+      variables.unknownAnnotations.join(', ') + ': unknown or reserved annotation; the supported ones are ' + variables.known.join(', ')
+  - expression: variables.unknownLabels.size() == 0
     messageExpression: |
-      variables.strangeLabels.join(', ') + ': not known; DistLock is asked with annotations, so set it under metadata.annotations'
+      variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
   - expression: |
       'distlock.dev/lock' in variables.annotations || variables.isCronJob && 'distlock.dev/lock' in object.metadata.?annotations.orValue({})
-    messageExpression: |
-      'metadata.annotations[distlock.dev/lock]: missing, but there are other' + ' distlock.dev/ annotations or labels; name the lock there (the pod template is not read), or remove the others'
+    message: 'metadata.annotations[distlock.dev/lock]: missing, but the object or
+      its pod template has other DistLock annotations or labels; name the lock in
+      metadata.annotations, or remove them'
   - expression: |
-      !('distlock.dev/lock' in variables.annotations) || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue()))
+      !('distlock.dev/lock' in variables.annotations) || variables.locks.all(l, l.split('/').size() <= 2 && l.split('/').all(part, !format.dns1123Subdomain().validate(part).hasValue())
+
+        && !(l.contains('/') && format.dns1123Label().validate(l.split('/')[0]).hasValue()))
     messageExpression: |
-      variables.said[0] + ' must be the name of a DistLock in the same namespace, or NAMESPACE/NAME:' + ' lower case letters, digits, - and . (a DNS-1123 subdomain); several are separated by commas, without spaces'
+      variables.shown[variables.keys.indexOf('lock')] + ' must be the name of a DistLock (lowercase letters, digits, - and dots), a comma-separated list of names,' + ' or NAMESPACE/NAME, where NAMESPACE has no dots'
+  - expression: variables.misplaced.size() == 0
+    messageExpression: |
+      variables.at + 'spec.template.metadata.annotations[' + variables.misplaced[0] + ']: has no effect on the pod template;' + ' set the same value in metadata.annotations, or remove it'
   - expression: variables.cutOff.size() == 0
     messageExpression: |
-      variables.cutOff[0] + ': has no value, and stands beside distlock.dev/lock. If it is the name of a' + ' second lock, put quotes around both, as in distlock.dev/lock: "a,b"; otherwise, give it a value'
+      variables.cutOff[0] + ': has no value, so it may be part of an unquoted list of locks; quote the list,' + ' as in distlock.dev/lock: "a,b", or give the annotation a value or a prefix'
   - expression: variables.locks.size() <= 8 && variables.locks.all(l, variables.locks.exists_one(m,
       m == l))
-    messageExpression: variables.said[0] + ' must name each lock once, and at most
-      8'
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('lock')] + ' must name each lock once, and at most 8'
   - expression: |
       variables.locks.size() == 1 || !('distlock.dev/permits' in variables.annotations) && !('distlock.dev/once' in variables.annotations)
     messageExpression: |
-      variables.said[0] + ' names several locks, and distlock.dev/permits and distlock.dev/once go with one; leave them out'
+      variables.shown[variables.keys.indexOf('lock')] + ' names multiple locks, which distlock.dev/permits and distlock.dev/once do not support; remove them, or name one lock'
   - expression: variables.locks.size() == 1 || !variables.locks.exists(l, l.contains('/'))
-    messageExpression: variables.said[0] + ' names several locks, and one of another
-      namespace goes alone'
-  - expression: variables.annotations[?'distlock.dev/mode'].orValue('Shared') in ['Exclusive',
-      'Shared']
-    messageExpression: variables.said[1] + ' must be Exclusive or Shared'
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('lock')] + ' names multiple locks, so all must be in this namespace'
+  - expression: variables.mode in ['Exclusive', 'Shared']
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('mode')] + ' must be Exclusive or Shared'
   - expression: variables.permits.matches('^[1-9][0-9]{0,6}$') && int(variables.permits)
       <= 1000000
-    messageExpression: variables.said[2] + ' must be a whole number from 1 to 1000000'
-  - expression: variables.permits == '1' || variables.annotations[?'distlock.dev/mode'].orValue('Shared')
-      == 'Shared'
     messageExpression: |
-      variables.said[2] + ' goes with mode Shared; leave it out, or set' + ' distlock.dev/mode to Shared'
+      variables.shown[variables.keys.indexOf('permits')] + ' must be a whole number from 1 to 1000000'
+  - expression: variables.permits == '1' || variables.mode == 'Shared'
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('permits')] + ' requires mode Shared; remove it, or set distlock.dev/mode to Shared'
   - expression: |
-      variables.ahead != '' && variables.ahead.matches('^([0-9]{1,5}h)?([0-9]{1,6}m)?([0-9]{1,7}s)?$') && duration(variables.ahead) <= duration('1h')
-    messageExpression: variables.said[3] + ' must be a duration of at most an hour,
-      such as 10m or 90s'
+      !('ahead' in variables.keys) || variables.ahead != '' && variables.ahead.matches(variables.durationPattern) && duration(variables.ahead) <= duration('1h')
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('ahead')] + ' must be a duration of at most an hour, such as 10m or 90s'
   - expression: |
-      variables.timeout != '' && variables.timeout.matches('^([0-9]{1,5}h)?([0-9]{1,6}m)?([0-9]{1,7}s)?$') && duration(variables.timeout) > duration('0s')
+      !('wait-timeout' in variables.keys) || variables.timeout != '' && variables.timeout.matches(variables.durationPattern) && duration(variables.timeout) > duration('0s')
     messageExpression: |
-      variables.said[4] + ' must be a duration, such as 30m or 1h30m; to not wait at all, set distlock.dev/if-held to Skip'
-  - expression: variables.annotations[?'distlock.dev/if-held'].orValue('Wait') in
-      ['Wait', 'Skip']
-    messageExpression: variables.said[5] + ' must be Wait or Skip'
+      variables.shown[variables.keys.indexOf('wait-timeout')] + ' must be a duration, such as 30m, 1.5h or 1d; to disable waiting, set distlock.dev/if-held to Skip'
+  - expression: variables.ifHeld in ['Wait', 'Skip']
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('if-held')] + ' must be Wait or Skip'
   - expression: |
-      !('distlock.dev/wait-timeout' in variables.annotations) || variables.annotations[?'distlock.dev/if-held'].orValue('Wait') != 'Skip'
+      !('distlock.dev/wait-timeout' in variables.annotations) || variables.ifHeld != 'Skip'
     messageExpression: |
-      variables.said[4] + ' goes with waiting, and distlock.dev/if-held is Skip; leave one of them out'
-  - expression: variables.annotations[?'distlock.dev/once'].orValue('x').matches('^[A-Za-z0-9]([-A-Za-z0-9._]{0,98}[A-Za-z0-9])?$')
+      variables.shown[variables.keys.indexOf('wait-timeout')] + ' cannot be combined with distlock.dev/if-held Skip; remove one of them'
+  - expression: variables.annotations[?'distlock.dev/once'].optMap(name, name.matches(variables.workNamePattern)).orValue(true)
     messageExpression: |
-      variables.said[6] + ' must name the work with at most 100 letters, digits, -, _ and dots, and begin and end with a letter or digit'
+      variables.shown[variables.keys.indexOf('once')] + ' ' + variables.workNameRule
   - expression: |
-      !('distlock.dev/once' in variables.annotations) || variables.annotations[?'distlock.dev/if-held'].orValue('Wait') != 'Skip' && variables.annotations[?'distlock.dev/mode'].orValue('Exclusive') == 'Exclusive' && variables.permits == '1'
+      !('distlock.dev/once' in variables.annotations) || variables.ifHeld != 'Skip' && (!('distlock.dev/mode' in variables.annotations) || variables.mode == 'Exclusive') && variables.permits == '1'
     messageExpression: |
-      variables.said[6] + ' needs to hold the lock alone, and to wait for who does the work now: leave distlock.dev/if-held,' + ' distlock.dev/mode and distlock.dev/permits out'
+      variables.shown[variables.keys.indexOf('once')] + ' requires an Exclusive request that waits; remove distlock.dev/if-held, distlock.dev/mode and distlock.dev/permits'
   - expression: '!(''distlock.dev/once'' in variables.annotations) || variables.job.spec.?ttlSecondsAfterFinished.orValue(300)
       >= 300'
     messageExpression: |
-      variables.at + 'spec.ttlSecondsAfterFinished: ' + string(variables.job.spec.ttlSecondsAfterFinished) + ' is too short with distlock.dev/once, which has to see that the Job has succeeded; let it stay for 300 seconds or longer'
+      variables.at + 'spec.ttlSecondsAfterFinished: ' + string(variables.job.spec.ttlSecondsAfterFinished) + ' is too short with distlock.dev/once, because the Job could be deleted before its work is recorded; use 300 or more'
   - expression: |
       !variables.isCronJob || !('distlock.dev/once' in variables.annotations) || !dyn(object).spec.schedule.startsWith('@every')
-    messageExpression: |
-      'spec.schedule: @every has other times for each CronJob, so that distlock.dev/once has no effect; name the times'
+    message: 'spec.schedule: @every yields different times for each CronJob, so distlock.dev/once
+      would have no effect; use a cron expression'
   - expression: '!variables.job.spec.?manualSelector.orValue(false)'
     messageExpression: |
-      variables.at + 'spec.manualSelector: not with distlock.dev/lock, because the pods of the Job are found by the selector' + ' that is generated; leave manualSelector and selector out'
+      variables.at + 'spec.manualSelector: not supported with distlock.dev/lock, which tracks pods by the generated selector;' + ' remove manualSelector and selector'
   - expression: variables.job.spec.?managedBy.orValue('kubernetes.io/job-controller')
       == 'kubernetes.io/job-controller'
     messageExpression: |
-      variables.at + 'spec.managedBy: not with distlock.dev/lock, because only the Job controller of Kubernetes is known to' + ' start no pod of a suspended Job; leave managedBy out'
+      variables.at + 'spec.managedBy: not supported with distlock.dev/lock, which relies on the built-in Job controller; remove it'
   - expression: variables.otherOwners.size() == 0
     messageExpression: |
-      variables.at + 'metadata.labels[' + variables.otherOwners.join(', ') + ']: not with distlock.dev/lock, because both would' + ' start and suspend the Job; remove the one or the other' + (variables.labels[?'kueue.x-k8s.io/queue-name'].orValue('') == 'default' ? '. Where nobody has set it: Kueue gives it to'
+      variables.at + 'metadata.labels[' + variables.otherOwners.join(', ') + ']: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation' + (variables.labels[?'kueue.x-k8s.io/queue-name'].orValue('') == 'default' ? '. Kueue adds this label in a namespace that has'
 
-        + ' every Job of a namespace that has a LocalQueue named default; give that queue another name, or take another namespace' : '')
+        + ' a LocalQueue named default; rename that queue, or use another namespace' : '')
   - expression: |
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
 
         || e.?value.orValue('') == variables.annotations[?'distlock.dev/lock'].orValue('')))
     messageExpression: |
-      variables.at + 'spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock in every container; leave it out'
+      variables.at + 'spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock in every container; remove it'
   - expression: |
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_FENCING_TOKEN'
 
         || e.?valueFrom.?fieldRef.?fieldPath.orValue('') == "metadata.annotations['distlock.dev/fencing-token']"))
     messageExpression: |
-      variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; leave it out'
+      variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; remove it'
+  - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
+    message: 'metadata.labels[distlock.dev/gated]: must be set by the DistLock gate.
+      Check that the gate is installed and covers this namespace, and that no other
+      webhook or policy removes the label or adds distlock.dev/lock after the gate.
+      If DistLock was just installed, retry'
+  - expression: variables.isCronJob || variables.canonical == variables.typed
+    messageExpression: |
+      variables.canonical.filter(c, !(c in variables.typed)).map(c, c.path + ': the gate did not convert this value to ' + strings.quote(c.value))[0] + '; use that spelling, or retry when the DistLock upgrade has finished'
   variables:
   - expression: has(dyn(object).spec.jobTemplate)
     name: isCronJob
@@ -249,30 +266,54 @@ spec:
     name: containers
   - expression: |
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
-    name: asked
+    name: known
+  - expression: |
+      '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
+    name: durationPattern
+  - expression: |
+      '^[A-Za-z0-9]([-A-Za-z0-9._+]{0,98}[A-Za-z0-9])?$'
+    name: workNamePattern
+  - expression: |
+      'must be 1 to 100 letters, digits, -, _, + and dots, and begin and end with a letter or digit'
+    name: workNameRule
   - expression: 'variables.isCronJob ? object.metadata.?annotations.orValue({}) :
       {}'
     name: own
+  - expression: variables.template.?metadata.?annotations.orValue({})
+    name: pods
   - expression: |
-      variables.asked.map(k, (k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']: '
+      variables.known.filter(k, k in variables.annotations).map(k, {'key': string(k), 'value': string(variables.annotations[k]),
 
-        + strings.quote(variables.annotations[?k].orValue('').size() > 260
-          ? variables.annotations[k].substring(0, 260) + '…' : variables.annotations[?k].orValue('')))
-    name: said
+        'path': (k in variables.own ? '' : variables.at) + 'metadata.annotations[' + k + ']'})
+    name: typed
   - expression: |
-      (variables.isCronJob ? object.metadata.?annotations.orValue({})
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
 
-        .filter(k, k.startsWith('distlock.dev/') && !(k in variables.asked))
-        .map(k, 'metadata.annotations[' + k + ']') : [])
-      + variables.annotations
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
+    name: canonical
+  - expression: |
+      variables.typed.map(t, t.path + ': ' + strings.quote(t.value.size() > 260 ? t.value.substring(0, 260) + '…' : t.value))
+    name: shown
+  - expression: variables.typed.map(t, t.key.split('/')[1])
+    name: keys
+  - expression: |
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.annotations.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
 
-        .filter(k, k.startsWith('distlock.dev/') && !(k in variables.asked))
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
-      + variables.template.?metadata.?annotations.orValue({})
+      + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
 
-        .filter(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/lock')
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
-    name: strangeAnnotations
+    name: unknownAnnotations
+  - expression: |
+      variables.pods.filter(k, k in variables.known && k != 'distlock.dev/lock' && variables.pods[?k] != variables.annotations[?k])
+    name: misplaced
   - expression: |
       (variables.isCronJob ? object.metadata.?labels.orValue({})
 
@@ -286,29 +327,32 @@ spec:
 
         .filter(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/gated')
         .map(k, variables.at + 'spec.template.metadata.labels[' + k + ']')
-    name: strangeLabels
-  - expression: variables.annotations[?'distlock.dev/lock'].orValue('').split(',')
+    name: unknownLabels
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock')[?0].?value.orValue('').split(',')
     name: locks
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/mode')[?0].?value.orValue('Shared')
+    name: mode
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/if-held')[?0].?value.orValue('Wait')
+    name: ifHeld
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/wait-timeout')[?0].?value.orValue('1h')
+    name: timeout
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/ahead')[?0].?value.orValue('0s')
+    name: ahead
   - expression: variables.annotations[?'distlock.dev/permits'].orValue('1')
     name: permits
-  - expression: variables.annotations[?'distlock.dev/wait-timeout'].orValue('1h')
-    name: timeout
-  - expression: variables.annotations[?'distlock.dev/ahead'].orValue('0s')
-    name: ahead
   - expression: |
       oldObject == null ? [] : [oldObject.metadata.?annotations.orValue({}), dyn(oldObject).spec.?jobTemplate.?metadata.?annotations.orValue({})]
     name: stored
-  - expression: object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
-    name: isMade
   - expression: |
-      ('distlock.dev/lock' in variables.annotations && !variables.isMade ? variables.annotations : {})
+      object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false)) || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
+    name: fromTemplate
+  - expression: |
+      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.annotations), dyn(variables.own)]
 
-        .filter(k, variables.annotations[k] == '' && !k.contains('/') && !variables.stored.exists(m, m[?k].orValue('x') == ''))
-        .map(k, variables.at + 'metadata.annotations[' + k + ']')
-      + ('distlock.dev/lock' in variables.own && !variables.isMade ? variables.own : {})
-
-        .filter(k, variables.own[k] == '' && !k.contains('/') && !variables.stored.exists(m, m[?k].orValue('x') == ''))
-        .map(k, 'metadata.annotations[' + k + ']')
+        .filter(m, 'distlock.dev/lock' in m)
+        .map(m, m.filter(k, m[k] == '' && !k.contains('/') && !(k in ['description', 'comment', 'note', 'owner'])
+          && !variables.stored.exists(s, s[?k].orValue('x') == '')))
+        .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
     name: cutOff
   - expression: |
       ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].filter(k, k in variables.labels)
@@ -336,7 +380,7 @@ spec:
   validations:
   - expression: variables.refused.all(r, r.size() == 0)
     messageExpression: |
-      'metadata: a Binding must not set ' + variables.refused.filter(r, r.size() > 0).map(r, r.join(', ')).join(', ') + ' on a pod, by which the pods of a Job with distlock.dev/lock are known; leave it out'
+      'metadata: a Binding must not set ' + variables.refused.filter(r, r.size() > 0).map(r, r.join(', ')).join(', ') + ' on a pod, because DistLock uses it to track gated pods; remove it'
     reason: Forbidden
   variables:
   - expression: |
@@ -380,15 +424,15 @@ spec:
   - expression: variables.pod == '' || variables.claim.metadata.name.endsWith('-'
       + variables.pod)
     messageExpression: |
-      'metadata.name: in this namespace, a pod makes and deletes only its own LockClaims: their names end with -' + variables.pod + ', the uid of the pod'
+      'metadata.name: in this namespace, a pod can change only its own LockClaims, whose names end with -' + variables.pod + ', the UID of the pod'
     reason: Forbidden
   - expression: variables.pod == '' || variables.claim.spec.?client.orValue(variables.pod).startsWith(variables.pod)
-    messageExpression: '''spec.client: in this namespace, it must begin with '' +
-      variables.pod + '', the uid of your pod; or leave it out'''
+    messageExpression: |
+      'spec.client: in this namespace, it must begin with ' + variables.pod + ', the UID of the pod, or be omitted'
     reason: Forbidden
   - expression: variables.pod != '' || oldObject != null || !has(object.spec.leaseDurationSeconds)
     message: 'spec.leaseDurationSeconds: in this namespace, only a pod can renew a
-      hold; leave it out, as kubectl distlock acquire does, or run the program in
+      hold; omit the field, as kubectl distlock acquire does, or run the client in
       a pod'
     reason: Forbidden
   variables:
@@ -417,7 +461,9 @@ spec:
       - cronjobs/status
   validations:
   - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once'] .all(k, variables.annotations[?k] == variables.annotationsBefore[?k])
+      [variables.annotations, variables.annotationsBefore].all(m,
+
+        m.all(k, !k.startsWith('distlock.dev/') || variables.annotations[?k] == variables.annotationsBefore[?k]))
     message: 'metadata.annotations: the distlock.dev/ annotations cannot be changed
       through cronjobs/status, which would not reach spec.jobTemplate; change them
       on the CronJob itself'
@@ -455,7 +501,7 @@ spec:
 
         || 'distlock.dev/once' in oldObject.metadata.?annotations.orValue({}))
       && oldObject.spec.?suspend.orValue(false) && !has(oldObject.status.startTime) && !('distlock.dev/fencing-token' in oldObject.spec.template.?metadata.?annotations.orValue({}))
-    message: DistLock deletes only Jobs that skip a lock that is held, or have distlock.dev/once,
+    message: DistLock deletes only Jobs that have distlock.dev/if-held Skip or distlock.dev/once
       and have never held their lock
     reason: Forbidden
 ---
@@ -491,15 +537,15 @@ spec:
   validations:
   - expression: |
       variables.holders.filter(h, !(h.owner in variables.mine)) == variables.kept.filter(h, !(h.owner in variables.mine))
-    message: 'status.holders: in this namespace, only the holder ends, renews or revokes
-      its hold, from its own pod; to do it for others, you need the verb oversee on
-      distlocks'
+    message: 'status.holders: in this namespace, only the holder''s pod can release,
+      renew or revoke a hold; changing other holds requires the verb oversee on distlocks'
     reason: Forbidden
   - expression: |
       variables.kept.filter(h, h.owner in variables.mine)
 
-        .all(h, variables.holders.exists(o, o.owner == h.owner && o.?ref == h.?ref))
-    message: 'status.holders: a hold keeps its ref; write it back as it was read'
+        .all(h, [dyn(h.owner), dyn(h.?ref.orValue(dyn('')))] in variables.refs)
+    message: 'status.holders: the ref of a hold is immutable; write it back as it
+      was read'
     reason: Forbidden
   - expression: |
       variables.granted.all(h,
@@ -511,24 +557,24 @@ spec:
           && !has(h.revokeTime) && has(w.leaseDurationSeconds) == has(h.leaseDurationSeconds)
           && (!has(w.leaseDurationSeconds) || h.leaseDurationSeconds == w.leaseDurationSeconds
             || h.leaseDurationSeconds > w.leaseDurationSeconds && h.leaseDurationSeconds <= variables.new.holders.size() * 3 / 2)))
-    message: 'status.holders: in this namespace, a pod takes a lock only for itself
-      or for those in status.queue, as they are there; from outside of a pod, take
-      it with a LockClaim without a lease, as kubectl distlock acquire does'
+    message: 'status.holders: in this namespace, a pod can grant a lock only to itself
+      or to an unchanged entry of status.queue; outside a pod, use a LockClaim without
+      a lease, as kubectl distlock acquire does'
     reason: Forbidden
   - expression: |
       variables.waiting.size() == 0 || variables.grantedTo.all(o, o in variables.waited
 
         && variables.waited.indexOf(o) < variables.waited.indexOf(variables.waiting[0]))
-    message: 'status.holders: others in status.queue come first; wait for your turn
-      with a LockClaim'
+    message: 'status.holders: earlier waiters in status.queue must be granted first;
+      to wait, create a LockClaim'
     reason: Forbidden
   - expression: |
       variables.new.?queue.orValue([]) == variables.queue.filter(w, w.owner in variables.waiting) && variables.queue.all(w, w.owner in variables.waiting || w.owner in variables.mine
 
-        || variables.new.?holders.orValue([]).exists(h, h.owner == w.owner)
+        || w.owner in variables.owners
         || w.mode == 'Shared' && w.permits > variables.permits)
-    message: 'status.queue: others leave it only when they hold the lock; to wait,
-      create a LockClaim'
+    message: 'status.queue: other waiters can be removed only by granting them the
+      lock; to wait, create a LockClaim'
     reason: Forbidden
   - expression: variables.old.?queuedWithCapacity.orValue(false) || !variables.new.?queuedWithCapacity.orValue(false)
     message: 'status.queuedWithCapacity: only the controller sets it to true; write
@@ -538,21 +584,21 @@ spec:
       variables.new.?fencingToken.orValue(0) <= [variables.token + 1, int(oldObject.metadata.resourceVersion),
 
         int(variables.spec.?minFencingToken.orValue(0))].max()
-    message: 'status.fencingToken: must be the next token; to raise it further, you
-      need the verb oversee on distlocks'
+    message: 'status.fencingToken: must be the next token; raising it further requires
+      the verb oversee on distlocks'
     reason: Forbidden
   - expression: |
       variables.closes == variables.closed || variables.closes > variables.closed
 
         && variables.kept.size() < variables.holders.size()
         && variables.closes <= [int(variables.spec.?minHoldSeconds.orValue(0)), int(variables.spec.?lockDelaySeconds.orValue(0))].max()
-    message: 'status.closedSeconds: you close the lock only when you end your hold,
-      and for no longer than spec.minHoldSeconds or spec.lockDelaySeconds; the controller
-      opens it again'
+    message: 'status.closedSeconds: a cooldown can start only with a release and cannot
+      exceed spec.minHoldSeconds or spec.lockDelaySeconds; only the controller ends
+      it'
     reason: Forbidden
   - expression: variables.closes == 0 || variables.granted.size() == 0
-    message: 'status.holders: the lock is closed for a while (status.closedSeconds);
-      wait until the controller opens it'
+    message: 'status.holders: the lock is in cooldown (status.closedSeconds); wait
+      until the controller ends it'
     reason: Forbidden
   - expression: |
       variables.does == variables.done || variables.kept.size() < variables.holders.size()
@@ -562,8 +608,8 @@ spec:
           || variables.does.filter(d, d.contains('@')) == variables.done.filter(d, d.contains('@'))
             && variables.does.filter(d, !d.contains('@')).size()
               == [variables.done.filter(d, !d.contains('@')).size() + 1, int(variables.spec.?remember.orValue(0))].min())
-    message: 'status.done: you add your work only when you end the hold under which
-      it was done'
+    message: 'status.done: work can be recorded only in the write that releases its
+      hold'
     reason: Forbidden
   - expression: |
       variables.old.?slots.orValue([]).filter(s, !(s.owner in variables.mine))
@@ -573,8 +619,8 @@ spec:
 
         variables.new.?slots.orValue([]).filter(s, s.owner == h.owner && s.name in variables.spec.slots).size()
           == (h.mode == 'Shared' ? h.permits : variables.spec.slots.size())))
-    message: 'status.slots: others keep theirs, and each new hold gets as many of
-      spec.slots as it has permits'
+    message: 'status.slots: other holders'' slots must not change, and each new hold
+      must get one of spec.slots per permit'
     reason: Forbidden
   - expression: |
       variables.new.?lastGranted == variables.old.?lastGranted && variables.new.?lastClient == variables.old.?lastClient || variables.new.?lastGranted.orValue('') in variables.grantedTo
@@ -583,7 +629,7 @@ spec:
           || variables.pod != '' && variables.new.lastClient.startsWith(variables.pod)
           || variables.queue.exists(w, w.owner == variables.new.lastGranted && w.?client == variables.new.?lastClient))
     message: 'status.lastClient: must be the client of the hold in status.lastGranted,
-      and begin with the uid of its pod'
+      and begin with the UID of its pod'
     reason: Forbidden
   variables:
   - expression: request.userInfo.?extra[?'authentication.kubernetes.io/pod-uid'][?0].orValue('')
@@ -607,6 +653,10 @@ spec:
         : h.ref.kind == 'Pod' ? h.ref.uid == variables.pod
         : h.ref.kind == 'LockClaim' && h.ref.name.endsWith('-' + variables.pod))).map(h, h.owner)
     name: mine
+  - expression: variables.holders.map(h, [dyn(h.owner), dyn(h.?ref.orValue(dyn('')))])
+    name: refs
+  - expression: variables.new.?holders.orValue([]).map(h, h.owner)
+    name: owners
   - expression: variables.new.?holders.orValue([]).filter(h, h.fencingToken <= variables.token)
     name: kept
   - expression: variables.new.?holders.orValue([]).filter(h, h.fencingToken > variables.token)
@@ -668,33 +718,32 @@ spec:
     messageExpression: |
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + (variables.gated
 
-        ? ': cannot be changed while the Job waits or runs; delete the Job and create it again as it should be'
-        : ': a Job is put behind a lock when it is created; delete it and create it again with the annotation distlock.dev/lock')
+        ? ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
+        : ': a Job can request a lock only on creation; delete it and recreate it with the annotation distlock.dev/lock')
     reason: Forbidden
   - expression: '!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)'
-    message: 'spec.suspend: belongs to DistLock in a Job with distlock.dev/lock, which
-      starts it when it holds the lock; leave it out, and to give up the Job''s turn
-      delete the Job'
+    message: 'spec.suspend: is managed by DistLock in a Job with distlock.dev/lock.
+      The Job resumes when it acquires the lock; to cancel it, delete it'
     reason: Forbidden
   - expression: |
       !variables.gated || object.spec.?podReplacementPolicy.orValue('') == oldObject.spec.?podReplacementPolicy.orValue('')
-    message: 'spec.podReplacementPolicy: stays Failed in a Job with distlock.dev/lock,
-      else two of its pods could run at once; leave it out'
+    message: 'spec.podReplacementPolicy: must remain Failed in a Job with distlock.dev/lock,
+      so that a replacement pod cannot overlap the terminating one'
     reason: Forbidden
   - expression: |
       !variables.gated || ['batch.kubernetes.io/controller-uid', 'controller-uid'].all(k,
 
         object.spec.template.?metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
-    message: 'spec.template.metadata.labels[controller-uid]: the pods of a Job with
-      distlock.dev/lock are found by it; leave it as it is'
+    message: 'spec.template.metadata.labels[controller-uid]: is immutable in a Job
+      with distlock.dev/lock, because DistLock uses it to track pods'
     reason: Forbidden
   - expression: |
       !variables.gated || ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].all(k,
 
         !(k in object.metadata.?labels.orValue({})) || k in oldObject.metadata.?labels.orValue({}))
-    message: 'metadata.labels: a Job with distlock.dev/lock cannot be given to Kueue
-      or a JobSet, because both would start and suspend it; leave kueue.x-k8s.io/queue-name
-      and jobset.sigs.k8s.io/jobset-name out'
+    message: 'metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue
+      or a JobSet, because two controllers would manage spec.suspend; remove kueue.x-k8s.io/queue-name
+      and jobset.sigs.k8s.io/jobset-name'
     reason: Forbidden
   variables:
   - expression: '''distlock.dev/lock'' in oldObject.metadata.?annotations.orValue({})'
@@ -748,8 +797,8 @@ spec:
 
         o.apiVersion.startsWith('distlock.dev/') && o.kind == 'DistLock' && o.?controller.orValue(false)
         && variables.metadata.name.startsWith(o.name + '.') && !variables.metadata.name.substring(size(o.name) + 1).contains('.'))
-    message: DistLock creates, updates and deletes only locks for a key, which belong
-      to a lock with spec.perKey
+    message: DistLock creates, updates and deletes only per-key locks, which are owned
+      by a lock with spec.perKey
     reason: Forbidden
   variables:
   - expression: 'request.operation == ''CREATE'' ? object.metadata : oldObject.metadata'
@@ -776,7 +825,7 @@ spec:
   validations:
   - expression: variables.holders.size() == 0 || has(namespaceObject.metadata.deletionTimestamp)
     messageExpression: |
-      'status.holders: held by ' + variables.holders[0].owner + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '') + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '') + '; let the holders finish, or delete their Jobs and LockClaims or revoke them, and delete the lock then'
+      'status.holders: held by ' + variables.holders[0].owner + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '') + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '') + '; before deleting the lock, wait for the holders, revoke them, or delete their Jobs and LockClaims'
     reason: Forbidden
   variables:
   - expression: oldObject.?status.?holders.orValue([])
@@ -804,14 +853,27 @@ spec:
       apiVersions:
       - v1
       operations:
+      - CREATE
       - UPDATE
       resources:
       - pods
       - pods/status
   validations:
-  - expression: variables.changed.all(c, c.size() == 0)
+  - expression: |
+      oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false))
+    message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
+      a gated Job''s pod and would run without the lock; restore or recreate the Job
+      instead, which creates new pods when it acquires the lock'
+    reason: Forbidden
+  - expression: '!variables.interrupted || oldObject.metadata.annotations[''gate.distlock.dev/retry-interrupted'']
+      != ''Always'''
+    message: 'status.phase: an interrupted pod with run-once work must not succeed,
+      and the DistLock gate did not mark it as Failed; check that the DistLock controller
+      is running'
+    reason: Forbidden
+  - expression: oldObject == null || variables.changed.all(c, c.size() == 0)
     messageExpression: |
-      variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + ': the pods of a Job with distlock.dev/lock are known by it; leave it as it is, and to end the pod delete it'
+      variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + ': is immutable, because DistLock uses it to track gated pods; to stop the pod, delete it'
     reason: Forbidden
   variables:
   - expression: |
@@ -828,6 +890,13 @@ spec:
         .filter(k, m.old[?k] != m.new[?k])
         .map(k, m.at + '[' + k + ']'))
     name: changed
+  - expression: |
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({}) && (has(oldObject.metadata.deletionTimestamp)
+
+        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
+          && object.status.?conditions.orValue([]).exists(c,
+            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+    name: interrupted
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -838,8 +907,9 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: '''distlock.dev/lock'' in oldObject.metadata.?annotations.orValue({})'
-    name: had-the-annotation
+  - expression: |
+      (oldObject == null ? [object] : [object, oldObject]).exists(o, 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
+    name: annotated
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -847,14 +917,31 @@ spec:
       apiVersions:
       - v1
       operations:
+      - CREATE
       - UPDATE
       resources:
       - cronjobs
   validations:
-  - expression: '''distlock.dev/lock'' in object.spec.jobTemplate.?metadata.?annotations.orValue({})'
-    message: 'metadata.annotations[distlock.dev/lock] was removed, and with it the
-      one in spec.jobTemplate: the next Jobs of this CronJob take no lock. If you
-      meant to move it to spec.jobTemplate, apply again'
+  - expression: variables.lock != '' || oldObject == null || !('distlock.dev/lock'
+      in oldObject.metadata.?annotations.orValue({}))
+    message: metadata.annotations[distlock.dev/lock] was removed, along with its copy
+      in spec.jobTemplate, so later runs are not locked. If you meant to move it to
+      spec.jobTemplate, apply again
+  - expression: |
+      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
+    messageExpression: |
+      'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them'
+  - expression: |
+      has(object.metadata.deletionTimestamp) || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock
+    message: 'spec.jobTemplate.spec.template: the gate did not update its copy of
+      the request, so a run triggered from a dashboard can start unlocked; apply again
+      when the DistLock installation or upgrade has finished'
+  variables:
+  - expression: object.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('')
+    name: lock
+  - expression: oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('').split(',').map(l,
+      l.trim())
+    name: locksBefore
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -873,6 +960,10 @@ spec:
   - expression: request.options.?fieldManager.orValue('') == ''
     name: not-applied
   matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
     resourceRules:
     - apiGroups:
       - batch
@@ -886,7 +977,7 @@ spec:
   - expression: |
       object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels || object.metadata.?annotations != oldObject.metadata.?annotations
     messageExpression: |
-      'nothing has changed: the Job ' + (oldObject.spec.?suspend.orValue(false) ? 'waits for' : 'holds') + ' DistLock ' + oldObject.metadata.annotations['distlock.dev/lock'] + ', which alone starts and suspends it'
+      'the update had no effect: the Job ' + (oldObject.spec.?suspend.orValue(false) ? 'is waiting for' : 'holds') + ' DistLock ' + oldObject.metadata.annotations['distlock.dev/lock'] + ', and only DistLock can resume or suspend it'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -924,6 +1015,10 @@ spec:
 
         : 'recreate it and run: kubectl distlock raise ' + oldObject.metadata.name)
       + ' -n ' + request.namespace + ' --to ' + string(variables.token)
+  - expression: '!variables.losesTokens || dyn(oldObject).?status.?done.orValue([]).size()
+      == 0'
+    messageExpression: |
+      'status.done: the run-once records of this lock are lost, so work such as ' + strings.quote(string(dyn(oldObject).status.done[dyn(oldObject).status.done.size() - 1])) + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
   variables:
   - expression: request.operation == 'DELETE' && !dyn(oldObject).?spec.?hub.hasValue()
     name: losesTokens
@@ -943,6 +1038,12 @@ metadata:
   name: distlock-warn-once
 spec:
   failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      [dyn(object == null ? oldObject : object).spec].exists(s,
+
+        has(s.once) || 'distlock.dev/once' in s.?jobTemplate.?metadata.?annotations.orValue({}))
+    name: run-once
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -959,12 +1060,14 @@ spec:
       apiVersions:
       - '*'
       operations:
+      - CREATE
+      - UPDATE
       - DELETE
       resources:
       - lockclaims
   validations:
   - expression: |
-      request.operation == 'DELETE' || dyn(object).spec.?successfulJobsHistoryLimit.orValue(3) > 0 || !('distlock.dev/once' in dyn(object).spec.jobTemplate.?metadata.?annotations.orValue({}))
+      request.operation == 'DELETE' || dyn(object).spec.?successfulJobsHistoryLimit.orValue(3) > 0
     message: 'spec.successfulJobsHistoryLimit: 0 deletes a Job as soon as it succeeds,
       so with distlock.dev/once a tick can run twice if the DistLock controller is
       unavailable at that moment; set it to 1 or more'
@@ -972,6 +1075,130 @@ spec:
       request.operation != 'DELETE' || !has(dyn(oldObject).spec.once) || oldObject.metadata.?annotations[?'distlock.dev/done'].orValue('') != 'true' || !dyn(oldObject).?status.?conditions.orValue([]).exists(c, c.type == 'Granted' && c.reason in ['Granted', 'Revoked'])
     messageExpression: |
       'spec.once: ' + string(dyn(oldObject).spec.once) + ' may not be recorded yet, and can run again if no DistLock controller is' + ' running; after setting distlock.dev/done, run kubectl wait --for=condition=Granted=false before deleting a LockClaim'
+  - expression: object == null || object.metadata.?annotations[?'distlock.dev/done'].orValue('true').lowerAscii()
+      in ['true', 'false']
+    message: 'metadata.annotations[distlock.dev/done]: this value is ignored; set
+      it to "true" to record the work'
+  - expression: request.operation != 'CREATE' || !(dyn(object).spec.?once.orValue('').lowerAscii()
+      in variables.booleans)
+    messageExpression: |
+      'spec.once: ' + strings.quote(string(dyn(object).spec.once)) + ' is the name of the work, not a switch, so all requests with' + ' this value count as the same work; use a unique name, such as schema-42'
+  variables:
+  - expression: |
+      ['true', 'false', 'yes', 'no', 'on', 'off']
+    name: booleans
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-warn-workloads
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: |
+      !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']) && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
+
+        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')))
+    name: may-refer-to-distlock
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - pods
+      - replicationcontrollers
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - jobs
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - cronjobs
+    - apiGroups:
+      - apps
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - deployments
+      - statefulsets
+      - daemonsets
+      - replicasets
+    - apiGroups:
+      - argoproj.io
+      - tekton.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      resources:
+      - rollouts
+      - workflows
+      - cronworkflows
+      - taskruns
+      - pipelineruns
+  validations:
+  - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token'
+      in variables.annotations
+    messageExpression: |
+      'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind + ', which runs without a lock;' + ' use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND'
+  - expression: '!variables.lockable || variables.misspelled.size() == 0'
+    messageExpression: |
+      'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean ' + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?'
+  - expression: |
+      !variables.lockable || variables.podsLock == '' || variables.annotations[?'distlock.dev/lock'].orValue(variables.podsLock) == variables.podsLock
+    messageExpression: |
+      'the pod template names DistLock ' + strings.quote(string(variables.podsLock)) + ', which is ignored: the Job acquires only ' + strings.quote(string(variables.annotations['distlock.dev/lock'])) + '; to acquire both, list them in metadata.annotations[distlock.dev/lock]'
+  - expression: '!variables.lockable || !(variables.annotations[?''distlock.dev/once''].orValue('''').lowerAscii()
+      in variables.booleans)'
+    messageExpression: |
+      'metadata.annotations[distlock.dev/once]: ' + strings.quote(string(variables.annotations['distlock.dev/once'])) + ' is the name of the work,' + ' not a switch, so a different Job with this value completes without running; use a unique name, such as schema-42'
+  variables:
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
+    name: known
+  - expression: |
+      '(?i)^d[ist]{2,4}[-_.]?l[ock]{2,4}s?(?:[-_.][a-z0-9]{2,3}){0,2}(?:[-_./](lock|mode|permits|ahead|wait-timeout|if-held|once)s?)?$'
+    name: lookalikePattern
+  - expression: |
+      ['true', 'false', 'yes', 'no', 'on', 'off']
+    name: booleans
+  - expression: dyn(object).?spec.?jobTemplate.orValue(dyn(object))
+    name: workload
+  - expression: variables.workload.?metadata.?annotations.orValue({})
+    name: annotations
+  - expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
+    name: pods
+  - expression: dyn(object).metadata.?annotations.orValue({}).map(k, k) + variables.annotations.map(k,
+      k) + variables.pods.map(k, k)
+    name: keys
+  - expression: variables.keys.filter(k, k in variables.known || k.matches(variables.lookalikePattern))
+    name: lookalikes
+  - expression: variables.lookalikes.filter(k, !(k in variables.known))
+    name: misspelled
+  - expression: request.kind.group == 'batch'
+    name: lockable
+  - expression: variables.annotations[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
+    name: podsLock
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1146,5 +1373,16 @@ metadata:
   name: distlock-warn-once
 spec:
   policyName: distlock-warn-once
+  validationActions:
+  - Warn
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-warn-workloads
+spec:
+  policyName: distlock-warn-workloads
   validationActions:
   - Warn

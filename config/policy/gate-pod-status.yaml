@@ -1,0 +1,45 @@
+# Marks an evicted or deleted pod as Failed even if it exits with code 0. By default, Kubernetes counts such a pod as failed and
+# retries it. With the gate's podReplacementPolicy it would count as succeeded, and complete unfinished work. The phase changes
+# only when the kubelet reports termination, so the replacement cannot overlap the pod.
+#
+# A failure is ignored, so that an unavailable webhook does not block node drains. For run-once work, distlock-guard-pods then
+# rejects the write, and the kubelet retries it.
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  name: distlock-gate-pod-status
+spec:
+  failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [pods/status]
+  matchConditions:
+  - name: interrupted
+    expression: > # generated: interrupted
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
+      && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({})
+      && (has(oldObject.metadata.deletionTimestamp)
+        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
+          && object.status.?conditions.orValue([]).exists(c,
+            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+  mutations:
+  - patchType: JSONPatch
+    jsonPatch:
+      expression: >
+        [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
+         JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
+         JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  name: distlock-gate-pod-status
+spec:
+  policyName: distlock-gate-pod-status

@@ -1,0 +1,90 @@
+# Warns about annotations that do not do what their author intends. It only warns and ignores failures, so it cannot block a
+# workload.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: distlock-warn-workloads
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [pods, replicationcontrollers]
+    - apiGroups: [batch]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [jobs]
+    - apiGroups: [batch]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [cronjobs]
+    - apiGroups: [apps]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [deployments, statefulsets, daemonsets, replicasets]
+    - apiGroups: [argoproj.io, tekton.dev]
+      apiVersions: ["*"]
+      operations: [CREATE]
+      resources: [rollouts, workflows, cronworkflows, taskruns, pipelineruns]
+  matchConditions:
+  # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log.
+  - name: may-refer-to-distlock
+    expression: >
+      !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet'])
+      && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
+        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')))
+  variables:
+  - name: known
+    expression: > # generated: request-annotations
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
+  - name: lookalikePattern
+    expression: > # generated: lookalike-pattern
+      '(?i)^d[ist]{2,4}[-_.]?l[ock]{2,4}s?(?:[-_.][a-z0-9]{2,3}){0,2}(?:[-_./](lock|mode|permits|ahead|wait-timeout|if-held|once)s?)?$'
+  - name: booleans
+    expression: > # generated: booleans
+      ['true', 'false', 'yes', 'no', 'on', 'off']
+  - name: workload
+    expression: dyn(object).?spec.?jobTemplate.orValue(dyn(object))
+  - name: annotations
+    expression: variables.workload.?metadata.?annotations.orValue({})
+  - name: pods
+    expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
+  - name: keys
+    expression: dyn(object).metadata.?annotations.orValue({}).map(k, k) + variables.annotations.map(k, k) + variables.pods.map(k, k)
+  - name: lookalikes
+    expression: variables.keys.filter(k, k in variables.known || k.matches(variables.lookalikePattern))
+  - name: misspelled
+    expression: variables.lookalikes.filter(k, !(k in variables.known))
+  - name: lockable
+    expression: request.kind.group == 'batch'
+  - name: podsLock
+    expression: variables.annotations[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
+  validations:
+  # A pod with a fencing token is the orphaned pod of a gated Job.
+  - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token' in variables.annotations
+    messageExpression: >
+      'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind + ', which runs without a lock;'
+      + ' use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND'
+  - expression: "!variables.lockable || variables.misspelled.size() == 0"
+    messageExpression: >
+      'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean '
+      + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?'
+  - expression: >
+      !variables.lockable || variables.podsLock == '' || variables.annotations[?'distlock.dev/lock'].orValue(variables.podsLock) == variables.podsLock
+    messageExpression: >
+      'the pod template names DistLock ' + strings.quote(string(variables.podsLock)) + ', which is ignored: the Job acquires only '
+      + strings.quote(string(variables.annotations['distlock.dev/lock'])) + '; to acquire both, list them in metadata.annotations[distlock.dev/lock]'
+  - expression: "!variables.lockable || !(variables.annotations[?'distlock.dev/once'].orValue('').lowerAscii() in variables.booleans)"
+    messageExpression: >
+      'metadata.annotations[distlock.dev/once]: ' + strings.quote(string(variables.annotations['distlock.dev/once'])) + ' is the name of the work,'
+      + ' not a switch, so a different Job with this value completes without running; use a unique name, such as schema-42'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: distlock-warn-workloads
+spec:
+  policyName: distlock-warn-workloads
+  validationActions: [Warn]

@@ -1,0 +1,78 @@
+// Command policies rewrites the expressions in config/policy that are marked "# generated: NAME".
+// CEL has no imports, so this is how policies share a definition with each other and with Go.
+package main
+
+import (
+	_ "embed"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/grammar"
+)
+
+// canonical maps variables.typed, a list of {path, key, value}, to the same list with each value in
+// its canonical form. An invalid value stays invalid, so that validation can report it.
+//
+//go:embed canonical.cel
+var canonical string
+
+// interrupted is true for a write that reports the success of a pod that was told to stop.
+//
+//go:embed interrupted.cel
+var interrupted string
+
+// marked matches a generated expression: its first line, the name, and the indented body.
+var marked = regexp.MustCompile(`(?m)^(    expression: > # generated: (\S+)\n)(?:      .*\n)*`)
+
+func main() {
+	if err := rewrite(); err != nil {
+		fmt.Fprintln(os.Stderr, "policies:", err)
+		os.Exit(1)
+	}
+}
+
+func expressions() map[string]string {
+	quote := func(text string) string { return "'" + text + "'" }
+	return map[string]string{
+		"request-annotations": "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]",
+		"canonical":           strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
+		"interrupted":         strings.TrimSpace(interrupted),
+		"booleans":            "['true', 'false', 'yes', 'no', 'on', 'off']",
+		"duration-pattern":    quote(grammar.DurationPattern),
+		"work-name-pattern":   quote(grammar.WorkNamePattern),
+		"work-name-rule":      quote(grammar.WorkNameRule),
+		"lookalike-pattern":   quote(grammar.LookalikePattern()),
+	}
+}
+
+func rewrite() error {
+	files, err := filepath.Glob("config/policy/*.yaml")
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		next := marked.ReplaceAllStringFunc(string(text), func(block string) string {
+			parts := marked.FindStringSubmatch(block)
+			expression, known := expressions()[parts[2]]
+			if !known {
+				err = fmt.Errorf("%s: unknown generated expression %q", file, parts[2])
+			}
+			return parts[1] + "      " + strings.ReplaceAll(expression, "\n", "\n      ") + "\n"
+		})
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(file, []byte(next), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}

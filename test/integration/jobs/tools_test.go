@@ -1,0 +1,174 @@
+package jobs
+
+import (
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/testing/suite"
+)
+
+// withLedger starts the controller, and returns a namespace with the lock ledger.
+func withLedger(t *testing.T) string {
+	t.Helper()
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	ns := testEnv.Namespace(t)
+	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5, PerKey: true}}))
+	return ns
+}
+
+func kubectl(t *testing.T, args ...string) {
+	t.Helper()
+	_, err := testEnv.Kubectl(t.Context(), args...)
+	must(t, err)
+}
+
+// hasCondition reports whether the Job has a condition of this type, with any status.
+func hasCondition(j *batchv1.Job, kind batchv1.JobConditionType) bool {
+	return slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == kind })
+}
+
+// settled reports whether a Job is finished and not suspended.
+func settled(j *batchv1.Job) bool {
+	return (hasCondition(j, batchv1.JobComplete) || hasCondition(j, batchv1.JobFailed)) && !*j.Spec.Suspend
+}
+
+func waiting(j *batchv1.Job) bool { return hasCondition(j, batchv1.JobSuspended) }
+
+func podsIn(t *testing.T, ns string) []corev1.Pod {
+	t.Helper()
+	var pods corev1.PodList
+	must(t, admin.List(t.Context(), &pods, client.InNamespace(ns)))
+	return pods.Items
+}
+
+// annotatedJob creates a Job on ledger with one more annotation.
+func annotatedJob(t *testing.T, ns, name, key, value string, command ...string) {
+	t.Helper()
+	j := newJob(ns, name, command...)
+	j.Annotations[key] = value
+	must(t, admin.Create(t.Context(), j))
+}
+
+// hold acquires a lock until release is called.
+func hold(t *testing.T, ns, lock string) (release func()) {
+	t.Helper()
+	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "holder-"}, Spec: v1alpha1.LockClaimSpec{LockName: lock}}
+	must(t, admin.Create(t.Context(), claim))
+	until(t, ns, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.UID == claim.UID && c.Status.FencingToken > 0 })
+	return func() { must(t, admin.Delete(t.Context(), claim)) }
+}
+
+func TestAResumedJobHasNoSuspendedCondition(t *testing.T) {
+	ns := withLedger(t)
+	release := hold(t, ns, "ledger")
+	jobOn(t, ns, "hook", "sleep", "1000")
+	untilJob(t, ns, "hook", waiting)
+	release()
+	if j := untilJob(t, ns, "hook", runs); len(j.Status.Conditions) > 0 {
+		t.Errorf("the running Job has the conditions %+v", j.Status.Conditions)
+	}
+}
+
+func TestEvictedWorkThatExitsWithZeroIsRetriedAndNotRecorded_Slow(t *testing.T) {
+	for name, outage := range map[string]bool{"with the controller": false, "during a controller outage": true} {
+		t.Run(name, func(t *testing.T) {
+			ns, started := withLedger(t), filepath.Join(t.TempDir(), "started")
+			invariants.Enforce(t, admin, ns)
+			annotatedJob(t, ns, "migration", v1alpha1.OnceAnnotation, "schema-42", "sh", "-c", "trap 'exit 0' TERM; touch "+started+"; sleep 1000 & wait")
+			first := until(t, ns, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+			testEnv.Shell(t, "", ns, "until [ -e "+started+" ]; do sleep 0.05; done")
+			if outage {
+				kubectl(t, "delete", "pods", "--all", "-n", v1alpha1.ControllerNamespace)
+			}
+			must(t, admin.SubResource("eviction").Create(t.Context(), first, &policyv1.Eviction{}))
+			if err := admin.Status().Patch(t.Context(), first, client.RawPatch(types.MergePatchType, []byte(`{"status": {"phase": "Succeeded"}}`)), client.DryRunAll); err == nil && first.Status.Phase == corev1.PodSucceeded {
+				t.Error("the evicted pod can succeed")
+			}
+			testEnv.RunController(t)
+			if j := untilJob(t, ns, "migration", func(j *batchv1.Job) bool { return settled(j) || j.Status.Failed == 1 && runs(j) }); settled(j) {
+				t.Errorf("the interrupted Job has finished: %+v", j.Status)
+			}
+			if l := until(t, ns, &v1alpha1.DistLockList{}, func(*v1alpha1.DistLock) bool { return true }); len(l.Status.Done) > 0 {
+				t.Errorf("the lock has recorded %q", l.Status.Done)
+			}
+		})
+	}
+}
+
+func TestTheRestoreProcedureKeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
+	if _, err := exec.LookPath("jq"); err != nil {
+		suite.MissingTool(t, "jq", "run `make test-tools`")
+	}
+	const page, raised = "docs/operations/backup.md", 1_000_000_000
+	source, target, dir := withLedger(t), testEnv.Namespace(t), t.TempDir()
+	kubectl(t, "patch", "distlock", "ledger", "-n", source, "--subresource=status", "--type=merge", `-p={"status": {"fencingToken": 1000000000}}`)
+	annotatedJob(t, source, "migration", v1alpha1.OnceAnnotation, "schema-42", "true")
+	untilJob(t, source, "migration", settled)
+	hold(t, source, "ledger.key")
+	jobOn(t, source, "holder", "sleep", "1000")
+	holder := untilJob(t, source, "holder", runs)
+	before := tokenOf(t, holder)
+	testEnv.Shell(t, dir, source, env.Commands(t, page, "export"))
+
+	testEnv.Shell(t, dir, target, env.Commands(t, page, "import"))
+	holder.ObjectMeta = metav1.ObjectMeta{Namespace: target, Name: holder.Name, Labels: holder.Labels, Annotations: holder.Annotations}
+	holder.Spec.Selector = nil // as Velero does
+	delete(holder.Spec.Template.Labels, "controller-uid")
+	delete(holder.Spec.Template.Labels, batchv1.ControllerUidLabel)
+	annotatedJob(t, target, "migration", v1alpha1.OnceAnnotation, "schema-42", "true")
+	untilJob(t, target, "migration", settled)
+	must(t, admin.Create(t.Context(), holder))
+	if after := tokenOf(t, untilJob(t, target, "holder", runs)); before <= raised || after <= before {
+		t.Errorf("the token went from %d to %d", before, after)
+	}
+	if pods := podsIn(t, target); len(pods) != 1 {
+		t.Errorf("got %d pods, want only the holder's", len(pods))
+	}
+	uids := strings.Fields(testEnv.Shell(t, dir, target, "kubectl get distlocks -o jsonpath='{.items[0].metadata.uid} {.items[1].metadata.ownerReferences[0].uid}'"))
+	if len(uids) != 2 || uids[0] != uids[1] {
+		t.Errorf("the key does not belong to its parent: %q", uids)
+	}
+}
+
+func TestWorkloadsFromBeforeTheGateAreBroughtUpToDate_Slow(t *testing.T) {
+	ns := withLedger(t)
+	hold(t, ns, "ledger")
+	kinds := "mutatingwebhookconfigurations,validatingadmissionpolicybindings"
+	byWebhook, err := testEnv.NeedsWebhook()
+	must(t, err)
+	if !byWebhook {
+		kinds += ",mutatingadmissionpolicybindings"
+	}
+	kubectl(t, "delete", kinds, "--all")
+	must(t, testEnv.AwaitPolicies(t.Context()))
+	typed := newJob(ns, "typed", "true")
+	must(t, admin.Create(t.Context(), &batchv1.CronJob{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "old"},
+		Spec:       batchv1.CronJobSpec{Schedule: "0 0 1 1 *", JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: typed.Annotations}, Spec: typed.Spec}},
+	}))
+	typed = newJob(ns, "typed", "true")
+	typed.Annotations[v1alpha1.IfHeldAnnotation], typed.Spec.Suspend = "skip", new(true)
+	must(t, admin.Create(t.Context(), typed))
+	must(t, testEnv.Install(t.Context(), env.Root(t)))
+
+	cron := until(t, ns, &batchv1.CronJobList{}, func(c *batchv1.CronJob) bool { return c.Generation > 1 })
+	must(t, admin.Create(t.Context(), &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "triggered"}, Spec: cron.Spec.JobTemplate.Spec}))
+	until(t, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Queue) == 1 && l.Status.Queue[0].Ref.Name == "triggered"
+	})
+	untilJob(t, ns, "typed", func(j *batchv1.Job) bool { return hasCondition(j, batchv1.JobFailed) })
+}

@@ -1,0 +1,137 @@
+package policy
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// trigger returns the admitted form of a Job that has only the CronJob's jobTemplate.spec.
+func trigger(t *testing.T, cron *batchv1.CronJob) *batchv1.Job {
+	t.Helper()
+	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: cron.Namespace, Name: "manual"}, Spec: *cron.Spec.JobTemplate.Spec.DeepCopy()}
+	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	return job
+}
+
+func TestAJobTriggeredFromADashboardFollowsItsCronJobsRequest(t *testing.T) {
+	for place, requestOf := range map[string]func(*batchv1.CronJob) *map[string]string{
+		"metadata":    func(c *batchv1.CronJob) *map[string]string { return &c.Annotations },
+		"jobTemplate": func(c *batchv1.CronJob) *map[string]string { return &c.Spec.JobTemplate.Annotations },
+	} {
+		t.Run(place, func(t *testing.T) {
+			cron := newCronJob(newNamespace(t))
+			must(t, author.Create(t.Context(), cron))
+			request := func(annotations map[string]string) *batchv1.Job {
+				patch := client.MergeFrom(cron.DeepCopy())
+				*requestOf(cron) = annotations
+				must(t, author.Patch(t.Context(), cron, patch))
+				return trigger(t, cron)
+			}
+			job := request(map[string]string{v1alpha1.LockAnnotation: "nightly", v1alpha1.WaitTimeoutAnnotation: "1d", v1alpha1.OnceAnnotation: "report"})
+			if gateMissing(job) != nil || job.Annotations[v1alpha1.WaitTimeoutAnnotation] != "24h" || protocol.JobWork(job) != "" {
+				t.Errorf("the manual run lacks %v and has %v", gateMissing(job), job.Annotations)
+			}
+			job = request(map[string]string{v1alpha1.LockAnnotation: "a, b"})
+			if job.Annotations[v1alpha1.LockAnnotation] != "a,b" || job.Annotations[v1alpha1.OnceAnnotation] != "" {
+				t.Errorf("after a change, the manual run has %v", job.Annotations)
+			}
+			if job = request(nil); *job.Spec.Suspend || len(job.Spec.Template.Annotations) > 0 {
+				t.Errorf("after the lock was removed, the manual run has %v", job.Spec.Template.Annotations)
+			}
+		})
+	}
+}
+
+func TestARestoredJobQueuesWithoutItsEarlierHold(t *testing.T) {
+	fresh := waitingJob(t, newNamespace(t))
+	for key, withState := range map[string]func(string, string) edit{
+		v1alpha1.QueuedAtAnnotation: annotate, v1alpha1.RevokedTokenAnnotation: annotate,
+		v1alpha1.TokenAnnotation: annotatePods, v1alpha1.SlotAnnotation: annotatePods,
+	} {
+		job := exported(fresh.DeepCopy())
+		job.Name, job.Spec.Suspend = "restored", new(false)
+		withState(key, "7")(&batchv1.JobTemplateSpec{ObjectMeta: job.ObjectMeta, Spec: job.Spec})
+		must(t, author.Create(t.Context(), job, client.DryRunAll))
+		if gateMissing(job) != nil || !maps.Equal(job.Annotations, fresh.Annotations) || !maps.Equal(job.Spec.Template.Annotations, fresh.Spec.Template.Annotations) {
+			t.Errorf("with %s, the Job lacks %v and has %v, %v", key, gateMissing(job), job.Annotations, job.Spec.Template.Annotations)
+		}
+		expect(t, author.Create(t.Context(), newCronJob("default", locked, withState(key, "7")), client.DryRunAll), key+"]: unknown or reserved")
+	}
+}
+
+func TestARestoredPodIsRejected(t *testing.T) {
+	pod := podsOf(t, runningJob(t, newNamespace(t)))[0]
+	pod.ObjectMeta = metav1.ObjectMeta{Namespace: pod.Namespace, Name: "restored", Labels: pod.Labels, Annotations: pod.Annotations}
+	expect(t, author.Create(t.Context(), &pod, client.DryRunAll), "would run without the lock; restore or recreate the Job")
+}
+
+func TestATypedRequestOnBothAJobAndItsPodTemplateCanBeReapplied(t *testing.T) {
+	job := newJob("", lock("a, b"), mode("shared"), annotate(v1alpha1.WaitTimeoutAnnotation, "1d"))
+	job.APIVersion, job.Kind, job.Name, job.Spec.Template.Annotations = "batch/v1", "Job", "typed", job.Annotations
+	manifest, err := json.Marshal(job)
+	must(t, err)
+	file := filepath.Join(t.TempDir(), "job.json")
+	must(t, os.WriteFile(file, manifest, 0o600))
+	for _, side := range []string{"--server-side=false", "--server-side"} {
+		ns := newNamespace(t)
+		for range 2 {
+			out, err := controlPlane.Kubectl(t.Context(), "apply", side, "-n", ns, "-f", file, "-o", `jsonpath={.metadata.generation} {..annotations.distlock\.dev/wait-timeout}`)
+			if err != nil || string(out) != "1 24h 24h" {
+				t.Errorf("%s: got %q (%v)", side, out, err)
+			}
+		}
+	}
+}
+
+func TestAnEmptyAnnotationIsAcceptedUnlessItMayBeALock(t *testing.T) {
+	expect(t, author.Create(t.Context(), newJob("default", locked, annotate("description", "")), client.DryRunAll), "")
+	expect(t, author.Create(t.Context(), newJob("default", lock("a,b"), annotate("ticket", "")), client.DryRunAll), "")
+	expect(t, author.Create(t.Context(), newJob("default", lock("a"), annotate("description", ""), annotate("b", "")), client.DryRunAll), "[b]: has no value")
+}
+
+func TestOnlyAnInterruptedPodIsMarkedAsFailed(t *testing.T) {
+	once := annotate(v1alpha1.OnceAnnotation, "schema-42")
+	ownPolicy := spec(func(s *batchv1.JobSpec) { s.PodReplacementPolicy = new(batchv1.Failed) })
+	ns := newNamespace(t)
+	for name, c := range map[string]struct {
+		edits             []edit
+		deleted, shutDown bool
+		want              corev1.PodPhase
+	}{
+		"undisturbed":                   {[]edit{once}, false, false, corev1.PodSucceeded},
+		"deleted":                       {nil, true, false, corev1.PodFailed},
+		"the author's own policy":       {[]edit{ownPolicy}, true, false, corev1.PodSucceeded},
+		"the same with run-once work":   {[]edit{ownPolicy, once}, true, false, corev1.PodFailed},
+		"run-once work, node shut down": {[]edit{once}, false, true, corev1.PodFailed},
+	} {
+		job := newJob(ns, append(c.edits, locked)...)
+		must(t, author.Create(t.Context(), job, client.DryRunAll))
+		pod := &corev1.Pod{ObjectMeta: job.Spec.Template.ObjectMeta, Spec: job.Spec.Template.Spec}
+		pod.Namespace, pod.GenerateName, pod.Finalizers, pod.Spec.SchedulerName = ns, "pod-", []string{"example.com/keep"}, "none"
+		must(t, eventually(t.Context(), func(ctx context.Context) error { return admin.Create(ctx, pod) }))
+		if c.deleted {
+			must(t, admin.Delete(t.Context(), pod))
+		}
+		patch := client.MergeFrom(pod.DeepCopy())
+		pod.Status.Phase = corev1.PodSucceeded
+		if c.shutDown {
+			pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: corev1.PodReasonTerminationByKubelet}}
+		}
+		must(t, admin.Status().Patch(t.Context(), pod, patch))
+		if pod.Status.Phase != c.want {
+			t.Errorf("%s: the phase is %s, want %s", name, pod.Status.Phase, c.want)
+		}
+	}
+}

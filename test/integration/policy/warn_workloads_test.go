@@ -1,0 +1,109 @@
+package policy
+
+import (
+	"testing"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/grammar"
+)
+
+func expectWarningOnCreate(t *testing.T, want string, objects ...client.Object) {
+	t.Helper()
+	for _, o := range objects {
+		expectWarning(t, want, func(c client.Client) error { return c.Create(t.Context(), o) })
+	}
+}
+
+func TestALockOnAnotherKindOfWorkloadWarnsWithTheAlternative(t *testing.T) {
+	const alternative = "kubectl distlock run LOCK"
+	for key, want := range map[string]string{v1alpha1.LockAnnotation: alternative, "distlock.io/lock": alternative, "distribution": ""} {
+		plain := metav1.ObjectMeta{Namespace: "default", Name: "app"}
+		annotated := metav1.ObjectMeta{Namespace: "default", Name: "app", Annotations: map[string]string{key: "nightly"}}
+		selector := &metav1.LabelSelector{MatchLabels: map[string]string{"app": "x"}}
+		pods := func(edits ...edit) corev1.PodTemplateSpec {
+			template := newTemplate(append(edits, labelPods("app", "x"))...).Spec.Template
+			template.Spec.RestartPolicy = corev1.RestartPolicyAlways
+			return template
+		}
+		expectWarningOnCreate(t, want,
+			&corev1.Pod{ObjectMeta: annotated, Spec: pods().Spec},
+			&appsv1.Deployment{ObjectMeta: annotated, Spec: appsv1.DeploymentSpec{Selector: selector, Template: pods()}},
+			&appsv1.StatefulSet{ObjectMeta: plain, Spec: appsv1.StatefulSetSpec{Selector: selector, Template: pods(annotatePods(key, "nightly"))}},
+			&appsv1.DaemonSet{ObjectMeta: plain, Spec: appsv1.DaemonSetSpec{Selector: selector, Template: pods(annotatePods(key, "nightly"))}})
+	}
+}
+
+func TestAdmissionAndGoAgreeOnMisspelledAnnotations(t *testing.T) {
+	for correct, keys := range map[string][]string{
+		v1alpha1.LockAnnotation:        {"DistLock.dev/lock", "distlock.io/lock", "distlok.dev/lock", "distlock/lock", "dist-lock.dev/locks", "distlock.dev.lock", "distlock"},
+		v1alpha1.WaitTimeoutAnnotation: {"distlock.k8s.io/wait-timeout", "dsitlock.dev/Wait-Timeout"},
+		"":                             {v1alpha1.LockAnnotation, v1alpha1.FenceAnnotation, "example.com/lock", "disk.example.com/mode", "distlock.example.com/owner"},
+	} {
+		for _, key := range keys {
+			if got, misspelled := grammar.MisspelledAnnotation(key); got != correct || misspelled != (correct != "") {
+				t.Errorf("MisspelledAnnotation(%q) = %q, want %q", key, got, correct)
+			}
+			want := ""
+			if correct != "" {
+				want = key + " is ignored; did you mean " + correct + "?"
+			}
+			cron := newCronJob("default")
+			cron.Annotations = map[string]string{key: "x"}
+			expectWarningOnCreate(t, want, cron, newCronJob("default", annotate(key, "x")), newJob("default", annotate(key, "x")))
+		}
+	}
+}
+
+func TestAnotherLockInThePodTemplateWarns(t *testing.T) {
+	for name, want := range map[string]string{"other": `names DistLock "other", which is ignored`, "nightly": ""} {
+		inPods := annotatePods(v1alpha1.LockAnnotation, name)
+		expectWarningOnCreate(t, want, newJob("default", locked, inPods), newCronJob("default", locked, inPods))
+	}
+}
+
+func TestOnceAsASwitchWarns(t *testing.T) {
+	for name, want := range map[string]string{"true": "not a switch", "False": "not a switch", "schema-42": ""} {
+		once, claim := annotate(v1alpha1.OnceAnnotation, name), newClaim("default", "once", nil)
+		claim.Spec.Once = name
+		expectWarningOnCreate(t, want, newJob("default", locked, once), newCronJob("default", locked, once), claim)
+	}
+}
+
+func TestAnIgnoredDoneValueWarns(t *testing.T) {
+	for value, want := range map[string]string{"yes": `set it to "true"`, "True": "", "false": ""} {
+		claim := newClaim("default", "once", nil)
+		claim.Spec.Once, claim.Annotations = "schema-42", map[string]string{v1alpha1.DoneAnnotation: value}
+		expectWarningOnCreate(t, want, claim)
+	}
+}
+
+func TestLockingACronJobWithAnActiveRunWarns(t *testing.T) {
+	cron := newCronJob(newNamespace(t))
+	job := newJob(cron.Namespace, spec(func(s *batchv1.JobSpec) { s.Suspend = new(true) }))
+	must(t, admin.Create(t.Context(), cron))
+	must(t, admin.Create(t.Context(), job))
+	addLock := func(c client.Client) error {
+		return c.Patch(t.Context(), cron.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"distlock.dev/lock": "nightly"}}}`)))
+	}
+	expectWarning(t, "", addLock)
+	cron.Status.Active = []corev1.ObjectReference{{Kind: "Job", Namespace: job.Namespace, Name: job.Name, UID: job.UID}}
+	must(t, admin.Status().Update(t.Context(), cron))
+	expectWarning(t, "Job "+job.Name+" was created before this change", addLock)
+	must(t, addLock(admin))
+	expectWarning(t, "", addLock)
+}
+
+func TestDeletingALockWithRunOnceRecordsWarns(t *testing.T) {
+	l := newLock(newNamespace(t), "db")
+	must(t, admin.Create(t.Context(), l))
+	l.Status.Done = []string{"schema-41", "schema-42"}
+	must(t, admin.Status().Update(t.Context(), l))
+	expectWarning(t, `"schema-42" can run again`, func(c client.Client) error { return c.Delete(t.Context(), l) })
+}
