@@ -16,10 +16,11 @@ ACTIONLINT     := bin/actionlint
 APIDIFF        := bin/apidiff
 GOTESTSUM      := bin/gotestsum
 GORELEASER     := bin/goreleaser
+GITOPS         := bin/gitops
 HELM           := bin/helm
 
 # generated is what `generate` and `manifests` write, and `verify` compares.
-generated := 'api/*/zz_generated.*.go' config/crd/bases config/rbac/role.yaml config/older/policy/webhook.yaml dist charts/distlock/files charts/distlock/templates/generated
+generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/rbac/role.yaml config/older/policy/webhook.yaml dist charts/distlock/files charts/distlock/templates/generated
 
 # with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.35, or newest. The default is the newest prebuilt version.
 with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS
@@ -86,9 +87,10 @@ generate: $(CONTROLLER_GEN) ## Generate Go code.
 	$(CONTROLLER_GEN) object:headerFile=hack/boilerplate.go.txt paths=./api/...
 
 .PHONY: manifests
-manifests: $(CONTROLLER_GEN) ## Generate the CRDs, the controller role and the webhook configuration.
+manifests: $(CONTROLLER_GEN) ## Generate the CRDs, the controller role, shared policy expressions and the webhook configuration.
 	$(CONTROLLER_GEN) crd paths=./api/... output:crd:dir=config/crd/bases
 	$(CONTROLLER_GEN) rbac:roleName=distlock-manager-role paths=./controllers/... output:rbac:dir=config/rbac
+	go run ./hack/policies
 	go run ./hack/webhook >config/older/policy/webhook.yaml
 
 .PHONY: fmt
@@ -159,7 +161,7 @@ apidiff: $(APIDIFF) ## Check that the Go API is compatible with the released com
 	@hack/apidiff.sh
 
 .PHONY: test-tools
-test-tools: $(HELM) ## Install the programs that test-all needs into bin/.
+test-tools: $(HELM) $(GITOPS) ## Install the programs that test-all needs into bin/.
 	@hack/test-tools.sh
 
 .PHONY: vuln
@@ -203,6 +205,9 @@ $(GOTESTSUM): hack/tools/go.mod hack/tools/go.sum
 
 $(HELM): hack/tools/helm/go.mod hack/tools/helm/go.sum
 	go build -modfile=hack/tools/helm/go.mod -trimpath -ldflags '-s -w' -o $@ helm.sh/helm/v3/cmd/helm
+
+$(GITOPS): $(wildcard hack/tools/gitops/*)
+	go build -C hack/tools/gitops -ldflags '-s -w' -o $(CURDIR)/$@ .
 
 $(GORELEASER): hack/tools/goreleaser/go.mod hack/tools/goreleaser/go.sum
 	go build -modfile=hack/tools/goreleaser/go.mod -trimpath -ldflags '-s -w' -o $@ github.com/goreleaser/goreleaser/v2

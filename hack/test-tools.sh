@@ -15,9 +15,14 @@ installed chromium || installed chromium-browser || installed google-chrome ||
 
 # The agent's examples need language runtimes, whose Debian packages work only when installed system-wide.
 conda=$(command -v micromamba || command -v mamba || command -v conda || echo false)
-for runtime in python3:python node:nodejs java:openjdk; do
+for runtime in python3:python node:nodejs java:openjdk jq:jq; do
   program=${runtime%:*} prefix=$PWD/bin/runtimes/${runtime%:*}
   installed "$program" || installed "$prefix/bin/$program" ||
     "$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "${runtime#*:}" ||
     unavailable "$program"
 done
+
+# The Makefile builds Helm 3.
+installed bin/helm4/bin/helm ||
+  "$conda" create --yes --quiet --prefix "$PWD/bin/helm4" --override-channels --channel conda-forge kubernetes-helm=4.2 ||
+  GOBIN=$PWD/bin/helm4/bin go install helm.sh/helm/v4/cmd/helm@v4.2.0 || unavailable "Helm 4"

@@ -1,5 +1,7 @@
 # values.schema.json validates these values. For installation, see docs/getting-started/install.md in the repository.
 
+enabled: true # for `condition: distlock.enabled` in a parent chart
+
 image:
   repository: ghcr.io/distlock-dev/distlock
   tag: ""        # defaults to the chart's appVersion
@@ -8,10 +10,15 @@ image:
 imagePullSecrets: [] # such as [{name: registry}]
 
 # How new Jobs are suspended. `policy` requires Kubernetes 1.36, and `webhook` requires that the API server can reach
-# the controller's pods. `auto` selects `policy` where it is available.
+# the controller's pods. `auto` selects `policy` where it is known to be available.
 gate: auto
-webhook:
-  port: 9443 # of the controller's pods
+
+# Use the node's network if the API server cannot reach pod addresses, as on EKS with an overlay CNI. Each replica then
+# needs its own node, on which these ports are free.
+hostNetwork: false
+webhook: {port: 9443}
+metrics: {port: 8443}
+health: {port: 8081}
 
 replicas: 2 # every replica serves locks, so failover needs no election
 resources:
@@ -37,6 +44,8 @@ args: []           # additional controller flags, such as [--zap-log-level=debug
 # distlock-metrics-reader. Set the labels by which your Prometheus or Grafana finds them under `labels` above.
 serviceMonitor:
   enabled: false
+  # Scrape with the token of a dedicated service account instead of bearerTokenFile, which OpenShift rejects.
+  tokenSecret: false
 alerts:
   enabled: false
 # A ConfigMap for the sidecar of Grafana's chart.

@@ -116,6 +116,13 @@ func template(document string) string {
 	switch kind(document) {
 	case "CustomResourceDefinition": // with them, all locks would go
 		t = strings.Replace(t, "\n  annotations:\n", "\n  annotations:\n    helm.sh/resource-policy: keep\n", 1)
+	case "ServiceMonitor":
+		t = regexp.MustCompile(`    bearerTokenFile: .*`).ReplaceAllString(t, `    {{- if .Values.serviceMonitor.tokenSecret }}
+    authorization:
+      credentials: {name: distlock-metrics-scraper, key: token}
+    {{- else }}
+$0
+    {{- end }}`)
 	case "Service":
 		t = strings.Replace(t, "targetPort: 9443", "targetPort: {{ .Values.webhook.port }}", 1)
 	}

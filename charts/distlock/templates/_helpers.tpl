@@ -13,13 +13,33 @@ app.kubernetes.io/component: controller-manager
 
 {{- define "distlock.image" -}}
 {{- with .Values.image -}}
-{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}
+{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ include "distlock.tag" .tag | default $.Chart.AppVersion }}{{ end }}
 {{- end }}
 {{- end }}
 
-{{- /* True if Kubernetes has the policies that change Jobs. */ -}}
+{{- /* Helm reads an unquoted number in a values file as a float, which prints with an exponent and turns 1.10 into 1.1. */ -}}
+{{- define "distlock.tag" -}}
+{{- if not (kindIs "float64" .) }}{{ . | default "" }}
+{{- else if and (eq . (floor .)) (lt . 1e15) }}{{ int64 . }}
+{{- else }}{{ fail (printf "\n\nimage.tag: %v was read as a number and may have lost digits: put it in quotes" .) }}
+{{- end }}
+{{- end }}
+
+{{- /*
+True if KubeVersion may be Helm's default instead of the cluster's version. Without a cluster, Helm lists no kinds, and
+assumes patch 0 of the Kubernetes release that it was built with: 1.34 for Helm 3.19 and 4.0.
+*/ -}}
+{{- define "distlock.versionIsUnknown" -}}
+{{- if not (.Capabilities.APIVersions.Has "batch/v1/Job") }}
+{{- $helm := .Capabilities.HelmVersion | toJson | fromJson }}
+{{- $default := $helm.kube_client_version | default (printf "v1.%d" (add 15 (regexFind "[.][0-9]+" (toString $helm.version) | trimPrefix "."))) }}
+{{- if eq .Capabilities.KubeVersion.Version (print $default ".0") }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{- /* True if Kubernetes is known to have MutatingAdmissionPolicy. The webhook works on every version. */ -}}
 {{- define "distlock.hasPolicies" -}}
-{{- if semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version }}true{{ end }}
+{{- if and (semverCompare ">=1.36.0-0" .Capabilities.KubeVersion.Version) (not (include "distlock.versionIsUnknown" .)) }}true{{ end }}
 {{- end }}
 
 {{- /* Which gate is wanted: policy or webhook. */ -}}
@@ -58,9 +78,9 @@ controller's pods are ready, and it has written into the webhook's configuration
 {{- $namespace := (first $binding.subjects).namespace }}
 {{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $binding }}
 {{- if and $release (or (ne $release .Release.Name) (ne $namespace .Release.Namespace)) }}
-{{- fail (printf "\n\nDistLock runs in this cluster already: Helm release %q in namespace %q. It serves all namespaces. To change it: helm upgrade %s -n %s" $release $namespace $release $namespace) }}
+{{- fail (printf "\n\nDistLock is already installed as Helm release %q in namespace %q. It serves all namespaces. To change it: helm upgrade %s -n %s" $release $namespace $release $namespace) }}
 {{- else if ne $namespace .Release.Namespace }}
-{{- fail (printf "\n\nDistLock runs in this cluster already, in namespace %q, and serves all namespaces. To have Helm manage it: helm install %s -n %s --take-ownership" $namespace .Release.Name $namespace) }}
+{{- fail (printf "\n\nDistLock is already installed in namespace %q, and serves all namespaces. To have Helm manage it: helm install %s -n %s --take-ownership (with Helm 4, add --force-conflicts)" $namespace .Release.Name $namespace) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,6 +1,15 @@
 {{- include "distlock.onlyOne" . }}
-{{- if and (eq .Values.gate "policy") (not (include "distlock.hasPolicies" .)) }}
+{{- if and (eq .Values.gate "policy") (not (include "distlock.hasPolicies" .)) (not (include "distlock.versionIsUnknown" .)) }}
 {{- fail "\n\ngate: policy needs Kubernetes 1.36 or newer. Use auto or webhook" }}
+{{- end }}
+{{- if eq (toString .Values.enabled) "false" }}
+{{- fail "\n\nenabled: false has no effect by itself: add `condition: distlock.enabled` to the dependency in the parent's Chart.yaml" }}
+{{- end }}
+{{- /* helm upgrade --reuse-values omits the defaults of new values. */}}
+{{- $metricsPort := int ((.Values.metrics).port | default 8443) }}
+{{- $healthPort := int ((.Values.health).port | default 8081) }}
+{{- if ne 3 (len (uniq (list $metricsPort $healthPort (int .Values.webhook.port)))) }}
+{{- fail (printf "\n\nmetrics.port (%d), health.port (%d) and webhook.port (%v) must differ" $metricsPort $healthPort .Values.webhook.port) }}
 {{- end }}
 apiVersion: apps/v1
 kind: Deployment
@@ -12,6 +21,10 @@ metadata:
     app.kubernetes.io/component: controller-manager
 spec:
   replicas: {{ .Values.replicas }}
+  {{- if .Values.hostNetwork }}
+  strategy: # a new pod may need the host ports of an old one
+    rollingUpdate: {maxUnavailable: 1}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "distlock.selector" . | nindent 6 }}
@@ -29,6 +42,10 @@ spec:
         {{- end }}
     spec:
       serviceAccountName: distlock-controller-manager
+      {{- if .Values.hostNetwork }}
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      {{- end }}
       terminationGracePeriodSeconds: 10
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
@@ -72,8 +89,8 @@ spec:
         {{- end }}
         args:
         - --leader-elect
-        - --health-probe-bind-address=:8081
-        - --metrics-bind-address=:8443
+        - --health-probe-bind-address=:{{ $healthPort }}
+        - --metrics-bind-address=:{{ $metricsPort }}
         {{- if ne (int .Values.webhook.port) 9443 }}
         - --webhook-bind-address=:{{ .Values.webhook.port }}
         {{- end }}
@@ -82,9 +99,13 @@ spec:
         {{- end }}
         ports:
         - name: metrics
-          containerPort: 8443
+          containerPort: {{ $metricsPort }}
         - name: health
-          containerPort: 8081
+          containerPort: {{ $healthPort }}
+        {{- if .Values.hostNetwork }}
+        - name: webhook
+          containerPort: {{ .Values.webhook.port }}
+        {{- end }}
         livenessProbe:
           httpGet:
             path: /healthz

@@ -28,6 +28,27 @@ func Helm(t *testing.T, c *cluster.Cluster) func(ctx context.Context, args ...st
 			suite.MissingTool(t, "helm", "run `make test-tools`")
 		}
 	}
+	return helmRunner(t, c, program)
+}
+
+// Helm4 is like Helm, for Helm 4.
+func Helm4(t *testing.T, c *cluster.Cluster) func(ctx context.Context, args ...string) (string, error) {
+	t.Helper()
+	return helmRunner(t, c, Tool(t, "helm4/bin/helm"))
+}
+
+// Tool returns the path of a program that `make test-tools` installs in bin/, or skips the test.
+func Tool(t *testing.T, name string) string {
+	t.Helper()
+	program := filepath.Join(Root(t), "bin", name)
+	if _, err := os.Stat(program); err != nil {
+		suite.MissingTool(t, "bin/"+name, "run `make test-tools`")
+	}
+	return program
+}
+
+func helmRunner(t *testing.T, c *cluster.Cluster, program string) func(ctx context.Context, args ...string) (string, error) {
+	t.Helper()
 	home := t.TempDir()
 	variables := append(os.Environ(), "HELM_CACHE_HOME="+home, "HELM_CONFIG_HOME="+home, "HELM_DATA_HOME="+home)
 	if c != nil {

@@ -17,7 +17,7 @@ import (
 // Some templates are made by hand. With the default values, they must say the same as config/.
 func TestTheChartInstallsWhatTheManifestsInstall(t *testing.T) {
 	helm := env.Helm(t, nil)
-	for version, file := range map[string]string{"v1.36.0": "install.yaml", "v1.35.9-gke.1": "install-older.yaml"} {
+	for version, file := range map[string]string{"v1.36.1": "install.yaml", "v1.35.9-gke.1": "install-older.yaml"} {
 		text, err := os.ReadFile(filepath.Join(env.Root(t), "dist", file))
 		must(t, err)
 		want := objects(t, string(text))
@@ -75,7 +75,7 @@ func TestEachValueTakesEffect(t *testing.T) {
 	helm := env.Helm(t, nil)
 	rendered := func(args ...string) string {
 		t.Helper()
-		out, err := helm(t.Context(), append([]string{"template", "any", env.Chart(t), "--kube-version=v1.37.0"}, args...)...)
+		out, err := helm(t.Context(), append([]string{"template", "any", env.Chart(t), "--kube-version=v1.37.1"}, args...)...)
 		must(t, err)
 		return out
 	}
@@ -86,6 +86,9 @@ func TestEachValueTakesEffect(t *testing.T) {
 		{"image.pullPolicy=Always", "imagePullPolicy: Always"},
 		{"imagePullSecrets[0].name=registry", `imagePullSecrets:\s+- name: registry`},
 		{"gate=webhook", "kind: MutatingWebhookConfiguration"},
+		{"hostNetwork=true", `(?s)rollingUpdate: \{maxUnavailable: 1.*hostNetwork: true\s+dnsPolicy: ClusterFirstWithHostNet.*containerPort: 9443`},
+		{"metrics.port=18443", `(?s)metrics-bind-address=:18443.*containerPort: 18443`},
+		{"health.port=18081", `(?s)probe-bind-address=:18081.*containerPort: 18081`},
 		{"replicas=3", "replicas: 3"},
 		{"resources.limits.memory=1Gi", "memory: 1Gi"},
 		{"tolerations[0].operator=Exists", `tolerations:\s+- operator: Exists`},
@@ -125,6 +128,8 @@ func TestABadValueIsRefusedByItsName(t *testing.T) {
 	helm := env.Helm(t, nil)
 	for set, want := range map[string]string{
 		"replicas=two":             "replicas",
+		"health.port=9443":         "must differ",
+		"enabled=false":            "condition: distlock.enabled",
 		"gate=both":                "gate",
 		"webhook.port=443":         "webhook",
 		"image.digest=abc":         "digest",
@@ -136,14 +141,14 @@ func TestABadValueIsRefusedByItsName(t *testing.T) {
 		"args={debug}":             "args",
 		"serviceMonitor.enable=no": "enable",
 	} {
-		if _, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.37.0", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.37.1", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", set, err)
 		}
 	}
-	if _, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.35.0", "--set=gate=policy"); err == nil || !strings.Contains(err.Error(), "needs Kubernetes 1.36") {
+	if _, err := helm(t.Context(), "template", "any", env.Chart(t), "--kube-version=v1.35.1", "--set=gate=policy"); err == nil || !strings.Contains(err.Error(), "needs Kubernetes 1.36") {
 		t.Errorf("policies where there are none: %v", err)
 	}
-	out, err := helm(t.Context(), "lint", "--strict", env.Chart(t), "--kube-version=v1.37.0")
+	out, err := helm(t.Context(), "lint", "--strict", env.Chart(t), "--kube-version=v1.37.1")
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -20,7 +20,12 @@ spec:
     scheme: https
     # The label `namespace` of a lock's series is the lock's, not the controller's.
     honorLabels: true
+    {{- if .Values.serviceMonitor.tokenSecret }}
+    authorization:
+      credentials: {name: distlock-metrics-scraper, key: token}
+    {{- else }}
     bearerTokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token
+    {{- end }}
     tlsConfig:
       # The controller makes itself a certificate at every start, which nobody could verify.
       insecureSkipVerify: true

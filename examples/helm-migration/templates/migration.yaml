@@ -1,0 +1,21 @@
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-migration
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    # hook-failed deletes a Job that is still waiting when Helm times out, so that it cannot run after the rollback.
+    helm.sh/hook-delete-policy: before-hook-creation,hook-failed
+    helm.sh/hook-output-log-policy: hook-failed
+    distlock.dev/lock: {{ .Values.lock.name | quote }}
+    distlock.dev/once: {{ print .Release.Name "-schema-" .Values.migration.schemaVersion | quote }}
+    distlock.dev/wait-timeout: {{ .Values.migration.waitTimeout | quote }}
+spec:
+  activeDeadlineSeconds: {{ .Values.migration.activeDeadlineSeconds }}
+  template:
+    spec:
+      restartPolicy: Never
+      containers:
+      - name: migration
+        image: {{ .Values.migration.image | quote }}
+        command: {{ toJson .Values.migration.command }}

@@ -1,0 +1,78 @@
+package chart
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// withEachHelm runs a test with `helm template` of Helm 3 and Helm 4.
+func withEachHelm(t *testing.T, test func(t *testing.T, render func(args ...string) (string, error))) {
+	t.Helper()
+	run := func(t *testing.T, helm func(context.Context, ...string) (string, error)) {
+		test(t, func(args ...string) (string, error) {
+			return helm(t.Context(), append([]string{"template", "any"}, args...)...)
+		})
+	}
+	t.Run("Helm 3", func(t *testing.T) { run(t, env.Helm(t, nil)) })
+	t.Run("Helm 4", func(t *testing.T) { run(t, env.Helm4(t, nil)) })
+}
+
+func TestHelmsOwnVersionDoesNotSelectTheGate(t *testing.T) {
+	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
+		for flags, webhook := range map[string]bool{
+			"": true, "--set=gate=policy": false, "--kube-version=1.36.2": false, "--kube-version=1.35.2": true,
+			"--kube-version=1.36.0 --api-versions=batch/v1/Job": false, "--kube-version=1.37.0 --api-versions=batch/v1/Job": false,
+		} {
+			out, err := render(append(strings.Fields(flags), env.Chart(t))...)
+			must(t, err)
+			if strings.Contains(out, "kind: MutatingWebhookConfiguration") != webhook || strings.Contains(out, "kind: MutatingAdmissionPolicy") == webhook {
+				t.Errorf("%q renders the wrong gate; want the webhook: %t", flags, webhook)
+			}
+		}
+	})
+}
+
+func TestTheChartWorksAsASubchartWithValuesAsTyped(t *testing.T) {
+	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
+		parent := t.TempDir()
+		must(t, os.CopyFS(filepath.Join(parent, "charts", "distlock"), os.DirFS(env.Chart(t))))
+		must(t, os.WriteFile(filepath.Join(parent, "Chart.yaml"),
+			[]byte("apiVersion: v2\nname: platform\nversion: 1.0.0\ndependencies: [{name: distlock, version: 0.0.0, condition: distlock.enabled}]\n"), 0o600))
+		for _, c := range []struct{ values, want, unwanted string }{
+			{"enabled: true", "kind: Deployment", "Error:"},
+			{"enabled: false", "", ":"},
+			{"image: {tag: 20260115}", `distlock:20260115"`, "Error:"},
+			{"image: {tag: 1.10}", "put it in quotes", "kind:"},
+			{"metrics: null, health: null", "containerPort: 8443", "Error:"},
+			{"serviceMonitor: {enabled: true}", "bearerTokenFile", "distlock-metrics-scraper"},
+			{"serviceMonitor: {enabled: true, tokenSecret: true}", "credentials: {name: distlock-metrics-scraper", "bearerTokenFile"},
+		} {
+			must(t, os.WriteFile(filepath.Join(parent, "values.yaml"), []byte("distlock: {"+c.values+"}\n"), 0o600))
+			if out, err := render(parent); !strings.Contains(out, c.want) || strings.Contains(out, c.unwanted) {
+				t.Errorf("%s: want %q without %q, got %.200s (%v)", c.values, c.want, c.unwanted, out, err)
+			}
+		}
+		if out, err := render(parent, "--set=distlock.image.tag=1234567"); !strings.Contains(out, `distlock:1234567"`) {
+			t.Errorf("a numeric tag in --set was not rendered: %v", err)
+		}
+	})
+}
+
+func TestHelm4AdoptsAKubectlInstallation(t *testing.T) {
+	s := newStage(t)
+	env.RequireMutatingPolicies(t, s.Cluster)
+	s.try = env.Helm4(t, s.Cluster)
+	_, err := s.Kubectl(t.Context(), "apply", "--server-side", "-f", filepath.Join(env.Root(t), "dist", "install.yaml"))
+	must(t, err)
+	s.helm("install", "distlock", env.Chart(t), "-n", "distlock-system", "--set=image.tag=1", "--take-ownership", "--force-conflicts")
+	s.helm("upgrade", "distlock", env.Chart(t), "-n", "distlock-system", "--set=image.tag=2,replicas=3", "--force-conflicts")
+	out, err := s.Kubectl(t.Context(), "get", "deployments", "-n", "distlock-system", "-o", "jsonpath={..image}")
+	if err != nil || !strings.HasSuffix(string(out), ":2") {
+		t.Errorf("the image is %s (%v)", out, err)
+	}
+}
