@@ -158,7 +158,8 @@ func TestIdleConnectionsDoNotDelayARelease(t *testing.T) {
 			}
 			synctest.Wait()
 			began := time.Now()
-			if s.want(204, "DELETE /v1/holds/"+h.ID, ""); time.Since(began) > time.Second || !s.Held("b") {
+			s.want(204, "DELETE /v1/holds/"+h.ID, "")
+			if time.Since(began) > time.Second || !s.Held("b") {
 				s.t.Errorf("%q: released after %s; other hold kept: %v", sent, time.Since(began), s.Held("b"))
 			}
 		}

@@ -49,10 +49,8 @@ func (b *Backend) stopCallbacks(ctx context.Context) error {
 	if b.callbacks.wait(waiting) {
 		return nil
 	}
-	for h := range b.inUse() {
-		if h.Active() {
-			return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", h.Name, ctx.Err())
-		}
+	if h, running := b.inUse().PopAny(); running {
+		return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", h.Name, ctx.Err())
 	}
 	return nil
 }
