@@ -69,7 +69,7 @@ func TestTheLabelGuardsTheHoldsOfANamespace(t *testing.T) {
 	raise := "kubectl patch distlock ledger --subresource=status --type=merge -p '{\"status\": {\"fencingToken\": 9000000000000000000}}' --dry-run=server --as=holder-of-" + ns
 	shell(t, ns, raise)
 	shell(t, ns, "namespace="+ns+"\n"+env.Commands(t, "docs/operations/rbac.md", "guard"))
-	until(t, ns, "("+raise+" 2>&1 || true) | grep -o 'need the verb oversee'", "need the verb oversee")
+	until(t, ns, "("+raise+" 2>&1 || true) | grep -o 'requires the verb oversee'", "requires the verb oversee")
 }
 
 func TestTheExampleRoleIsForOneLock(t *testing.T) {

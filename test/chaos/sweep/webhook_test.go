@@ -1,0 +1,48 @@
+package sweep
+
+import (
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+func TestAWebhookReplicaStaysReadyOnManagedClustersAndDuringUpgrades(t *testing.T) {
+	e, err := env.Start(t.Context())
+	must(t, err)
+	t.Cleanup(func() { must(t, e.Stop()) })
+	e.StopGate()
+	s := stage{Env: e, t: t, ns: metav1.NamespaceDefault}
+	older, err := e.NeedsWebhook()
+	must(t, err)
+	if !older {
+		s.kubectl("delete", "mutatingadmissionpolicybindings", "--all")
+		must(t, e.InstallFrom(t.Context(), filepath.Join(root(t), "config", "older")))
+	}
+	s.kubectl("patch", "mutatingwebhookconfiguration", "distlock-gate", `-p={"webhooks": [{"name": "gate-jobs.distlock.dev", "namespaceSelector":
+		{"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["kube-system"]}]}}]}`)
+	m := s.startManager()
+	m.untilReadyz("policies", http.StatusOK, "")
+	must(t, e.AwaitGate(t.Context()))
+	if log := m.logged(); strings.Contains(log, "may start without their lock") {
+		t.Errorf("the selector is reported as a fault:\n%s", log)
+	}
+	excluded := &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "job", Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
+		Spec:       jobSpec("true"),
+	}
+	if err := e.Client().Create(t.Context(), excluded, client.DryRunAll); err == nil || !strings.Contains(err.Error(), "covers this namespace") {
+		t.Errorf("a Job in an excluded namespace: %v", err)
+	}
+
+	s.kubectl("patch", "validatingadmissionpolicy", "distlock-guard-keys", "--type=json", `-p=[{"op": "add", "path": "/spec/validations/0/message", "value": "newer"}]`)
+	m.untilLogged("distlock-guard-keys does not match this version")
+	m.untilReadyz("policies", http.StatusOK, "")
+}
