@@ -1709,7 +1709,7 @@ spec:
 
         && !(l.contains('/') && format.dns1123Label().validate(l.split('/')[0]).hasValue()))
     messageExpression: |
-      variables.shown[variables.keys.indexOf('lock')] + ' must be the name of a DistLock (lowercase letters, digits, - and dots), a comma-separated list of names,' + ' or NAMESPACE/NAME, where NAMESPACE has no dots'
+      variables.shown[variables.keys.indexOf('lock')] + ' must be the name of a DistLock (lowercase letters, digits, - and dots), a comma-separated list of names,' + ' or NAMESPACE/NAME, where NAMESPACE has no dots. To derive a name from any string, run: kubectl distlock key PARENT KEY'
   - expression: variables.misplaced.size() == 0
     messageExpression: |
       variables.at + 'spec.template.metadata.annotations[' + variables.misplaced[0] + ']: has no effect on the pod template;' + ' set the same value in metadata.annotations, or remove it'

@@ -117,7 +117,7 @@ func template(document string) string {
 	case "CustomResourceDefinition": // with them, all locks would go
 		t = strings.Replace(t, "\n  annotations:\n", "\n  annotations:\n    helm.sh/resource-policy: keep\n", 1)
 	case "ServiceMonitor":
-		t = regexp.MustCompile(`    bearerTokenFile: .*`).ReplaceAllString(t, `    {{- if .Values.serviceMonitor.tokenSecret }}
+		t = regexp.MustCompile(` {4}bearerTokenFile: .*`).ReplaceAllString(t, `    {{- if .Values.serviceMonitor.tokenSecret }}
     authorization:
       credentials: {name: distlock-metrics-scraper, key: token}
     {{- else }}

@@ -26,7 +26,7 @@ var canonical string
 var interrupted string
 
 // marked matches a generated expression: its first line, the name, and the indented body.
-var marked = regexp.MustCompile(`(?m)^(    expression: > # generated: (\S+)\n)(?:      .*\n)*`)
+var marked = regexp.MustCompile(`(?m)^( {4}expression: > # generated: (\S+)\n)(?: {6}.*\n)*`)
 
 func main() {
 	if err := rewrite(); err != nil {

@@ -31,7 +31,7 @@ const (
 
 var (
 	workName = regexp.MustCompile(WorkNamePattern)
-	withDays = regexp.MustCompile(`^(` + dayCount + `)d([0-9].*)?$`)
+	withDays = regexp.MustCompile(`^(` + dayCount + `)d([0-9].*)?$`) //nolint:gocritic // dayCount is also a CEL string, which would need escapes
 )
 
 // IsWorkName reports whether name is valid for run-once work.

@@ -302,7 +302,7 @@ func TestFault37AJobThatWouldHaveBeenRefusedIsNotTakenIn(t *testing.T) {
 		"managed": {func(j *batchv1.Job) { j.Spec.ManagedBy = ptr.To("example.com/other") }, "spec.managedBy"},
 		"kueue":   {func(j *batchv1.Job) { j.Labels = map[string]string{"kueue.x-k8s.io/queue-name": "q"} }, "kueue.x-k8s.io/queue-name"},
 		"name":    {func(j *batchv1.Job) { j.Annotations[v1alpha1.LockAnnotation] = "No Name" }, "distlock.dev/lock"},
-		"mode":    {func(j *batchv1.Job) { j.Annotations[v1alpha1.ModeAnnotation] = "shared" }, "distlock.dev/mode"},
+		"mode":    {func(j *batchv1.Job) { j.Annotations[v1alpha1.ModeAnnotation] = "together" }, "distlock.dev/mode"},
 		"permits": {func(j *batchv1.Job) { j.Annotations[v1alpha1.PermitsAnnotation] = "few" }, "distlock.dev/permits"},
 	}
 	for name, r := range refused {
@@ -333,7 +333,7 @@ func TestFault37APolicyIsEdited(t *testing.T) {
 		{"to hold for fewer", "validatingadmissionpolicy", "distlock-guard-jobs",
 			`[{"op": "add", "path": "/spec/matchConstraints/namespaceSelector", "value": {"matchLabels": {"gated": "true"}}}]`, "spec.matchConstraints"},
 		{"to do something else", "mutatingadmissionpolicy", "distlock-gate-jobs",
-			`[{"op": "remove", "path": "/spec/mutations/1"}]`, "spec.mutations"},
+			`[{"op": "add", "path": "/spec/mutations/0/jsonPatch/expression", "value": "[JSONPatch{op: \"add\", path: \"/spec/suspend\", value: true}]"}]`, "spec.mutations"},
 		{"to warn only", "validatingadmissionpolicybinding", "distlock-check-gated",
 			`[{"op": "replace", "path": "/spec/validationActions", "value": ["Audit"]}]`, "spec.validationActions"},
 		{"to bind another policy", "mutatingadmissionpolicybinding", "distlock-gate-jobs",

@@ -1,12 +1,16 @@
 package containers
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
@@ -87,4 +91,19 @@ func TestAJobThatFailsWithItsContainerGivesItsLockToTheNext(t *testing.T) {
 	next := s.until(1, guard.Began, "next")
 	t.Logf("the next one began %s after SIGKILL", seconds(next.At-killed))
 	s.neverTogether()
+}
+
+// The gate stores another phase than the kubelet reports. The kubelet must still remove the pod.
+func TestADeletedPodThatExitsWithZeroIsReplacedAndRemoved(t *testing.T) {
+	s := newStage(t)
+	s.lock("ledger")
+	s.job("drained", "ledger", []string{"-for=10m,1s", "-linger=2s", "-clean"})
+	s.until(1, guard.Began, "drained")
+	pod := s.podOf("drained")
+	s.must(c.Delete(t.Context(), pod))
+	s.until(2, guard.Began, "drained")
+	s.neverTogether()
+	s.must(wait.PollUntilContextTimeout(t.Context(), time.Second, time.Minute, true, func(ctx context.Context) (bool, error) {
+		return apierrors.IsNotFound(c.Get(ctx, client.ObjectKeyFromObject(pod), pod)), nil
+	}))
 }

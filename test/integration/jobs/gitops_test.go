@@ -36,6 +36,7 @@ func health(t *testing.T, kind string, o client.Object) string {
 	return strings.TrimSpace(string(out))
 }
 
+//nolint:dupword // each expectation has one word per health check
 func TestArgoCDAndFluxSeeTheTrueStateOfAJob_Slow(t *testing.T) {
 	const succeeded = "Healthy Healthy Current Current"
 	ns, end := withLedger(t), filepath.Join(t.TempDir(), "end")

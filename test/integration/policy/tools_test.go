@@ -135,3 +135,7 @@ func TestOnlyAnInterruptedPodIsMarkedAsFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInvalidKeyIsRejectedWithTheCommandThatMapsIt(t *testing.T) {
+	expect(t, author.Create(t.Context(), newJob("default", lock("orders.pi_3Mtw")), client.DryRunAll), "kubectl distlock key PARENT KEY")
+}

@@ -30,6 +30,7 @@ func main() {
 		flags = flag.NewFlagSet(os.Args[1], flag.ExitOnError)
 		lease = flags.Duration("lease", 15*time.Second, "of hold")
 		deaf  = flags.Bool("deaf", false, "ignore SIGTERM")
+		clean = flags.Bool("clean", false, "use the normal exit code after SIGTERM")
 		exit  = flags.Int("exit", 0, "exit code")
 	)
 	flags.StringVar(&s.dir, "dir", "/guard", "folder of the node")
@@ -51,7 +52,7 @@ func main() {
 	switch {
 	case err != nil:
 		fail(err)
-	case ctx.Err() != nil:
+	case ctx.Err() != nil && !*clean:
 		*exit = 128 + int(syscall.SIGTERM)
 	}
 	os.Exit(*exit) //nolint:gocritic // exitAfterDefer: the process ends here
