@@ -39,6 +39,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/controllers"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/gate"
 	"github.com/distlock-dev/distlock/internal/kubeconfig"
 	"github.com/distlock-dev/distlock/internal/metricsauth"
@@ -200,7 +201,7 @@ func newManager(config *rest.Config, o options, namespace string, caches cache.O
 		HealthProbeBindAddress:        o.probeAddr,
 		LeaderElection:                o.leaderElect,
 		LeaderElectionConfig:          apart(config),
-		LeaderElectionID:              "distlock-controller-manager.distlock.dev",
+		LeaderElectionID:              diagnosis.LeaderLease,
 		LeaderElectionNamespace:       namespace,
 		LeaderElectionReleaseOnCancel: true, // the process ends when the manager does
 	})

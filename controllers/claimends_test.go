@@ -66,7 +66,7 @@ func TestAClaimWhoseWorkIsDoneIsRemembered(t *testing.T) {
 	bad.Namespace, bad.Name = ns, "bad"
 	must(t, admin.Create(t.Context(), bad))
 	until(t, bad, &v1alpha1.LockClaimList{}, "told to set spec.remember", func(c *v1alpha1.LockClaim) bool {
-		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Message == "spec.once: the lock has no spec.remember: set it to how much work the lock has to remember"
+		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Message == "spec.once: the lock has no spec.remember: set it to the number of run-once records to keep"
 	})
 	untilFree(t, ns, "forgets")
 }

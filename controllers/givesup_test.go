@@ -65,7 +65,7 @@ func TestATimeOutCountsForAJobThatAsksForSomethingImpossible(t *testing.T) {
 	startController(t, ns)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	job := jobOn(t, ns, "asks", "ledger", asks(v1alpha1.OnceAnnotation, "schema-42"), asks(v1alpha1.WaitTimeoutAnnotation, "2s")) // the lock has no spec.remember
-	untilFailed(t, job, "WaitTimeout", "its annotations ask for something impossible")
+	untilFailed(t, job, "WaitTimeout", "the request is invalid")
 }
 
 func TestAJobThatSkipsALockThatIsHeldFails(t *testing.T) {
@@ -73,11 +73,11 @@ func TestAJobThatSkipsALockThatIsHeldFails(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	early := jobOn(t, ns, "early", "ledger", asks(v1alpha1.IfHeldAnnotation, "Skip")) // the lock doesn't exist yet
-	untilNoted(t, ns, "Waits for DistLock ledger, which does not exist")
+	untilNoted(t, ns, "Waiting for DistLock ledger, which does not exist")
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	pod := podOf(t, early)
 	late := jobOn(t, ns, "late", "ledger", asks(v1alpha1.IfHeldAnnotation, "Skip"))
-	untilFailed(t, late, "LockHeld", "does not wait for DistLock ledger: held by job/early/")
+	untilFailed(t, late, "LockHeld", "skipped instead of waiting for DistLock ledger: held by job/early/")
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")
 	setPhase(t, podOf(t, jobOn(t, ns, "later", "ledger", asks(v1alpha1.IfHeldAnnotation, "Skip"))), corev1.PodSucceeded)
@@ -120,7 +120,7 @@ func TestARunOfACronJobThatSkipsIsGone(t *testing.T) {
 	byHand := jobOn(t, ns, "by-hand", "ledger", of, skips)
 	untilFailed(t, byHand, "LockHeld", "held by job/holder/")
 	tick := jobOn(t, ns, "tick", "ledger", of, skips, asks(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
-	untilNoted(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick does not wait for DistLock ledger: held by job/holder/")
+	untilNoted(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick skipped instead of waiting for DistLock ledger: held by job/holder/")
 	untilDeleted(t, tick)
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")

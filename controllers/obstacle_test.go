@@ -59,13 +59,13 @@ func TestWhoWaitsForADeletedJobIsToldForWhatAndHowLong_Slow(t *testing.T) {
 	deleted := time.Now()
 	for _, o := range []client.Object{l, b} {
 		said := untilTold(t, o, "LockHeldUp").Note
-		_, until, _ := strings.Cut(said, "the Job is deleted, and until ")
+		_, until, _ := strings.Cut(said, "the Job was deleted, but a pod might still be created until ")
 		end, err := time.Parse(time.RFC3339, strings.SplitN(until, " ", 2)[0])
 		if left := end.Sub(deleted); err != nil || left < 50*time.Second || left > 70*time.Second {
 			t.Errorf("%s is told %q, %v after the deletion", o.GetName(), said, left)
 		}
 	}
-	untilToldOf(t, b, "LockHeldUp", "its pod "+pod.Name+" has yet to end")
+	untilToldOf(t, b, "LockHeldUp", "its pod "+pod.Name+" has not terminated")
 	c.untilFigure(t, "distlock_waiting_for", 1, `reason="pods"`)
 	setPhase(t, pod, corev1.PodFailed)
 	startedShortly(t, b, time.Now())

@@ -22,7 +22,7 @@ func TestWhoAsksForPermitsOfALockWithoutACapacityHoldsItAloneAndIsToldSo(t *test
 	if h := held.Status.Holders[0]; h.Mode != v1alpha1.Exclusive {
 		t.Errorf("the Job holds %+v", h)
 	}
-	untilNoted(t, ns, "distlock.dev/permits: 2 counts only where the lock has a spec.capacity")
+	untilNoted(t, ns, "distlock.dev/permits: 2 has no effect without spec.capacity")
 	lockIn(t, ns, "disks", v1alpha1.DistLockSpec{Capacity: new(int32(3))})
 	jobOn(t, ns, "sharing", "disks", func(j *batchv1.Job) { j.Annotations[v1alpha1.PermitsAnnotation] = "2" })
 	untilNoted(t, ns, ", shared")

@@ -105,11 +105,8 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 	if r.engine.Server, err = gather.NewServerClock(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient()); err != nil {
 		return err
 	}
-	if err := mgr.GetFieldIndexer().IndexField(ctx, &corev1.Pod{}, gather.SucceededIndex, objects.SucceededPodOf); err != nil {
-		return fmt.Errorf("indexing pods: %w", err)
-	}
-	if err := mgr.GetFieldIndexer().IndexField(ctx, &v1alpha1.DistLock{}, gather.SessionIndex, gather.SessionsOf); err != nil {
-		return fmt.Errorf("indexing locks: %w", err)
+	if err := addIndexes(ctx, mgr.GetFieldIndexer()); err != nil {
+		return fmt.Errorf("indexing the cache: %w", err)
 	}
 	if r.histories, err = history.AddTo(mgr, r.Clock, r.Leads); err != nil {
 		return err
@@ -135,6 +132,15 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 			ReconciliationTimeout:   time.Minute, // a request that hangs must not take a worker for ever
 		}).
 		Complete(r)
+}
+
+func addIndexes(ctx context.Context, to client.FieldIndexer) error {
+	return errors.Join(
+		to.IndexField(ctx, &corev1.Pod{}, gather.SucceededIndex, objects.SucceededPodOf),
+		to.IndexField(ctx, &corev1.Pod{}, gather.StuckIndex, gather.StuckPodOf),
+		to.IndexField(ctx, &v1alpha1.DistLock{}, gather.SessionIndex, gather.SessionsOf),
+		to.IndexField(ctx, &v1alpha1.DistLock{}, gather.OrdinaryIndex, gather.IsOrdinary),
+	)
 }
 
 // WriteRest returns when the last histories of locks are written, or after some seconds. Call it when

@@ -36,7 +36,7 @@ func TestAJobGetsSeveralLocksOrNone(t *testing.T) {
 	lockIn(t, ns, "network", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	disk := podOf(t, jobOn(t, ns, "disk", "disk"))
 	both := jobOn(t, ns, "both", "disk,network")
-	untilNoted(t, ns, "Waits until DistLocks disk,network are free at the same time; disk: held by job/disk/")
+	untilNoted(t, ns, "Waiting until DistLocks disk,network are free at the same time; disk: held by job/disk/")
 	l := &v1alpha1.DistLock{}
 	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "network"}, l))
 	if len(l.Status.Holders)+len(l.Status.Queue) > 0 {
@@ -148,7 +148,7 @@ func TestWhoHasWaitedForLongKeepsALockUntilItHasAll(t *testing.T) {
 	both := jobOn(t, ns, "both", "a,b", asks(v1alpha1.AheadAnnotation, "20m"))
 	jobOn(t, ns, "rival", "b,a", asks(v1alpha1.AheadAnnotation, "10m"))
 	jobOn(t, ns, "next", "a")
-	untilNoted(t, ns, "Never gets DistLock far: it lives in hub main, and can't be taken together with others")
+	untilNoted(t, ns, "Can't acquire DistLock far: it is granted by hub main and can't be part of a multi-lock request")
 	untilLock(t, ns, "a", "reserved", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 2 && l.Status.Queue[0].Owner == ownerOf(both)
 	})

@@ -250,12 +250,29 @@ type DistLockStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
 	LastSlot string `json:"lastSlot,omitempty"`
+	// Revoked Jobs that the controller fails instead of requeueing. An entry is removed with its hold.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=256
+	Failing []FailingJob `json:"failing,omitempty"`
 	// The protocol revision of the last writer. Older clients omit it and would drop fields that
 	// they do not know, so their writes are rejected on locks with spec.remember, slots,
 	// minFencingToken or hub.
 	// +optional
 	// +kubebuilder:validation:Minimum=2
 	Rules int32 `json:"rules,omitempty"`
+}
+
+// FailingJob identifies a revoked Job that must fail.
+type FailingJob struct {
+	// The owner of the Job's hold.
+	// +required
+	// +kubebuilder:validation:MaxLength=253
+	Owner string `json:"owner"`
+	// The reason of the Job's Failed condition.
+	// +required
+	// +kubebuilder:validation:Enum=Revoked;MaxHoldExceeded
+	Reason string `json:"reason"`
 }
 
 // HeldSlot assigns a slot to a hold.

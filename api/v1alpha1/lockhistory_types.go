@@ -55,6 +55,9 @@ type PastTurn struct {
 	// The time at which the hold ended, or an upper bound if the end was not observed.
 	// +optional
 	Until *metav1.Time `json:"until,omitempty"`
+	// When the holder's Job finished. Set only if the hold lasted at least ten seconds longer.
+	// +optional
+	FinishedAt *metav1.Time `json:"finishedAt,omitempty"`
 	// The fencing token.
 	// +optional
 	FencingToken int64 `json:"fencingToken,omitempty"`

@@ -48,6 +48,13 @@ const (
 	HubAnnotation = "distlock.dev/hub"
 )
 
+// PauseAnnotation makes an Exclusive LockClaim a pause, and gives the reason. A pause precedes all
+// waiters. With spec.renewSeconds, it ends that long after its creation.
+const PauseAnnotation = "distlock.dev/pause-reason"
+
+// ReasonMaxHoldExceeded is the reason of a Job that failed because of MaxHoldFail.
+const ReasonMaxHoldExceeded = "MaxHoldExceeded"
+
 // InheritedHubAnnotation is set by the controller on a per-key lock whose spec.hub comes from its
 // parent. Its value is the name of that hub.
 const InheritedHubAnnotation = "distlock.dev/inherited-hub"
@@ -115,7 +122,7 @@ const (
 // SeveralLocks is the ref.apiVersion of a multi-lock hold or waiter.
 const SeveralLocks = "distlock.dev/several"
 
-// OtherNamespace, followed by the requester's namespace, is the ref.apiVersion of a
+// OtherNamespace followed by the requester's namespace, is the ref.apiVersion of a
 // cross-namespace hold or waiter.
 const OtherNamespace = "distlock.dev/namespace/"
 

@@ -6,16 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/printers"
@@ -76,7 +73,7 @@ deleted while waiting, %d+N interrupted by signal N.`, exitNoLock, exitHeld, exi
 	}
 	o.add(cmd)
 	cmd.Flags().StringVar(&o.claim, "claim", "", "Name of the LockClaim. Defaults to the lock name plus a random suffix.")
-	restrict(cmd, "claim", "must be small letters, digits, - and .", func() bool { return o.claim == "" || len(validation.IsDNS1123Subdomain(o.claim)) == 0 })
+	restrict(cmd, "claim", "must be lowercase letters, digits, - and .", func() bool { return o.claim == "" || len(validation.IsDNS1123Subdomain(o.claim)) == 0 })
 	cmd.Flags().StringVarP(&o.format, "output", "o", formatShell, "Output format: sh (for eval), json, yaml or name.")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{formatShell, "json", "yaml", "name"}, noFiles))
 	return cmd
@@ -107,22 +104,16 @@ func (o *acquireOptions) run(ctx context.Context, c *cluster, args []string) err
 	if err != nil {
 		return errors.Join(err, c.deleteClaim(ctx, claim))
 	}
-	if o.format == formatShell && printers.IsTerminal(c.Out) {
-		c.say("the lock is held until you give it back: kubectl distlock release %s", handle(granted))
+	if o.format == formatShell && printers.IsTerminal(c.stdout) {
+		c.say("the lock is held until you release it: kubectl distlock release %s", handle(granted))
 	}
 	return nil
 }
 
 func (o *acquireOptions) newClaim(c *cluster, lock string) *v1alpha1.LockClaim {
 	claim := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: o.claim},
+		ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: cmp.Or(o.claim, newClaimName(lock))},
 		Spec:       v1alpha1.LockClaimSpec{LockName: lock, Mode: o.mode(), Permits: o.wantedPermits()},
-	}
-	if claim.Name == "" {
-		claim.Name = strings.ReplaceAll(lock, ",", "-")[:min(len(lock), 200)] + "-" + rand.String(8)
-		if uid := os.Getenv(podEnv); uid != "" {
-			claim.Name += "-" + uid
-		}
 	}
 	if o.ahead > 0 {
 		claim.Spec.AheadSeconds = ptr.To(int32(o.ahead / time.Second)) //nolint:gosec // at most an hour
@@ -143,14 +134,14 @@ func (o *acquireOptions) waitForGrant(ctx context.Context, c *cluster, claim *v1
 	defer cancel()
 	w := c.showProgress(inTime)
 	defer w.stop()
-	late := time.AfterFunc(answerIsLate, func() { w.tell(standing{what: name, note: "the controller has not answered yet"}) })
+	late := time.AfterFunc(answerIsLate, func() { w.tell(standing{what: name, note: "the controller has not responded yet"}) })
 	defer late.Stop()
 	var refusal error
-	waits, obstacle := false, "" // such as a pod that has yet to end
+	waits := false
 	err := c.follow(inTime, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
 		now, there := found.(*v1alpha1.LockClaim)
 		if !there {
-			refusal = exitWith(exitLost, "LockClaim %q was deleted by somebody else while it waited", claim.Name)
+			refusal = exitWith(exitLost, "LockClaim %q was deleted while waiting", claim.Name)
 			return true
 		}
 		claim = now
@@ -163,17 +154,16 @@ func (o *acquireOptions) waitForGrant(ctx context.Context, c *cluster, claim *v1
 		default:
 			late.Stop()
 			waits = true
-			_, obstacle, _ = strings.Cut(condition.Message, ";")
-			c.tellOfLocks(w, name, protocol.ClaimOwner(claim.UID), strings.TrimSpace(obstacle))
+			c.tellOfLocks(w, name, protocol.ClaimOwner(claim.UID))
 			return false
 		}
 	}, c.only(claim.Name))
 	switch {
 	case err == nil || exitCode(err) != exitTimedOut:
 	case !waits:
-		err = fmt.Errorf("%w: the controller has not answered yet", err)
+		err = fmt.Errorf("%w: the controller has not responded yet", err)
 	default:
-		err = fmt.Errorf("%w: %s", err, strings.TrimSuffix(c.stateNow(ctx, name)+";"+obstacle, ";"))
+		err = fmt.Errorf("%w: %s", err, c.stateNow(ctx, name))
 	}
 	return claim, cmp.Or(refusal, err)
 }
@@ -184,7 +174,7 @@ func (o *acquireOptions) withTimeout(ctx context.Context, lock string) (context.
 	switch {
 	case o.noWait:
 		return context.WithTimeoutCause(ctx, answerTime, exitWith(exitFailed,
-			"the controller of DistLock did not say within %s whether DistLock %q is free: see whether it runs", answerTime, lock))
+			"the controller did not report within %s whether DistLock %q is free: run kubectl distlock doctor", answerTime, lock))
 	case o.wait > 0:
 		return context.WithTimeoutCause(ctx, o.wait, exitWith(exitTimedOut, "DistLock %q was not granted within %s", lock, o.wait))
 	}
@@ -201,9 +191,9 @@ func (c *cluster) refusalOf(ctx context.Context, claim *v1alpha1.LockClaim, cond
 	case v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaiting:
 		return exitWith(exitHeld, "DistLock %q is %s", claim.Spec.LockName, c.stateNow(ctx, claim.Spec.LockName))
 	case v1alpha1.ReasonLockNotFound:
-		return exitWith(exitNoLock, "LockClaim %q waited, and now %s", claim.Name, condition.Message)
+		return exitWith(exitNoLock, "LockClaim %q: %s", claim.Name, condition.Message)
 	case v1alpha1.ReasonTooManyPermits:
-		return usageError("--permits: %s: ask for fewer, or raise spec.capacity or add to spec.slots", condition.Message)
+		return usageError("--permits: %s: request fewer, or raise spec.capacity or add to spec.slots", condition.Message)
 	}
 	return exitWith(exitLost, "LockClaim %q: %s", claim.Name, condition.Message)
 }

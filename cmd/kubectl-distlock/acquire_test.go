@@ -158,7 +158,7 @@ func TestAClaimOfAnotherIsNotTaken(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "taken", "ledger")
-	distlock(t, ns, "acquire", "ledger", "--claim", "taken").ends(t, exitFailed, "--claim", "exists already")
+	distlock(t, ns, "acquire", "ledger", "--claim", "taken").ends(t, exitFailed, "--claim", "already exists")
 	untilClaim(t, ns, "taken", v1alpha1.ReasonGranted)
 }
 
@@ -212,7 +212,7 @@ func TestAClaimThatSomebodyDeletesEndsTheWait(t *testing.T) {
 	go func() { done <- distlock(t, ns, "acquire", "ledger", "--claim", "second") }()
 	untilClaim(t, ns, "second", v1alpha1.ReasonWaiting)
 	must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "second")}))
-	(<-done).ends(t, exitLost, "deleted by somebody else")
+	(<-done).ends(t, exitLost, "deleted while waiting")
 }
 
 // Else a script with eval would go on without the lock.

@@ -23,7 +23,7 @@ func checkArguments(cmd *cobra.Command, args []string) error {
 	case cmd.ArgsLenAtDash() > 0:
 		return fmt.Errorf("%q: only run takes a command: kubectl distlock run NAME -- COMMAND", args[len(names)])
 	}
-	return fmt.Errorf("%q: not expected: %s", args[len(names)], cmd.UseLine())
+	return fmt.Errorf("%q: unexpected argument; usage: %s", args[len(names)], cmd.UseLine())
 }
 
 // resources are the names of kinds in arguments.
@@ -44,7 +44,7 @@ func nameOfKind(kind, argument, given string) (string, error) {
 		}
 	}
 	if name == "" {
-		return "", usageError("%s: %q is not the name of a %s; for one of another namespace, use -n", argument, given, kind)
+		return "", usageError("%s: %q is not the name of a %s; use -n to select a namespace", argument, given, kind)
 	}
 	for one := range strings.SplitSeq(name, ",") { // several locks, perhaps
 		if bad := validation.IsDNS1123Subdomain(strings.TrimSpace(one)); len(bad) > 0 {

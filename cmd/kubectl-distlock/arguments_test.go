@@ -31,15 +31,15 @@ func TestWhatCannotBeIsNamedAndShown(t *testing.T) {
 	for line, want := range map[string]string{
 		"timeline Ledger":                        `NAME: "Ledger" cannot be the name of a DistLock`,
 		"run disk,Ledger -- true":                `NAME: "Ledger" cannot be the name of a DistLock`,
-		"acquire ledger --claim Bad_Name":        `"Bad_Name" for "--claim" flag: must be small letters`,
-		"run ledger --wait 5m --no-wait -- true": "--no-wait and --wait: do not go together",
+		"acquire ledger --claim Bad_Name":        `"Bad_Name" for "--claim" flag: must be lowercase letters`,
+		"run ledger --wait 5m --no-wait -- true": "--no-wait and --wait: mutually exclusive",
 		"run ledger --wait soon -- true":         `"soon" for "--wait" flag: must be a duration such as 30s`,
 		"ui --port abc":                          `"abc" for "--port" flag: must be from 0 to 65535`,
-		"agent --socket ledger.sock --port 7717": "--port and --socket: do not go together",
+		"agent --socket ledger.sock --port 7717": "--port and --socket: mutually exclusive",
 	} {
 		distlock(t, "default", strings.Split(line, " ")...).ends(t, exitUsage, want)
 	}
-	distlock(t, "none-such", "describe", "ledger").ends(t, exitNoLock, `there is no namespace "none-such"`)
+	distlock(t, "none-such", "describe", "ledger").ends(t, exitNoLock, `namespace "none-such" does not exist`)
 }
 
 // What list, waiting, acquire and kubectl get print with -o name, and what people type.

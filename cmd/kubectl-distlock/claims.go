@@ -3,15 +3,19 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
 // attemptAnnotation marks a claim that acquire made. Each run gives it a value of its own. So
@@ -42,15 +46,15 @@ func grantedCondition(c *v1alpha1.LockClaim) *metav1.Condition {
 // goes on after ctx has ended: a claim that may be there must be found to be removed.
 func (c *cluster) createClaim(ctx context.Context, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	ctx = context.WithoutCancel(ctx)
-	claim.Annotations = map[string]string{attemptAnnotation: "kubectl-distlock-" + string(uuid.NewUUID())}
+	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, attemptAnnotation, "kubectl-distlock-"+string(uuid.NewUUID()))
 	err := settle(ctx, func(ctx context.Context) error { return c.Create(ctx, claim) })
 	switch {
 	case err == nil:
 		return claim, nil
 	case apierrors.IsAlreadyExists(err):
 		return c.findOwnClaim(ctx, claim)
-	case isNoAnswer(err):
-		return nil, fmt.Errorf("the API server did not say whether LockClaim %q was created: when it answers again, %s: %w",
+	case inspect.IsTransient(err):
+		return nil, fmt.Errorf("the API server did not confirm whether LockClaim %q was created; when it is available again, run %s: %w",
 			claim.Name, deleteCommand(claim.Namespace, claim.Name), err)
 	}
 	return nil, err
@@ -60,7 +64,7 @@ func (c *cluster) createClaim(ctx context.Context, claim *v1alpha1.LockClaim) (*
 func (c *cluster) findOwnClaim(ctx context.Context, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	found, err := c.readClaim(ctx, claim.Name)
 	if err == nil && found.Annotations[attemptAnnotation] != claim.Annotations[attemptAnnotation] {
-		err = exitWith(exitFailed, "--claim: LockClaim %q exists already: choose another name, or if it is left over from a run of yours, kubectl distlock release %s",
+		err = exitWith(exitFailed, "--claim: LockClaim %q already exists: choose another name, or release a leftover claim with kubectl distlock release %s",
 			claim.Name, handle(found))
 	}
 	return found, err
@@ -80,7 +84,7 @@ func (c *cluster) deleteClaim(ctx context.Context, claim *v1alpha1.LockClaim) er
 	if err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil
 	}
-	return fmt.Errorf("LockClaim %q was not removed, and holds its lock or its place in the queue: %s: %w",
+	return fmt.Errorf("LockClaim %q was not deleted and keeps its lock or queue position; run %s: %w",
 		claim.Name, deleteCommand(claim.Namespace, claim.Name), err)
 }
 
@@ -89,4 +93,13 @@ func settle(ctx context.Context, ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
 	return untilAnswered(ctx, ask)
+}
+
+// newClaimName returns a unique name for a claim.
+func newClaimName(prefix string) string {
+	name := strings.TrimRight(strings.ReplaceAll(prefix, ",", "-")[:min(len(prefix), 200)], ".") + "-" + rand.String(8)
+	if uid := os.Getenv(podEnv); uid != "" {
+		name += "-" + uid
+	}
+	return name
 }

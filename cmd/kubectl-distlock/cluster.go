@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/go-logr/logr"
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -19,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -91,30 +91,33 @@ func (c *cluster) lock(ctx context.Context, given string) (*v1alpha1.DistLock, e
 	return l, err
 }
 
-// lockToTake is lock for those who take it. A lock for a key need not be there yet: then it is
-// as the controller will make it.
+// lockToTake is like lock, but returns a per-key lock that doesn't exist yet as the controller will create it.
 func (c *cluster) lockToTake(ctx context.Context, given string) (*v1alpha1.DistLock, error) {
-	l, err := c.lock(ctx, given)
-	if exitCode(err) != exitNoLock {
-		return l, err
-	}
-	name, _ := nameOfKind("DistLock", "NAME", given)
-	parent := &v1alpha1.DistLock{}
-	if of := protocol.ParentOf(name); of == "" || c.Get(ctx, c.key(of), parent) != nil {
+	name, err := nameOfKind("DistLock", "NAME", given)
+	if err != nil {
 		return nil, err
 	}
-	if future := protocol.LockForKey(parent, name); future != nil {
-		return future, nil
+	l := &v1alpha1.DistLock{}
+	if err := c.Get(ctx, c.key(name), l); !apierrors.IsNotFound(err) {
+		return l, err
 	}
-	return nil, err
+	if parent := protocol.ParentOf(name); parent != "" && c.Get(ctx, c.key(parent), l) == nil {
+		if future := protocol.LockForKey(l, name); future != nil {
+			return future, nil
+		}
+	}
+	return nil, c.noLock(ctx, name)
 }
 
 func (c *cluster) noLock(ctx context.Context, name string) error {
-	if apierrors.IsNotFound(c.Get(ctx, types.NamespacedName{Name: c.namespace}, &corev1.Namespace{})) { // many may not read it
-		return exitWith(exitNoLock, "there is no namespace %q: name another one with -n", c.namespace)
-	}
-	return exitWith(exitNoLock, "there is no DistLock %q in namespace %q: create it with kubectl distlock create, or name another namespace with -n",
-		name, c.namespace)
+	return exitError{exitNoLock, c.inspector().NotFound(ctx, c.key(name))}
+}
+
+func (c *cluster) inspector() inspect.Client { return inspect.Client{Client: c.WithWatch, Warn: c.say} }
+
+// quietInspector is for optional details, whose absence needs no warning.
+func (c *cluster) quietInspector() inspect.Client {
+	return inspect.Client{Client: c.WithWatch, Warn: func(string, ...any) {}}
 }
 
 // locks reads the DistLocks that arguments name. It reports those that it cannot read.

@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
 // completionTime is how long the shell may have to wait.
@@ -65,7 +66,7 @@ func (p *plugin) completeHolders(cmd *cobra.Command, args []string, begun string
 		if err != nil {
 			return nil, err
 		}
-		return holderNames(l), nil
+		return holderNames(diagnosis.Usages{}.Of(l)), nil
 	})(cmd, args, begun)
 }
 

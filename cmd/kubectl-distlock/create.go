@@ -88,7 +88,7 @@ func (p *plugin) deleteHint() *cobra.Command {
 		Example: examples(`kubectl delete distlock ledger`),
 		RunE: func(_ *cobra.Command, names []string) error {
 			p.understood = true
-			return usageError("kubectl itself deletes locks: kubectl delete distlock %s", strings.Join(names, " "))
+			return usageError("to delete a lock, run kubectl delete distlock %s", strings.Join(names, " "))
 		},
 	}
 }

@@ -5,24 +5,18 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/printers"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
-
-// shownEvents is how many of a lock's events are described: the latest.
-const shownEvents = 15
 
 type describeOptions struct {
 	*genericclioptions.PrintFlags
@@ -34,10 +28,10 @@ func (p *plugin) describeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "describe NAME...",
 		SuggestFor: []string{"show", "info", "inspect", "explain"},
-		Short:      "Show a lock's holders, queue and recent events",
-		Long: fmt.Sprintf(`Show a lock's holders, queue and recent events.
+		Short:      "Show a lock's holders, queue, CronJobs and problems",
+		Long: fmt.Sprintf(`Show a lock's holders, queue, CronJobs and problems.
 
-The lock stores the first %d waiters. Later positions are estimated from creation times.`, v1alpha1.MaxQueue),
+The lock stores the first %d waiters. Later positions are computed from creation times and priorities.`, v1alpha1.MaxQueue),
 		Example: examples(`
 			kubectl distlock describe ledger
 			kubectl distlock describe ledger --show-events=false
@@ -64,13 +58,17 @@ func (o *describeOptions) run(ctx context.Context, c *cluster, names []string) e
 	if len(locks.Items) == 0 {
 		return failed
 	}
-	jobs, claims, err := c.requests(ctx, client.InNamespace(c.namespace))
-	if err != nil {
+	snapshot := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks.Items), Namespace: c.namespace}
+	if err := c.inspector().AddUsers(ctx, snapshot); err != nil {
 		return err
 	}
+	usages := snapshot.Usages()
 	if printer != nil {
-		for i := range locks.Items {
-			storeWholeQueue(&locks.Items[i], jobs, claims)
+		for _, l := range snapshot.Locks {
+			queue, _ := usages.Of(l).Queue()
+			for _, w := range queue[len(l.Status.Queue):] {
+				l.Status.Queue = append(l.Status.Queue, w.Waiter)
+			}
 		}
 		return cmp.Or(printer.PrintObj(oneOrAll(names, locks), c.Out), failed)
 	}
@@ -78,107 +76,58 @@ func (o *describeOptions) run(ctx context.Context, c *cluster, names []string) e
 		if i > 0 {
 			_ = c.print("")
 		}
-		if err := o.describe(ctx, c, &locks.Items[i], jobs, claims); err != nil {
+		if err := o.describe(ctx, c, usages.Of(&locks.Items[i])); err != nil {
 			return err
 		}
 	}
 	return failed
 }
 
-// storeWholeQueue puts all that wait for a lock into its status, where the first are.
-func storeWholeQueue(l *v1alpha1.DistLock, jobs []batchv1.Job, claims []v1alpha1.LockClaim) {
-	queue, _ := queueOf(l, jobs, claims)
-	l.Status.Queue = nil
-	for _, w := range queue {
-		l.Status.Queue = append(l.Status.Queue, w.Waiter)
+func (o *describeOptions) describe(ctx context.Context, c *cluster, u *diagnosis.Usage) error {
+	w, report := printers.GetNewTabWriter(c.Out), c.inspector().Diagnose(ctx, u)
+	for _, s := range inspect.Settings(u.Lock) {
+		field(w, s.Name, s.Value)
 	}
-}
-
-func (o *describeOptions) describe(ctx context.Context, c *cluster, l *v1alpha1.DistLock, jobs []batchv1.Job, claims []v1alpha1.LockClaim) error {
-	w := printers.GetNewTabWriter(textOnly{c.Out})
-	describeLock(w, l)
-	describeHolders(w, l)
-	c.describeWaitsFor(ctx, w, l)
-	queue, others := queueOf(l, jobs, claims)
-	describeQueue(w, queue, others)
-	if what := wantedBy(l, jobs, claims).unserved(); what != "" {
-		field(w, "Warning", fmt.Sprintf("%s: %s; see kubectl -n %s get pods", noController, what, v1alpha1.ControllerNamespace))
+	if u.Pause() != nil {
+		field(w, "State", inspect.State(u))
 	}
+	for _, p := range report.Problems {
+		field(w, "Warning", p.String())
+	}
+	describeHolders(w, u)
+	for _, h := range u.Lock.Status.Holders {
+		if what := report.WaitingFor[h.Owner]; what != "" {
+			field(w, "Waiting For", what)
+		}
+	}
+	describeQueue(w, u)
+	rows := make([][]string, 0, len(u.CronJobs))
+	for _, cron := range inspect.CronJobs(u) {
+		rows = append(rows, []string{cron.Name, cron.Value})
+	}
+	section(w, "CronJobs", "", []string{"Name", "Schedule"}, rows)
 	if o.showEvents {
-		c.describeEvents(ctx, w, l)
+		c.describeEvents(ctx, w, u.Lock)
 	}
 	return w.Flush()
 }
 
-func describeLock(w io.Writer, l *v1alpha1.DistLock) {
-	field(w, "Name", l.Name)
-	field(w, "Namespace", l.Namespace)
-	field(w, "Age", ago(l.CreationTimestamp.Time))
-	field(w, "Fencing Token", l.Status.FencingToken)
-	field(w, "Permits", permits(l))
-	field(w, "Lease", seconds(cmp.Or(l.Spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds)))
-	if len(l.Spec.Slots) > 0 {
-		field(w, "Slots", strings.Join(l.Spec.Slots, ", "))
-	}
-	if l.Spec.Hub != nil {
-		field(w, "Hub", l.Spec.Hub.Name)
-	}
-	if l.Spec.PerKey {
-		field(w, "Per Key", "yes: "+l.Name+".KEY is made on first use")
-	}
-	if len(l.Spec.AllowedNamespaces) > 0 {
-		field(w, "Also For", strings.Join(l.Spec.AllowedNamespaces, ", "))
-	}
-	if l.Spec.Remember > 0 {
-		field(w, "Remembers", fmt.Sprintf("the last %d works; done: %s", l.Spec.Remember, cmp.Or(strings.Join(l.Status.Done, ", "), none)))
-	}
-	if l.Spec.MinHoldSeconds > 0 {
-		field(w, "Min Hold", seconds(l.Spec.MinHoldSeconds))
-	}
-	if l.Spec.MaxHoldSeconds != nil {
-		field(w, "Max Hold", seconds(*l.Spec.MaxHoldSeconds))
-	}
-	if l.Spec.LockDelaySeconds > 0 {
-		field(w, "Lock Delay", seconds(l.Spec.LockDelaySeconds))
-	}
-	if l.Status.ClosedSeconds > 0 {
-		field(w, "Closed", "for up to "+seconds(l.Status.ClosedSeconds))
-	}
-	if l.DeletionTimestamp != nil {
-		field(w, "Deleted", "yes: nobody is granted it any more")
-	}
-}
-
-func seconds(n int32) string { return (time.Duration(n) * time.Second).String() }
-
-func describeHolders(w io.Writer, l *v1alpha1.DistLock) {
+func describeHolders(w io.Writer, u *diagnosis.Usage) {
+	l := u.Lock
 	rows := make([][]string, 0, len(l.Status.Holders))
 	for _, h := range l.Status.Holders {
 		rows = append(rows, []string{
-			nameOf(h.Owner, h.Ref), modeAndSlots(l, h), tokenText(h), ago(h.AcquireTime.Time), expiry(h), revoked(h), h.Owner,
+			u.Name(h.Owner, h.Ref), inspect.HoldMode(l, h), tokenText(h), inspect.Age(h.AcquireTime.Time), inspect.Expiry(h), revoked(h), h.Owner,
 		})
 	}
 	section(w, "Holders", "", []string{"Holder", "Mode", "Token", "Age", "Expires", "Revoked", "Owner"}, rows)
 }
 
-func modeAndSlots(l *v1alpha1.DistLock, h v1alpha1.Hold) string {
-	if slots := protocol.SlotsOf(l.Status, h.Owner); slots != "" {
-		return fmt.Sprintf("%s (%s)", h.Mode, slots)
-	}
-	return mode(h.Mode, h.Permits)
-}
-
-func mode(m v1alpha1.Mode, permits int32) string {
-	if m == v1alpha1.Shared && permits != 1 {
-		return fmt.Sprintf("%s (%d permits)", m, permits)
-	}
-	return string(m)
-}
-
-func describeQueue(w io.Writer, queue, others []waiter) {
+func describeQueue(w io.Writer, u *diagnosis.Usage) {
+	queue, others := u.Queue()
 	rows := make([][]string, 0, len(queue)+len(others))
-	add := func(place string, x waiter) {
-		rows = append(rows, []string{place, nameOf(x.Owner, x.Ref), mode(x.Mode, x.Permits), ago(x.since), x.note})
+	add := func(place string, x diagnosis.Waiter) {
+		rows = append(rows, []string{place, u.Name(x.Owner, x.Ref), inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since), x.Note})
 	}
 	for i, x := range queue {
 		add(fmt.Sprint(i+1), x)
@@ -186,37 +135,26 @@ func describeQueue(w io.Writer, queue, others []waiter) {
 	for _, x := range others {
 		add("-", x)
 	}
-	section(w, "Queue", fmt.Sprintf("%d waiting", len(queue)+len(others)), []string{"Place", "Waiter", "Mode", "Waits", ""}, rows)
+	section(w, "Queue", fmt.Sprintf("%d waiting", len(queue)+len(others)), []string{"Position", "Waiter", "Mode", "Waiting", ""}, rows)
 }
 
 func (c *cluster) describeEvents(ctx context.Context, w io.Writer, l *v1alpha1.DistLock) {
-	events, err := c.eventsOf(ctx, l)
+	events, err := c.inspector().Events(ctx, l)
 	if err != nil {
 		field(w, "Events", fmt.Sprintf("cannot be read: %v", err))
 		return
 	}
-	events = events[max(len(events)-shownEvents, 0):]
+	events = events[max(len(events)-inspect.ShownEvents, 0):]
 	rows := make([][]string, 0, len(events))
 	for _, e := range events {
-		rows = append(rows, []string{e.Type, e.Reason, ago(timeline.LastSeen(e)), e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name, e.Message})
+		rows = append(rows, []string{e.Type, e.Reason, inspect.Age(timeline.LastSeen(e)), e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name, e.Message})
 	}
 	section(w, "Events", "", []string{"Type", "Reason", "Age", "Object", "Message"}, rows)
 }
 
-// eventsOf returns the events about a lock, those of its Jobs included, the last one last.
-func (c *cluster) eventsOf(ctx context.Context, l *v1alpha1.DistLock) ([]corev1.Event, error) {
-	list := &corev1.EventList{}
-	err := c.List(ctx, list, client.InNamespace(l.Namespace), client.MatchingFields{"source": v1alpha1.ControllerServiceAccount})
-	events := slices.DeleteFunc(list.Items, func(e corev1.Event) bool {
-		return e.InvolvedObject.UID != l.UID && (e.Related == nil || e.Related.UID != l.UID)
-	})
-	slices.SortStableFunc(events, byLastSeen)
-	return events, err
+func field(w io.Writer, name, value string) {
+	_, _ = fmt.Fprintf(w, "%s:\t%s\n", name, printable.Line(value))
 }
-
-func byLastSeen(a, b corev1.Event) int { return timeline.LastSeen(a).Compare(timeline.LastSeen(b)) }
-
-func field(w io.Writer, name string, value any) { _, _ = fmt.Fprintf(w, "%s:\t%v\n", name, value) }
 
 // section writes a table under a title, as kubectl describe does.
 func section(w io.Writer, title, summary string, header []string, rows [][]string) {
@@ -230,6 +168,9 @@ func section(w io.Writer, title, summary string, header []string, rows [][]strin
 	}
 	_, _ = fmt.Fprintln(w, strings.TrimRight(title+":\t"+summary, "\t"))
 	for _, r := range append([][]string{header, underlines}, rows...) {
+		for i := range r {
+			r[i] = printable.Line(r[i])
+		}
 		_, _ = fmt.Fprintln(w, strings.TrimRight("  "+strings.Join(r, "\t"), "\t"))
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
 func TestALockIsDescribedWithHoldersQueueAndEvents(t *testing.T) {
@@ -45,7 +46,7 @@ func TestALockIsDescribedWithHoldersQueueAndEvents(t *testing.T) {
 		"Name: ledger", "Namespace: " + ns, fmt.Sprintf("Fencing Token: %d", held.Status.FencingToken), "Lease: 15s",
 		fmt.Sprintf("Job/first Exclusive %d", held.Status.FencingToken), "with its Job no " + held.Status.Holders[0].Owner,
 		"Queue: 2 waiting", "1 LockClaim/second Exclusive", "2 Job/third Exclusive",
-		"Normal LockGranted", "Job/first Holds DistLock ledger", "Job/third Waits for DistLock ledger",
+		"Normal LockGranted", "Job/first Holds DistLock ledger", "Job/third Waiting for DistLock ledger",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 			t.Errorf("does not say %q:\n%s", want, out)
@@ -85,8 +86,8 @@ func TestALockThatNobodyServesIsDescribedAsSuch(t *testing.T) {
 	for age, want := range map[time.Duration]bool{time.Hour: true, time.Second: false} {
 		waits.CreationTimestamp = metav1.NewTime(time.Now().Add(-age))
 		out.Reset()
-		must(t, (&describeOptions{}).describe(t.Context(), c, l, []batchv1.Job{*waits}, nil))
-		if strings.Contains(out.String(), "does not seem to run: Job/nightly-1 has no place in the queue") != want {
+		must(t, (&describeOptions{}).describe(t.Context(), c, &diagnosis.Usage{Key: client.ObjectKeyFromObject(l), Lock: l, Jobs: []*batchv1.Job{waits}}))
+		if strings.Contains(out.String(), "not serving DistLock billing/ledger: Job/nightly-1 has not been queued") != want {
 			t.Errorf("with a Job that waits for %s, it says\n%s", age, &out)
 		}
 	}
@@ -113,7 +114,7 @@ func TestALockIsDescribedToWhoeverMayReadNothingElse(t *testing.T) {
 		t.Errorf("says more than it knows:\n%s", r.out)
 	}
 	distlock(t, ns, "waiting", "--as", holder).ends(t, exitFailed, "forbidden")
-	distlock(t, ns, "revoke", "ledger", "--as", holder).ends(t, 0, "revoked the hold of Job/first", "its pods have ended")
+	distlock(t, ns, "revoke", "ledger", "--as", holder).ends(t, 0, "revoked the hold of Job/first", "its pods have terminated")
 	untilLock(t, ns, "ledger", "held by the next", heldBy("second"))
 	distlock(t, ns, "revoke", "ledger", "--all", "--now", "--as", holder).ends(t, exitFailed, "forbidden")
 }
@@ -164,10 +165,10 @@ func TestWhatALockWaitsForIsDescribed(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	first := jobOn(t, ns, "first", "ledger", forever, 3600)
 	untilRuns(t, ns, "first")
-	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to end; its pods: first-")
+	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to finish; pods: first-")
 	must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
-	untilDescribed(t, ns, "Job/first, which is deleted: its pods have to end: first-")
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "Job/first is deleted, and does not wait again")
+	untilDescribed(t, ns, "Job/first: the Job was deleted, but its pod first-")
+	distlock(t, ns, "revoke", "ledger").ends(t, 0, "Job/first was deleted and does not queue again")
 	must(t, admin.DeleteAllOf(t.Context(), &corev1.Pod{}, client.InNamespace(ns), client.GracePeriodSeconds(1)))
 	untilLock(t, ns, "ledger", "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 
@@ -181,7 +182,7 @@ func TestTheJobOfAnotherNamespaceIsDescribed(t *testing.T) {
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{team} })
 	jobOn(t, team, "first", ns+"/ledger", forever, 3600)
 	untilRuns(t, team, "first")
-	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to end; its pods: first-")
+	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to finish; pods: first-")
 	distlock(t, ns, "revoke", "ledger", "--now").ends(t, 0, "pod/first-")
 }
 

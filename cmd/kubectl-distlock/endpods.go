@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
 const (
@@ -26,27 +27,27 @@ const (
 var errNotSuspended = errors.New("the Job was not suspended")
 
 // endPodsSoon shortens the grace period of the pods of a Job whose hold was revoked. It waits
-// until the Job is suspended, so that no other pod takes their place. It never uses force.
+// until the Job is suspended or failing, so that no other pod takes their place. It never uses force.
 func (c *cluster) endPodsSoon(ctx context.Context, h v1alpha1.Hold) error {
-	slow := time.AfterFunc(answerIsLate, func() { c.say("waiting until Job/%s is suspended, for %s at most", h.Ref.Name, suspendTime) })
+	slow := time.AfterFunc(answerIsLate, func() { c.say("waiting for the controller to stop Job/%s (timeout %s)", h.Ref.Name, suspendTime) })
 	suspended, err := c.waitForSuspension(ctx, h)
 	slow.Stop()
 	switch {
 	case errors.Is(err, errNotSuspended):
-		return exitWith(exitFailed, "Job %q was not suspended within %s, so its pods were left alone: see whether the controller runs; the hold stays revoked",
+		return exitWith(exitFailed, "Job %q was not suspended within %s, so its pods were not deleted; the hold stays revoked. Run kubectl distlock doctor",
 			h.Ref.Name, suspendTime)
 	case err != nil:
 		return err
 	case !suspended:
-		c.say("Job %q is gone or has ended; the lock goes on when its last pods have", h.Ref.Name)
+		c.say("Job %q has finished or was deleted", h.Ref.Name)
 		return nil
 	}
-	pods, err := c.podsThatMayRun(ctx, h.Ref.UID)
+	holder, err := c.inspector().Observe(ctx, c.namespace, h)
 	if err != nil {
 		return err
 	}
-	for i := range pods {
-		if err := c.endSoon(ctx, &pods[i]); err != nil {
+	for i := range holder.Pods {
+		if err := c.endSoon(ctx, &holder.Pods[i]); err != nil {
 			return err
 		}
 	}
@@ -61,7 +62,7 @@ func (c *cluster) endSoon(ctx context.Context, pod *corev1.Pod) error {
 	if client.IgnoreNotFound(err) != nil {
 		return err
 	}
-	return c.print("pod/%s: told to end within %d s (node %s)", pod.Name, shortGrace, orNone(pod.Spec.NodeName))
+	return c.print("pod/%s: grace period reduced to %d s (node %s)", pod.Name, shortGrace, orNone(pod.Spec.NodeName))
 }
 
 // waitForSuspension waits until the Job of a revoked hold is suspended, and its Job controller
@@ -71,10 +72,10 @@ func (c *cluster) waitForSuspension(ctx context.Context, h v1alpha1.Hold) (suspe
 	defer cancel()
 	err = c.follow(ctx, &batchv1.JobList{}, func(found runtime.Object) bool {
 		job, there := found.(*batchv1.Job)
-		if !there || job.UID != h.Ref.UID || !jobNeedsLock(job) {
+		if !there || job.UID != h.Ref.UID || !diagnosis.IsActive(job) {
 			return true
 		}
-		suspended = isSuspendedFor(job, h)
+		suspended = isSuspendedFor(job, h) || diagnosis.Condition(job, batchv1.JobFailureTarget) != nil
 		return suspended
 	}, c.only(h.Ref.Name))
 	return suspended, err
@@ -82,5 +83,5 @@ func (c *cluster) waitForSuspension(ctx context.Context, h v1alpha1.Hold) (suspe
 
 func isSuspendedFor(job *batchv1.Job, h v1alpha1.Hold) bool {
 	return job.Annotations[v1alpha1.RevokedTokenAnnotation] == tokenText(h) && ptr.Deref(job.Spec.Suspend, false) &&
-		(job.Status.StartTime == nil || jobIs(batchv1.JobSuspended, job))
+		(job.Status.StartTime == nil || diagnosis.Condition(job, batchv1.JobSuspended) != nil)
 }

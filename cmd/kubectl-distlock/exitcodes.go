@@ -3,12 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"regexp"
 	"strings"
-
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 )
 
 // Exit codes, beside 0 and those of the command that run runs. Scripts rely on them:
@@ -57,7 +53,7 @@ var together = regexp.MustCompile(`none of the others can be; \[(.*)\] were all 
 func explainUsage(err error) error {
 	text := strings.TrimSpace(err.Error())
 	if both := together.FindStringSubmatch(text); both != nil {
-		text = "--" + strings.ReplaceAll(both[1], " ", " and --") + ": do not go together: leave out one of them"
+		text = "--" + strings.ReplaceAll(both[1], " ", " and --") + ": mutually exclusive: use only one"
 	}
 	if !strings.Contains(text, "Did you mean") {
 		text += "; see --help"
@@ -71,19 +67,4 @@ func exitCode(err error) int {
 		return e.code
 	}
 	return exitFailed
-}
-
-// explain adds what to do to an error of the API server that does not say so.
-func explain(err error) error {
-	_, unanswered := errors.AsType[*url.Error](err)
-	cause, discovering := strings.CutPrefix(err.Error(), "failed to get server groups: ") // the first request of all
-	switch {
-	case unanswered && discovering:
-		return fmt.Errorf("the API server cannot be reached: %s", cause)
-	case meta.IsNoMatchError(err):
-		return fmt.Errorf("DistLock is not installed in this cluster, or not in this version: %w", err)
-	case apierrors.IsForbidden(err):
-		return fmt.Errorf("%w (docs/operations/rbac.md says who may do what)", err)
-	}
-	return err
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -17,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
 func (p *plugin) fleetCommand() *cobra.Command {
@@ -46,7 +46,7 @@ func showFleet(ctx context.Context, c *cluster, _ []string) error {
 		return err
 	}
 	if len(members) == 0 {
-		c.say("no other cluster takes locks of this one; connect one with kubectl distlock fleet join")
+		c.say("this cluster has no member clusters; connect one with kubectl distlock fleet join")
 		return nil
 	}
 	t := newTable([]string{"Cluster", "Seen", "Holds", "Waiting"}, nil)
@@ -83,10 +83,10 @@ func seenAgo(lease coordinationv1.LeaseSpec) string {
 	if at.IsZero() {
 		return "never"
 	}
-	if time.Since(at) > time.Duration(ptr.Deref(lease.LeaseDurationSeconds, 0))*time.Second {
-		return "LOST " + ago(at) + " ago"
+	if inspect.LeaseHasExpired(lease) {
+		return "LOST " + inspect.Age(at) + " ago"
 	}
-	return ago(at) + " ago"
+	return inspect.Age(at) + " ago"
 }
 
 // useOf returns what a cluster holds, and how many of its claims wait.

@@ -35,7 +35,7 @@ func TestNobodyIsToldToDeleteTheClaimOfAnotherCluster(t *testing.T) {
 		Spec:       v1alpha1.LockClaimSpec{LockName: "ledger"},
 	}))
 	untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "when cluster "+ns+" has stopped Job/payments/first; it deletes the claim itself")
+	distlock(t, ns, "revoke", "ledger").ends(t, 0, "has stopped "+ns+":Job/payments/first")
 }
 
 func TestAClusterThatJoinsReachesItsOwnClaimsAlone(t *testing.T) {
@@ -45,7 +45,7 @@ func TestAClusterThatJoinsReachesItsOwnClaimsAlone(t *testing.T) {
 	t.Cleanup(func() {
 		_ = admin.Delete(context.WithoutCancel(t.Context()), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "east"}})
 	})
-	distlock(t, ns, "fleet").ends(t, 0, "no other cluster takes locks of this one")
+	distlock(t, ns, "fleet").ends(t, 0, "this cluster has no member clusters")
 	distlock(t, ns, "fleet", "join", "East").ends(t, exitUsage, `CLUSTER: "East"`)
 	distlock(t, ns, "fleet", "join", ns).ends(t, exitUsage, "for something else")
 	distlock(t, ns, "fleet", "join", "east", "--address", "10.0.0.1").ends(t, exitUsage, "--address", "https://10.0.0.1:6443")

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
-	"net/http"
 	"slices"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
 // readEvery is how often a lock is read that can't be watched.
@@ -91,22 +90,7 @@ func untilAnswered(ctx context.Context, ask func(context.Context) error) error {
 	var last error
 	_ = wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {
 		last = ask(ctx)
-		return last == nil || !isNoAnswer(last), nil
+		return last == nil || !inspect.IsTransient(last), nil
 	})
 	return last
-}
-
-// isNoAnswer reports whether a request may succeed when it is sent again. A write that failed
-// so may have been stored.
-func isNoAnswer(err error) bool {
-	var status apierrors.APIStatus
-	if !errors.As(err, &status) {
-		return !meta.IsNoMatchError(err)
-	}
-	switch code := status.Status().Code; code {
-	case 0, http.StatusGone, http.StatusTooManyRequests: // gone is the version that a watch asked for
-		return true
-	default:
-		return code >= http.StatusInternalServerError
-	}
 }

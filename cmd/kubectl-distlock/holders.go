@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -20,35 +22,20 @@ func nameOf(owner string, ref *v1alpha1.ObjectRef) string { return protocol.Name
 
 func tokenText(h v1alpha1.Hold) string { return strconv.FormatInt(h.FencingToken, 10) }
 
-// holder sums up who holds a lock.
-func holder(l *v1alpha1.DistLock) string {
-	holds := l.Status.Holders
-	if len(holds) == 0 {
-		return none
-	}
-	s := nameOf(holds[0].Owner, holds[0].Ref)
-	if holds[0].RevokeTime != nil {
-		s += " (revoked)"
-	}
-	if more := len(holds) - 1; more > 0 {
-		s += fmt.Sprintf(" +%d", more)
-	}
-	return s
-}
+// holder and lockState describe a lock without reading the objects that name it.
+func holder(l *v1alpha1.DistLock) string    { return inspect.Holders(&diagnosis.Usage{Lock: l}) }
+func lockState(l *v1alpha1.DistLock) string { return inspect.State(&diagnosis.Usage{Lock: l}) }
 
-// lockState says in words who has a lock.
-func lockState(l *v1alpha1.DistLock) string {
-	switch {
-	case len(l.Status.Holders) > 0:
-		return fmt.Sprintf("held by %s, for %s now", holder(l), ago(l.Status.Holders[0].AcquireTime.Time))
-	case l.Spec.Hub != nil:
-		return "with nobody here: its hub " + l.Spec.Hub.Name + " decides whose turn it is"
-	case l.Status.ClosedSeconds > 0:
-		return fmt.Sprintf("closed for up to %s after its last hold", seconds(l.Status.ClosedSeconds))
-	case len(l.Status.Queue) > 0:
-		return "about to go to the next one that waits"
+// blockerOf returns what is unusual about a lock's first hold, or "" if nothing is or it can't be read.
+func (c *cluster) blockerOf(ctx context.Context, l *v1alpha1.DistLock) string {
+	if len(l.Status.Holders) == 0 {
+		return ""
 	}
-	return "free again"
+	h, blocker, _ := c.quietInspector().Blocker(ctx, l.Namespace, l.Status.Holders[0])
+	if blocker.Reason == diagnosis.ForPause {
+		return diagnosis.PauseText(h.Claim)
+	}
+	return blocker.Detail
 }
 
 // stateNow is the lockState of a lock that was not to be had.
@@ -64,42 +51,16 @@ func (c *cluster) stateNow(ctx context.Context, name string) string {
 	}
 	l, err := c.lock(ctx, name)
 	if err != nil {
-		return fmt.Sprintf("not free; who holds it cannot be read: %v", err)
+		return fmt.Sprintf("not free; its holder cannot be read: %v", err)
 	}
-	return lockState(l)
-}
-
-// expiry is when a hold ends unless it is renewed. That time is by the holder's clock, and is
-// compared with this machine's. So it is only a hint.
-func expiry(h v1alpha1.Hold) string {
-	switch {
-	case protocol.InSession(h):
-		return "with its session"
-	case h.ExpiryTime != nil:
-		return inOrAgo(h.ExpiryTime.Time)
-	case h.Ref != nil:
-		return "with its " + h.Ref.Kind
-	}
-	return none
+	return strings.TrimSuffix(lockState(l)+"; "+c.blockerOf(ctx, l), "; ")
 }
 
 func revoked(h v1alpha1.Hold) string {
 	if h.RevokeTime == nil {
 		return "no"
 	}
-	return inOrAgo(h.RevokeTime.Time)
-}
-
-// permits is how much of a lock's capacity is taken.
-func permits(l *v1alpha1.DistLock) string {
-	if l.Spec.Permits() == nil {
-		return none
-	}
-	var taken int64
-	for _, h := range l.Status.Holders {
-		taken += int64(h.Permits)
-	}
-	return fmt.Sprintf("%d/%d", taken, *l.Spec.Permits())
+	return inspect.Relative(h.RevokeTime.Time)
 }
 
 func owners(l *v1alpha1.DistLock) string {
@@ -110,17 +71,24 @@ func owners(l *v1alpha1.DistLock) string {
 	return orNone(strings.Join(all, ","))
 }
 
-// holderNames names all holders of a lock, those with the same name by their owner.
-func holderNames(l *v1alpha1.DistLock) []string {
-	all := make([]string, 0, len(l.Status.Holders))
-	for _, h := range l.Status.Holders {
-		name := nameOf(h.Owner, h.Ref)
-		if slices.ContainsFunc(l.Status.Holders, func(other v1alpha1.Hold) bool {
-			return other.Owner != h.Owner && nameOf(other.Owner, other.Ref) == name
-		}) {
-			name = h.Owner
+// holderNames returns for each holder the shortest name that matches only that holder.
+func holderNames(u *diagnosis.Usage) []string {
+	holds := u.Lock.Status.Holders
+	names := make([]string, len(holds))
+	for i, h := range holds {
+		for _, names[i] = range []string{u.Name(h.Owner, h.Ref), qualifiedName(u, h), h.Owner} {
+			if !slices.ContainsFunc(holds, func(other v1alpha1.Hold) bool { return other.Owner != h.Owner && isMeant(u, names[i], other) }) {
+				break
+			}
 		}
-		all = append(all, name)
 	}
-	return all
+	return names
+}
+
+// qualifiedName returns KIND/NAMESPACE/NAME, or the owner of a hold without an object.
+func qualifiedName(u *diagnosis.Usage, h v1alpha1.Hold) string {
+	if h.Ref == nil {
+		return h.Owner
+	}
+	return h.Ref.Kind + "/" + protocol.NamespaceOf(h.Ref, u.Key.Namespace) + "/" + h.Ref.Name
 }

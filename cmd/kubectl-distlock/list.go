@@ -3,6 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
+	"time"
 
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -13,6 +16,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 type listOptions struct {
@@ -77,11 +83,27 @@ func (o *listOptions) run(ctx context.Context, c *cluster, names []string) error
 		return o.printChanges(ctx, c, printer, locks.Items, where)
 	case !o.wantsTable():
 		return cmp.Or(printer.PrintObj(oneOrAll(names, locks), c.Out), failed)
-	case len(locks.Items) == 0:
-		c.say("no DistLocks found%s; create one with kubectl distlock create, or look elsewhere with -n or -A", c.inWords(o.allNamespaces))
-		return nil
 	}
-	return cmp.Or(printer.PrintObj(locksTable(locks.Items...), c.Out), failed)
+	return cmp.Or(o.printTable(ctx, c, printer, locks.Items, len(names) == 0 && o.selector == ""), failed)
+}
+
+// printTable prints locks, and warns about problems. complete reports whether no lock was filtered out.
+func (o *listOptions) printTable(ctx context.Context, c *cluster, printer printers.ResourcePrinter, locks []v1alpha1.DistLock, complete bool) (err error) {
+	s := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks), Namespace: string(c.in(o.allNamespaces)), HasAllLocks: complete}
+	if err := c.quietInspector().AddUsers(ctx, s); err != nil {
+		c.say("can't check for problems: %v", err)
+	}
+	usages := s.Usages()
+	if len(locks) == 0 {
+		c.say("no DistLocks found%s; create one with kubectl distlock create, or use -n or -A", c.inWords(o.allNamespaces))
+	} else {
+		err = printer.PrintObj(locksTable(usages, locks...), c.Out)
+	}
+	maps.DeleteFunc(usages, func(_ types.NamespacedName, u *diagnosis.Usage) bool { return u.Lock == nil && u.Missing == "" })
+	for _, p := range usages.Problems(time.Now()) {
+		_, _ = fmt.Fprintln(c.messages, "Warning:", printable.Line(p.String()))
+	}
+	return err
 }
 
 func (o *listOptions) check(names []string) error {
@@ -89,9 +111,9 @@ func (o *listOptions) check(names []string) error {
 	case len(names) == 0:
 		return nil
 	case o.selector != "":
-		return usageError("--selector: cannot go with a NAME: leave out one of the two")
+		return usageError("--selector: cannot be combined with NAME: use only one")
 	case o.watch && len(names) > 1:
-		return usageError("--watch: goes with one NAME, or with none to watch all locks")
+		return usageError("--watch: accepts one NAME, or none to watch all locks")
 	}
 	return o.checkNamespaces(names)
 }
@@ -112,7 +134,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cluster, printer prin
 	if o.wantsTable() {
 		columns := printers.GetNewTabWriter(c.Out).SetRememberedWidths(o.watchedWidths())
 		show = func(found runtime.Object) error { return cmp.Or(printer.PrintObj(found, columns), columns.Flush()) }
-		if err := show(locksTable(locks...)); err != nil {
+		if err := show(locksTable(nil, locks...)); err != nil {
 			return err
 		}
 		for i := range locks {
@@ -127,7 +149,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cluster, printer prin
 		}
 		printedVersion[l.UID] = l.ResourceVersion
 		if o.wantsTable() {
-			found = locksTable(*l)
+			found = locksTable(nil, *l)
 		}
 		failed = show(found)
 		return failed != nil
@@ -145,16 +167,16 @@ func (o *listOptions) watchedWidths() []int {
 	return widths
 }
 
-func locksTable(locks ...v1alpha1.DistLock) *metav1.Table {
+func locksTable(usages diagnosis.Usages, locks ...v1alpha1.DistLock) *metav1.Table {
 	t := newTable([]string{"Name", "Holder", "Token", "Held", "Expires", "Waiting", "Age"}, []string{"Permits", "Owners"})
 	for i := range locks {
 		l := &locks[i]
 		held, expires := none, none
 		if len(l.Status.Holders) > 0 {
-			held, expires = ago(l.Status.Holders[0].AcquireTime.Time), expiry(l.Status.Holders[0])
+			held, expires = inspect.Age(l.Status.Holders[0].AcquireTime.Time), inspect.Expiry(l.Status.Holders[0])
 		}
-		t.Rows = append(t.Rows, row(l, l.Name, holder(l), l.Status.FencingToken, held, expires,
-			l.Status.Waiting, ago(l.CreationTimestamp.Time), permits(l), owners(l)))
+		t.Rows = append(t.Rows, row(l, l.Name, inspect.Holders(usages.Of(l)), l.Status.FencingToken, held, expires,
+			l.Status.Waiting, inspect.Age(l.CreationTimestamp.Time), inspect.Permits(l), owners(l)))
 	}
 	return t
 }

@@ -11,6 +11,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
 func TestLocksAreListedWithTheirHoldersAndHowManyWait(t *testing.T) {
@@ -162,7 +163,7 @@ func wordsOf(out string) (all [][]string) {
 func TestAHoldInASessionShowsNoExpiryOfItsOwn(t *testing.T) {
 	t.Parallel()
 	h := v1alpha1.Hold{Ref: &v1alpha1.ObjectRef{Kind: "DistLock", Name: "sessions.worker-1"}, ExpiryTime: new(metav1.NowMicro())}
-	if got := expiry(h); got != "with its session" {
+	if got := inspect.Expiry(h); got != "with its session" {
 		t.Errorf("ends %s", got)
 	}
 }

@@ -27,6 +27,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
@@ -284,3 +285,5 @@ func freeAgain(t *testing.T, ns string) {
 	untilLock(t, ns, "ledger", "free", isFree)
 	noClaims(t, ns)
 }
+
+func jobHasEnded(j *batchv1.Job) bool { return diagnosis.Outcome(j) != nil }

@@ -2,9 +2,9 @@ package main
 
 import (
 	"io"
-	"strconv"
-	"strings"
 	"sync"
+
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // messages is standard error, for what people read. At a terminal it can show a line that changes,
@@ -22,8 +22,7 @@ func (m *messages) Write(text []byte) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.replace("")
-	_, err := io.WriteString(m.out, printable(string(text), "\t\n"))
-	return len(text), err
+	return printable.Writer{Writer: m.out}.Write(text)
 }
 
 // show shows a line in place of the one before, or none if it is empty. The line must fit into the
@@ -45,28 +44,6 @@ func (m *messages) replace(line string) {
 		line += "\r"
 	}
 	_, _ = io.WriteString(m.out, "\r\x1b[J"+line)
-}
-
-// textOnly writes text to an output that may be a terminal. Whatever a cluster has put into it stays text.
-type textOnly struct{ io.Writer }
-
-func (w textOnly) Write(text []byte) (int, error) {
-	_, err := io.WriteString(w.Writer, printable(string(text), "\t\n"))
-	return len(text), err
-}
-
-// printable replaces all characters that do not print, but for some, by what Go would write for them,
-// such as \x1b.
-func printable(text, butFor string) string {
-	var b strings.Builder
-	for _, r := range text {
-		if strconv.IsPrint(r) || strings.ContainsRune(butFor, r) {
-			b.WriteRune(r)
-			continue
-		}
-		b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
-	}
-	return b.String()
 }
 
 // cut shortens a line to so many columns of a terminal. Characters outside of ASCII may be two wide.

@@ -2,22 +2,23 @@ package main
 
 import (
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/printers"
 	"sigs.k8s.io/controller-runtime/pkg/client/apiutil"
+
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 const (
 	formatWide = "wide"
-	none       = "<none>"
+	none       = inspect.None
 )
 
 // listFlags say what a verb lists, and how it prints that.
@@ -38,7 +39,7 @@ func (f *listFlags) add(cmd *cobra.Command) {
 
 func (f *listFlags) checkNamespaces(names []string) error {
 	if f.allNamespaces && len(names) > 0 {
-		return usageError("--all-namespaces: cannot go with names: name their namespace with -n")
+		return usageError("--all-namespaces: cannot be combined with names: use -n")
 	}
 	return nil
 }
@@ -108,23 +109,12 @@ func newTable(columns, wideColumns []string) *metav1.Table {
 }
 
 func row(o runtime.Object, cells ...any) metav1.TableRow {
+	for i, cell := range cells {
+		if text, ok := cell.(string); ok {
+			cells[i] = printable.Line(text)
+		}
+	}
 	return metav1.TableRow{Cells: cells, Object: runtime.RawExtension{Object: o}}
-}
-
-// ago is how long since, in kubectl's words and by this machine's clock.
-func ago(t time.Time) string {
-	if t.IsZero() {
-		return none
-	}
-	return duration.HumanDuration(time.Since(t))
-}
-
-// inOrAgo is when something was or will be.
-func inOrAgo(t time.Time) string {
-	if left := time.Until(t); left > 0 {
-		return "in " + duration.HumanDuration(left)
-	}
-	return ago(t) + " ago"
 }
 
 func orNone(s string) string {

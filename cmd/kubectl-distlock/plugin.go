@@ -4,16 +4,23 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/cli-runtime/pkg/printers"
+
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // plugin is what all verbs share.
 type plugin struct {
 	genericiooptions.IOStreams
+	stdout       io.Writer // Out without escaping
 	messages     *messages // what people read, on ErrOut
 	kubectlFlags *genericclioptions.ConfigFlags
 	understood   bool   // the command line; errors from then on are not errors of usage
@@ -21,7 +28,7 @@ type plugin struct {
 }
 
 func newPlugin(streams genericiooptions.IOStreams) *plugin {
-	return &plugin{IOStreams: streams, messages: &messages{out: streams.ErrOut}, kubectlFlags: genericclioptions.NewConfigFlags(true)}
+	return &plugin{IOStreams: streams, stdout: streams.Out, messages: &messages{out: streams.ErrOut}, kubectlFlags: genericclioptions.NewConfigFlags(true)}
 }
 
 // command is kubectl distlock with all its verbs.
@@ -51,6 +58,7 @@ kubectl's flags, such as -n and --context.`,
 	root.AddCommand(
 		p.createCommand(), p.deleteHint(), p.listCommand(), p.describeCommand(), p.timelineCommand(), p.waitingCommand(),
 		p.acquireCommand(), p.releaseCommand(), p.runCommand(), p.keyCommand(), p.agentCommand(), p.uiCommand(),
+		p.doctorCommand(), p.pauseCommand(), p.resumeCommand(),
 		p.revokeCommand(), p.raiseCommand(), p.fleetCommand(), p.versionCommand(),
 	)
 	return root
@@ -60,12 +68,23 @@ kubectl's flags, such as -n and --context.`,
 func (p *plugin) verb(run func(ctx context.Context, c *cluster, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		p.understood = true
+		if p.escapesOutput(cmd) {
+			p.Out = printable.Writer{Writer: p.stdout}
+		}
 		c, err := p.connect()
 		if err != nil {
 			return err
 		}
 		return run(cmd.Context(), c, args)
 	}
+}
+
+// escapesOutput reports whether a subcommand's output is escaped. The exceptions are the output of a
+// wrapped command, and objects that are not printed to a terminal.
+func (p *plugin) escapesOutput(cmd *cobra.Command) bool {
+	format := cmd.Flag("output")
+	isText := format == nil || slices.Contains([]string{"", formatWide, "text"}, format.Value.String())
+	return cmd.Name() != "run" && (isText || printers.IsTerminal(p.stdout))
 }
 
 // print writes a line of the output.
@@ -81,7 +100,7 @@ func (p *plugin) say(format string, args ...any) {
 
 // report writes an error for people.
 func (p *plugin) report(err error) {
-	if text := explain(err).Error(); text != "" {
+	if text := inspect.Explain(err).Error(); text != "" {
 		_, _ = fmt.Fprintln(p.messages, "error:", text)
 	}
 }

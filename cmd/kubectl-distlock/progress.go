@@ -1,12 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/supervisor"
 )
@@ -57,15 +57,14 @@ func (w *progress) tell(now standing) {
 	}
 }
 
-// tellOfLocks tells how an owner stands who waits for these locks. It watches them. The obstacle is what
-// keeps the present holder from letting go; it may be empty.
-func (c *cluster) tellOfLocks(w *progress, asked, owner, obstacle string) {
+// tellOfLocks tells how an owner stands who waits for these locks. It watches them.
+func (c *cluster) tellOfLocks(w *progress, asked, owner string) {
 	names := protocol.LockNames(asked)
 	locks := make([]*v1alpha1.DistLock, len(names))
 	var mu sync.Mutex
-	present := ""
 	for i, name := range names {
 		go c.followLock(w.ctx, name, func(l *v1alpha1.DistLock) {
+			blocker := c.blockerOf(w.ctx, l)
 			mu.Lock()
 			defer mu.Unlock()
 			locks[i] = l
@@ -73,8 +72,8 @@ func (c *cluster) tellOfLocks(w *progress, asked, owner, obstacle string) {
 			if !known {
 				return
 			}
-			if present = cmp.Or(present, now.holder); obstacle != "" && now.holder == present {
-				now.note = obstacle
+			if now.holder == holder(l) {
+				now.note = blocker
 			}
 			w.tell(now)
 		})
@@ -110,7 +109,7 @@ func (w *progress) run() {
 		if now.what == "" {
 			continue
 		}
-		text := printable(now.String(), "")
+		text := printable.Line(now.String())
 		if columns := supervisor.Columns(w.ErrOut); columns > 0 {
 			w.messages.show(cut("distlock: "+text, columns-1))
 		} else if log.isDue(now.news(), time.Now()) {

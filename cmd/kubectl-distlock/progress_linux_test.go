@@ -27,7 +27,7 @@ func waitingOnTerminal(t *testing.T, script string, environment ...string) (firs
 func TestAtATerminalOneLineSaysHowTheWaitGoes(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
-	screen.until(t, wiped+"distlock: waiting for ledger: place 1 of 1, held for ", " by LockClaim/first")
+	screen.until(t, wiped+"distlock: waiting for ledger: position 1 of 1, held for ", " by LockClaim/first")
 	must(t, admin.Delete(t.Context(), first))
 	if line := screen.until(t, "ran"); line != wiped+"ran" {
 		t.Errorf("the command's output is on the line %q", line)

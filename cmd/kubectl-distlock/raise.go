@@ -70,7 +70,7 @@ func (o *raiseOptions) run(ctx context.Context, c *cluster, names []string) erro
 	switch {
 	case len(locks.Items) > 0:
 	case o.all:
-		return exitWith(exitNoLock, "no DistLocks found%s: look elsewhere with -n or -A", c.inWords(o.allNamespaces))
+		return exitWith(exitNoLock, "no DistLocks found%s: use -n or -A for other namespaces", c.inWords(o.allNamespaces))
 	default:
 		return failed
 	}
@@ -87,9 +87,9 @@ func (o *raiseOptions) run(ctx context.Context, c *cluster, names []string) erro
 func (o *raiseOptions) check(names []string) error {
 	switch {
 	case o.all == (len(names) > 0):
-		return usageError("NAME: name the locks to raise, or give --all, and not both")
+		return usageError("NAME: name the locks to raise, or use --all")
 	case o.allNamespaces && !o.all:
-		return usageError("--all-namespaces: goes with --all; for single locks name the namespace with -n")
+		return usageError("--all-namespaces: requires --all; for individual locks, use -n")
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (c *cluster) raise(ctx context.Context, name string, token int64) error {
 	var before int64
 	err := c.changeLock(ctx, name, func(l *v1alpha1.DistLock) (bool, error) {
 		if before = l.Status.FencingToken; before >= token {
-			return false, exitWith(exitFailed, "--to: the fencing token of DistLock %q is %d already, and is never lowered (to %d): give the greatest token that was seen",
+			return false, exitWith(exitFailed, "--to: the fencing token of DistLock %q is already %d and cannot be lowered to %d: pass the greatest token that was issued",
 				name, before, token)
 		}
 		l.Status.FencingToken = token

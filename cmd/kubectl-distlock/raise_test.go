@@ -41,9 +41,9 @@ func TestATokenIsNeverLowered(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	highLock(t, ns, "ledger", 0)
 	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774783").ok(t)
-	distlock(t, ns, "raise", "ledger", "--to", "5000000000").ends(t, exitFailed, "never lowered")
-	distlock(t, ns, "raise", "ledger").ends(t, exitFailed, "never lowered") // the time is lower, too
-	distlock(t, ns, "raise", "ledger", "--nanoseconds").ends(t, exitFailed, "never lowered")
+	distlock(t, ns, "raise", "ledger", "--to", "5000000000").ends(t, exitFailed, "cannot be lowered")
+	distlock(t, ns, "raise", "ledger").ends(t, exitFailed, "cannot be lowered") // the time is lower, too
+	distlock(t, ns, "raise", "ledger", "--nanoseconds").ends(t, exitFailed, "cannot be lowered")
 	if got := tokenOf(t, ns, "ledger"); got != 9223372036854774783 {
 		t.Errorf("the token is %d", got)
 	}

@@ -43,7 +43,7 @@ func release(ctx context.Context, c *cluster, args []string) error {
 		claim = args[0]
 	}
 	if claim == "" {
-		return usageError("CLAIM: missing, and %s is not set: give what acquire printed", claimEnv)
+		return usageError("CLAIM: missing, and %s is not set: pass the value that acquire printed", claimEnv)
 	}
 	if parts := strings.Split(claim, "/"); len(parts) == 3 {
 		c.namespace = parts[0]
@@ -63,7 +63,7 @@ func (c *cluster) releaseClaim(ctx context.Context, name, uid string) error {
 	switch {
 	case apierrors.IsNotFound(err):
 		if l, err := c.lock(ctx, name); err == nil && uid == "" {
-			return usageError("CLAIM: %q is a lock; its holder is %s: name the claim that you have, or take the lock from its holder with kubectl distlock revoke %s",
+			return usageError("CLAIM: %q is a lock; its holder is %s: pass the name of your claim, or run kubectl distlock revoke %s",
 				name, holder(l), name)
 		}
 		c.say("there is no LockClaim %q in namespace %q: nothing to release", name, c.namespace)
@@ -71,16 +71,16 @@ func (c *cluster) releaseClaim(ctx context.Context, name, uid string) error {
 	case err != nil:
 		return err
 	case uid != "" && uid != string(found.UID):
-		c.say("LockClaim %q is gone already; another one by its name is left alone", name)
+		c.say("LockClaim %q was already released; a newer claim with that name was not deleted", name)
 		return nil
 	case found.Annotations[attemptAnnotation] == "":
-		return exitWith(exitFailed, "LockClaim %q was not made by kubectl distlock acquire: if it is yours, %s", name, deleteCommand(c.namespace, name))
+		return exitWith(exitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours, run %s", name, deleteCommand(c.namespace, name))
 	}
 	if err := c.deleteClaim(ctx, found); err != nil {
 		return err
 	}
 	if condition := grantedCondition(found); condition != nil && condition.Reason == v1alpha1.ReasonLost {
-		return exitWith(exitLost, "LockClaim %q is gone, and had lost DistLock %q before: others may have held it meanwhile", name, found.Spec.LockName)
+		return exitWith(exitLost, "LockClaim %q was deleted, but had already lost DistLock %q: another holder may have overlapped", name, found.Spec.LockName)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func TestAReleaseNeverTouchesALaterClaimOfThatName(t *testing.T) {
 	distlock(t, "default", "release", first).ok(t) // it names its namespace
 	distlock(t, ns, "release", first).ends(t, 0, "nothing to release")
 	second := acquire(t, ns, "ledger", "mine")
-	distlock(t, ns, "release", first).ends(t, 0, "gone already")
+	distlock(t, ns, "release", first).ends(t, 0, "already released")
 	if l := untilLock(t, ns, "ledger", "held", heldBy("mine")); !strings.HasSuffix(second, string(l.Status.Holders[0].Ref.UID)) {
 		t.Errorf("held by %s, want %s", l.Status.Holders[0].Owner, second)
 	}
@@ -51,7 +51,7 @@ func TestAReleaseLeavesClaimsOfOthersAlone(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "by-hand", "ledger")
 	untilClaim(t, ns, "by-hand", v1alpha1.ReasonGranted)
-	distlock(t, ns, "release", "by-hand").ends(t, exitFailed, "not made by kubectl distlock acquire", "kubectl delete")
+	distlock(t, ns, "release", "by-hand").ends(t, exitFailed, "not created by kubectl distlock acquire", "kubectl delete")
 	untilClaim(t, ns, "by-hand", v1alpha1.ReasonGranted)
 }
 
@@ -64,7 +64,7 @@ func TestAReleaseSaysThatTheLockWasLostBefore(t *testing.T) {
 	l.Status.Holders = nil
 	must(t, admin.Status().Update(t.Context(), l))
 	untilClaim(t, ns, "mine", v1alpha1.ReasonLost)
-	distlock(t, ns, "release", "mine").ends(t, exitLost, "had lost")
+	distlock(t, ns, "release", "mine").ends(t, exitLost, "had already lost")
 	noClaims(t, ns)
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
 func TestARevokedJobGivesTheLockToTheNext(t *testing.T) {
@@ -21,7 +23,7 @@ func TestARevokedJobGivesTheLockToTheNext(t *testing.T) {
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 30)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "revoked the hold of Job/first", "its pods have ended")
+	distlock(t, ns, "revoke", "ledger").ends(t, 0, "revoked the hold of Job/first", "its pods have terminated")
 	untilLock(t, ns, "ledger", "held by the second, with the first behind it", func(l *v1alpha1.DistLock) bool {
 		return heldBy("second")(l) && len(l.Status.Queue) == 1 && l.Status.Queue[0].Ref.Name == "first"
 	})
@@ -41,7 +43,7 @@ func TestNowShortensTheGraceOfPodsAndDeletesNoneByForce(t *testing.T) {
 	must(t, err)
 	defer w.Stop()
 
-	distlock(t, ns, "revoke", "ledger", "job/first", "--now").ends(t, 0, "told to end within 1 s")
+	distlock(t, ns, "revoke", "ledger", "job/first", "--now").ends(t, 0, "grace period reduced to 1 s")
 	var ended bool
 	for e := range w.ResultChan() {
 		p := e.Object.(*corev1.Pod)
@@ -130,8 +132,7 @@ func TestALaterHoldIsNotRevoked(t *testing.T) {
 	chosen := untilLock(t, ns, "ledger", "held", heldBy("first"))
 	must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
-	done, err := (&cluster{plugin: &plugin{}, WithWatch: admin, namespace: ns}).setRevoked(t.Context(), chosen, chosen.Status.Holders[0])
-	must(t, err)
+	done := !errors.Is(inspect.Client{Client: admin}.Revoke(t.Context(), chosen, chosen.Status.Holders[0], false), inspect.ErrHoldEnded)
 	if l := untilLock(t, ns, "ledger", "held", heldBy("second")); done || l.Status.Holders[0].RevokeTime != nil {
 		t.Errorf("revoked %t: %+v", done, l.Status.Holders)
 	}

@@ -135,7 +135,7 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cluster, locks *lock.Cli
 	}
 	w := c.showProgress(ctx)
 	defer w.stop()
-	defer time.AfterFunc(reportAfter, func() { c.tellOfLocks(w, names, "", "") }).Stop()
+	defer time.AfterFunc(reportAfter, func() { c.tellOfLocks(w, names, "") }).Stop()
 	return locks.AcquireAll(ctx, protocol.LockNames(names), options...)
 }
 

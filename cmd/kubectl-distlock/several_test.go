@@ -58,5 +58,5 @@ func TestAJobThatKeepsOneOfItsLocksIsDescribedAsSuch(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "kept", heldBy("second"))
-	untilDescribed(t, ns, "Job/second, which keeps the lock until it has all of ledger,network")
+	untilDescribed(t, ns, "Job/second: it has reserved this lock and is waiting for its other locks")
 }

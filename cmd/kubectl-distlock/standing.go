@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -28,12 +29,12 @@ func (s standing) String() string {
 	var facts []string
 	switch {
 	case s.place > 0:
-		facts = append(facts, fmt.Sprintf("place %d of %d", s.place, max(s.place, s.waiting)))
+		facts = append(facts, fmt.Sprintf("position %d of %d", s.place, max(s.place, s.waiting)))
 	case s.waiting > 0:
 		facts = append(facts, fmt.Sprintf("%d waiting", s.waiting))
 	}
 	if s.holder != "" {
-		facts = append(facts, fmt.Sprintf("held for %s by %s", ago(s.since), s.holder))
+		facts = append(facts, fmt.Sprintf("held for %s by %s", inspect.Age(s.since), s.holder))
 	}
 	if s.note != "" {
 		facts = append(facts, s.note)
@@ -46,7 +47,7 @@ func standingOf(name string, w lock.Waiting) standing {
 	s := standing{what: name, place: w.Place, waiting: w.Waiting, holder: w.HeldBy, since: w.Since}
 	switch {
 	case w.Holders == 0:
-		s.note = "closed for a while, or about to go to the next one that waits"
+		s.note = "in cooldown, or not yet granted to the next waiter"
 	case w.Holders > 1:
 		s.holder += fmt.Sprintf(" +%d", w.Holders-1)
 	}

@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
@@ -90,7 +91,7 @@ func TestOddHoldersStayTextInATimeline(t *testing.T) {
 func TestATimelineLeavesOutWhatTheUserMayNotRead(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	distlock(t, ns, "timeline", "ledger").ends(t, 0, "Nobody held the lock or waited for it")
+	distlock(t, ns, "timeline", "ledger").ends(t, 0, "No holds or waits are recorded")
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	distlock(t, ns, "timeline", "ledger", "--as", asHolder(t, ns)).ends(t, 0, "Job/first", "Holding",
@@ -126,7 +127,7 @@ func TestWithoutItsKindATimelineHasWhatTheClusterStillHas(t *testing.T) {
 	c, err := client.NewWithWatch(testEnv.Config(), client.Options{Scheme: scheme, Mapper: older})
 	must(t, err)
 	var said bytes.Buffer
-	all, err := (&cluster{plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, namespace: ns}).timeline(t.Context(), held, time.Hour)
+	all, _, err := (&cluster{plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, namespace: ns}).inspector().Timeline(t.Context(), diagnosis.Usages{}.Of(held), time.Hour)
 	must(t, err)
 	if n := len(all.Entries); n == 0 || all.Entries[n-1].Who != "Job/first" || all.Entries[n-1].State != timeline.Holding || !strings.Contains(said.String(), "apply the CRDs") {
 		t.Errorf("says %s, shows %+v", said.String(), all.Entries)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/internal/ui"
+	"github.com/distlock-dev/distlock/internal/ui/backend"
 )
 
 type uiOptions struct {
@@ -64,14 +65,14 @@ func (o *uiOptions) run(ctx context.Context, c *cluster, _ []string) error {
 		forget := openBrowser(ctx, url)
 		defer forget()
 	}
-	return (&ui.Server{Source: c.newBoard(ctx, o.allNamespaces), Secret: secret}).Serve(ctx, listener)
+	return (&ui.Server{Source: backend.New(ctx, c.WithWatch, c.config.Host, string(c.in(o.allNamespaces))), Secret: secret}).Serve(ctx, listener)
 }
 
 // tellHowToOpen says what the URL is for, and over SSH how a browser on another machine gets there.
 func (*uiOptions) tellHowToOpen(c *cluster, port int) {
 	if os.Getenv("SSH_CONNECTION") != "" {
-		c.say("on the machine with your browser, run ssh -N -L %d:127.0.0.1:%d and the host that you are logged in to; then open the URL above there", port, port)
+		c.say("on the machine with your browser, run ssh -N -L %d:127.0.0.1:%d HOST, then open the URL above", port, port)
 		return
 	}
-	c.say("the URL above shows your locks for as long as this program runs; keep it to yourself, since whoever has it acts as you")
+	c.say("the URL is valid until this command exits; do not share it, because it grants your permissions")
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,19 +15,13 @@ import (
 	"time"
 
 	"github.com/go-rod/rod/lib/input"
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/loopback"
-	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/browser"
-	"github.com/distlock-dev/distlock/internal/ui"
 )
 
 // openUI starts kubectl distlock ui, and opens its page. The tests that do so are not parallel: beside
@@ -64,16 +57,16 @@ func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes_Slow(t *test
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", forever, 1)
 	p.Shows(t, "Job/first") // without loading it again
-	tabTo(t, p, "Find a lock")
+	tabTo(t, p, "Search locks")
 	p.Type(t, "second")
-	p.Shows(t, "Job/second", "waits at place 1 of 1; the lock is held by Job/first")
+	p.Shows(t, "Job/second", "is waiting at position 1 of 1; the lock is held by Job/first")
 	tabTo(t, p, "Job/second")
 	p.Press(t, input.Enter)
-	p.Shows(t, "Has held it for", "its pods: first-")
+	p.Shows(t, "Held for", "its pods: first-")
 	tabTo(t, p, "Revoke the hold of Job/first")
 	p.Press(t, input.Enter)
-	p.Shows(t, "Revoke the hold of Job/first on ledger?", "waits again at the end of the queue")
-	if focused := p.Eval(t, "document.activeElement.innerText"); focused != "Let it work" {
+	p.Shows(t, "Revoke the hold of Job/first on ledger?", "queues again")
+	if focused := p.Eval(t, "document.activeElement.innerText"); focused != "Cancel" {
 		t.Errorf("at first, the focus is on %q", focused)
 	}
 	tabTo(t, p, "Revoke")
@@ -85,7 +78,7 @@ func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes_Slow(t *test
 	p.Until(t, "document.activeElement.innerText === 'Job/second'") // where it was before
 	must(t, u.Process.Signal(syscall.SIGINT))
 	u.exits(t, 0)
-	p.Shows(t, "Not up to date", "kubectl distlock ui does not answer")
+	p.Shows(t, "Not up to date", "kubectl distlock ui is not responding")
 }
 
 func TestThePageSaysHowLongAJobThatHasEndedHadWaited_Slow(t *testing.T) {
@@ -100,11 +93,11 @@ func TestThePageSaysHowLongAJobThatHasEndedHadWaited_Slow(t *testing.T) {
 	jobOn(t, ns, "third", "nowhere", "true", 1)
 	untilJob(t, ns, "second", "complete", jobHasEnded)
 	p.Eval(t, "location.hash = 'search=job/'")
-	p.Shows(t, "has ended; before it started, it had waited for", `waits, because there is no DistLock "nowhere"`)
+	p.Shows(t, "has finished; it waited", `nowhere, which does not exist`)
 	p.Eval(t, "[...document.querySelectorAll('.requests a')].find((a) => a.innerText === 'Job/second').click()")
 	p.Shows(t, "Job/second waited for", "While it waited, the lock was held by Job/first for")
 	p.Until(t, "document.querySelector('.picture img').naturalWidth > 0")
-	picture(t, p, "answer")
+	p.Capture(t, "answer")
 }
 
 // Whoever has the page's address without the secret gets nothing.
@@ -114,8 +107,8 @@ func TestThePageKeepsItsSecret_Slow(t *testing.T) {
 	u := start(t, process(t, ns, "ui", "--no-browser"))
 	url := u.until(t, "http://127.0.0.1:")
 	address, secret, _ := strings.Cut(url, "#secret=")
-	b.Open(t, address).Shows(t, "open the whole URL")
-	b.Open(t, address+"#secret=another").Shows(t, "open the whole URL")
+	b.Open(t, address).Shows(t, "open the complete URL")
+	b.Open(t, address+"#secret=another").Shows(t, "open the complete URL")
 	p := b.Open(t, url)
 	p.Shows(t, "ledger", "Live")
 	if now := fmt.Sprint(p.Eval(t, "location.href + document.cookie + document.documentElement.outerHTML")); strings.Contains(now, secret) {
@@ -168,7 +161,7 @@ func TestWhoMayNotRevokeSeesWhy_Slow(t *testing.T) {
 	p, _ := openUI(t, ns, "--as", viewer)
 	p.Shows(t, "Jobs are missing here", "LockClaims are missing here", "Job/first")
 	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.Shows(t, "You may not revoke a hold here: that needs the verb update on distlocks/status", "Events cannot be read")
+	p.Shows(t, "Revoking requires the permission update on distlocks/status", "Events cannot be read")
 	if p.Eval(t, "document.querySelectorAll('#details button').length") != 0.0 {
 		t.Error("there is a button")
 	}
@@ -191,8 +184,8 @@ func TestThePageDoesNotSayThatNothingWasRevokedIfItHasNoAnswer_Slow(t *testing.T
 		document.querySelector("button[data-owner]").click();
 		document.querySelector("#revoke").click();
 	}`)
-	p.Shows(t, "may have been revoked", "Revoked: it has been asked to stop.")
-	picture(t, p, "answer-lost")
+	p.Shows(t, "may have been revoked", "Revoked. The hold ends when the holder has stopped.")
+	p.Capture(t, "answer-lost")
 }
 
 func TestNamesStayText_Slow(t *testing.T) {
@@ -227,103 +220,9 @@ func TestThePageSaysThatItIsOldUntilTheAPIServerIsBack_Slow(t *testing.T) {
 	way = newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
 	p.Shows(t, "ledger", "Live")
 	way.close()
-	p.Shows(t, "Not up to date", "What you see is from", "connection refused", "ledger")
+	p.Shows(t, "Not up to date", "Last updated at", "connection refused", "ledger")
 	lockIn(t, ns, "backup")
 	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
 	p.Shows(t, "Live", "backup")
-	p.Until(t, "!document.body.innerText.includes('What you see is from')")
-}
-
-// storedLocks are as a watch shows them. A third is held, and some Jobs wait for each tenth.
-func storedLocks(n int) (locks, jobs []any) {
-	for i := range n {
-		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: fmt.Sprintf("lock-%04d", i), UID: types.UID(fmt.Sprint(i))}}
-		for k := range (i + 1) % 10 / 9 * (2 + i%7) {
-			j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: ptr.To(true)}, ObjectMeta: metav1.ObjectMeta{
-				Namespace: "billing", Name: fmt.Sprintf("export-%d-%d", i, k), UID: types.UID(fmt.Sprint(i, k)),
-				Annotations: map[string]string{v1alpha1.LockAnnotation: l.Name}, CreationTimestamp: metav1.NewTime(time.Now().Add(-time.Duration(i+k) * time.Minute)),
-			}}
-			l.Status.Waiting++
-			jobs = append(jobs, j)
-		}
-		if l.Status.FencingToken = int64(4000 + i*31); i%3 == 0 {
-			l.Status.Holders = []v1alpha1.Hold{{
-				Owner: fmt.Sprintf("job/nightly-%d/x", i), Ref: protocol.JobRef(fmt.Sprintf("nightly-%d", i), "x"), Mode: v1alpha1.Exclusive,
-				Permits: 1, FencingToken: l.Status.FencingToken, AcquireTime: metav1.NewMicroTime(time.Now().Add(-time.Duration(i*i) * time.Second)),
-			}}
-		}
-		locks = append(locks, l)
-	}
-	return locks, jobs
-}
-
-// openBoard opens the page of a source that is not a cluster.
-func openBoard(t *testing.T, in *browser.Browser, of ui.Source) *browser.Page {
-	t.Helper()
-	listener, err := loopback.Listen(t.Context(), 0)
-	must(t, err)
-	go func() { _ = (&ui.Server{Source: of, Secret: "test"}).Serve(t.Context(), listener) }()
-	return in.Open(t, "http://"+listener.Addr().String()+"/#secret=test")
-}
-
-func TestThePageSaysWhereItHasSearchedAndThatNoControllerRuns_Slow(t *testing.T) {
-	b := storedBoard()
-	waits := gated("billing", "nightly-1")
-	waits.UID, waits.Spec.Suspend, waits.CreationTimestamp = "x", new(true), metav1.NewTime(time.Now().Add(-time.Hour))
-	must(t, errors.Join(b.jobs.Replace([]any{waits}, ""), b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, "")))
-	chromium := browser.Start(t)
-	p := openBoard(t, chromium, b)
-	p.Shows(t, "DistLock's controller does not seem to run, so no Job gets its lock", "kubectl -n distlock-system get pods")
-	p.Eval(t, "document.querySelector('#search').focus()")
-	p.Type(t, "nightly")
-	p.Shows(t, "Found 1 Job, claim or program, and 0 locks in namespace billing.", "waits at place 1 of 1; the lock is free again; DistLock's controller does not seem to run")
-	picture(t, p, "no-controller")
-	p.Type(t, "-elsewhere")
-	p.Shows(t, "Nothing in namespace billing has this in its name", "kubectl distlock ui -A", "A deleted Job is in the timeline of its lock")
-	picture(t, p, "nothing-found")
-	all := storedBoard()
-	all.watchedNamespace = ""
-	must(t, all.locks.Replace(nil, ""))
-	p = openBoard(t, chromium, all)
-	p.Shows(t, "There are no locks in any namespace")
-	p.Until(t, "!document.body.innerText.includes('ui -A')")
-}
-
-// The locks come from no API server: it would need minutes for so many.
-func TestThePageIsQuickWithFiveThousandLocksThatChange_Slow(t *testing.T) {
-	b := storedBoard()
-	p := openBoard(t, browser.Start(t), b)
-	p.Shows(t, "Reading the locks")
-	for _, n := range []int{0, 10, 5000} {
-		locks, jobs := storedLocks(n)
-		must(t, errors.Join(b.jobs.Replace(jobs, ""), b.locks.Replace(locks, "")))
-		p.Until(t, fmt.Sprintf("document.querySelector('#all').textContent.replace(',', '') === '%d'", n))
-		picture(t, p, fmt.Sprint(n))
-	}
-	go func() { // a thousand holders renew their leases each second
-		locks, _ := storedLocks(5000)
-		_ = wait.PollUntilContextCancel(t.Context(), time.Millisecond, true, func(context.Context) (bool, error) {
-			return false, b.locks.Update(locks[rand.IntN(len(locks))])
-		})
-	}()
-	p.Shows(t, "1 to 100 of 5,000")
-	p.Eval(t, "[...document.querySelectorAll('nav a')].find((a) => a.innerText === 'Next').click()")
-	p.Shows(t, "101 to 200 of 5,000", "lock-0100")
-	begun := time.Now()
-	p.Eval(t, "document.querySelector('#search').focus()")
-	p.Type(t, "export-4998-1")
-	p.Shows(t, "Job/export-4998-1", "waits at place", "and 0 locks in namespace billing.")
-	t.Logf("a search took %s", time.Since(begun))
-	picture(t, p, "search")
-}
-
-// picture writes pictures of a page, to be looked at, if DISTLOCK_TEST_PICTURES names a folder.
-func picture(t *testing.T, p *browser.Page, name string) {
-	t.Helper()
-	folder := os.Getenv("DISTLOCK_TEST_PICTURES")
-	for _, scheme := range []string{"light", "dark"} {
-		if folder != "" {
-			p.Screenshot(t, filepath.Join(folder, name+"-"+scheme+".png"), scheme)
-		}
-	}
+	p.Until(t, "!document.body.innerText.includes('Last updated at')")
 }

@@ -5,16 +5,16 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -69,7 +69,7 @@ func (o *waitingOptions) run(ctx context.Context, c *cluster, names []string) er
 	jobs, failed := c.named(ctx, jobs, names)
 	if len(jobs) == 0 && (failed != nil || o.resume || o.wantsTable()) {
 		if failed == nil {
-			c.say("no Jobs wait for a lock%s; look elsewhere with -n or -A", c.inWords(o.allNamespaces))
+			c.say("no Jobs are waiting for a lock%s; use -n or -A for other namespaces", c.inWords(o.allNamespaces))
 		}
 		return failed
 	}
@@ -92,17 +92,18 @@ func (o *waitingOptions) run(ctx context.Context, c *cluster, names []string) er
 func (o *waitingOptions) check(names []string) error {
 	switch {
 	case o.all && !o.resume:
-		return usageError("--all: goes with --resume; without it all are listed anyway")
+		return usageError("--all: requires --resume")
 	case o.resume && o.all == (len(names) > 0):
-		return usageError("JOB: name the Jobs to resume, or give --all")
+		return usageError("JOB: name the Jobs to resume, or use --all")
 	}
 	return o.checkNamespaces(names)
 }
 
 // waitingJobs returns the gated Jobs that are suspended and have not ended.
 func (c *cluster) waitingJobs(ctx context.Context, where client.InNamespace) ([]batchv1.Job, error) {
-	jobs, err := c.gatedJobs(ctx, where)
-	return slices.DeleteFunc(jobs, func(j batchv1.Job) bool { return !ptr.Deref(j.Spec.Suspend, false) || !jobNeedsLock(&j) }), err
+	jobs := &batchv1.JobList{}
+	err := c.List(ctx, jobs, where, client.HasLabels{v1alpha1.GatedLabel})
+	return slices.DeleteFunc(jobs.Items, func(j batchv1.Job) bool { return !diagnosis.IsWaiting(&j) }), err
 }
 
 // named returns those of some waiting Jobs that arguments name, or all where there are none. It
@@ -122,9 +123,9 @@ func (c *cluster) named(ctx context.Context, jobs []batchv1.Job, names []string)
 			return nil
 		}
 		if _, err := c.lock(ctx, name); err == nil {
-			return exitWith(exitFailed, "JOB: %q is a lock: kubectl distlock describe %s shows who waits for it", name, name)
+			return exitWith(exitFailed, "JOB: %q is a lock: kubectl distlock describe %s shows its waiters", name, name)
 		}
-		return exitWith(exitFailed, "JOB: no Job %q waits in namespace %q: kubectl distlock waiting -A lists those that do", name, c.namespace)
+		return exitWith(exitFailed, "JOB: Job %q is not waiting in namespace %q: list waiting Jobs with kubectl distlock waiting -A", name, c.namespace)
 	})
 	return found, failed
 }
@@ -143,12 +144,12 @@ func sortByPlace(jobs []batchv1.Job, places map[string]place) {
 }
 
 func waitingTable(jobs []batchv1.Job, places map[string]place) *metav1.Table {
-	t := newTable([]string{"Name", "Lock", "Place", "Waits", "Holder"}, []string{"Age"})
+	t := newTable([]string{"Name", "Lock", "Position", "Waiting", "Holder"}, []string{"Age"})
 	for i := range jobs {
 		j := &jobs[i]
 		p := places[protocol.JobOwner(j.Name, j.UID)]
-		t.Rows = append(t.Rows, row(j, j.Name, j.Annotations[v1alpha1.LockAnnotation], orNone(p.place), ago(protocol.JobSince(j)),
-			orNone(p.holder), ago(j.CreationTimestamp.Time)))
+		t.Rows = append(t.Rows, row(j, j.Name, j.Annotations[v1alpha1.LockAnnotation], orNone(p.place), inspect.Age(protocol.JobSince(j)),
+			orNone(p.holder), inspect.Age(j.CreationTimestamp.Time)))
 	}
 	return t
 }
@@ -162,42 +163,37 @@ type place struct {
 // places returns the place of each waiter, by its owner. There are none where DistLock is not
 // installed.
 func (c *cluster) places(ctx context.Context, where client.InNamespace) (map[string]place, error) {
-	locks := &v1alpha1.DistLockList{}
-	err := c.List(ctx, locks, where)
+	s, err := c.inspector().Snapshot(ctx, string(where))
 	if meta.IsNoMatchError(err) {
 		return nil, nil
 	}
-	listed := err == nil
-	if err := c.leaveOut("DistLocks", err); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	jobs, claims, err := c.requests(ctx, where)
 	places := map[string]place{}
-	for i := range locks.Items {
-		l := &locks.Items[i]
-		queue, others := queueOf(l, jobs, claims)
-		for n, w := range queue {
-			places[w.Owner] = place{fmt.Sprintf("%d/%d", n+1, len(queue)), holder(l), len(queue) - n}
-		}
-		for _, w := range others {
-			if places[w.Owner].holder == "" && len(l.Status.Holders) > 0 { // of several locks, the first that is held
-				places[w.Owner] = place{holder: holder(l)}
-			}
-		}
+	for _, u := range s.Usages().Sorted() {
+		addPlaces(places, u)
 	}
-	for i := range jobs {
-		if j := &jobs[i]; listed && namesNoLock(j, locks.Items) {
-			places[protocol.JobOwner(j.Name, j.UID)] = place{holder: "there is no such lock"}
-		}
-	}
-	return places, err
+	return places, nil
 }
 
-// namesNoLock reports whether a Job waits for a lock of its own namespace that does not exist, and is not made on
-// first use.
-func namesNoLock(j *batchv1.Job, locks []v1alpha1.DistLock) bool {
-	name := j.Annotations[v1alpha1.LockAnnotation]
-	return !protocol.WantsSeveral(name) && !strings.Contains(name, "/") && !slices.ContainsFunc(locks, func(l v1alpha1.DistLock) bool {
-		return l.Namespace == j.Namespace && (l.Name == name || protocol.LockForKey(&l, name) != nil)
-	})
+func addPlaces(places map[string]place, u *diagnosis.Usage) {
+	if u.Missing != "" {
+		for _, j := range u.Jobs {
+			places[protocol.JobOwner(j.Name, j.UID)] = place{holder: "<lock not found>"}
+		}
+	}
+	if u.Lock == nil {
+		return
+	}
+	queue, unqueued := u.Queue()
+	holders := inspect.Holders(u)
+	for i, w := range queue {
+		places[w.Owner] = place{fmt.Sprintf("%d/%d", i+1, len(queue)), holders, len(queue) - i}
+	}
+	for _, w := range unqueued {
+		if places[w.Owner].holder == "" && holders != none { // the first held lock of a multi-lock request
+			places[w.Owner] = place{holder: holders}
+		}
+	}
 }

@@ -48,7 +48,7 @@ func TestAJobWhoseLockDoesNotExistIsListedAsSuch(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "orders", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
 	jobOn(t, ns, "mistyped", "ordres", "true", 0)
-	distlock(t, ns, "waiting").ends(t, 0, "mistyped", "there is no such lock")
+	distlock(t, ns, "waiting").ends(t, 0, "mistyped", "<lock not found>")
 }
 
 func TestWaitingJobsAreListedByLockAndPlace(t *testing.T) {

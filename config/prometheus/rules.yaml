@@ -59,6 +59,16 @@ spec:
         description: >-
           Jobs in this cluster cannot acquire locks from the hub. Current holders keep running.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockhubunreachable
+    - alert: DistLockNotFound
+      expr: distlock_missing_lock_waiters > 0
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: DistLock {{ $labels.namespace }}/{{ $labels.lock }} does not exist but has {{ $value }} waiters.
+        description: >-
+          Check the name for a typo before you create the lock.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknotfound
     - alert: DistLockWaitingLong
       expr: time() - distlock_waiting_since_timestamp_seconds > 6 * 3600
       for: 5m

@@ -19,7 +19,7 @@ import (
 func Listen(ctx context.Context, port int) (net.Listener, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("--port: %d: another program listens there: take another one", port)
+		return nil, fmt.Errorf("--port: %d: the port is in use: choose another", port)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--port: %w", err)

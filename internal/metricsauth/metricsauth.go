@@ -32,7 +32,7 @@ func Filter(config *rest.Config, httpClient *http.Client) (metricsserver.Filter,
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			status, err := review(r, api)
 			if err != nil {
-				log.Error(err, "can't find out who may read the metrics")
+				log.Error(err, "can't authorize the metrics request")
 			}
 			if status != http.StatusOK {
 				http.Error(w, http.StatusText(status), status)

@@ -19,7 +19,7 @@ func ClaimWaits(c *v1alpha1.LockClaim) bool {
 
 // ClaimGaveUp reports whether a LockClaim has waited for as long as it asked to, or has nothing to do.
 func ClaimGaveUp(c *v1alpha1.LockClaim) bool {
-	return hasReason(c, v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone)
+	return hasReason(c, GiveUpReasons...)
 }
 
 // hasReason reports whether a LockClaim was last told one of these reasons.
@@ -50,6 +50,9 @@ func ClaimWaiter(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) v1alpha1.Wai
 
 // ClaimAhead returns how much earlier than it came a LockClaim is served.
 func ClaimAhead(c *v1alpha1.LockClaim) time.Duration {
+	if IsPause(c) {
+		return pausePriority
+	}
 	if c.Spec.AheadSeconds == nil {
 		return 0
 	}

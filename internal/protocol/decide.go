@@ -49,8 +49,8 @@ type HoldFacts struct {
 	// MustStop: somebody else has suspended or started the Job behind the hold. It must
 	// stop, and wait again.
 	MustStop bool
-	// Idle: its owner has not started, because it wants other locks, too. So the time does
-	// not count for maxHoldSeconds and minHoldSeconds.
+	// Idle reports whether the hold is a reservation or a pause. maxHoldSeconds and minHoldSeconds
+	// don't apply to those.
 	Idle bool
 	// Done is the work that has succeeded under this hold, if it is to be done only once.
 	Done string
@@ -121,7 +121,7 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 		e.Abandoned = slices.DeleteFunc(slices.Clone(o.Requests), func(r Request) bool { return !abandoned(r) })
 		o.Requests = slices.DeleteFunc(slices.Clone(o.Requests), abandoned)
 	}
-	q := grantInOrder(next, next.deferDuplicates(inOrder(s.Status.Queue, o.Requests), o.Holds), now)
+	q := grantInOrder(next, next.deferDuplicates(InOrder(s.Status.Queue, o.Requests), o.Holds), now)
 	e.Granted, e.Waiting, e.NeverFit, e.GaveUp, e.Why = q.granted, q.waiting, q.neverFit, q.gaveUp, q.why
 	e.Free, e.Aside, e.Barred, e.Deferred = q.free, q.aside, q.barred, q.deferred
 	for _, h := range e.Granted {
@@ -172,6 +172,9 @@ func judgeHolds(s State, facts map[string]HoldFacts, now time.Time) (State, Effe
 			e.Expired = append(e.Expired, h)
 		case revokeHold:
 			next, _ = next.Revoke(h.Owner, now)
+			if s.Spec.MaxHoldPolicy == v1alpha1.MaxHoldFail && ExceedsMaxHold(s.Spec, f) {
+				next = next.FailJob(h.Owner, v1alpha1.ReasonMaxHoldExceeded)
+			}
 			e.Next = Soonest(e.Next, due)
 			e.Revoked = append(e.Revoked, h)
 		}
@@ -214,7 +217,7 @@ func judge(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (verdict, t
 	}
 	if spec.MaxHoldSeconds != nil && !f.Idle {
 		tooLong = time.Duration(*spec.MaxHoldSeconds)*time.Second - f.Held
-		if tooLong <= 0 {
+		if ExceedsMaxHold(spec, f) {
 			return revokeHold, stale
 		}
 	}

@@ -88,7 +88,7 @@ func factsOf(owner string, f protocol.HoldFacts) map[string]protocol.HoldFacts {
 
 const (
 	heldBecause   = "; because the lock is held"
-	closedBecause = "; because the lock is closed for a while"
+	closedBecause = "; because the lock is in cooldown"
 )
 
 func TestAHoldEnds(t *testing.T) {

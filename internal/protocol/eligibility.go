@@ -7,7 +7,7 @@ var (
 	// ErrNamespaceNotAllowed means that the request's namespace is not in spec.allowedNamespaces.
 	ErrNamespaceNotAllowed = errors.New("the lock does not allow this namespace")
 	// ErrNoRemember means that the request names run-once work, which the lock can't record.
-	ErrNoRemember = errors.New("the lock has no spec.remember: set it to how much work the lock has to remember")
+	ErrNoRemember = errors.New("the lock has no spec.remember: set it to the number of run-once records to keep")
 	// ErrNotTheHub means that a member requests a lock that lives in yet another cluster. Forwarding
 	// the request could loop.
 	ErrNotTheHub = errors.New("this cluster is not the lock's hub")

@@ -2,6 +2,9 @@ package protocol
 
 import "github.com/distlock-dev/distlock/api/v1alpha1"
 
+// GiveUpReasons are the results of State.GiveUpReason.
+var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone}
+
 // MayGiveUp reports whether a request whose timeout has passed leaves without the lock. A request
 // that skips a held lock still waits for a missing or too small lock, which needs fixing.
 func (s State) MayGiveUp(r Request) bool {

@@ -35,7 +35,7 @@ func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace stri
 	case bound && ClaimIsDone(c) && (c.Status.FencingToken != 0 || Allows(s.Spec, namespace, c.Namespace)):
 		return HoldFacts{Ended: true, Done: c.Spec.Once}
 	case c.Status.FencingToken != 0:
-		return HoldFacts{}
+		return HoldFacts{Idle: IsPause(c)}
 	}
 	allowed := Allows(s.Spec, namespace, c.Namespace)
 	facts := s.judgeUnstarted(h, Holder{
@@ -43,6 +43,7 @@ func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace stri
 		Withdrawn: c.Status.RevokedToken >= h.FencingToken || !allowed && hasReason(c, v1alpha1.ReasonRevoked),
 	})
 	facts.Ended = facts.Ended || bound && ClaimGaveUp(c)
+	facts.Idle = facts.Idle || IsPause(c)
 	facts.Claimed = !facts.Ended && ClaimWaits(c)
 	return facts
 }
@@ -60,6 +61,8 @@ type JobHolder struct {
 	Resumed bool
 	// Finished reports whether the Job is Complete or Failed.
 	Finished bool
+	// Ending reports whether the Job's outcome is decided.
+	Ending bool
 	// OnlyPodSucceeded reports whether the Job needs one pod, which has succeeded under this hold.
 	OnlyPodSucceeded bool
 	// Done is the run-once work that the Job has completed, if any.
@@ -89,7 +92,11 @@ func (s State) JudgeJob(h v1alpha1.Hold, j JobHolder) (HoldFacts, PodCheck) {
 	switch {
 	case j.Deleted && !j.Stopped:
 		return facts, EndsWithLatePods
-	case j.Deleted, j.Finished, j.EndsEarly(), h.RevokeTime != nil && j.Withdrawn && j.Stopped:
+	case j.Deleted, j.Finished, j.EndsEarly():
+		return facts, EndsWithPods
+	case s.FailReason(h) != "", h.RevokeTime != nil && (j.Ending || j.OnlyPodSucceeded):
+		return facts, NoPodCheck // it is about to finish: it must not queue again, and its work must be recorded
+	case h.RevokeTime != nil && j.Withdrawn && j.Stopped:
 		return facts, EndsWithPods
 	case j.Stopped && !j.Resumed:
 		return s.judgeUnstarted(h, j.Holder), NoPodCheck

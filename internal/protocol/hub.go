@@ -39,7 +39,7 @@ type AtHub struct {
 }
 
 func (a AtHub) notGranted() error {
-	return fmt.Errorf("%w: %s", ErrAtHub, cmp.Or(a.Why, "it has yet to answer"))
+	return fmt.Errorf("%w: %s", ErrAtHub, cmp.Or(a.Why, "no response yet"))
 }
 
 // WhyWaiting returns why a request in Waiting is not granted. A hub responds to each one separately.
@@ -100,7 +100,7 @@ func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
 // CheckHubToken fails with ErrTokenBehind unless a token of the hub is above the last local token.
 func (s State) CheckHubToken(token int64) error {
 	if last := s.Status.FencingToken; token <= last {
-		return fmt.Errorf("%w: the hub has granted %d, and here %d was granted before; raise the tokens there, with kubectl distlock raise --to %d -n %s %s",
+		return fmt.Errorf("%w: the hub granted %d, but this cluster has already used %d; on the hub, run kubectl distlock raise --to %d -n %s %s",
 			ErrTokenBehind, token, last, last, s.key.Namespace, s.key.Name)
 	}
 	return nil

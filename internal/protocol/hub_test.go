@@ -35,7 +35,7 @@ func TestALockOfAHubIsGrantedToWhoeverHoldsItThere(t *testing.T) {
 		"all with the same token in one write": {spec: ofHub, waiting: []protocol.Request{granted(s1, 7), granted(s2, 7)},
 			want: "a~7 b~7", effects: "granted a~7; granted b~7"},
 		"one token in each write, the lowest first": {spec: ofHub, waiting: []protocol.Request{granted(s1, 8), granted(s2, 7)},
-			want: "b~7 < a", effects: "granted b~7; waiting a; because others wait for the lock"},
+			want: "b~7 < a", effects: "granted b~7; waiting a; because other requests are queued for the lock"},
 		"nobody beside pods that run without it": {spec: ofHub, waiting: []protocol.Request{granted(runs, 0), granted(b, 7)},
 			want: "free < a b", effects: "waiting a b" + heldBecause},
 	})

@@ -87,6 +87,12 @@ func IsOverAtHub(c *v1alpha1.LockClaim) bool {
 	return ClaimGaveUp(c) || hasReason(c, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost)
 }
 
+// AwaitsRecordAtHub reports whether the hub has yet to record the finished work of a claim. A lagging
+// replica can also mark a duplicate claim as done. That one was never granted, and records nothing.
+func AwaitsRecordAtHub(c *v1alpha1.LockClaim) bool {
+	return ClaimIsDone(c) && c.Status.FencingToken != 0 && !hasReason(c, v1alpha1.ReasonLost)
+}
+
 // IsWithdrawnAtHub reports whether the token of a hub claim is unusable for a Job or claim with the
 // given revoked token. Such a hub claim is about to be deleted.
 func IsWithdrawnAtHub(c *v1alpha1.LockClaim, revoked int64) bool {

@@ -53,22 +53,6 @@ func (s State) Renew(owner string, token int64, now time.Time) (State, error) {
 	return next, nil
 }
 
-// Revoke asks a holder to stop. After that, its hold can't be renewed. A hold that was
-// already revoked stays as it is. It fails with ErrNotHeld.
-func (s State) Revoke(owner string, now time.Time) (State, error) {
-	i := s.holdIndex(owner)
-	if i < 0 {
-		return s, ErrNotHeld
-	}
-	if s.Status.Holders[i].RevokeTime != nil {
-		return s, nil
-	}
-	next := s.clone()
-	t := metav1.NewMicroTime(now.Truncate(time.Microsecond))
-	next.Status.Holders[i].RevokeTime = &t
-	return next, nil
-}
-
 // laterThan returns now. If that isn't later than the stored time, it returns the stored
 // time plus a microsecond.
 func laterThan(stored metav1.MicroTime, now time.Time) metav1.MicroTime {

@@ -44,7 +44,7 @@ func (s State) MultiLockCandidates(requests []Request) (holders, waiters []*v1al
 			free = append(free, r)
 		}
 	}
-	for _, r := range inOrder(s.Status.Queue, free) {
+	for _, r := range InOrder(s.Status.Queue, free) {
 		waiters = append(waiters, r.Ref)
 	}
 	return holders, waiters

@@ -10,13 +10,23 @@ import (
 // uids are what makes an owner unique. They are at its end.
 var uids = regexp.MustCompile("(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})+$")
 
-// NameOf is how people name a holder or a waiter: Job/nightly, LockClaim/migration. One that has
-// no object is named by its owner, such as anna@laptop.
+// NameOf returns the display name of a holder or waiter: Job/nightly, or Job/reports/nightly if it is
+// not in the lock's namespace. Without an object, the owner gives the name, such as anna@laptop.
 func NameOf(owner string, ref *v1alpha1.ObjectRef) string {
 	if ref == nil {
 		return strings.TrimPrefix(uids.ReplaceAllString(owner, ""), "client/")
 	}
+	if namespace := NamespaceOf(ref, ""); namespace != "" {
+		return ref.Kind + "/" + namespace + "/" + ref.Name
+	}
 	return ref.Kind + "/" + ref.Name
+}
+
+// MatchesName reports whether given is a display name, with or without its namespace. Earlier versions
+// displayed and recorded none.
+func MatchesName(given, name string) bool {
+	parts := strings.Split(name, "/")
+	return given == name || len(parts) == 3 && given == parts[0]+"/"+parts[2]
 }
 
 // maxPastName is how many characters a name has at most in a LockHistory.

@@ -61,10 +61,10 @@ type Request struct {
 // place returns the second that decides the place in the queue.
 func (r Request) place() int64 { return r.Since.Add(-r.Ahead).Unix() }
 
-// inOrder sorts requests: first come, first served (rule: order). Those that run without
+// InOrder sorts requests: first come, first served (rule: order). Those that run without
 // the lock come first. The others are sorted by the second in which they joined, then by
 // their place in the stored queue, then by who was seen first, then by owner.
-func inOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
+func InOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
 	place := make(map[string]int, len(stored))
 	for i, w := range stored {
 		place[w.Owner] = i - len(stored) // negative, so they come before all that are not stored

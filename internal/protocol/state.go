@@ -25,7 +25,7 @@ var (
 	// ErrHeld: the present holds leave no room for the request.
 	ErrHeld = errors.New("the lock is held")
 	// ErrClosed: the lock grants nothing for a while (minHoldSeconds, lockDelaySeconds).
-	ErrClosed = errors.New("the lock is closed for a while")
+	ErrClosed = errors.New("the lock is in cooldown")
 	// ErrDeleted: the lock is being deleted. A new hold would be deleted with it.
 	ErrDeleted = errors.New("the lock is being deleted")
 	// ErrMissing: there is no such lock.
@@ -33,7 +33,7 @@ var (
 	// ErrOutdated: a per-key lock has yet to take over a change to its parent.
 	ErrOutdated = errors.New("the lock grants nothing until it is free and has the spec.hub and spec.allowedNamespaces of its parent")
 	// ErrQueued: others wait, and the request is not the first of them.
-	ErrQueued = errors.New("others wait for the lock")
+	ErrQueued = errors.New("other requests are queued for the lock")
 	// ErrTooManyPermits: the request asks for more than the lock's capacity.
 	ErrTooManyPermits = errors.New("more permits than the lock's capacity")
 	// ErrNotHeld: the owner has no hold with that token.
@@ -43,7 +43,7 @@ var (
 	// ErrNotLeased: the hold has no lease, so it needs no renewal.
 	ErrNotLeased = errors.New("the hold is bound and needs no renewal")
 	// ErrTokensExhausted: the next token would exceed v1alpha1.MaxToken.
-	ErrTokensExhausted = fmt.Errorf("no fencing token is left: %d is the greatest", int64(v1alpha1.MaxToken))
+	ErrTokensExhausted = fmt.Errorf("no fencing token is left: the maximum is %d", int64(v1alpha1.MaxToken))
 )
 
 // State is one stored version of a lock.
@@ -73,11 +73,11 @@ type State struct {
 func StateOf(l *v1alpha1.DistLock) (State, error) {
 	version, err := strconv.ParseInt(l.ResourceVersion, 10, 64)
 	if errors.Is(err, strconv.ErrRange) {
-		return State{}, fmt.Errorf("resourceVersion %s of DistLock %s/%s is too large to make a fencing token of it: on this cluster DistLock can grant nothing; please report it",
+		return State{}, fmt.Errorf("resourceVersion %s of DistLock %s/%s is too large for a fencing token, so no lock can be granted on this cluster; please report this",
 			l.ResourceVersion, l.Namespace, l.Name)
 	}
 	if err != nil {
-		return State{}, fmt.Errorf("resourceVersion %q of DistLock %s/%s is not an integer: on this cluster DistLock can grant nothing; please report it: %w",
+		return State{}, fmt.Errorf("resourceVersion %q of DistLock %s/%s is not an integer, so no lock can be granted on this cluster; please report this: %w",
 			l.ResourceVersion, l.Namespace, l.Name, err)
 	}
 	key := types.NamespacedName{Namespace: l.Namespace, Name: l.Name}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAStateNeedsAResourceVersionThatIsAnIntegerOf63Bits(t *testing.T) {
-	const noInteger, tooLarge = "is not an integer: on this cluster", "is too large to make a fencing token of it"
+	const noInteger, tooLarge = "is not an integer, so", "is too large for a fencing token"
 	for _, c := range []struct {
 		version string
 		want    int64

@@ -2,24 +2,22 @@ package timeline
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Sources is what was read about a lock. All but Lock may be missing.
 type Sources struct {
-	Lock    *v1alpha1.DistLock
+	*diagnosis.Usage
 	History *v1alpha1.LockHistory
-	Jobs    []batchv1.Job // of the lock's namespace
-	Claims  []v1alpha1.LockClaim
 	Events  []corev1.Event // about the lock, and about Jobs that want it
 }
 
@@ -33,21 +31,19 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b := builder{Sources: s, now: now}
 	b.addHistory(from)
 	b.addHolders()
-	for i := range s.Jobs {
-		if wants(s.Jobs[i].Annotations[v1alpha1.LockAnnotation], s.Lock, s.Jobs[i].Namespace) {
-			b.addJob(&s.Jobs[i])
-		}
+	for _, j := range s.Jobs {
+		b.addJob(j)
 	}
-	for i := range s.Claims {
-		if wants(s.Claims[i].Spec.LockName, s.Lock, s.Claims[i].Namespace) {
-			b.addClaim(&s.Claims[i])
-		}
+	for _, c := range s.Claims {
+		b.addClaim(c)
 	}
 	b.addQueue()
 	b.addGrants()
 	b.endBeforeNext()
 	b.addRevocations()
-	b.addUnwritten(from)
+	b.addDeletedWaiters()
+	b.addUnguarded()
+	incomplete := b.addUnwritten(from)
 	for i := range b.entries {
 		b.narrow(&b.entries[i])
 	}
@@ -55,21 +51,19 @@ func Build(s Sources, from, now time.Time) Timeline {
 		return e.end(now).Before(from) || e.State == Gap && e.Held(now) <= inexact
 	})
 	slices.SortStableFunc(entries, b.inOrder)
-	return Timeline{Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now, Entries: entries, Notes: notesOf(s.Events, entries, from)}
+	for i := range entries {
+		entries[i].Who = memberClaim.ReplaceAllString(entries[i].Who, "$1/$2")
+	}
+	return Timeline{Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now, Entries: entries, Notes: notesOf(s.Events, entries, from)}
 }
 
-// wants reports whether somebody who names these locks wants this one.
-func wants(asked string, l *v1alpha1.DistLock, namespace string) bool {
-	return slices.ContainsFunc(protocol.LockNames(asked), func(one string) bool {
-		lockNamespace, name := protocol.SplitLock(one, namespace)
-		return lockNamespace == l.Namespace && name == l.Name
-	})
-}
+// memberClaim matches the name of a member cluster's claim, which consists of the cluster and its Job.
+var memberClaim = regexp.MustCompile(`^LockClaim/([^/]+)/(.+)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // end returns when an entry was over; now, if it is not, or if nobody knows.
 func (e Entry) end(now time.Time) time.Time {
-	if e.State == Unknown && e.Until.IsZero() {
-		return e.HeldSince
+	if e.State == Deleted || e.State == Unknown && e.Until.IsZero() {
+		return firstOf(e.HeldSince, e.WaitingSince)
 	}
 	return firstOf(e.Until, now)
 }
@@ -91,7 +85,7 @@ func (b *builder) inOrder(x, y Entry) int {
 		if e.State == Waiting {
 			return b.now
 		}
-		return firstOf(e.HeldSince, e.Until)
+		return firstOf(e.HeldSince, e.Until, e.WaitingSince)
 	}
 	return cmp.Or(got(x).Compare(got(y)), cmp.Compare(x.Token, y.Token))
 }
@@ -107,7 +101,7 @@ func (b *builder) addHistory(from time.Time) {
 	for _, t := range b.History.Turns {
 		e := Entry{
 			Who: t.Holder, State: State(t.State), WaitingSince: timeOf(t.WaitingSince), HeldSince: t.HeldSince.Time, Until: timeOf(t.Until),
-			Token: t.FencingToken, Mode: t.Mode, Turns: t.Turns,
+			Token: t.FencingToken, Mode: t.Mode, Turns: t.Turns, FinishedAt: timeOf(t.FinishedAt),
 		}
 		if e.Token > 0 {
 			e.Mode = cmp.Or(e.Mode, v1alpha1.Exclusive)
@@ -122,24 +116,39 @@ func (b *builder) addHistory(from time.Time) {
 	}
 }
 
-// addUnwritten adds a gap if somebody was granted the lock since the history was written. It lasts
-// until the last grant, if that is known by its token.
-func (b *builder) addUnwritten(from time.Time) {
+// writeDelay is the longest time for which a running controller leaves a hold unrecorded.
+const writeDelay = 75 * time.Second
+
+// addUnwritten handles grants that are newer than the history. If one is overdue, it adds a gap until
+// the last grant. Otherwise it returns the text for Timeline.Incomplete.
+func (b *builder) addUnwritten(from time.Time) string {
 	var written int64
+	incomplete := "No history has been written yet. Short holds may be missing."
 	if b.History != nil {
 		from, written = b.History.RecordedUntil.Time, b.History.FencingToken
+		incomplete = "The history was last written " + length(b.now.Sub(from)) + " ago. Short holds since then may be missing."
 	}
 	last := b.Lock.Status.FencingToken
 	if last == written {
-		return
+		return ""
 	}
-	gap := Entry{State: Gap, HeldSince: from, Until: b.now}
+	gap, overdue := Entry{State: Gap, HeldSince: from, Until: b.now}, false
+	changed := from // the last known write
+	for _, write := range b.Lock.ManagedFields {
+		changed = laterOf(changed, timeOf(write.Time))
+	}
 	for _, e := range b.entries {
+		changed = laterOf(changed, e.HeldSince)
+		overdue = overdue || e.Token > written && b.now.Sub(e.HeldSince) > writeDelay
 		if e.Token == last && e.HeldSince.Before(gap.Until) {
 			gap.Until = e.HeldSince
 		}
 	}
+	if !overdue && b.now.Sub(changed) <= writeDelay {
+		return incomplete
+	}
 	b.entries = append(b.entries, gap)
+	return ""
 }
 
 // endBeforeNext ends turns when the next one begins, unless both share the lock. Their own end may
@@ -168,13 +177,13 @@ func timeOf(t *metav1.Time) time.Time {
 
 func (b *builder) isHeld(e Entry) bool {
 	return slices.ContainsFunc(b.Lock.Status.Holders, func(h v1alpha1.Hold) bool {
-		return h.FencingToken == e.Token && protocol.PastNameOf(h.Owner, h.Ref) == e.Who
+		return h.FencingToken == e.Token && protocol.MatchesName(e.Who, protocol.PastNameOf(h.Owner, h.Ref))
 	})
 }
 
 // find returns the entry of a hold, or nil.
 func (b *builder) find(who string, token int64) *Entry {
-	i := slices.IndexFunc(b.entries, func(e Entry) bool { return e.Who == who && e.Token == token })
+	i := slices.IndexFunc(b.entries, func(e Entry) bool { return e.Token == token && protocol.MatchesName(e.Who, who) })
 	if i < 0 {
 		return nil
 	}
@@ -212,8 +221,9 @@ func (b *builder) addHolders() {
 		}
 	}
 	b.places = map[string]int{}
-	for i, w := range b.Lock.Status.Queue {
-		b.places[protocol.PastNameOf(w.Owner, w.Ref)] = i - len(b.Lock.Status.Queue) // before those that are not stored
+	queue, _ := b.Queue()
+	for i, w := range queue {
+		b.places[protocol.PastNameOf(w.Owner, w.Ref)] = i - len(queue) // before those without a position
 	}
 }
 
@@ -225,67 +235,5 @@ func (b *builder) addQueue() {
 		if !slices.ContainsFunc(b.entries, func(e Entry) bool { return e.Who == who && e.State == Waiting }) {
 			b.entries = append(b.entries, Entry{Who: who, State: Waiting})
 		}
-	}
-}
-
-// addJob adds what a Job says of its wait and of its hold.
-func (b *builder) addJob(j *batchv1.Job) {
-	who, since := "Job/"+j.Name, protocol.JobSince(j)
-	finished, gaveUp := endOf(j)
-	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-	e, holds := b.find(who, token), b.holds(protocol.JobOwner(j.Name, j.UID))
-	switch {
-	case gaveUp:
-		b.entries = append(b.entries, Entry{Who: who, State: GaveUp, WaitingSince: since, Until: finished})
-		return
-	case !holds && finished.IsZero() && j.DeletionTimestamp == nil && j.Spec.Suspend != nil && *j.Spec.Suspend:
-		b.entries = append(b.entries, Entry{Who: who, State: Waiting, WaitingSince: since}) // perhaps once more, after a revocation
-		return
-	case e != nil:
-	case holds: // the Job does not know yet
-		return
-	case token == 0 || j.Status.StartTime == nil:
-		return
-	default:
-		w, _ := protocol.JobWaiter(b.Lock.Spec, j) // a bad annotation counts as none
-		b.entries = append(b.entries, Entry{Who: who, State: Unknown, HeldSince: j.Status.StartTime.Time, Token: token, Mode: w.Mode})
-		e = &b.entries[len(b.entries)-1]
-	}
-	if e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
-		e.WaitingSince = since
-	}
-	if e.State == Unknown && !finished.IsZero() {
-		e.State, e.Until = Released, finished
-	}
-}
-
-func (b *builder) holds(owner string) bool {
-	return slices.ContainsFunc(b.Lock.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner })
-}
-
-// endOf returns when a Job has ended; zero: it has not. gaveUp: it never had its lock.
-func endOf(j *batchv1.Job) (at time.Time, gaveUp bool) {
-	for _, c := range j.Status.Conditions {
-		if (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) && c.Status == corev1.ConditionTrue {
-			never := []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone}
-			return c.LastTransitionTime.Time, slices.Contains(never, c.Reason)
-		}
-	}
-	return time.Time{}, false
-}
-
-// addClaim adds a claim that waits. One that holds the lock is there already.
-func (b *builder) addClaim(c *v1alpha1.LockClaim) {
-	who, since := "LockClaim/"+c.Name, c.CreationTimestamp.Time
-	if b.holds(protocol.ClaimOwner(c.UID)) {
-		for i, e := range b.entries {
-			if e.Who == who && e.State == Holding && e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
-				b.entries[i].WaitingSince = since
-			}
-		}
-		return
-	}
-	if protocol.ClaimWaits(c) {
-		b.entries = append(b.entries, Entry{Who: who, State: Waiting, WaitingSince: since})
 	}
 }

@@ -12,10 +12,23 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 const minute = time.Minute
+
+type inputs struct {
+	Lock    *v1alpha1.DistLock
+	History *v1alpha1.LockHistory
+	Jobs    []batchv1.Job
+	Events  []corev1.Event
+}
+
+func build(in inputs, from, now time.Time) Timeline {
+	usage := (&diagnosis.Snapshot{Jobs: diagnosis.Pointers(in.Jobs)}).Usages().Of(in.Lock)
+	return Build(Sources{Usage: usage, History: in.History, Events: in.Events}, from, now)
+}
 
 func at(minutes int) metav1.Time { return metav1.NewTime(after(time.Duration(minutes) * minute)) }
 
@@ -35,7 +48,7 @@ func holdOf(job string, token int64, since int) v1alpha1.Hold {
 func job(name string, token int64, came, started, ended int) batchv1.Job {
 	j := batchv1.Job{ObjectMeta: metav1.ObjectMeta{
 		Namespace: "billing", Name: name, UID: types.UID("uid-of-" + name), CreationTimestamp: at(came),
-		Annotations: map[string]string{v1alpha1.LockAnnotation: "other,ledger"},
+		Labels: map[string]string{v1alpha1.GatedLabel: "v2"}, Annotations: map[string]string{v1alpha1.LockAnnotation: "other,ledger"},
 	}}
 	j.Spec.Suspend = new(started == 0)
 	if started != 0 {
@@ -77,49 +90,49 @@ func TestATimelineIsMadeOfAllThatIsKnown(t *testing.T) {
 	elsewhere.Annotations[v1alpha1.LockAnnotation] = "other"
 	revocation := corev1.Event{LastTimestamp: at(65), Reason: "LockRevoked", Message: "Revoked the hold of job/b/x with fencing token 7"}
 	for name, c := range map[string]struct {
-		Sources
+		inputs
 		want string
 	}{
-		"a lock that nobody ever held": {Sources{Lock: lock(0)}, ""},
-		"a lock without a history":     {Sources{Lock: lock(3)}, "Gap 0-100"},
+		"a lock that nobody ever held": {inputs{Lock: lock(0)}, ""},
+		"a lock without a history":     {inputs{Lock: lock(3)}, "Gap 0-100"},
 		"without a history, Jobs say when they waited and ran": {
-			Sources{Lock: lock(9, holdOf("b", 9, 40)), Jobs: []batchv1.Job{job("c", 0, 50, 0, 0), job("b", 9, 10, 40, 0), job("a", 8, 5, 5, 39), elsewhere}},
+			inputs{Lock: lock(9, holdOf("b", 9, 40)), Jobs: []batchv1.Job{job("c", 0, 50, 0, 0), job("b", 9, 10, 40, 0), job("a", 8, 5, 5, 39), elsewhere}},
 			"Gap 0-40, Job/a Released 5-39, Job/b Holding 10/40-, Job/c Waiting 50/-",
 		},
-		"a holder that is recorded still holds":   {Sources{Lock: lock(7, holdOf("b", 7, 31)), History: recorded}, "Job/a Released 10-20, Job/b Holding 30-"},
-		"the end of a turn is not known yet":      {Sources{Lock: lock(7), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-"},
-		"the Job knows when it ended, and waited": {Sources{Lock: lock(7), History: recorded, Jobs: []batchv1.Job{job("b", 7, 12, 30, 55)}}, "Job/a Released 10-20, Job/b Released 12/30-55"},
-		"turns since the last write are missing":  {Sources{Lock: lock(9), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-, Gap 60-100"},
+		"a holder that is recorded still holds":   {inputs{Lock: lock(7, holdOf("b", 7, 31)), History: recorded}, "Job/a Released 10-20, Job/b Holding 30-"},
+		"the end of a turn is not known yet":      {inputs{Lock: lock(7), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-"},
+		"the Job knows when it ended, and waited": {inputs{Lock: lock(7), History: recorded, Jobs: []batchv1.Job{job("b", 7, 12, 30, 55)}}, "Job/a Released 10-20, Job/b Released 12/30-55"},
+		"turns since the last write are missing":  {inputs{Lock: lock(9), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-, Gap 60-100"},
 		"nobody else held the lock while one held it alone": {
-			Sources{Lock: lock(9, holdOf("c", 9, 90)), History: recorded, Jobs: []batchv1.Job{job("b", 7, 12, 30, 70), job("d", 8, 70, 70, 90), job("c", 9, 50, 90, 0)}},
+			inputs{Lock: lock(9, holdOf("c", 9, 90)), History: recorded, Jobs: []batchv1.Job{job("b", 7, 12, 30, 70), job("d", 8, 70, 70, 90), job("c", 9, 50, 90, 0)}},
 			"Job/a Released 10-20, Job/b Released 12/30-70, Job/d Released 70-90, Job/c Holding 50/90-",
 		},
 		"who holds the lock alone got it when the one before had ended": {
-			Sources{Lock: lock(9, holdOf("c", 9, 70)), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-70, Gap 60-70, Job/c Holding 70-",
+			inputs{Lock: lock(9, holdOf("c", 9, 70)), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-70, Gap 60-70, Job/c Holding 70-",
 		},
 		"a Job can be complete later than its hold has ended": {
-			Sources{Lock: lock(9, holdOf("c", 9, 50)), Jobs: []batchv1.Job{job("b", 7, 30, 30, 55)}}, "Gap 0-30, Job/b Released 30-50, Job/c Holding 50-",
+			inputs{Lock: lock(9, holdOf("c", 9, 50)), Jobs: []batchv1.Job{job("b", 7, 30, 30, 55)}}, "Gap 0-30, Job/b Released 30-50, Job/c Holding 50-",
 		},
 		"who shares the lock may have got it while others held it": {
-			Sources{Lock: lock(8, reader), Jobs: []batchv1.Job{sharing(job("b", 7, 30, 30, 55))}}, "Gap 0-50, Job/b Released 30-55, Job/r Holding 50-",
+			inputs{Lock: lock(8, reader), Jobs: []batchv1.Job{sharing(job("b", 7, 30, 30, 55))}}, "Gap 0-50, Job/b Released 30-55, Job/r Holding 50-",
 		},
 		"a Job that was revoked waits again": {
-			Sources{Lock: lock(9, holdOf("c", 9, 60)), History: recorded, Jobs: []batchv1.Job{again}},
+			inputs{Lock: lock(9, holdOf("c", 9, 60)), History: recorded, Jobs: []batchv1.Job{again}},
 			"Job/a Released 10-20, Job/b Unknown 30-60, Job/c Holding 60-, Job/b Waiting 55/-",
 		},
 		"a revocation that is not recorded yet, while somebody waited": {
-			Sources{Lock: lock(8, holdOf("c", 8, 70)), History: recorded, Jobs: []batchv1.Job{job("c", 8, 50, 70, 0)}, Events: []corev1.Event{revocation}},
+			inputs{Lock: lock(8, holdOf("c", 8, 70)), History: recorded, Jobs: []batchv1.Job{job("c", 8, 50, 70, 0)}, Events: []corev1.Event{revocation}},
 			"Job/a Released 10-20, Job/b Revoked 30-70, Job/c Holding 50/70-",
 		},
 		"and while nobody waited": {
-			Sources{Lock: lock(8, holdOf("c", 8, 70)), History: recorded, Jobs: []batchv1.Job{job("c", 8, 69, 70, 0)}, Events: []corev1.Event{revocation}},
+			inputs{Lock: lock(8, holdOf("c", 8, 70)), History: recorded, Jobs: []batchv1.Job{job("c", 8, 69, 70, 0)}, Events: []corev1.Event{revocation}},
 			"Job/a Released 10-20, Job/b Unknown 30-70, Gap 60-70, Job/c Holding 69/70-",
 		},
-		"a Job that gave up": {Sources{Lock: lock(0), Jobs: []batchv1.Job{gaveUp}}, "Job/d GaveUp 15/-25"},
+		"a Job that gave up": {inputs{Lock: lock(0), Jobs: []batchv1.Job{gaveUp}}, "Job/d GaveUp 15/-25"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string
-			for _, e := range Build(c.Sources, start, at(100).Time).Entries {
+			for _, e := range build(c.inputs, start, at(100).Time).Entries {
 				got = append(got, inShort(e))
 			}
 			if s := strings.Join(got, ", "); s != c.want {
@@ -149,7 +162,7 @@ func TestThoseThatWaitAreInTheOrderOfTheQueue(t *testing.T) {
 	for _, name := range []string{"urgent", "first"} {
 		l.Status.Queue = append(l.Status.Queue, v1alpha1.Waiter{Owner: name, Ref: protocol.JobRef(name, "")})
 	}
-	all := Build(Sources{Lock: l, Jobs: []batchv1.Job{job("last", 0, 9, 0, 0), job("first", 0, 10, 0, 0), job("urgent", 0, 20, 0, 0)}}, start, at(100).Time)
+	all := build(inputs{Lock: l, Jobs: []batchv1.Job{job("last", 0, 9, 0, 0), job("first", 0, 10, 0, 0), job("urgent", 0, 20, 0, 0)}}, start, at(100).Time)
 	var got []string
 	for _, e := range all.Entries {
 		if e.State == Waiting {
@@ -165,9 +178,9 @@ func TestThoseThatWaitAreInTheOrderOfTheQueue(t *testing.T) {
 func TestWhoIsOnlyInTheStoredQueueWaits(t *testing.T) {
 	l := lock(1, holdOf("a", 1, 5))
 	l.Status.Queue = []v1alpha1.Waiter{{Owner: "job/b/x", Ref: protocol.JobRef("b", "x")}}
-	all := Build(Sources{Lock: l}, start, at(100).Time)
+	all := build(inputs{Lock: l}, start, at(100).Time)
 	part, found := all.Explain("b")
-	if last := all.Entries[len(all.Entries)-1]; inShort(last) != "Job/b Waiting -" || !found || part.Answer != "Job/b waits, and it is not known since when." {
+	if last := all.Entries[len(all.Entries)-1]; inShort(last) != "Job/b Waiting -" || !found || part.Answer != "Job/b is waiting since an unknown time." {
 		t.Errorf("shows %s and says %s", inShort(last), part.Answer)
 	}
 	if text, svg := printed(t, all.Text), printed(t, all.SVG); strings.Contains(text+svg, "0001") || strings.Contains(svg, "waits for") {
@@ -179,12 +192,12 @@ func TestEventsAreTakenForWhatTheTurnsDoNotSay(t *testing.T) {
 	event := func(minute int, reason, about, text string) corev1.Event {
 		return corev1.Event{LastTimestamp: at(minute), Reason: reason, Message: text, InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: about}}
 	}
-	s := Sources{Lock: lock(1, holdOf("a", 1, 5)), Events: []corev1.Event{
+	s := inputs{Lock: lock(1, holdOf("a", 1, 5)), Events: []corev1.Event{
 		event(20, "LockHeldUp", "a", "has no pod"), event(21, "LockHeldUp", "b", "has no pod"),
 		event(5, "LockGranted", "a", "token 1"), event(4, "LockGranted", "deleted", "token 0"), event(-5, "LockHeldUp", "a", "long ago"),
 	}}
 	var got []string
-	for _, n := range Build(s, start, at(100).Time).Notes {
+	for _, n := range build(s, start, at(100).Time).Notes {
 		got = append(got, n.Reason+" "+n.About)
 	}
 	if s := strings.Join(got, ", "); s != "LockGranted Job/deleted, LockHeldUp Job/a" {
@@ -197,19 +210,19 @@ func TestEventsHaveTheTurnsThatNobodyHasRecordedYet(t *testing.T) {
 	event := func(minute int, reason, job, text string) corev1.Event {
 		return corev1.Event{LastTimestamp: at(minute), Reason: reason, Message: text, InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: job, UID: types.UID(job)}}
 	}
-	s := Sources{
+	s := inputs{
 		Lock:    lock(14),
 		History: &v1alpha1.LockHistory{RecordedSince: at(-9000), RecordedUntil: at(60), FencingToken: 7, Turns: []v1alpha1.PastTurn{turn("Job/b", v1alpha1.TurnReleased, 7, 30, 60)}},
 		Events: []corev1.Event{
 			event(20, "LockGranted", "summed-up", "Holds DistLock ledger with fencing token 5"), event(30, "LockGranted", "b", "Holds DistLock ledger with fencing token 7"),
-			event(50, "WaitingForLock", "gone", "Waits for DistLock ledger"), event(70, "LockGranted", "gone", "Holds DistLock ledger with fencing token 8"),
+			event(50, "WaitingForLock", "gone", "Waiting for DistLock ledger"), event(70, "LockGranted", "gone", "Holds DistLock ledger with fencing token 8"),
 			event(75, "LockGranted", "c", "Holds DistLock ledger with fencing token 9"),
 			event(80, "LockGranted", "reader", "Holds DistLock ledger with fencing token 10, shared"),
 			event(90, "LockGranted", "reader-2", "Holds DistLock ledger with fencing token 14, shared"),
 		},
 	}
 	var got []string
-	for _, e := range Build(s, start, at(100).Time).Entries {
+	for _, e := range build(s, start, at(100).Time).Entries {
 		got = append(got, inShort(e))
 	}
 	if s := strings.Join(got, ", "); s != "Job/b Released 30-60, Gap 60-90, Job/gone Unknown 50/70-75, Job/c Unknown 75-80, Job/reader Unknown 80-, Job/reader-2 Unknown 90-" {
@@ -227,7 +240,7 @@ func TestTheAnswerNamesWhoHeldTheLockMeanwhile(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{
-		"lost": "did not have to wait", "patient": "held by Job/now for 40m", odd: "Nobody is known to have held the lock",
+		"lost": "did not have to wait", "patient": "held by Job/now for 40m", odd: "No holder is recorded",
 	} {
 		if part, ok := night().Explain(name); !ok || !strings.Contains(part.Answer, want) {
 			t.Errorf("%s: %s", name, part.Answer)
@@ -258,7 +271,7 @@ func TestTheAnswerSaysForHowLongNobodyHeldTheLock(t *testing.T) {
 		{Who: "Job/b", State: Holding, WaitingSince: at(10).Time, HeldSince: at(50).Time},
 	}}
 	part, _ := all.Explain("b")
-	if want := "held by Job/a for 10m, then Job/c for 5m. For 25m, nobody is known to have held it: perhaps no controller ran, or the lock was closed."; !strings.HasSuffix(part.Answer, want) {
+	if want := "held by Job/a for 10m, then Job/c for 5m. No holder is recorded for the other 25m."; !strings.HasSuffix(part.Answer, want) {
 		t.Error(part.Answer)
 	}
 }
@@ -270,7 +283,7 @@ func TestTheAnswerClaimsNoMoreThanIsKnown(t *testing.T) {
 		{Who: "Job/b", State: Holding, WaitingSince: at(10).Time, HeldSince: at(40).Time},
 	}}
 	part, _ := all.Explain("b")
-	if want := "held by Job/a for at most 30m, then perhaps others for 10m, which nobody recorded, then others in 9 turns for 5m, the longest by c for 1m10s."; !strings.Contains(part.Answer, want) {
+	if want := "held by Job/a for at most 30m, then unrecorded holders, if any, for 10m, then others (9 holds) for 5m, the longest by c for 1m10s."; !strings.Contains(part.Answer, want) {
 		t.Error(part.Answer)
 	}
 }

@@ -2,10 +2,13 @@ package timeline
 
 import (
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // worthExplaining is for how long a lock has to be free, while somebody waits, so that people are told.
@@ -21,7 +24,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 		return t, false
 	}
 	late := t.Entries[found]
-	if late.began().IsZero() {
+	if late.began().IsZero() || late.State == Deleted || late.State == Unguarded {
 		part = t
 		part.Answer = t.Sentence(late) + "."
 		return part, true
@@ -38,7 +41,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 			continue
 		}
 		part.Entries = append(part.Entries, e)
-		if i == found {
+		if i == found || e.State == Unguarded {
 			continue
 		}
 		switch own := e.isSameJob(late); { // a revoked Job queues again while it stops
@@ -60,7 +63,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 		part.Answer += whileItWaited(holders, unheld)
 	}
 	if called > 1 {
-		part.Answer += fmt.Sprintf(" Of %d that are called so, it waited for longest.", called)
+		part.Answer += fmt.Sprintf(" It waited the longest of %d matches.", called)
 	}
 	return part, true
 }
@@ -82,17 +85,14 @@ func (t Timeline) find(name string) (found, called int) {
 
 // whileItWaited says who held the lock meanwhile, and for how long nobody did.
 func whileItWaited(holders []string, unheld time.Duration) string {
-	answer := "Nobody is known to have held the lock while it waited"
+	answer := "No holder is recorded for the time it waited"
 	if len(holders) > 0 {
 		answer = "While it waited, the lock was held by " + strings.Join(holders, ", then ")
 	}
-	switch {
-	case unheld < worthExplaining:
-		return answer + "."
-	case len(holders) > 0:
-		answer += fmt.Sprintf(". For %s, nobody is known to have held it", length(unheld))
+	if unheld >= worthExplaining && len(holders) > 0 {
+		answer += fmt.Sprintf(". No holder is recorded for the other %s", length(unheld))
 	}
-	return answer + ": perhaps no controller ran, or the lock was closed."
+	return answer + "."
 }
 
 func laterOf(a, b time.Time) time.Time {
@@ -106,13 +106,13 @@ func laterOf(a, b time.Time) time.Time {
 func (e Entry) heldFor(d time.Duration) string {
 	switch e.State { //nolint:exhaustive // all others are ordinary turns
 	case Gap:
-		return fmt.Sprintf("perhaps others for %s, which nobody recorded", length(d))
+		return fmt.Sprintf("unrecorded holders, if any, for %s", length(d))
 	case SummedUp:
-		return fmt.Sprintf("others in %d turns for %s, the longest by %s for %s", e.Turns, length(d), printable(e.Who), e.longest())
+		return fmt.Sprintf("others (%d holds) for %s, the longest by %s for %s", e.Turns, length(d), printable.Line(e.Who), e.longest())
 	case Unknown:
 		return fmt.Sprintf("%s for at most %s", e.who(), length(d))
 	}
-	return fmt.Sprintf("%s for %s", e.who(), length(d))
+	return fmt.Sprintf("%s for %s", e.who(), length(d)) + e.lateRelease()
 }
 
 // heldBetween returns for how long of a time an entry held the lock, or may have held it.
@@ -158,8 +158,8 @@ func (e Entry) isCalled(name string) bool {
 	if e.State == Gap || e.State == SummedUp {
 		return false
 	}
-	_, short, _ := strings.Cut(e.Who, "/")
-	return slices.ContainsFunc([]string{e.Who, short}, func(s string) bool {
+	kind, short, _ := strings.Cut(e.Who, "/")
+	return slices.ContainsFunc([]string{e.Who, short, path.Base(e.Who), kind + "/" + path.Base(e.Who)}, func(s string) bool {
 		return s != "" && (strings.EqualFold(s, name) || strings.EqualFold(run.ReplaceAllString(s, ""), name))
 	})
 }

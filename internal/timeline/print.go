@@ -8,8 +8,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
-	"unicode/utf16"
+
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // barLength is how many characters the chart in a text is wide.
@@ -18,22 +18,30 @@ const barLength = 40
 // Text prints a timeline as a table with a chart, for a terminal.
 func (t Timeline) Text(w io.Writer) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "DistLock %s in namespace %s, from %s to %s\n", printable(t.Lock), printable(t.Namespace),
+	fmt.Fprintf(&b, "DistLock %s in namespace %s, from %s to %s\n", printable.Line(t.Lock), printable.Line(t.Namespace),
 		t.From.In(t.To.Location()).Format(time.DateTime), t.To.Format(time.DateTime+" MST"))
 	if t.Answer != "" {
 		b.WriteString(t.Answer + "\n")
 	}
 	if len(t.Entries) == 0 {
-		b.WriteString("Nobody held the lock or waited for it.\n")
+		b.WriteString("No holds or waits are recorded.\n")
 	} else {
 		b.WriteString("In the chart, . is waiting, # is holding, and ? was not recorded.\n\n")
 		t.writeTable(&b)
+	}
+	for _, e := range t.Entries {
+		if e.State == Unguarded || !e.FinishedAt.IsZero() && t.Answer == "" {
+			b.WriteString(t.Sentence(e) + ".\n")
+		}
+	}
+	if t.Incomplete != "" {
+		b.WriteString(t.Incomplete + "\n")
 	}
 	if len(t.Notes) > 0 {
 		b.WriteString("\nEvents:\n")
 	}
 	for _, n := range t.Notes {
-		fmt.Fprintf(&b, "  %s  %s  %s: %s\n", t.clockTime(n.Time), n.Reason, printable(n.About), printable(n.Text))
+		fmt.Fprintf(&b, "  %s  %s  %s: %s\n", t.clockTime(n.Time), n.Reason, printable.Line(n.About), printable.Line(n.Text))
 	}
 	_, err := w.Write(b.Bytes())
 	return err
@@ -42,10 +50,10 @@ func (t Timeline) Text(w io.Writer) error {
 func (t Timeline) writeTable(w io.Writer) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(cells ...string) { _, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) } // a buffer takes all
-	row("WHO", "CAME", "WAITED", "GOT THE LOCK", "HELD", "STATE", "TOKEN", "|"+strings.Repeat("-", barLength)+"|")
+	row("NAME", "QUEUED", "WAITED", "ACQUIRED", "HELD", "STATE", "TOKEN", "|"+strings.Repeat("-", barLength)+"|")
 	for _, e := range t.Entries {
 		waited, held, token := "", "", ""
-		if !e.WaitingSince.IsZero() {
+		if !e.WaitingSince.IsZero() && e.State != Deleted {
 			waited = length(e.Waited(t.To))
 		}
 		if !e.HeldSince.IsZero() && (e.State != Unknown || !e.Until.IsZero()) {
@@ -78,12 +86,14 @@ func (t Timeline) bar(e Entry) string {
 		}
 	}
 	if !e.WaitingSince.IsZero() {
-		draw(e.WaitingSince, firstOf(e.HeldSince, e.Until, t.To), '.')
+		draw(e.WaitingSince, firstOf(e.HeldSince, e.end(t.To)), '.')
 	}
 	switch {
 	case e.HeldSince.IsZero():
 	case e.State == Gap || e.State == Unknown:
 		draw(e.HeldSince, firstOf(e.Until, t.To), '?')
+	case e.State == Unguarded:
+		draw(e.HeldSince, firstOf(e.Until, t.To), '!')
 	default:
 		draw(e.HeldSince, firstOf(e.Until, t.To), '#')
 	}
@@ -100,21 +110,7 @@ func (t Timeline) JSON(w io.Writer) error {
 	if t.Entries == nil {
 		t.Entries = []Entry{} // a list for scripts, and not null
 	}
-	text, err := json.MarshalIndent(t, "", "  ")
-	if err != nil {
-		return err
-	}
-	var b bytes.Buffer
-	for _, r := range string(text) {
-		if r == '\n' || unicode.IsPrint(r) {
-			b.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		}
-	}
-	b.WriteByte('\n')
-	_, err = w.Write(b.Bytes())
-	return err
+	encoder := json.NewEncoder(printable.Writer{Writer: w})
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(t)
 }

@@ -49,7 +49,7 @@ func TestATextSaysWhoHeldTheLockWhileAJobWaited(t *testing.T) {
 		"Job/export-29381180 03:00:00 2s 03:00:02 39m56s Released 3411 | #### |",
 		"Job/invoices-29381180 03:00:01 39m59s 03:40:00 12m Released 3502 | ...## |",
 		"(not recorded) 00:00:00 1h10m Gap |?????? |",
-		"(412 turns) worker-1 04:00:00 <=2s SummedUp", "<=50m Unknown 4100", "LockClaim/patient 07:20:00 40m Waiting",
+		"(412 holds) worker-1 04:00:00 <=2s SummedUp", "<=50m Unknown 4100", "LockClaim/patient 07:20:00 40m Waiting",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
 			t.Errorf("does not say %q:\n%s", want, text)
@@ -90,7 +90,7 @@ func TestAPictureSaysInWordsWhatItShows(t *testing.T) {
 	for _, want := range []string{
 		"<title>Timeline of DistLock ledger in namespace billing</title>",
 		`aria-label="Job/invoices-29381180 waited for 39m59s from 03:00:01, and held the lock from 03:40:00 to 03:52:00, for 12m (released)"`,
-		"From 00:00:00 to 01:10:00 turns may be missing", "412 turns from 04:00:00 to 04:01:00, the longest by worker-1, for 2s",
+		"Holds from 00:00:00 to 01:10:00 were not recorded", "412 holds from 04:00:00 to 04:01:00, the longest by worker-1, for 2s",
 		"Job/now waited for 10m from 07:00:00, and has held the lock since 07:10:00, for 50m", "LockClaim/patient has waited since 07:20:00, for 40m",
 	} {
 		if !strings.Contains(svg, want) {
@@ -123,7 +123,7 @@ func TestNothingLastsForLessThanNoTime(t *testing.T) {
 
 func TestALockThatNobodyUsedHasATimeline(t *testing.T) {
 	for _, render := range []func(io.Writer) error{Timeline{From: start, To: start}.Text, Timeline{}.SVG} {
-		if s := printed(t, render); !strings.Contains(s, "Nobody held the lock or waited for it") {
+		if s := printed(t, render); !strings.Contains(s, "No holds or waits are recorded") {
 			t.Error(s)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 // The parts of the picture, in pixels.
@@ -39,10 +41,10 @@ const style = `<style>
 // file, has no script, and each row says in words what it shows.
 func (t Timeline) SVG(w io.Writer) error {
 	var b bytes.Buffer
-	answer := lines(t.Answer, lineLength)
+	answer := lines(t.Answer+" "+t.Incomplete, lineLength)
 	bottom := chartTop + rowHeight*max(len(t.Entries), 1)
 	height := bottom + lineHeight*len(answer) + 40
-	title := fmt.Sprintf("Timeline of DistLock %s in namespace %s", printable(t.Lock), printable(t.Namespace))
+	title := fmt.Sprintf("Timeline of DistLock %s in namespace %s", printable.Line(t.Lock), printable.Line(t.Namespace))
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="group" aria-label="%s">`+"\n",
 		pictureWidth, height, pictureWidth, height, escape(title))
 	fmt.Fprintf(&b, "<title>%s</title>\n%s", escape(title), style)
@@ -54,7 +56,7 @@ func (t Timeline) SVG(w io.Writer) error {
 	fmt.Fprintf(&b, `<g transform="translate(0 %d)">`+"\n", lineHeight*len(answer))
 	t.drawAxis(&b, bottom)
 	if len(t.Entries) == 0 {
-		label(&b, 16, chartTop+17, "distlock-faint", "Nobody held the lock or waited for it.")
+		label(&b, 16, chartTop+17, "distlock-faint", "No holds or waits are recorded.")
 	}
 	for i, e := range t.Entries {
 		t.drawRow(&b, chartTop+i*rowHeight, e)
@@ -116,7 +118,7 @@ func (t Timeline) drawRow(b *bytes.Buffer, top int, e Entry) {
 	fmt.Fprintf(b, `<g role="img" aria-label="%s"><title>%s</title>`+"\n", sentence, sentence)
 	label(b, 16, top+17, "", shorten(e.who(), nameLength))
 	if !e.WaitingSince.IsZero() {
-		t.drawBar(b, top, "distlock-wait", e.WaitingSince, firstOf(e.HeldSince, e.Until, t.To))
+		t.drawBar(b, top, "distlock-wait", e.WaitingSince, firstOf(e.HeldSince, e.end(t.To)))
 	}
 	if !e.HeldSince.IsZero() {
 		t.drawBar(b, top, classOf(e.State), e.HeldSince, firstOf(e.Until, t.To))
@@ -129,9 +131,9 @@ func classOf(s State) string {
 	switch s {
 	case Gap, Unknown:
 		return "distlock-gap"
-	case Expired, Revoked:
+	case Expired, Revoked, Unguarded:
 		return "distlock-lost"
-	case Waiting, Holding, Released, GaveUp, SummedUp:
+	case Waiting, Holding, Released, GaveUp, AlreadyDone, Deleted, SummedUp:
 	}
 	return "distlock-hold"
 }
@@ -144,16 +146,25 @@ func (t Timeline) lengths(e Entry) string {
 		return length(e.Held(t.To))
 	case Waiting:
 		if e.WaitingSince.IsZero() {
-			return "waits"
+			return "waiting"
 		}
-		return "waits for " + length(e.Waited(t.To))
+		return "waiting for " + length(e.Waited(t.To))
 	case GaveUp:
 		held = "gave up"
+	case AlreadyDone:
+		held = "already done"
+	case Deleted:
+		return "deleted while waiting"
+	case Unguarded:
+		return "ran " + length(e.Held(t.To)) + " without the lock"
 	case Unknown:
 		held = "end not known"
 	case SummedUp:
 		return "longest " + e.longest()
 	case Holding, Released, Expired, Revoked:
+	}
+	if !e.FinishedAt.IsZero() {
+		return "ran " + length(e.FinishedAt.Sub(e.HeldSince)) + ", " + held
 	}
 	if waited := e.Waited(t.To); waited >= time.Second {
 		return "waited " + length(waited) + ", " + held
@@ -171,7 +182,7 @@ func drawLegend(b *bytes.Buffer, top int) {
 	for _, part := range []struct {
 		class, text string
 		width       int
-	}{{"distlock-wait", "waited", 84}, {"distlock-hold", "held", 70}, {"distlock-lost", "held, then expired or revoked", 226}, {"distlock-gap", "not recorded", 0}} {
+	}{{"distlock-wait", "waited", 84}, {"distlock-hold", "held", 70}, {"distlock-lost", "expired, revoked or unguarded", 226}, {"distlock-gap", "not recorded", 0}} {
 		fmt.Fprintf(b, `<rect class="%s" x="%d" y="%d" width="12" height="12"/>`+"\n", part.class, x, top)
 		label(b, x+18, top+11, "distlock-faint", part.text)
 		x += part.width

@@ -18,6 +18,8 @@ type Timeline struct {
 	To        time.Time `json:"to"`
 	// Answer says in words why somebody had to wait, if Explain was asked.
 	Answer string `json:"answer,omitempty"`
+	// Incomplete says that recent holds may be missing, if so.
+	Incomplete string `json:"incomplete,omitempty"`
 	// Entries has turns, waiters and gaps, in the order in which they got the lock. Those that
 	// wait come last, in the order in which they came.
 	Entries []Entry `json:"entries"`
@@ -40,6 +42,8 @@ type Entry struct {
 	Until time.Time     `json:"until,omitzero"`
 	Token int64         `json:"fencingToken,omitempty"`
 	Mode  v1alpha1.Mode `json:"mode,omitempty"`
+	// FinishedAt is when its Job finished, if the hold lasted much longer.
+	FinishedAt time.Time `json:"finishedAt,omitzero"`
 	// Turns is how many turns this is, if several are summed up.
 	Turns int64 `json:"turns,omitempty"`
 	// LongestSeconds is how long the longest of them lasted.
@@ -51,15 +55,18 @@ type State string
 
 // The states of an Entry.
 const (
-	Waiting  State = "Waiting"              // it still waits
-	GaveUp   State = "GaveUp"               // it stopped waiting, and never had the lock
-	Holding  State = v1alpha1.TurnHolding   // it still holds the lock
-	Released State = v1alpha1.TurnReleased  // it gave the lock back
-	Expired  State = v1alpha1.TurnExpired   // its lease ran out
-	Revoked  State = v1alpha1.TurnRevoked   // it was asked to stop, and did
-	Unknown  State = v1alpha1.TurnUnknown   // it held the lock, and nobody saw how and when that ended
-	SummedUp State = v1alpha1.TurnsSummedUp // several turns, to save space
-	Gap      State = v1alpha1.TurnsMissing  // there may have been turns that nobody recorded
+	Waiting     State = "Waiting"                  // it still waits
+	GaveUp      State = "GaveUp"                   // it stopped waiting and gave up
+	AlreadyDone State = v1alpha1.ReasonAlreadyDone // its run-once work had already succeeded
+	Deleted     State = "Deleted"                  // it was deleted while waiting, at an unknown time
+	Unguarded   State = "Unguarded"                // it ran without the lock, from HeldSince
+	Holding     State = v1alpha1.TurnHolding       // it still holds the lock
+	Released    State = v1alpha1.TurnReleased      // it gave the lock back
+	Expired     State = v1alpha1.TurnExpired       // its lease ran out
+	Revoked     State = v1alpha1.TurnRevoked       // it was asked to stop, and did
+	Unknown     State = v1alpha1.TurnUnknown       // it held the lock, and nobody saw how and when that ended
+	SummedUp    State = v1alpha1.TurnsSummedUp     // several turns, to save space
+	Gap         State = v1alpha1.TurnsMissing      // there may have been turns that nobody recorded
 )
 
 // Note is an event about the lock.
@@ -76,7 +83,7 @@ func (e Entry) Waited(now time.Time) time.Duration {
 	if e.WaitingSince.IsZero() {
 		return 0
 	}
-	return max(0, firstOf(e.HeldSince, e.Until, now).Sub(e.WaitingSince))
+	return max(0, firstOf(e.HeldSince, e.end(now)).Sub(e.WaitingSince))
 }
 
 // Held returns for how long an entry has held the lock, up to now if it still does. It is zero if

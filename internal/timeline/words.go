@@ -4,22 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
-)
 
-// printable returns a text in which all that a terminal or a browser would act on, such as an
-// escape sequence or a mark that turns the direction of writing, is written out: \u202e.
-func printable(s string) string {
-	var b strings.Builder
-	for _, r := range s {
-		if unicode.IsPrint(r) {
-			b.WriteRune(r)
-		} else {
-			fmt.Fprintf(&b, `\u%04x`, r)
-		}
-	}
-	return b.String()
-}
+	"github.com/distlock-dev/distlock/internal/printable"
+)
 
 // shorten cuts a text to so many characters.
 func shorten(s string, most int) string {
@@ -78,9 +65,9 @@ func (e Entry) who() string {
 	case Gap:
 		return "(not recorded)"
 	case SummedUp:
-		return fmt.Sprintf("(%d turns) %s", e.Turns, printable(e.Who))
+		return fmt.Sprintf("(%d holds) %s", e.Turns, printable.Line(e.Who))
 	}
-	return printable(e.Who)
+	return printable.Line(e.Who)
 }
 
 // longest is how long the longest of several turns lasted.
@@ -93,16 +80,22 @@ func (t Timeline) Sentence(e Entry) string {
 	at, held := t.clockTime, length(e.Held(t.To))
 	switch e.State {
 	case Gap:
-		return fmt.Sprintf("From %s to %s turns may be missing: nobody recorded them", at(e.HeldSince), at(e.Until))
+		return fmt.Sprintf("Holds from %s to %s were not recorded", at(e.HeldSince), at(e.Until))
 	case SummedUp:
-		return fmt.Sprintf("%d turns from %s to %s, the longest by %s, for %s", e.Turns, at(e.HeldSince), at(e.Until), printable(e.Who), e.longest())
+		return fmt.Sprintf("%d holds from %s to %s, the longest by %s, for %s", e.Turns, at(e.HeldSince), at(e.Until), printable.Line(e.Who), e.longest())
 	case Waiting:
 		if e.WaitingSince.IsZero() {
-			return e.who() + " waits, and it is not known since when"
+			return e.who() + " is waiting since an unknown time"
 		}
 		return fmt.Sprintf("%s has waited since %s, for %s", e.who(), at(e.WaitingSince), length(e.Waited(t.To)))
 	case GaveUp:
-		return fmt.Sprintf("%s waited from %s to %s, and never had the lock", e.who(), at(e.WaitingSince), at(e.Until))
+		return fmt.Sprintf("%s waited from %s to %s and gave up", e.who(), at(e.WaitingSince), at(e.Until))
+	case AlreadyDone:
+		return fmt.Sprintf("%s did not run at %s, because its work had already succeeded", e.who(), at(e.Until))
+	case Deleted:
+		return fmt.Sprintf("%s was waiting at %s, and was deleted without acquiring the lock", e.who(), at(e.WaitingSince))
+	case Unguarded:
+		return fmt.Sprintf("%s ran without the lock from %s, for %s", e.who(), at(e.HeldSince), held)
 	case Holding, Released, Expired, Revoked, Unknown:
 	}
 	s := e.who()
@@ -111,11 +104,19 @@ func (t Timeline) Sentence(e Entry) string {
 	}
 	switch {
 	case e.State == Holding:
-		return s + fmt.Sprintf(" has held the lock since %s, for %s", at(e.HeldSince), held)
+		return s + fmt.Sprintf(" has held the lock since %s, for %s", at(e.HeldSince), held) + e.lateRelease()
 	case e.State == Unknown && e.Until.IsZero():
 		return s + fmt.Sprintf(" held the lock from %s; its end was not recorded", at(e.HeldSince))
 	case e.State == Unknown:
 		return s + fmt.Sprintf(" held the lock from %s, at most until %s; its end was not recorded", at(e.HeldSince), at(e.Until))
 	}
-	return s + fmt.Sprintf(" held the lock from %s to %s, for %s (%s)", at(e.HeldSince), at(e.Until), held, strings.ToLower(string(e.State)))
+	return s + fmt.Sprintf(" held the lock from %s to %s, for %s (%s)", at(e.HeldSince), at(e.Until), held, strings.ToLower(string(e.State))) + e.lateRelease()
+}
+
+// lateRelease keeps a finished Job from being blamed for the rest of its hold.
+func (e Entry) lateRelease() string {
+	if e.FinishedAt.IsZero() {
+		return ""
+	}
+	return fmt.Sprintf(" (the Job finished after %s; the rest was spent waiting for the controller to release the lock)", length(e.FinishedAt.Sub(e.HeldSince)))
 }

@@ -83,7 +83,7 @@ func (s *Server) handler(stopping context.Context) http.Handler {
 func (s *Server) view(stopping context.Context, w http.ResponseWriter, r *http.Request) {
 	from, err := strconv.Atoi(r.FormValue("from"))
 	if err != nil || from < 0 {
-		refuse(w, http.StatusBadRequest, "from: %q: must be a number from 0 on", r.FormValue("from"))
+		refuse(w, http.StatusBadRequest, "from: %q: must be a non-negative integer", r.FormValue("from"))
 		return
 	}
 	q := Query{Search: r.FormValue("search"), Show: r.FormValue("show"), From: from}
@@ -157,7 +157,7 @@ func refuse(w http.ResponseWriter, status int, format string, args ...any) {
 func (s *Server) secret(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !loopback.HasSecret(r, s.Secret) {
-			refuse(w, http.StatusUnauthorized, "this page is not allowed to see your locks: open the whole URL that kubectl distlock ui has printed")
+			refuse(w, http.StatusUnauthorized, "unauthorized: open the complete URL that kubectl distlock ui printed")
 			return
 		}
 		next(w, r)

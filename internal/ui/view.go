@@ -3,6 +3,9 @@ package ui
 import (
 	"context"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
 // PageSize is how many locks a View has at most, and how many requests.
@@ -77,20 +80,23 @@ type Request struct {
 
 // Details are all about one lock.
 type Details struct {
-	Namespace   string    `json:"namespace"`
-	Name        string    `json:"name"`
-	State       string    `json:"state"`
-	Answer      string    `json:"answer"` // why the owner that was asked for has to wait; empty without one
-	Holders     []Holder  `json:"holders"`
-	NoRevoke    string    `json:"noRevoke"`    // why the user may not revoke a hold; empty: he may
-	Queue       []Waiter  `json:"queue"`       // the first ones, and the owner that was asked for
-	Waiting     int       `json:"waiting"`     // how many wait
-	Picture     string    `json:"picture"`     // an SVG of who waited for the lock and who held it
-	Turns       []string  `json:"turns"`       // the same in words
-	NotRecorded []string  `json:"notRecorded"` // why turns may be missing there
-	Events      []Event   `json:"events"`
-	Settings    []Setting `json:"settings"`
-	Missing     []string  `json:"missing"` // what could not be read, and why
+	Namespace   string              `json:"namespace"`
+	Name        string              `json:"name"`
+	State       string              `json:"state"`
+	Answer      string              `json:"answer"` // why the owner that was asked for has to wait; empty without one
+	Holders     []Holder            `json:"holders"`
+	NoRevoke    string              `json:"noRevoke"`    // why the user may not revoke a hold; empty: he may
+	Queue       []Waiter            `json:"queue"`       // the first ones, and the owner that was asked for
+	Waiting     int                 `json:"waiting"`     // how many wait
+	Picture     string              `json:"picture"`     // an SVG of who waited for the lock and who held it
+	Turns       []string            `json:"turns"`       // the same in words
+	NotRecorded []string            `json:"notRecorded"` // why turns may be missing there
+	Events      []Event             `json:"events"`
+	Settings    []inspect.Setting   `json:"settings"`
+	CronJobs    []inspect.Setting   `json:"cronJobs"` // with their schedules
+	Problems    []diagnosis.Problem `json:"problems"`
+	Paused      bool                `json:"paused"`
+	Missing     []string            `json:"missing"` // what could not be read, and why
 }
 
 // Holder is somebody who holds a lock.
@@ -102,6 +108,7 @@ type Holder struct {
 	Since    time.Time `json:"since"`
 	Expires  string    `json:"expires"`
 	Revoked  bool      `json:"revoked"`
+	IsJob    bool      `json:"isJob"`
 	WaitsFor string    `json:"waitsFor"` // what has to happen before the hold ends
 	Revoking string    `json:"revoking"` // what happens if the hold is revoked
 }
@@ -112,6 +119,8 @@ type HoldRef struct {
 	Lock      string `json:"lock"`
 	Owner     string `json:"owner"`
 	Token     string `json:"token"`
+	// Fail makes a revoked Job fail instead of queueing again.
+	Fail bool `json:"fail"`
 }
 
 // Waiter is somebody who waits for a lock.
@@ -132,10 +141,4 @@ type Event struct {
 	Message string    `json:"message"`
 	Warning bool      `json:"warning"`
 	Asked   bool      `json:"asked"` // it is about the owner that was asked for
-}
-
-// Setting is a setting of a lock, or something else about it, as describe shows it.
-type Setting struct {
-	Name  string `json:"name"`
-	Value string `json:"value"`
 }

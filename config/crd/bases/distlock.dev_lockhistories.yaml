@@ -79,6 +79,11 @@ spec:
                   description: The fencing token.
                   format: int64
                   type: integer
+                finishedAt:
+                  description: When the holder's Job finished. Set only if the hold
+                    lasted at least ten seconds longer.
+                  format: date-time
+                  type: string
                 heldSince:
                   description: The time of the grant.
                   format: date-time

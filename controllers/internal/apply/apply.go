@@ -9,8 +9,6 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
@@ -18,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/tell"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -108,6 +107,8 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, h v1alpha1.Ho
 		}
 		a.Tell.Granted(*g, h)
 		return nil
+	case (protocol.State{Status: g.Lock.Status}).FailReason(h) != "":
+		return a.failRevokedJob(ctx, g, job, h)
 	case h.RevokeTime != nil && f.Waits() && (!f.Suspended || !f.WasRequeuedAfter(h)):
 		return a.requeueRevokedJob(ctx, g, job, f, h)
 	}
@@ -148,34 +149,6 @@ func (a *Applier) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hold,
 	return a.PatchJob(ctx, job, append(objects.Unchanged(job, true),
 		objects.SetHoldOfPods(job, objects.TokenText(h), slots),
 		objects.Set("/spec/suspend", false)))
-}
-
-// requeueRevokedJob suspends the Job of a revoked hold and puts it at the end of the queue.
-// If the Job was resumed, it has to start first. Only then does its Suspended condition
-// prove later that no pod is under way.
-func (a *Applier) requeueRevokedJob(ctx context.Context, g *gather.Facts, job *batchv1.Job, f objects.JobFacts, h v1alpha1.Hold) error {
-	if !f.Suspended && !f.Started {
-		return nil // its next event comes when it has started
-	}
-	err := a.PatchJob(ctx, job, append(objects.Unchanged(job, f.Suspended),
-		objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, a.endOfQueue(g.Key).UTC().Format(metav1.RFC3339Micro)),
-		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, objects.TokenText(h)),
-		objects.Set("/spec/suspend", true)))
-	if err == nil {
-		a.Tell.Revoked(*g, h)
-	}
-	return err
-}
-
-// endOfQueue returns the time to write down for a Job that now joins the end of the queue.
-// It is later than the times of all others in the queue. These come from the API server's
-// clock, which may be ahead of this one.
-func (a *Applier) endOfQueue(lock types.NamespacedName) time.Time {
-	now, last := a.Clock.Now(), a.Contenders.LastJoined(lock)
-	if now.Unix() <= last.Unix() {
-		return last.Add(time.Second) // the queue is ordered by the second
-	}
-	return now
 }
 
 // suspendThoseWithoutLock suspends the Jobs that run without the lock. They are the first
@@ -250,18 +223,18 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 		}
 	}
 	if g.State.Missing {
-		answer(effects.Waiting, v1alpha1.ReasonLockNotFound, fmt.Sprintf("there is no DistLock %s in this namespace: %s", g.Key.Name, g.Remedy))
+		answer(effects.Waiting, v1alpha1.ReasonLockNotFound, fmt.Sprintf("DistLock %s does not exist in this namespace. %s", g.Key.Name, g.Remedy))
 	} else {
 		for i, w := range effects.Waiting {
 			if c := g.Claims[w.Ref.UID]; c != nil && c.Spec.LeaseDurationSeconds == nil {
-				answer(effects.Waiting[i:i+1], v1alpha1.ReasonWaiting, "waits in the queue of DistLock "+g.Key.Name+": "+tell.WhyWaiting(*g, effects.WhyWaiting(w)))
+				answer(effects.Waiting[i:i+1], v1alpha1.ReasonWaiting, "waiting for DistLock "+g.Key.Name+": "+tell.WhyWaiting(*g, effects.WhyWaiting(w)))
 			}
 		}
 	}
-	answer(effects.Aside, v1alpha1.ReasonWaiting, "waits until all its locks exist, and are free at the same time")
+	answer(effects.Aside, v1alpha1.ReasonWaiting, "waiting until all its locks exist and are free at the same time")
 	answer(effects.Deferred, v1alpha1.ReasonWaiting, "")
 	answer(effects.Barred, v1alpha1.ReasonLockNotFound, tell.MissingToOthers)
-	answer(effects.NeverFit, v1alpha1.ReasonTooManyPermits, "asks for more permits than the capacity of DistLock "+g.Key.Name)
+	answer(effects.NeverFit, v1alpha1.ReasonTooManyPermits, "requests more permits than the capacity of DistLock "+g.Key.Name)
 	for _, c := range queue.ByUID(g.Claims) {
 		lost := objects.ClaimIsLost(c, g.Lock) || g.State.Missing && c.Status.FencingToken != 0
 		if lost && c.Spec.LeaseDurationSeconds != nil && protocol.WantsSeveral(c.Spec.LockName) {
@@ -279,13 +252,15 @@ func whyRefused(g *gather.Facts, w protocol.Request, c *v1alpha1.LockClaim, mess
 	case w.Deferred != "" && !w.Barred:
 		return "waiting for DistLock " + c.Spec.LockName + ": " + w.Deferred
 	case w.Aside && g.InHub[c.UID] != "":
-		return "never gets all its locks: DistLock " + g.InHub[c.UID] + " lives in a hub, and can't be taken together with others"
+		return "can't acquire all its locks: DistLock " + g.InHub[c.UID] + " is a hub lock and can't be part of a multi-lock request"
 	case errors.Is(g.WhyBarred(w), protocol.ErrNotTheHub):
-		return "this is no hub for DistLock " + c.Spec.LockName + ": its spec.hub names hub " + g.Lock.Spec.Hub.Name
+		return "this cluster is not the hub of DistLock " + c.Spec.LockName + ": its spec.hub names hub " + g.Lock.Spec.Hub.Name
 	case errors.Is(g.WhyBarred(w), protocol.ErrNoRemember):
 		return "spec.once: " + protocol.ErrNoRemember.Error()
+	case w.Aside && g.Pause != nil:
+		return message + ": " + g.Key.Name + " is " + diagnosis.PauseText(g.Pause)
 	case g.IsElsewhere(w):
-		return "waits for DistLock " + c.Spec.LockName + ": " + tell.WhyNotGranted(*g, w)
+		return "waiting for DistLock " + c.Spec.LockName + ": " + tell.WhyNotGranted(*g, w)
 	}
 	return message
 }

@@ -36,15 +36,23 @@ func (a *Applier) refuseClaim(ctx context.Context, c *v1alpha1.LockClaim, reason
 	return a.setGrantedCondition(ctx, c, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 }
 
-// explainToClaim reports why a claim is waiting. A new message alone normally causes no write. A hub's
-// rejection is the exception, and only the leader reports it, because replicas can disagree.
+// explainToClaim reports why a claim is waiting. A new message alone causes a write only for a pause or
+// a hub's rejection, and only on the leader, because replicas can disagree.
 func (a *Applier) explainToClaim(ctx context.Context, g *gather.Facts, w protocol.Request, reason, message string) error {
 	c := g.Claims[w.Ref.UID]
 	shown := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
-	if shown != nil && shown.Message != message && w.AtHub.Why != "" && a.Leads() && g.AtHub.Rejects(g.Key, w, a.Clock.Now()) {
-		return a.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
+	single := !protocol.WantsSeveral(c.Spec.LockName) // several locks would overwrite each other's messages
+	pauseMatters := single && (a.Told.Clear(c.UID, events.Paused) || g.Pause != nil)
+	var err error
+	if shown != nil && shown.Message != message && a.Leads() && (pauseMatters || w.AtHub.Why != "" && g.AtHub.Rejects(g.Key, w, a.Clock.Now())) {
+		err = a.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
+	} else {
+		err = a.refuseClaim(ctx, c, reason, message)
 	}
-	return a.refuseClaim(ctx, c, reason, message)
+	if pauseMatters && (g.Pause != nil || err != nil) {
+		a.Told.IsNew(c.UID, events.Paused) // update the message again after the pause
+	}
+	return err
 }
 
 // setGrantedCondition writes the Granted condition of a claim, if its status, its reason or

@@ -45,9 +45,9 @@ func (a *Applier) giveUp(ctx context.Context, g *gather.Facts, r protocol.Reques
 func whyClaimGaveUp(g *gather.Facts, claim *v1alpha1.LockClaim, r protocol.Request, reason string) string {
 	switch reason {
 	case v1alpha1.ReasonAlreadyDone:
-		return "has nothing to do: the lock remembers that " + r.Once + " has succeeded"
+		return "skipped: the lock records that " + r.Once + " has succeeded"
 	case v1alpha1.ReasonLockHeld:
-		return "does not wait for DistLock " + claim.Spec.LockName + ": " + tell.WhyNotGranted(*g, r)
+		return "skipped instead of waiting for DistLock " + claim.Spec.LockName + ": " + tell.WhyNotGranted(*g, r)
 	}
 	return fmt.Sprintf("waited %.0f seconds for DistLock %s: %s", protocol.ClaimPatience(claim).Seconds(), claim.Spec.LockName, tell.WhyNotGranted(*g, r))
 }
@@ -55,9 +55,9 @@ func whyClaimGaveUp(g *gather.Facts, claim *v1alpha1.LockClaim, r protocol.Reque
 func whyJobGaveUp(g *gather.Facts, job *batchv1.Job, r protocol.Request, reason string) string {
 	switch reason {
 	case v1alpha1.ReasonAlreadyDone:
-		return fmt.Sprintf("has nothing to do: DistLock %s remembers that %s has succeeded", g.Key.Name, r.Once)
+		return fmt.Sprintf("skipped: DistLock %s records that %s has succeeded", g.Key.Name, r.Once)
 	case v1alpha1.ReasonLockHeld:
-		return "does not wait for DistLock " + objects.LockAnnotation(job) + ": " + tell.WhyNotGranted(*g, r)
+		return "skipped instead of waiting for DistLock " + objects.LockAnnotation(job) + ": " + tell.WhyNotGranted(*g, r)
 	}
 	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], objects.LockAnnotation(job), tell.WhyNotGranted(*g, r))
 }
@@ -113,12 +113,12 @@ func (a *Applier) deleteTick(ctx context.Context, g *gather.Facts, job *batchv1.
 	}
 	owner := metav1.GetControllerOfNoCopy(job)
 	cron := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
-	a.Events.Eventf(cron, g.Lock, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s %s",
+	a.Events.Eventf(cron, g.Lock, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
 		job.Annotations[batchv1.CronJobScheduledTimestampAnnotation], job.Name, message)
 	return nil
 }
 
-// endJob makes the Job controller end a suspended Job, as Failed or as Complete. The Job
+// endJob makes the Job controller end a Job, as Failed or as Complete. The Job
 // controller does this only if the Job has a start time. It creates no pod, even if somebody
 // resumes the Job now.
 func (a *Applier) endJob(ctx context.Context, job *batchv1.Job, how batchv1.JobConditionType, reason, message string) error {
@@ -130,7 +130,7 @@ func (a *Applier) endJob(ctx context.Context, job *batchv1.Job, how batchv1.JobC
 	ending := batchv1.JobCondition{
 		Type: how, Status: corev1.ConditionTrue, Reason: reason, Message: message, LastProbeTime: now, LastTransitionTime: now,
 	}
-	patch := append(objects.Unchanged(job, true), objects.TestConditions(job), objects.Set("/status/conditions", append(slices.Clone(job.Status.Conditions), ending)))
+	patch := append(objects.Unchanged(job, objects.FactsOf(job).Suspended), objects.TestConditions(job), objects.Set("/status/conditions", append(slices.Clone(job.Status.Conditions), ending)))
 	if job.Status.StartTime == nil {
 		patch = append(patch, objects.Set("/status/startTime", now))
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -98,7 +97,7 @@ func (a *Applier) isBehind(g *gather.Facts, w protocol.Request) bool {
 // granted the lock. Otherwise the Job or LockClaim is changed first, and its start is refused then.
 func (a *Applier) giveUpAtHub(ctx context.Context, g *gather.Facts, uid types.UID, c *v1alpha1.LockClaim) error {
 	holds := slices.ContainsFunc(g.Lock.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == uid })
-	if holds || c.DeletionTimestamp != nil || protocol.ClaimIsDone(c) && objects.ClaimReason(c) != v1alpha1.ReasonLost { // the hub has yet to note that its work is done
+	if holds || c.DeletionTimestamp != nil || protocol.AwaitsRecordAtHub(c) {
 		return nil
 	}
 	requester, user, err := a.UserOfHubClaim(ctx, g.Key, c)

@@ -9,6 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -32,7 +33,7 @@ func (a *Applier) StartMultiLock(ctx context.Context, g *gather.Facts, requester
 	err := a.resume(ctx, job, h, strings.Join(slots, ","))
 	if err == nil && a.Told.IsNew(job.UID, events.Granted) {
 		a.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Granted, "Grant",
-			"Holds DistLocks %s with fencing token %d", objects.LockAnnotation(job), h.FencingToken)
+			"Holds DistLocks %s with fencing token %s", objects.LockAnnotation(job), diagnosis.EventHold{Token: h.FencingToken})
 	}
 	return err
 }

@@ -73,9 +73,10 @@ func (r *Engine) Reconcile(ctx context.Context, key types.NamespacedName) (time.
 	if err != nil {
 		return 0, err
 	}
+	r.Metrics.SetMissingLock(key, g.MissingLockWaiters(effects))
 	elsewhere, err := r.Applier.GiveUpElsewhere(ctx, &g)
 	if err != nil {
-		log.FromContext(ctx).Error(err, "can't give up what this cluster had at a hub; trying again soon")
+		log.FromContext(ctx).Error(err, "can't delete this cluster's claims at a hub; retrying soon")
 		elsewhere = gather.UnwatchedPause
 	}
 	if g.Lock == nil {
@@ -116,17 +117,21 @@ func (r *Engine) decide(ctx context.Context, locks client.Reader, key types.Name
 func (r *Engine) act(ctx context.Context, g *gather.Facts, effects protocol.Effects) (time.Duration, error) {
 	retryMultiLock, multiLockErr := r.commitMultiLocks(ctx, g, effects.MultiLocks)
 	tell.LogDecisions(ctx, g.Key, effects)
-	if r.Leads() { // only the leader reports obstacles
-		g.Obstacle = r.FindObstacle(ctx, g, effects)
+	if r.Leads() {
+		g.Blocker = r.FindBlocker(ctx, g, effects)
+		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, r.teller.HubState(g))
+	}
+	if r.teller.PauseChanged(g) {
+		r.Wake(g.Key) // to report it to all waiters
 	}
 	r.Metrics.RecordDecision(metrics.Decision{
-		Lock: g.Lock, Effects: effects, MoreWaiting: g.Observed.MoreWaiting, WaitingFor: g.Obstacle.Reason,
+		Lock: g.Lock, Effects: effects, MoreWaiting: g.Observed.MoreWaiting, WaitingFor: string(g.Blocker.Reason),
 		JobExists: func(uid types.UID) bool { return g.Jobs[uid] != nil },
 	})
 	r.FollowPods(g, effects) //nolint:contextcheck // the watches outlive this reconcile
 	retryAfter, err := r.Applier.Apply(ctx, *g, effects)
 	if untold := r.teller.Tell(ctx, *g, effects); untold != nil { // this must not delay a deadline
-		log.FromContext(ctx).Error(untold, "can't tell the Jobs that wait why they wait; trying again soon")
+		log.FromContext(ctx).Error(untold, "can't report to the waiting Jobs; retrying soon")
 		retryAfter = protocol.Soonest(retryAfter, gather.UnwatchedPause)
 	}
 	return protocol.Soonest(retryAfter, retryMultiLock), errors.Join(err, multiLockErr)

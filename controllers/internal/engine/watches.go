@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -203,11 +204,12 @@ func wakeAll(q workQueue, locks []types.NamespacedName) {
 	}
 }
 
-// OnPods wakes the lock that a pod names when the pod has ended or is gone. The watch may
+// OnPods wakes the lock that a pod names when the pod has ended, is stuck or is gone. The watch may
 // show a pod for the first time when it has ended already.
 func (r *Engine) OnPods() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *corev1.Pod) {
-		if objects.Terminal(now) && (before == nil || !objects.Terminal(before)) {
+		before = cmp.Or(before, &corev1.Pod{})
+		if objects.Terminal(now) && !objects.Terminal(before) || now.Status.Reason != before.Status.Reason {
 			wakeAll(q, objects.LocksOf(now))
 		}
 	}, func(q workQueue, last *corev1.Pod, _ bool) { wakeAll(q, objects.LocksOf(last)) })

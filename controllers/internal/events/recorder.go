@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
 // Recorder implements client-go's EventRecorder. It stores the events one after the other.
@@ -73,6 +74,11 @@ func (r *Recorder) Eventf(regarding, related runtime.Object, eventtype, reason, 
 		Related:             beside,
 		Note:                note,
 		Type:                eventtype,
+	}
+	for _, arg := range args {
+		if hold, ok := arg.(diagnosis.EventHold); ok {
+			e.Annotations = hold.Annotations()
+		}
 	}
 	if e.Namespace == "" {
 		e.Namespace = metav1.NamespaceDefault

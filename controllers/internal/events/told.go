@@ -21,10 +21,13 @@ import (
 // under a key of its own. Otherwise the two would replace each other, and both would be
 // told again and again.
 var separateReasons = map[string]types.UID{
-	Refused:    "/refused",
-	Closed:     "/closed",
-	BadRequest: "/bad",
-	HeldUp:     "/heldup",
+	Refused:        "/refused",
+	Closed:         "/closed",
+	BadRequest:     "/bad",
+	Paused:         "/paused",
+	HubAvailable:   "/hub",
+	HubUnavailable: "/hub",
+	HeldUp:         "/heldup",
 }
 
 // Told remembers what each Job, claim or lock was last told, so that it is told only once.
@@ -65,6 +68,16 @@ func (t *Told) IsNew(object types.UID, reason string, about ...string) bool {
 	}
 	t.reasons[object] = reason
 	return true
+}
+
+// Clear forgets one of the separate reasons, and reports whether it had been reported.
+func (t *Told) Clear(object types.UID, reason string) bool {
+	object += separateReasons[reason]
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, reported := t.reasons[object]
+	delete(t.reasons, object)
+	return reported
 }
 
 // ForgetAll removes what all objects were told. A new leader reads it from the events: others may

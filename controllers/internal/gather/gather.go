@@ -8,6 +8,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	clientevents "k8s.io/client-go/tools/events"
@@ -98,10 +99,11 @@ type Facts struct {
 	ClaimsToDelete []*v1alpha1.LockClaim       // which their holders should have deleted
 	ClaimsExpired  []ExpiredClaim              // which nobody has renewed
 	LookAgainIn    time.Duration               // how long until another look may find more; zero: only a watch can tell
-	PodsLeft       map[types.UID]string        // by Job: the name of a pod that has to end before the hold does
+	PodsLeft       map[types.UID][]corev1.Pod  // by Job: pods that must terminate before the hold ends
 	LatePods       map[types.UID]time.Duration // by deleted Job: for how much longer another pod may be created
 	InHub          map[types.UID]string        // by who wants several locks: the one that lives in a hub, or ""
-	Obstacle       Obstacle
+	Blocker        Blocker
+	Pause          *v1alpha1.LockClaim // the claim that pauses the lock, if any
 	AtHub          AtHub
 	elsewhere      map[types.UID]string // by Job: its namespace, if it is not that of the lock
 	reserver       types.UID            // the multi-lock request that may reserve locks, if any
@@ -173,7 +175,7 @@ type BadRequest struct {
 func (r *Reader) Gather(ctx context.Context, locks client.Reader, key types.NamespacedName) (Facts, error) {
 	g := Facts{
 		Key: key, Jobs: map[types.UID]*batchv1.Job{}, Claims: map[types.UID]*v1alpha1.LockClaim{},
-		PodsLeft: map[types.UID]string{}, LatePods: map[types.UID]time.Duration{}, InHub: map[types.UID]string{}, elsewhere: map[types.UID]string{},
+		PodsLeft: map[types.UID][]corev1.Pod{}, LatePods: map[types.UID]time.Duration{}, InHub: map[types.UID]string{}, elsewhere: map[types.UID]string{},
 		podsOfSessions: map[types.UID]*v1alpha1.ObjectRef{}, MultiLocks: map[types.UID]MultiLock{},
 	}
 	if err := r.gatherLock(ctx, locks, &g); err != nil || g.Lock == nil {
@@ -186,6 +188,9 @@ func (r *Reader) Gather(ctx context.Context, locks client.Reader, key types.Name
 	if err := r.gatherRequests(ctx, &g); err != nil {
 		return g, err
 	}
+	if err := r.gatherPause(ctx, &g); err != nil {
+		return g, err
+	}
 	r.judgeRenewals(&g)
 	r.findUnusedGrants(ctx, &g)
 	err := r.gatherMultiLocks(ctx, &g)
@@ -195,7 +200,7 @@ func (r *Reader) Gather(ctx context.Context, locks client.Reader, key types.Name
 // judgeRenewals finds the claims that have to be renewed, and were not.
 func (r *Reader) judgeRenewals(g *Facts) {
 	for _, c := range queue.ByUID(g.Claims) {
-		if c.Spec.RenewSeconds == nil {
+		if c.Spec.RenewSeconds == nil || protocol.IsPause(c) {
 			continue
 		}
 		if left := protocol.UntilClaimExpires(c, r.Seen.UnrenewedFor(c)); left > 0 {

@@ -1,12 +1,10 @@
 package gather
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -126,7 +124,7 @@ func (r *Reader) judgeAtHub(ctx context.Context, g *Facts, h v1alpha1.Hold, fact
 			facts.RenewedAtHub, lease.Age = now, 0
 		case !held:
 			facts.MustStop = true
-			g.AtHub.stops[h.Owner] = fmt.Sprintf("hub %s says that it does not hold the lock any more", g.AtHub.Name)
+			g.AtHub.stops[h.Owner] = fmt.Sprintf("hub %s no longer confirms the hold", g.AtHub.Name)
 		}
 	}
 	if lease.HasExpired() {
@@ -239,11 +237,11 @@ func (h *AtHub) whyWaiting(lock types.NamespacedName, c *v1alpha1.LockClaim, now
 	case backoff != nil:
 		return backoff.Error()
 	case isUnanswered(c, now):
-		return fmt.Sprintf("hub %s has not answered: see whether DistLock's controller runs there", h.Name)
+		return fmt.Sprintf("hub %s has not responded: check the DistLock controller there", h.Name)
 	case reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld:
-		return lastPart(c)
+		return fmt.Sprintf("hub %s reports: %s", h.Name, messageOf(c))
 	case reason != "" && reason != v1alpha1.ReasonRevoked && reason != v1alpha1.ReasonLost: // these are retried
-		return fmt.Sprintf("hub %s says to namespace %s of DistLock %s: %s", h.Name, h.Namespace, lock, lastPart(c))
+		return fmt.Sprintf("hub %s rejects the request of member %s: %s", h.Name, h.Namespace, messageOf(c))
 	}
 	return ""
 }
@@ -269,11 +267,9 @@ func reasonOf(c *v1alpha1.LockClaim) string {
 	return objects.ClaimReason(c)
 }
 
-// lastPart returns why a claim is not granted the lock, without the name of the lock.
-func lastPart(c *v1alpha1.LockClaim) string {
-	granted := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
-	_, why, _ := strings.Cut(granted.Message, ": ")
-	return cmp.Or(why, granted.Message)
+// messageOf returns the message of a claim that has a Granted condition.
+func messageOf(c *v1alpha1.LockClaim) string {
+	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition).Message
 }
 
 // ProveAtHub returns the slots of a hold, separated by commas. If the lock lives in a hub, it makes sure

@@ -155,7 +155,7 @@ func (r *Reader) podsEnded(ctx context.Context, g *Facts, job types.UID) (bool, 
 	if err != nil || len(pods) == 0 {
 		return err == nil, err
 	}
-	g.PodsLeft[job] = pods[0].Name
+	g.PodsLeft[job] = pods
 	err = r.Client.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
 	if apierrors.IsNotFound(err) {
 		g.LookAgainIn, err = protocol.Soonest(g.LookAgainIn, UnwatchedPause), nil

@@ -8,8 +8,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -24,11 +26,19 @@ func (r *Reader) gatherMissingLock(ctx context.Context, g *Facts) error {
 	}
 	g.Lock = &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: g.Key.Namespace, Name: g.Key.Name}}
 	g.State.Missing = true
-	g.Remedy = "create it"
+	g.Remedy = diagnosis.MissingLockRemedy(g.Key.Name, nil)
 	if !r.Contenders.AnyFrom(g.Key, func(string) bool { return true }) {
 		return nil
 	}
 	return r.findParent(ctx, g)
+}
+
+// MissingLockWaiters returns the number of waiters if the lock does not exist, and zero otherwise.
+func (g *Facts) MissingLockWaiters(e protocol.Effects) int {
+	if !g.State.Missing {
+		return 0
+	}
+	return len(e.Waiting) + len(e.Aside) + g.Observed.MoreWaiting
 }
 
 // IsWanted reports whether a Job or claim names a lock, and still matters to it.
@@ -42,15 +52,16 @@ func (r *Reader) IsWanted(lock types.NamespacedName) bool {
 func (r *Reader) findParent(ctx context.Context, g *Facts) error {
 	name := protocol.ParentOf(g.Key.Name)
 	if name == "" {
-		return nil
+		return r.suggestLock(ctx, g)
 	}
 	parent := &v1alpha1.DistLock{}
 	err := r.Live.Get(ctx, types.NamespacedName{Namespace: g.Key.Namespace, Name: name}, parent)
 	if apierrors.IsNotFound(err) {
+		err := r.suggestLock(ctx, g)
 		if protocol.ParentOf(name) != "" {
-			g.Remedy += "; if this should be a lock for a key, the key can't have a dot"
+			g.Remedy += ". If this is a per-key lock, its key can't contain a dot"
 		}
-		return nil
+		return err
 	}
 	if err != nil {
 		return fmt.Errorf("reading DistLock %s/%s: %w", g.Key.Namespace, name, err)
@@ -62,6 +73,31 @@ func (r *Reader) findParent(ctx context.Context, g *Facts) error {
 	if g.Make = protocol.LockForKey(parent, g.Key.Name); g.Make == nil {
 		g.Remedy += ", or set spec.perKey of DistLock " + name
 	}
+	return nil
+}
+
+// ordinaryLocks is the only value of OrdinaryIndex.
+const ordinaryLocks = "true"
+
+// OrdinaryIndex indexes the cached locks that are not per-key locks, of which there can be many more.
+const OrdinaryIndex = "distlock-ordinary"
+
+// IsOrdinary is the function of OrdinaryIndex.
+func IsOrdinary(o client.Object) []string {
+	if protocol.MadeFor(o.(*v1alpha1.DistLock)) != nil {
+		return nil
+	}
+	return []string{ordinaryLocks}
+}
+
+// suggestLock sets the remedy for a misspelled name. Only the lock's own namespace ever sees it.
+func (r *Reader) suggestLock(ctx context.Context, g *Facts) error {
+	var list v1alpha1.DistLockList
+	if err := r.Client.List(ctx, &list, client.InNamespace(g.Key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},
+		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
+		return fmt.Errorf("listing the DistLocks in namespace %s: %w", g.Key.Namespace, err)
+	}
+	g.Remedy = diagnosis.MissingLockRemedy(g.Key.Name, diagnosis.Pointers(list.Items))
 	return nil
 }
 

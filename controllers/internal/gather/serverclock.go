@@ -59,7 +59,7 @@ func (c *ServerClock) Ask(ctx context.Context) (time.Time, error) {
 	}
 	response, err := c.client.Do(request)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("asking the API server for its time: %w", err)
+		return time.Time{}, fmt.Errorf("requesting the API server's time: %w", err)
 	}
 	defer func() { _ = response.Body.Close() }()
 	now, err := http.ParseTime(response.Header.Get("Date"))

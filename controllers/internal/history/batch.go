@@ -117,7 +117,7 @@ func (b *batch) put(t turn) {
 
 // continues reports whether a turn is another one that had not ended yet.
 func (t turn) continues(earlier turn) bool {
-	return earlier.isOpen() && earlier.Holder == t.Holder && earlier.FencingToken == t.FencingToken
+	return earlier.isOpen() && protocol.MatchesName(earlier.Holder, t.Holder) && earlier.FencingToken == t.FencingToken
 }
 
 func inOrder(a, b turn) int {
@@ -195,7 +195,7 @@ func gap(from, to time.Time) turn {
 func (b *batch) endUnseen(lock *v1alpha1.DistLock, watchedSince time.Time) {
 	for i, t := range b.turns {
 		held := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool {
-			return h.FencingToken == t.FencingToken && protocol.PastNameOf(h.Owner, h.Ref) == t.Holder
+			return h.FencingToken == t.FencingToken && protocol.MatchesName(t.Holder, protocol.PastNameOf(h.Owner, h.Ref))
 		})
 		if t.isOpen() && !held {
 			b.turns[i].State = v1alpha1.TurnUnknown

@@ -7,11 +7,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -25,6 +27,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -74,7 +77,7 @@ func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Record
 	// It finds the kind by itself: if that is missing, the search must not hold up the manager's clients.
 	api, err := client.New(mgr.GetConfig(), client.Options{HTTPClient: mgr.GetHTTPClient(), Scheme: mgr.GetScheme()})
 	if err != nil {
-		return nil, fmt.Errorf("making a client for the histories: %w", err)
+		return nil, fmt.Errorf("creating the LockHistory client: %w", err)
 	}
 	r := &Recorder{
 		api: api, locks: mgr.GetCache(), clock: clk, leads: leads,
@@ -103,6 +106,25 @@ func (r *Recorder) Observe(before, now *v1alpha1.DistLock, changes []metrics.Hol
 		r.queue.AddAfter(key, firstPause)
 	}
 	b.observe(before, now, changes, r.clock.Now())
+	if before != nil {
+		r.noteLateReleases(b, before)
+	}
+}
+
+// noteLateReleases records when a Job finished, if its hold outlasted it. The Job may soon be deleted.
+func (r *Recorder) noteLateReleases(b *batch, before *v1alpha1.DistLock) {
+	for _, h := range before.Status.Holders {
+		i := slices.IndexFunc(b.turns, func(t turn) bool {
+			return t.Until != nil && t.FencingToken == h.FencingToken && t.Holder == protocol.PastNameOf(h.Owner, h.Ref)
+		})
+		if i < 0 || !diagnosis.IsJob(h) {
+			continue
+		}
+		job, key := &batchv1.Job{}, types.NamespacedName{Namespace: protocol.NamespaceOf(h.Ref, before.Namespace), Name: h.Ref.Name}
+		if r.locks.Get(context.Background(), key, job) == nil && job.UID == h.Ref.UID {
+			b.turns[i].FinishedAt = diagnosis.FinishedLongBefore(job, b.turns[i].Until.Time)
+		}
+	}
 }
 
 func anyWaited(changes []metrics.HoldChange) bool {
@@ -207,12 +229,12 @@ func (r *Recorder) tell(ctx context.Context, err error) {
 	case r.told || ctx.Err() != nil:
 	case errors.Is(err, errEarlierLock), apierrors.IsConflict(err), apierrors.IsAlreadyExists(err): // the next try succeeds
 	default:
-		advice := "it will try again"
+		advice := "retrying"
 		if meta.IsNoMatchError(err) || apierrors.IsForbidden(err) {
 			advice = "apply the CRDs and the roles of this version"
 		}
 		r.told = true
-		log.FromContext(ctx).Error(err, "can't write the histories of locks, for kubectl distlock timeline; locks are granted all the same; "+advice)
+		log.FromContext(ctx).Error(err, "can't write LockHistories, which affects only kubectl distlock timeline; "+advice)
 	}
 	if meta.IsNoMatchError(err) {
 		select {

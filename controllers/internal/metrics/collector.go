@@ -42,11 +42,12 @@ type Collector struct {
 	wait, hold                          *prometheus.HistogramVec
 	conflicts, jobsWithoutLock, refused prometheus.Counter
 
-	mu          sync.Mutex
-	locks       map[types.NamespacedName]*lockFigures
-	since       map[types.UID]time.Time // when a Job or claim was first seen to wait
-	countedJobs map[types.UID]bool      // Jobs that ran without their lock and are already counted
-	missing     int                     // missing policies; negative: not known yet
+	mu           sync.Mutex
+	locks        map[types.NamespacedName]*lockFigures
+	since        map[types.UID]time.Time      // when a Job or claim was first seen to wait
+	missingLocks map[types.NamespacedName]int // their waiters
+	countedJobs  map[types.UID]bool           // Jobs that ran without their lock and are already counted
+	missing      int                          // missing policies; negative: not known yet
 }
 
 // buckets reach from some milliseconds, for a handover, to a day.
@@ -70,6 +71,7 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		refused:         counter("refused_job_updates_total", "Attempts to start or suspend a Job that a policy or webhook of others refused."),
 		locks:           map[types.NamespacedName]*lockFigures{},
 		since:           map[types.UID]time.Time{},
+		missingLocks:    map[types.NamespacedName]int{},
 		countedJobs:     map[types.UID]bool{},
 		missing:         -1,
 	}
@@ -156,7 +158,7 @@ func (m *Collector) NoteRevocations(lock *v1alpha1.DistLock, revoked []v1alpha1.
 	for _, h := range revoked {
 		if was := f.hold(h); was != nil {
 			was.why = byJob
-			if limit := lock.Spec.MaxHoldSeconds; limit != nil && facts[h.Owner].Held >= time.Duration(*limit)*time.Second {
+			if protocol.ExceedsMaxHold(lock.Spec, facts[h.Owner]) {
 				was.why = byMaxHold
 			}
 		}
@@ -181,7 +183,10 @@ func (m *Collector) RecordDecision(d Decision) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f := m.figures(d.Lock); f != nil {
-		f.waiting, f.waitingSince, f.waitingFor = len(e.Waiting)+d.MoreWaiting, time.Time{}, d.WaitingFor
+		f.waiting, f.waitingSince, f.waitingFor = len(e.Waiting)+d.MoreWaiting, time.Time{}, ""
+		if len(e.Waiting) > 0 {
+			f.waitingFor = d.WaitingFor
+		}
 		if i := slices.IndexFunc(e.Waiting, func(w protocol.Request) bool { return !w.Running }); i >= 0 {
 			f.waitingSince = e.Waiting[i].Since
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 func newDesc(name, help string, labels ...string) *prometheus.Desc {
@@ -35,7 +35,7 @@ func (m *Collector) Describe(ch chan<- *prometheus.Desc) {
 		c.Describe(ch)
 	}
 	for _, d := range []*prometheus.Desc{
-		missingDesc, hubDesc, holdsDesc, waitingDesc, heldSinceDesc, waitingSinceDesc, waitingForDesc, closedDesc,
+		missingDesc, missingLockDesc, hubDesc, holdsDesc, waitingDesc, heldSinceDesc, waitingSinceDesc, waitingForDesc, closedDesc,
 		grantsDesc, releasesDesc, expiriesDesc, revocationsDesc, givenUpDesc,
 	} {
 		ch <- d
@@ -62,6 +62,7 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	m.wait.Collect(ch)
 	m.hold.Collect(ch)
+	m.collectMissingLocks(ch)
 	for i := range rows {
 		rows[i].show(ch)
 	}
@@ -108,7 +109,7 @@ func (r *row) show(ch chan<- prometheus.Metric) {
 	send(grantsDesc, prometheus.CounterValue, float64(r.grants))
 	send(releasesDesc, prometheus.CounterValue, float64(r.releases))
 	send(expiriesDesc, prometheus.CounterValue, float64(r.expiries))
-	for _, reason := range []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone} {
+	for _, reason := range protocol.GiveUpReasons {
 		send(givenUpDesc, prometheus.CounterValue, float64(r.givenUp[reason]), reason)
 	}
 	for by, n := range r.revocations {

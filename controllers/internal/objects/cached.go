@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -50,7 +51,7 @@ func stripJob(job *batchv1.Job) {
 func stripPod(pod *corev1.Pod) {
 	pod.ObjectMeta = metaOf(pod)
 	pod.Spec = corev1.PodSpec{}
-	pod.Status = corev1.PodStatus{Phase: shared(pod.Status.Phase)}
+	pod.Status = corev1.PodStatus{Phase: shared(pod.Status.Phase), Reason: diagnosis.PodProblem(pod)}
 }
 
 // metaOf returns the metadata that is read of a Job or a pod.

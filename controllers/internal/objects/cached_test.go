@@ -129,7 +129,7 @@ func fewValues() []any {
 			}
 		},
 		func(s *batchv1.JobConditionType, c randfill.Continue) {
-			*s = oneOf(c, batchv1.JobComplete, batchv1.JobFailed, batchv1.JobSuspended)
+			*s = oneOf(c, batchv1.JobComplete, batchv1.JobFailed, batchv1.JobSuspended, batchv1.JobFailureTarget)
 		},
 		func(s *corev1.ConditionStatus, c randfill.Continue) {
 			*s = oneOf(c, corev1.ConditionTrue, corev1.ConditionFalse)

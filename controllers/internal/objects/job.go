@@ -3,6 +3,7 @@
 package objects
 
 import (
+	"slices"
 	"strconv"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -32,7 +34,8 @@ type JobFacts struct {
 	MostPods            int32  // how many pods it may have at a time; zero: it has not started
 	HasNoPod            bool   // neither suspended nor finished, and has no pod
 	Draining            bool   // suspended, and the Job controller still counts pods
-	Finished            bool   // Complete or Failed
+	Finished            bool   // Complete or Failed, or it has given up waiting
+	Ending              bool   // its outcome is decided
 	Complete            bool
 	Deleted             bool // has a deletionTimestamp
 	NeedsOnePod         bool // it is complete when one pod has succeeded
@@ -60,6 +63,10 @@ func FactsOf(job *batchv1.Job) JobFacts {
 			ptr.Deref(job.Spec.CompletionMode, batchv1.NonIndexedCompletion) == batchv1.NonIndexedCompletion,
 		Succeeded: job.Status.Succeeded > 0 ||
 			(job.Status.UncountedTerminatedPods != nil && len(job.Status.UncountedTerminatedPods.Succeeded) > 0),
+	}
+	if ending := diagnosis.Condition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet); ending != nil {
+		// A Job that gave up gets no pod, although it has a start time.
+		f.Ending, f.Finished = true, f.Finished || f.Suspended && slices.Contains(protocol.GiveUpReasons, ending.Reason)
 	}
 	suspendedTrue := HasCondition(job, batchv1.JobSuspended)
 	f.Stopped = f.Suspended && (suspendedTrue || job.Status.StartTime == nil)
@@ -90,7 +97,8 @@ func (f JobFacts) Waits() bool { return !f.Finished && !f.Deleted }
 
 // CanStart reports whether a Job that is resumed gets pods: it is neither deleted nor about to end.
 func CanStart(job *batchv1.Job) bool {
-	return FactsOf(job).Waits() && !HasCondition(job, batchv1.JobFailureTarget) && !HasCondition(job, batchv1.JobSuccessCriteriaMet)
+	f := FactsOf(job)
+	return f.Waits() && !f.Ending
 }
 
 // MayRun reports whether the Job may have pods now, or get some.
@@ -136,7 +144,7 @@ func (f JobFacts) AsHolder(h v1alpha1.Hold) protocol.JobHolder {
 	return protocol.JobHolder{
 		Holder:  protocol.Holder{Work: f.Once, MultiLock: protocol.WantsSeveral(f.Lock), Withdrawn: f.WasRequeuedAfter(h)},
 		Deleted: f.Deleted && !f.Finished, Stopped: f.Stopped, Suspended: f.Suspended, Resumed: f.WasResumedFor(h),
-		Finished: f.Finished, Done: f.Done(),
+		Finished: f.Finished, Ending: f.Ending, Done: f.Done(),
 	}
 }
 

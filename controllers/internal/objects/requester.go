@@ -24,11 +24,7 @@ type Job struct{ *batchv1.Job }
 
 // Request implements Requester.
 func (j Job) Request(spec v1alpha1.DistLockSpec) protocol.Request {
-	w, invalid := protocol.JobWaiter(spec, j)
-	return protocol.Request{
-		Waiter: w, Invalid: invalid, Since: protocol.JobSince(j), Ahead: protocol.JobAhead(j), Once: protocol.JobWork(j),
-		Aside: protocol.WantsSeveral(LockAnnotation(j)), Skips: protocol.JobPatience(j) == 0, RevokedToken: protocol.JobRevokedToken(j),
-	}
+	return protocol.JobRequest(spec, j)
 }
 
 // Locks implements Requester.
@@ -45,11 +41,7 @@ type Claim struct{ *v1alpha1.LockClaim }
 
 // Request implements Requester.
 func (c Claim) Request(spec v1alpha1.DistLockSpec) protocol.Request {
-	return protocol.Request{
-		Waiter: protocol.ClaimWaiter(spec, c.LockClaim), Since: c.CreationTimestamp.Time, Ahead: protocol.ClaimAhead(c.LockClaim), Once: c.Spec.Once,
-		Aside: protocol.WantsSeveral(c.Spec.LockName), Skips: protocol.ClaimPatience(c.LockClaim) == 0, RevokedToken: c.Status.RevokedToken,
-		FromMember: protocol.IsFromMember(c.LockClaim),
-	}
+	return protocol.ClaimRequest(spec, c.LockClaim)
 }
 
 // Locks implements Requester.

@@ -146,13 +146,26 @@ func (s *Contenders) TellAll() []types.NamespacedName {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range s.locks {
-		for _, a := range l.byUID {
-			next := *a
-			next.Untold = !a.Leased
-			l.store(next)
-		}
+		l.markUntold()
 	}
 	return slices.SortedFunc(maps.Keys(s.locks), CompareLocks)
+}
+
+// TellAgain notes that every waiter of a lock needs a new report.
+func (s *Contenders) TellAgain(lock types.NamespacedName) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.locks[lock]; l != nil {
+		l.markUntold()
+	}
+}
+
+func (l *contendersOfLock) markUntold() {
+	for _, a := range l.byUID {
+		next := *a
+		next.Untold = !a.Leased
+		l.store(next)
+	}
 }
 
 // Remove removes a Job or claim.

@@ -47,7 +47,7 @@ func TestContendersWaitInTheOrderOfTheirSecondThenOfTheirFirstVersion(t *testing
 	s.Update(nightly, waiter("b", 3, 100)) // it was revoked and put back into the queue
 	wantLine(t, s, "a", "c", "b")
 	if place, of := s.Position(nightly, "b"); place != 3 || of != 3 {
-		t.Errorf("place %d of %d", place, of)
+		t.Errorf("position %d of %d", place, of)
 	}
 }
 

@@ -58,6 +58,15 @@ func (c *cluster) revoke(name string) {
 	})
 }
 
+func (c *cluster) failJobs(name string) {
+	c.editStatus(name, func(s protocol.State) protocol.State {
+		for _, h := range s.Status.Holders {
+			s = s.FailJob(h.Owner, v1alpha1.ReasonRevoked)
+		}
+		return s
+	})
+}
+
 // canRecreate reports whether deleting a lock loses nothing but its queue and its token.
 func canRecreate(l *v1alpha1.DistLock) bool {
 	return len(l.Status.Holders) == 0 && len(l.Status.Done) == 0 && !l.Spec.PerKey && l.Spec.Hub == nil && protocol.MadeFor(l) == nil

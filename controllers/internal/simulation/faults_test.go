@@ -96,7 +96,12 @@ func (g *generator) administer() {
 	authoritative := g.isAuthoritative(c, l)
 	switch {
 	case len(l.Status.Holders) > 0 && g.use("revoke", 0.5):
-		c.revoke(l.Name)
+		if c.revoke(l.Name); g.use("fail", 0.5) {
+			c.failJobs(l.Name)
+		}
+	case authoritative && g.use("maintenance", 0.15):
+		pause := c.pauseLock(l.Name, time.Minute)
+		w.after(w.upTo(80*time.Second), nil, func() { _, _ = c.delete("admin", pause) }) // it may have expired
 	case authoritative && g.use("raise", 0.3):
 		c.raise(l.Name, l.Status.FencingToken+1_000_000)
 	case authoritative && l.Spec.Slots == nil && g.use("edit-capacity", 0.5):

@@ -15,7 +15,7 @@ import (
 var features = []string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
-	"raise", "revoke", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
+	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }
 
@@ -137,7 +137,9 @@ func (g *generator) randomSpec(name string) spec {
 		s.MinHoldSeconds = 3
 	}
 	if g.use("maxHold", 0.5) {
-		s.MaxHoldSeconds = new(int32(15))
+		if s.MaxHoldSeconds = new(int32(15)); g.use("fail", 0.5) {
+			s.MaxHoldPolicy = v1alpha1.MaxHoldFail
+		}
 	}
 	if g.use("lockDelay", 0.5) {
 		s.LockDelaySeconds = 5

@@ -201,3 +201,14 @@ func TestALaggingHubWatchCausesNoWriteLoop(t *testing.T) {
 		}
 	})
 }
+
+func TestADuplicateHubClaimForFinishedWorkIsDeleted(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{Remember: 5})
+		w.local.start(request{kind: job, locks: "a", once: "w"})
+		duplicate := clone(w.hub.list("LockClaim")[0]).(*v1alpha1.LockClaim)
+		w.runFor(time.Minute)
+		duplicate.Status, duplicate.Annotations[v1alpha1.DoneAnnotation] = v1alpha1.LockClaimStatus{}, "true"
+		must(w.hub.create("late", duplicate))
+	})
+}

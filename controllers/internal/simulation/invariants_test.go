@@ -224,7 +224,7 @@ func (c *cluster) checkNothingRemains() {
 		c.world.failf("leftover: %s in %s", describe(change{object: o}), c.name)
 	}
 	for _, o := range c.list("DistLock") {
-		if s := o.(*v1alpha1.DistLock).Status; len(s.Holders) > 0 || len(s.Queue) > 0 || s.Waiting > 0 || s.ClosedSeconds > 0 {
+		if s := o.(*v1alpha1.DistLock).Status; len(s.Holders) > 0 || len(s.Queue) > 0 || len(s.Failing) > 0 || s.Waiting > 0 || s.ClosedSeconds > 0 {
 			c.world.failf("leftover: %s in %s, waiting=%d", describe(change{object: o}), c.name, s.Waiting)
 		}
 	}

@@ -50,17 +50,21 @@ func (r *request) syncJob(j *batchv1.Job, pod *corev1.Pod) (*corev1.Pod, string)
 	for _, c := range j.Status.Conditions {
 		final := map[batchv1.JobConditionType]batchv1.JobConditionType{batchv1.JobFailureTarget: batchv1.JobFailed, batchv1.JobSuccessCriteriaMet: batchv1.JobComplete}[c.Type]
 		if final != "" {
-			r.terminate(pod)
+			if r.terminate(pod); pod != nil { // the final condition waits for the pod
+				j.Status.Terminating = new(int32(1))
+				return pod, ""
+			}
 			c.Type = final
 			j.Status.Conditions = append(j.Status.Conditions, c)
 			return pod, c.Reason
 		}
 	}
 	switch {
-	case pod != nil && pod.Status.Phase == corev1.PodSucceeded:
-		j.Status.Succeeded = 1
+	case j.Status.Succeeded == 1:
 		setCondition(j, batchv1.JobComplete, true)
 		return pod, succeeded
+	case pod != nil && pod.Status.Phase == corev1.PodSucceeded && pod.DeletionTimestamp == nil:
+		j.Status.Succeeded = 1 // Complete follows in another write
 	case *j.Spec.Suspend:
 		r.terminate(pod)
 		if pod != nil {
@@ -108,11 +112,9 @@ func (r *request) terminate(pod *corev1.Pod) {
 		return
 	}
 	c, w, work := r.cluster, r.cluster.world, r.runs[len(r.runs)-1]
-	pod = clone(pod)
+	pod = clone(latest(c, pod)) // if it has just succeeded, it is not counted
 	pod.DeletionTimestamp = new(metav1.Now())
-	if _, err := c.update("kube", pod, false); err != nil {
-		return // the pod has just succeeded
-	}
+	must(c.update("kube", pod, false))
 	w.after(w.upTo(8*time.Second), nil, func() {
 		w.end(work)
 		must(c.delete("kubelet", pod))

@@ -82,3 +82,16 @@ func TestWaitersForFinishedWorkDoNotHideTheNextWaiter(t *testing.T) {
 		}
 	})
 }
+
+func TestWorkThatSucceedsJustAsItIsRevokedIsRecorded(t *testing.T) {
+	for seed := range uint64(20) {
+		simulate(t, seed, func(w *world) {
+			w.withLocks(spec{Remember: 5}, "a")
+			w.local.start(request{kind: job, locks: "a", once: "w"})
+			w.local.submit(request{kind: job, locks: "a", once: "w"})
+			w.runFor(time.Second + time.Millisecond)
+			w.local.revoke("a")
+			w.settle()
+		})
+	}
+}

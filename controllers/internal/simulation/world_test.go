@@ -60,6 +60,7 @@ type cluster struct {
 	replicas  []*replica
 	informers []*informer
 	changed   signal
+	previous  map[types.UID]*v1alpha1.DistLock
 	history   []invariants.Version
 }
 
@@ -85,7 +86,7 @@ func simulate(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
 }
 
 func (w *world) newCluster(name string, version int64) *cluster {
-	c := &cluster{world: w, name: name}
+	c := &cluster{world: w, name: name, previous: map[types.UID]*v1alpha1.DistLock{}}
 	c.apiServer = apiServer{store: store{}, version: version, onChange: c.publish}
 	c.apply(change{object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "distlocks.distlock.dev", UID: types.UID(name)}}})
 	return c
@@ -122,6 +123,7 @@ func (c *cluster) publish(actor string, ch change) {
 	if l, ok := ch.object.(*v1alpha1.DistLock); ok {
 		w.recordSpec(l)
 		c.checkWorkIsCovered(l)
+		c.checkPause(l)
 	}
 	for _, i := range c.informers {
 		i.send(ch)

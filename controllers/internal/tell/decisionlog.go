@@ -21,7 +21,7 @@ func LogDecisions(ctx context.Context, lock types.NamespacedName, e protocol.Eff
 		for _, h := range d.holds {
 			what := d.what
 			if what == "granted" && h.RevokeTime != nil {
-				what = "kept from others while a Job that ran without it is stopped"
+				what = "blocked until a Job that ran without the lock has stopped"
 			}
 			log.FromContext(ctx).Info(what, "lock", lock.String(), "owner", h.Owner, "token", h.FencingToken)
 		}

@@ -35,7 +35,7 @@ func TestEachDecisionIsLoggedWithLockOwnerAndToken(t *testing.T) {
 		line("released", `"job/a" "token"=1`),
 		line("expired", `"b" "token"=2`),
 		line("revoked", `"job/c" "token"=3`),
-		line("kept from others while a Job that ran without it is stopped", `"job/late" "token"=9`),
+		line("blocked until a Job that ran without the lock has stopped", `"job/late" "token"=9`),
 		line("granted", `"job/d" "token"=9`),
 		line("refused", `"job/e" "why"="no such mode"`),
 	}

@@ -9,6 +9,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -39,9 +41,9 @@ func (t *Teller) Tell(ctx context.Context, g gather.Facts, e protocol.Effects) e
 		t.Revoked(g, h)
 	}
 	for _, h := range e.Expired {
-		t.tellLockAndJob(g, h.Ref, events.Expired, "Expire", fmt.Sprintf("The lease of %s with fencing token %d was not renewed", h.Owner, h.FencingToken))
+		t.tellLockAndJob(g, h.Ref, events.Expired, "Expire", "The lease of %s with fencing token %d was not renewed", h.Owner, h.FencingToken)
 	}
-	t.tellObstacle(g, e)
+	t.tellBlocker(g, e)
 	if len(g.Jobs) == 0 || len(e.Waiting)+len(e.Aside)+len(e.Barred)+len(e.NeverFit)+len(g.BadRequests) == 0 {
 		return nil
 	}
@@ -50,15 +52,18 @@ func (t *Teller) Tell(ctx context.Context, g gather.Facts, e protocol.Effects) e
 	}
 	t.tellWaiting(g, e)
 	t.tellAside(g, e)
+	t.tellPause(g, e)
 	for _, w := range e.Barred {
 		if !g.IsElsewhere(w) {
 			continue // it is told what is wrong with it
 		}
-		t.tellJob(g, w.Ref, events.LockNotFound, "Wait", "%s", waitsForMissing(g, w))
+		if t.tellJob(g, w.Ref, events.LockNotFound, "Wait", "%s", waitsForMissing(g, w)) {
+			t.tellCronJob(g, w)
+		}
 		t.Contenders.NoteTold(g.Key, w.Ref.UID, true)
 	}
 	for _, w := range e.NeverFit {
-		if t.tellJob(g, w.Ref, events.TooManyPermits, "Wait", "Asks for %d permits of DistLock %s, which has %d: %s, or delete the Job and create it with fewer in %s",
+		if t.tellJob(g, w.Ref, events.TooManyPermits, "Wait", "Requests %d permits of DistLock %s, which has %d: %s, or recreate the Job with a lower %s",
 			w.Permits, g.Key.Name, *g.Lock.Spec.Permits(), protocol.HowToHaveMore(g.Lock.Spec), v1alpha1.PermitsAnnotation) {
 			LogRefused(ctx, g.Key, w.Owner, protocol.ErrTooManyPermits)
 		}
@@ -66,7 +71,7 @@ func (t *Teller) Tell(ctx context.Context, g gather.Facts, e protocol.Effects) e
 	for _, b := range g.BadRequests {
 		if t.Told.IsNew(b.Job.UID, events.BadRequest) {
 			LogRefused(ctx, g.Key, objects.JobOwner(b.Job), b.Err)
-			t.Events.Eventf(b.Job, g.Lock, corev1.EventTypeWarning, events.BadRequest, "Wait", "Is not queued for DistLock %s: %v", g.Key.Name, b.Err)
+			t.Events.Eventf(b.Job, g.Lock, corev1.EventTypeWarning, events.BadRequest, "Wait", "Not queued for DistLock %s: %v", g.Key.Name, b.Err)
 		}
 	}
 	return nil
@@ -78,12 +83,14 @@ func (t *Teller) Tell(ctx context.Context, g gather.Facts, e protocol.Effects) e
 func (t *Teller) tellWaiting(g gather.Facts, e protocol.Effects) {
 	for i, w := range e.Waiting {
 		if g.State.Missing {
-			t.tellJob(g, w.Ref, events.LockNotFound, "Wait", "%s", waitsForMissing(g, w))
+			if t.tellJob(g, w.Ref, events.LockNotFound, "Wait", "%s", waitsForMissing(g, w)) {
+				t.tellCronJob(g, w)
+			}
 			t.Contenders.NoteTold(g.Key, w.Ref.UID, false)
 			continue
 		}
 		if w.Running {
-			t.tellJob(g, w.Ref, events.RunsWithoutLock, "Suspend", "Runs without holding DistLock %s and is suspended; nobody is granted the lock before its pods have ended", g.Key.Name)
+			t.tellJob(g, w.Ref, events.RunsWithoutLock, "Suspend", "Suspending the Job, which is running without holding DistLock %s; the lock is not granted until its pods have terminated", g.Key.Name)
 			continue
 		}
 		job := jobOf(g, w.Ref)
@@ -100,30 +107,26 @@ func (t *Teller) tellWaiting(g gather.Facts, e protocol.Effects) {
 			case g.IsElsewhere(w):
 				note = fmt.Sprint(e.WhyWaiting(w))
 			case place > 0: // who wants several locks has none
-				note += fmt.Sprintf("; place %d of %d", place, of)
+				note += fmt.Sprintf("; position %d of %d", place, of)
 			}
-			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waits for DistLock %s: %s", objects.LockAnnotation(job), note)
+			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", objects.LockAnnotation(job), note)
 		}
 		if i == 0 && errors.Is(e.Why, protocol.ErrClosed) && t.Told.IsNew(job.UID, events.Closed) {
 			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Closed, "Wait",
-				"Is the next to get DistLock %s, which is closed for up to %d seconds (minHoldSeconds, lockDelaySeconds)", g.Key.Name, g.Lock.Status.ClosedSeconds)
+				"Next in the queue of DistLock %s, which is in cooldown for up to %d seconds (minHoldSeconds, lockDelaySeconds)", g.Key.Name, g.Lock.Status.ClosedSeconds)
 		}
 		t.Contenders.NoteTold(g.Key, job.UID, true)
 	}
 }
 
-// waitsForMissing says that a lock does not exist. If it does not allow another namespace, those
-// there are told the same.
-func waitsForMissing(g gather.Facts, w protocol.Request) string {
-	if g.IsElsewhere(w) {
-		return fmt.Sprintf("Waits for DistLock %s: %s", g.Key, MissingToOthers)
+// tellCronJob reports a Job's missing lock on its CronJob, where the name has to be corrected.
+func (t *Teller) tellCronJob(g gather.Facts, w protocol.Request) {
+	job := jobOf(g, w.Ref)
+	if owner := metav1.GetControllerOfNoCopy(job); owner != nil && owner.Kind == "CronJob" {
+		cron := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
+		t.Events.Eventf(cron, job, corev1.EventTypeWarning, events.LockNotFound, "Wait", "Job %s: %s", job.Name, waitsForMissing(g, w))
 	}
-	return fmt.Sprintf("Waits for DistLock %s, which does not exist in this namespace: %s", g.Key.Name, g.Remedy)
 }
-
-// MissingToOthers is for those in other namespaces than a lock. It must not tell whether the lock
-// exists.
-const MissingToOthers = "it does not exist, or does not allow this namespace"
 
 // tellAside tells Jobs that want several locks why they wait.
 func (t *Teller) tellAside(g gather.Facts, e protocol.Effects) {
@@ -134,10 +137,11 @@ func (t *Teller) tellAside(g gather.Facts, e protocol.Effects) {
 			continue
 		case g.State.Missing && t.Told.IsNew(job.UID, events.BadRequest, g.Key.Name): // others of its locks say that it waits
 			t.Events.Eventf(job, g.Lock, corev1.EventTypeWarning, events.LockNotFound, "Wait", "%s", waitsForMissing(g, w))
+			t.tellCronJob(g, w)
 		case !g.State.Missing && g.Lock.Spec.Hub != nil:
-			t.tellJob(g, w.Ref, events.BadRequest, "Wait", "Never gets DistLock %s: %s; delete the Job, and create it without this lock", g.Key.Name, WhyNotGranted(g, w))
+			t.tellJob(g, w.Ref, events.BadRequest, "Wait", "Can't acquire DistLock %s: %s; recreate the Job without this lock", g.Key.Name, WhyNotGranted(g, w))
 		case !g.State.Missing && t.Told.IsNew(job.UID, events.Waiting):
-			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waits until DistLocks %s are free at the same time; %s: %s",
+			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting until DistLocks %s are free at the same time; %s: %s",
 				objects.LockAnnotation(job), g.Key.Name, WhyNotGranted(g, w))
 		}
 		t.Contenders.NoteTold(g.Key, job.UID, !g.State.Missing)
@@ -168,7 +172,7 @@ func (t *Teller) placeOf(lock *v1alpha1.DistLock, w protocol.Request) (place, of
 func (t *Teller) Granted(g gather.Facts, h v1alpha1.Hold) {
 	if job := jobOf(g, h.Ref); job != nil && t.Told.IsNew(job.UID, events.Granted) {
 		t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Granted, "Grant",
-			"Holds DistLock %s with fencing token %d%s%s", g.Key.Name, h.FencingToken, shared(h), PermitsUnused(h, v1alpha1.PermitsAnnotation, job.Annotations[v1alpha1.PermitsAnnotation]))
+			"Holds DistLock %s with fencing token %s%s%s", g.Key.Name, diagnosis.EventHold{Token: h.FencingToken, Mode: h.Mode}, shared(h), PermitsUnused(h, v1alpha1.PermitsAnnotation, job.Annotations[v1alpha1.PermitsAnnotation]))
 	}
 }
 
@@ -176,23 +180,23 @@ func (t *Teller) Granted(g gather.Facts, h v1alpha1.Hold) {
 // finds that an administrator did it.
 func (t *Teller) Revoked(g gather.Facts, h v1alpha1.Hold) {
 	if queue.KindOf(h.Ref) == queue.Other || t.Told.IsNew(h.Ref.UID, events.Revoked) {
-		note := fmt.Sprintf("Revoked the hold of %s with fencing token %d", h.Owner, h.FencingToken)
-		if why := g.AtHub.WhyStopped(h.Owner); why != "" {
-			note += ", because " + why
+		why := g.AtHub.WhyStopped(h.Owner)
+		if why != "" {
+			why = ", because " + why
 		}
-		t.tellLockAndJob(g, h.Ref, events.Revoked, "Revoke", note)
+		t.tellLockAndJob(g, h.Ref, events.Revoked, "Revoke", "Revoked the hold of %s with fencing token %s%s", h.Owner, diagnosis.EventHold{Token: h.FencingToken}, why)
 	}
 }
 
 // tellLockAndJob creates a warning on the lock, and one on the Job behind a hold.
-func (t *Teller) tellLockAndJob(g gather.Facts, ref *v1alpha1.ObjectRef, reason, action, note string) {
+func (t *Teller) tellLockAndJob(g gather.Facts, ref *v1alpha1.ObjectRef, reason, action, note string, args ...any) {
 	var related runtime.Object
 	if job := jobOf(g, ref); job != nil {
 		related = job
 		t.Contenders.NoteTold(g.Key, job.UID, false)
-		t.Events.Eventf(job, g.Lock, corev1.EventTypeWarning, reason, action, "%s", note)
+		t.Events.Eventf(job, g.Lock, corev1.EventTypeWarning, reason, action, note, args...)
 	}
-	t.Events.Eventf(g.Lock, related, corev1.EventTypeWarning, reason, action, "%s", note)
+	t.Events.Eventf(g.Lock, related, corev1.EventTypeWarning, reason, action, note, args...)
 }
 
 // tellJob creates a warning on a Job, unless the Job was last told the same. It reports
@@ -206,97 +210,12 @@ func (t *Teller) tellJob(g gather.Facts, ref *v1alpha1.ObjectRef, reason, action
 	return true
 }
 
-// tellObstacle tells what holds up the lock: on the lock, and on the next Job in the queue.
-// It does so once for each hold and reason.
-func (t *Teller) tellObstacle(g gather.Facts, e protocol.Effects) {
-	o := g.Obstacle
-	if o.Why == "" || !o.WorthTelling {
-		return
-	}
-	note := fmt.Sprintf("DistLock %s is %s", g.Key.Name, WhyWaiting(g, e.Why)) // held by …, or not granted by …
-	if t.Told.IsNew(g.Lock.UID, events.HeldUp, o.Name()) {
-		var holder runtime.Object
-		if job := jobOf(g, o.Hold.Ref); job != nil {
-			holder = job
-		}
-		t.Events.Eventf(g.Lock, holder, corev1.EventTypeWarning, events.HeldUp, "Wait", "%s", note)
-	}
-	if next := jobOf(g, e.Waiting[0].Ref); next != nil && !g.IsElsewhere(e.Waiting[0]) && t.Told.IsNew(next.UID, events.HeldUp, o.Name()) {
-		t.Events.Eventf(next, g.Lock, corev1.EventTypeWarning, events.HeldUp, "Wait", "%s", note)
-	}
-}
-
-// shared is said of a hold beside which there may be others. The timeline reads this (package
-// internal/timeline).
+// shared marks a Shared hold. Released plugins parse it.
 func shared(h v1alpha1.Hold) string {
 	if h.Mode == v1alpha1.Shared {
 		return ", shared"
 	}
 	return ""
-}
-
-// PermitsUnused returns a text for somebody who asked for permits of a lock without a
-// capacity: they have no effect there. It is empty for everybody else.
-func PermitsUnused(h v1alpha1.Hold, field, permits string) string {
-	if h.Mode != v1alpha1.Exclusive || permits == "" || permits == "1" {
-		return ""
-	}
-	return fmt.Sprintf(", alone: %s: %s counts only where the lock has a spec.capacity; set one, or leave it out", field, permits)
-}
-
-// WhyNotGranted says why a lock was not granted to somebody who doesn't wait.
-func WhyNotGranted(g gather.Facts, r protocol.Request) string {
-	switch {
-	case g.IsElsewhere(r) && (g.State.Missing || r.Barred):
-		return MissingToOthers
-	case g.IsElsewhere(r) && !g.State.NeverFits(r.Waiter):
-		return protocol.ErrHeld.Error()
-	case g.State.Missing:
-		return protocol.ErrMissing.Error()
-	case r.Barred:
-		return "its annotations ask for something impossible"
-	case g.State.NeverFits(r.Waiter):
-		return protocol.ErrTooManyPermits.Error()
-	case g.Lock.Spec.Hub != nil && r.Aside:
-		return "it lives in hub " + g.Lock.Spec.Hub.Name + ", and can't be taken together with others"
-	case g.Lock.Spec.Hub != nil && r.AtHub.Why != "":
-		return r.AtHub.Why
-	case len(g.Lock.Status.Holders) > 0:
-		return WhyWaiting(g, protocol.ErrHeld)
-	case g.Lock.Status.ClosedSeconds > 0:
-		return protocol.ErrClosed.Error()
-	}
-	return protocol.ErrQueued.Error()
-}
-
-// WhyWaiting says who holds the lock and, if it isn't simply work, what keeps the hold from
-// ending.
-func WhyWaiting(g gather.Facts, why error) string {
-	holders := g.Lock.Status.Holders
-	if !errors.Is(why, protocol.ErrHeld) || len(holders) == 0 {
-		return fmt.Sprint(why)
-	}
-	h := holders[0]
-	if g.Obstacle.Why != "" {
-		h = g.Obstacle.Hold
-	}
-	s := fmt.Sprintf("held by %s with fencing token %d since %s", holderName(h), h.FencingToken, gather.TimeText(h.AcquireTime.Time))
-	if more := len(holders) - 1; more > 0 {
-		s += fmt.Sprintf(" and %d more", more)
-	}
-	if g.Obstacle.Why != "" {
-		s += "; " + g.Obstacle.Why
-	}
-	return s
-}
-
-// holderName returns the owner of a hold. The owner of a claim's hold is only a uid, so the
-// name of the claim is added.
-func holderName(h v1alpha1.Hold) string {
-	if queue.KindOf(h.Ref) == queue.Claim {
-		return h.Owner + " (" + gather.ClaimText(h.Ref) + ")"
-	}
-	return h.Owner
 }
 
 func jobOf(g gather.Facts, ref *v1alpha1.ObjectRef) *batchv1.Job {

@@ -3,6 +3,7 @@ package browser
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/go-rod/rod"
@@ -69,4 +70,14 @@ func (p *Page) Screenshot(t *testing.T, file, scheme string) {
 	png, err := p.rod.Screenshot(false, nil)
 	fail(t, err)
 	fail(t, os.WriteFile(file, png, 0o600))
+}
+
+// Capture saves a light and a dark screenshot if DISTLOCK_TEST_PICTURES names a directory.
+func (p *Page) Capture(t *testing.T, name string) {
+	t.Helper()
+	if directory := os.Getenv("DISTLOCK_TEST_PICTURES"); directory != "" {
+		for _, scheme := range []string{"light", "dark"} {
+			p.Screenshot(t, filepath.Join(directory, name+"-"+scheme+".png"), scheme)
+		}
+	}
 }

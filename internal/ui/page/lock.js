@@ -25,7 +25,7 @@ export function showDetails({ namespace, lock, owner = "" }, linkToClose) {
   document.title = lock ? plain(`${lock} - DistLock`) : "DistLock";
   if (lock) {
     place.setAttribute("aria-label", plain(`Lock ${lock}`));
-    fill(place, heading(), el("p", {}, "Reading…"));
+    fill(place, heading(), el("p", {}, "Loading…"));
     place.focus({ preventScroll: true });
     place.scrollTop = 0;
     if (place.getBoundingClientRect().top < 0) place.scrollIntoView(); // in a narrow window, it takes the place of the list
@@ -54,21 +54,24 @@ function heading() {
 function draw(d) {
   return [
     d.answer ? el("p", { class: "answer" }, d.answer) : undefined,
-    d.holders.length === 0 ? el("p", {}, `The lock is ${d.state}.`) : undefined,
+    d.holders.length === 0 || d.paused ? el("p", { class: d.paused && "answer" }, `The lock is ${d.state}.`) : undefined,
+    d.problems.map((p) => el("p", { class: "problem" }, `${p.message}. ${p.remedy}`)),
     d.missing.map((what) => el("p", { class: "problem" }, what)),
     d.holders.length > 0 ? drawHolders(d) : undefined,
-    d.waiting > 0 ? drawQueue(d) : el("p", {}, "Nobody waits."),
+    d.waiting > 0 ? drawQueue(d) : el("p", {}, "No waiters."),
     d.holders.length > 0 ? drawAdvice(d) : undefined,
-    el("h3", {}, "Who waited, and who held it"),
-    el("div", { class: "picture" }, el("img", { src: pictureOf(d.picture), alt: "A picture of what is below in words" })),
+    el("h3", {}, "Timeline"),
+    el("div", { class: "picture" }, el("img", { src: pictureOf(d.picture), alt: "Timeline chart. A text version follows." })),
     d.notRecorded.map((what) => el("p", { class: "faint" }, what)),
-    el("details", {}, el("summary", {}, "In words"), el("ul", {}, d.turns.map((turn) => el("li", {}, turn)))),
+    el("details", {}, el("summary", {}, "Text version"), el("ul", {}, d.turns.map((turn) => el("li", {}, turn)))),
+    d.cronJobs.length > 0 ? [el("h3", {}, "Used by"), definitions(d.cronJobs)] : undefined,
     el("h3", {}, "Events"),
-    d.events.length > 0 ? drawEvents(d) : el("p", { class: "faint" }, "None that you can read. Kubernetes keeps them for an hour."),
-    el("details", {}, el("summary", {}, "Settings"),
-      el("dl", {}, d.settings.map((s) => [el("dt", {}, s.name), el("dd", {}, s.value)]))),
+    d.events.length > 0 ? drawEvents(d) : el("p", { class: "faint" }, "No events. By default, Kubernetes keeps them for an hour."),
+    el("details", {}, el("summary", {}, "Settings"), definitions(d.settings)),
   ];
 }
+
+const definitions = (all) => el("dl", {}, all.map((s) => [el("dt", {}, s.name), el("dd", {}, s.value)]));
 
 // marked are the attributes of the one that the user asked for.
 const marked = (is) => (is ? { class: "chosen", "aria-current": "true" } : {});
@@ -89,12 +92,12 @@ function drawHolders(d) {
   const rows = d.holders.map((h) =>
     el("li", { "data-key": h.owner + h.token, ...marked(h.owner === asked.owner) },
       el("strong", {}, h.name),
-      el("p", {}, "Has held it for ", since(h.since), `, with token ${h.token}. ${h.mode}, ends ${h.expires}.`),
-      h.waitsFor ? el("p", {}, `The lock waits for ${h.waitsFor}.`) : undefined,
-      h.revoked ? el("p", {}, "Revoked: it has been asked to stop.") : undefined,
+      el("p", {}, "Held for ", since(h.since), `, with token ${h.token}. ${h.mode}, ends ${h.expires}.`),
+      h.waitsFor ? el("p", {}, `Waiting for ${h.waitsFor}.`) : undefined,
+      h.revoked ? el("p", {}, "Revoked. The hold ends when the holder has stopped.") : undefined,
       h.revoked || d.noRevoke ? undefined
-        : el("button", { type: "button", class: "danger", "data-owner": h.owner, "data-token": h.token, "data-name": h.name, "data-effect": h.revoking }, `Revoke the hold of ${h.name}`)));
-  return [el("h3", {}, "Who has it"), el("ul", { class: "holders" }, rows), d.noRevoke ? el("p", { class: "faint" }, d.noRevoke) : undefined];
+        : el("button", { type: "button", class: "danger", "data-owner": h.owner, "data-token": h.token, "data-name": h.name, "data-effect": h.revoking, "data-job": h.isJob && "true" }, `Revoke the hold of ${h.name}`)));
+  return [el("h3", {}, "Holders"), el("ul", { class: "holders" }, rows), d.noRevoke ? el("p", { class: "faint" }, d.noRevoke) : undefined];
 }
 
 function drawQueue(d) {
@@ -104,19 +107,16 @@ function drawQueue(d) {
       el("th", { scope: "row" }, w.name, w.note ? el("p", { class: "faint" }, w.note) : undefined),
       el("td", {}, w.mode),
       el("td", { class: "time" }, w.since ? since(w.since) : "")));
-  const more = d.waiting > d.queue.length ? el("p", {}, `${(d.waiting - d.queue.length).toLocaleString()} more wait behind these. Search for a name to see its place.`) : undefined;
-  return [table("queue", `${d.waiting.toLocaleString()} waiting`, { Place: "number", Who: "", How: "mode", Waits: "time" }, rows), more];
+  const more = d.waiting > d.queue.length ? el("p", {}, `${(d.waiting - d.queue.length).toLocaleString()} more are waiting. Search for a name to see its position.`) : undefined;
+  return [table("queue", `${d.waiting.toLocaleString()} waiting`, { Position: "number", Waiter: "", Mode: "mode", Waiting: "time" }, rows), more];
 }
 
 function drawAdvice(d) {
-  const job = d.holders.find((h) => h.name.startsWith("Job/"));
-  const look = job ? `kubectl describe -n ${d.namespace} ${job.name.replace("Job/", "job/")}` : `kubectl distlock describe -n ${d.namespace} ${d.name}`;
-  return el("details", {}, el("summary", {}, "If it takes too long"),
+  return el("details", {}, el("summary", {}, "Troubleshooting"),
     el("ol", {},
-      el("li", {}, "Look at the holder. Usually it still works, or hangs for a reason of its own: ", el("code", {}, look)),
-      el("li", {}, "Revoke its hold. It is asked to stop, and the next one gets the lock when it has."),
-      el("li", {}, "If a pod does not end, find out what keeps it: its grace period, a finalizer, or a node that does not answer. The lock waits for it, because it may still write."),
-      el("li", {}, "If nothing moves at all, see whether DistLock's controller runs: ", el("code", {}, "kubectl -n distlock-system get pods"))));
+      el("li", {}, "Check the controller, the gate and the holders: ", el("code", {}, `kubectl distlock doctor -n ${d.namespace}`)),
+      el("li", {}, "Read the holder's log. If it is hung, revoke its hold."),
+      el("li", {}, "If a pod does not terminate, check its grace period, finalizers and node. The lock stays held because the pod might still write.")));
 }
 
 function drawEvents(d) {
@@ -130,22 +130,26 @@ let hold; // the one that the user is asked about
 byId("details").addEventListener("click", ({ target }) => {
   const button = target.closest("button[data-owner]");
   if (!button) return;
-  const { owner, token, name, effect } = button.dataset;
+  const { owner, token, name, effect, job } = button.dataset;
   hold = { namespace: asked.namespace, lock: asked.lock, owner, token };
   byId("question").textContent = plain(`Revoke the hold of ${name} on ${asked.lock}?`);
   byId("effect").textContent = effect;
+  byId("fail").hidden = !job;
   byId("confirm").showModal();
 });
 
 byId("keep").addEventListener("click", () => byId("confirm").close());
 
-byId("revoke").addEventListener("click", async () => {
+byId("revoke").addEventListener("click", () => revoke(false));
+byId("fail").addEventListener("click", () => revoke(true));
+
+async function revoke(fail) {
   byId("confirm").close();
   try {
-    said = (await (await ask("revoke", { method: "POST", body: JSON.stringify(hold) })).json()).next;
+    said = (await (await ask("revoke", { method: "POST", body: JSON.stringify({ ...hold, fail }) })).json()).next;
   } catch (error) {
     said = error.status ? `Nothing was revoked: ${error.message}`
-      : `kubectl distlock ui has not answered, so the hold may have been revoked. Below is how it is now. (${error.message})`;
+      : `kubectl distlock ui did not respond, so the hold may have been revoked. The current state is shown below. (${error.message})`;
   }
   const now = said;
   setTimeout(() => {
@@ -153,4 +157,4 @@ byId("revoke").addEventListener("click", async () => {
   }, 60_000); // by then, all else on the page says how it is
   byId("details").focus();
   read();
-});
+}

@@ -33,13 +33,13 @@ function draw() {
 }
 
 function summary(search) {
-  if (view.reading) return view.old || view.missing.length > 0 ? "The locks cannot be read." : "Reading the locks…";
+  if (view.reading) return view.old || view.missing.length > 0 ? "The locks cannot be read." : "Loading locks…";
   const one = view.namespace !== "";
   const where = one ? `in namespace ${view.namespace}` : "in any namespace";
   const elsewhere = one ? " To see all namespaces, start kubectl distlock ui -A." : "";
-  if (!search) return view.all === 0 ? `There are no locks ${where}. kubectl distlock create NAME makes one.${elsewhere}` : "";
-  if (view.all + view.found > 0) return `Found ${count(view.found, "Job, claim or program", "Jobs, claims or programs")}, and ${count(view.all, "lock", "locks")}${one ? ` ${where}` : ""}.`;
-  return `Nothing ${where} has this in its name: no lock, and nobody who waits for one or has had it.${elsewhere} A deleted Job is in the timeline of its lock: choose the lock. A Job that names no lock has another reason not to start: kubectl describe job${one ? ` -n ${view.namespace}` : ""} ${search}`;
+  if (!search) return view.all === 0 ? `There are no locks ${where}. Create one with kubectl distlock create NAME.${elsewhere}` : "";
+  if (view.all + view.found > 0) return `Found ${count(view.found, "request", "requests")} and ${count(view.all, "lock", "locks")}${one ? ` ${where}` : ""}.`;
+  return `No lock, holder or waiter ${where} matches.${elsewhere} For a deleted Job, see the timeline of its lock. For a Job without a lock, run kubectl describe job${one ? ` -n ${view.namespace}` : ""} ${search}`;
 }
 
 const count = (n, one, many) => `${n.toLocaleString()} ${n === 1 ? one : many}`;
@@ -53,8 +53,8 @@ function drawRequests(many, now) {
       el("td", {}, r.state),
       el("td", { class: "time" }, known(r.since)));
   });
-  const more = view.found > view.requests.length ? el("p", {}, `These are the last ${view.requests.length} of ${view.found.toLocaleString()}: type more of the name.`) : undefined;
-  return [table("requests", "Jobs, claims and programs", { Name: "name", Lock: "lock", "What it does": "", Since: "time" }, rows), more];
+  const more = view.found > view.requests.length ? el("p", {}, `Showing the latest ${view.requests.length} of ${view.found.toLocaleString()}. Refine the search to see others.`) : undefined;
+  return [table("requests", "Requests", { Name: "name", Lock: "lock", State: "", Since: "time" }, rows), more];
 }
 
 const known = (time) => (time && !time.startsWith("0001-") ? since(time) : "");
@@ -88,7 +88,7 @@ function drawPager(now) {
 // drawTrouble says what is old or missing.
 function drawTrouble() {
   const old = lost ?? view?.old;
-  const from = old && view && !view.reading ? `What you see is from ${new Date(old.since).toLocaleTimeString()}. ` : "";
+  const from = old && view && !view.reading ? `Last updated at ${new Date(old.since).toLocaleTimeString()}. ` : "";
   const all = [...(old ? [from + old.why] : []), ...(view?.missing ?? [])];
   fill(byId("problems"), all.map((what) => el("p", {}, what)));
   byId("live").textContent = old ? "Not up to date" : "Live";
@@ -113,7 +113,7 @@ function update() {
     lost = undefined;
     draw();
   }, (error) => {
-    const why = error.status === 401 ? error.message : `kubectl distlock ui does not answer: ${error.message}. If you have ended it, start it again, and open its new URL.`;
+    const why = error.status === 401 ? error.message : `kubectl distlock ui is not responding: ${error.message}. If it has exited, restart it and open the new URL.`;
     lost = { since: lost?.since ?? Date.now(), why };
     drawTrouble();
   });

@@ -38,7 +38,7 @@ async function read(path, signal, show) {
     const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let rest = ""; ; ) {
       const { done, value } = await reader.read();
-      if (done) throw new Error("it has ended");
+      if (done) throw new Error("connection closed");
       clearTimeout(timer);
       timer = setTimeout(() => silent.abort(), silence);
       const lines = (rest + value).split("\n");

@@ -89,7 +89,7 @@ func TestOnlyAHubThatStaysAwayMakesAJobSkipItsLock(t *testing.T) {
 	}
 	east.Link.Cut(true)
 	skips("first")
-	untilTold(t, east, ns, "Waits for DistLock ledger")
+	untilTold(t, east, ns, "Waiting for DistLock ledger")
 	east.Link.Cut(false)
 	if j := untilJob(t, east, ns, "first", hasEnded); j.Status.Succeeded == 0 {
 		t.Errorf("nobody holds the lock, and the hub is back: %+v", j.Status.Conditions)

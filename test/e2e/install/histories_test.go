@@ -15,7 +15,7 @@ import (
 
 // The controller may be upgraded before the CRDs.
 func TestWithoutTheKindOfHistoriesLocksAreGrantedAndTheLogSaysItOnce(t *testing.T) {
-	const said = "can't write the histories of locks"
+	const said = "can't write LockHistories"
 	ns := testEnv.Namespace(t)
 	testEnv.Shell(t, env.Root(t), ns, "kubectl delete crd lockhistories.distlock.dev")
 	t.Cleanup(func() { must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests

@@ -21,7 +21,7 @@ func TestAStuckLockIsFreedInOrder(t *testing.T) {
 	t.Log("the README's first steps")
 	first := namespace(t)
 	shell(t, first, env.Commands(t, "docs/getting-started/quickstart.md", "steps"))
-	until(t, first, "kubectl describe job second | grep -c 'Waits for DistLock ledger'", "1")
+	until(t, first, "kubectl describe job second | grep -c 'Waiting for DistLock ledger'", "1")
 
 	ns := namespace(t, lock, job("stuck"))
 	until(t, ns, holder+`; kubectl get pods -o jsonpath=' {.items[*].status.phase}'`, "stuck Running")

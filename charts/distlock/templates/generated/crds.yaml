@@ -232,6 +232,29 @@ spec:
                 maxItems: 200
                 type: array
                 x-kubernetes-list-type: atomic
+              failing:
+                description: Revoked Jobs that the controller fails instead of requeueing.
+                  An entry is removed with its hold.
+                items:
+                  description: FailingJob identifies a revoked Job that must fail.
+                  properties:
+                    owner:
+                      description: The owner of the Job's hold.
+                      maxLength: 253
+                      type: string
+                    reason:
+                      description: The reason of the Job's Failed condition.
+                      enum:
+                      - Revoked
+                      - MaxHoldExceeded
+                      type: string
+                  required:
+                  - owner
+                  - reason
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               fencingToken:
                 description: |-
                   The most recent fencing token. It increases with each grant and when a cooldown starts. A
@@ -919,6 +942,11 @@ spec:
                   description: The fencing token.
                   format: int64
                   type: integer
+                finishedAt:
+                  description: When the holder's Job finished. Set only if the hold
+                    lasted at least ten seconds longer.
+                  format: date-time
+                  type: string
                 heldSince:
                   description: The time of the grant.
                   format: date-time

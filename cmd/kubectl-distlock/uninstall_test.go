@@ -70,7 +70,7 @@ func TestWaitingJobsAreResumedAfterAnUninstall_Slow(t *testing.T) {
 	plugin("waiting", "--resume", "two").ends(t, exitFailed, "JOB")
 	plugin("waiting", "--resume", "--all").ends(t, 0, "job.batch/one", "job.batch/three")
 	wantSuspended(t, c, ns, map[string]bool{"one": false, "two": false, "three": false})
-	plugin("waiting", "--resume", "--all").ends(t, 0, "no Jobs wait")
+	plugin("waiting", "--resume", "--all").ends(t, 0, "no Jobs are waiting")
 }
 
 // resumed waits until the policies that are deleted have no effect any more.
@@ -79,7 +79,7 @@ func resumed(t *testing.T, plugin func() result) {
 	var last result
 	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		last = plugin()
-		if last.code != 0 && !strings.Contains(last.err, "spec.suspend: belongs to DistLock") {
+		if last.code != 0 && !strings.Contains(last.err, "spec.suspend: is managed by DistLock") {
 			t.Fatalf("refused for another reason than the guard's: %s", last.err)
 		}
 		return last.code == 0, nil

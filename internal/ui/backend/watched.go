@@ -1,7 +1,8 @@
-package main
+package backend
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,7 @@ var askAgain = wait.Backoff{Duration: time.Second, Factor: 1.5, Steps: 5, Jitter
 type watched struct {
 	cache.Store
 	changed func()
+	match   func(metav1.Object) bool
 
 	mu     sync.Mutex
 	listed bool      // the store has what a first list has found
@@ -29,20 +31,21 @@ type watched struct {
 	since  time.Time // of the first error after the last answer
 }
 
-// watch begins to keep the objects that a list finds, until ctx ends. It calls changed after each
-// change, and when the API server does not answer any more, refuses, or answers again.
-func (c *cluster) watch(ctx context.Context, kind client.Object, list client.ObjectList, changed func(), where ...client.ListOption) *watched {
-	w := &watched{Store: cache.NewStore(cache.MetaNamespaceKeyFunc), changed: changed}
+// watch keeps the objects that match until ctx ends. It signals each change, including a change in
+// the API server's availability.
+func (b *Backend) watch(ctx context.Context, kind client.Object, list client.ObjectList, match func(metav1.Object) bool) *watched {
+	w := &watched{Store: cache.NewStore(cache.MetaNamespaceKeyFunc), changed: b.change, match: match}
+	c, in := b.client, client.InNamespace(b.namespace)
 	discard := logr.Discard()
 	reflector := cache.NewReflectorWithOptions(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 			found := list.DeepCopyObject().(client.ObjectList)
-			err := c.List(ctx, found, append(where, &client.ListOptions{Raw: &o, Limit: o.Limit, Continue: o.Continue})...)
+			err := c.List(ctx, found, in, &client.ListOptions{Raw: &o, Limit: o.Limit, Continue: o.Continue})
 			w.answered(err)
 			return found, err
 		},
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-			found, err := c.Watch(ctx, list.DeepCopyObject().(client.ObjectList), append(where, &client.ListOptions{Raw: &o})...)
+			found, err := c.Watch(ctx, list.DeepCopyObject().(client.ObjectList), in, &client.ListOptions{Raw: &o})
 			w.answered(err)
 			return found, err
 		},
@@ -71,15 +74,20 @@ func (w *watched) state() (listed bool, since time.Time, failed error) {
 	return w.listed, w.since, w.failed
 }
 
-// Add is for the watch, as are the methods below.
-func (w *watched) Add(o any) error {
-	defer w.changed()
-	return w.Store.Add(o)
+func (w *watched) isCurrent() bool {
+	listed, _, err := w.state()
+	return listed && err == nil
 }
+
+// Add implements cache.Store.
+func (w *watched) Add(o any) error { return w.Update(o) }
 
 // Update replaces an object.
 func (w *watched) Update(o any) error {
 	defer w.changed()
+	if !w.match(o.(metav1.Object)) {
+		return w.Store.Delete(o)
+	}
 	return w.Store.Update(o)
 }
 
@@ -93,7 +101,7 @@ func (w *watched) Delete(o any) error {
 func (w *watched) Replace(all []any, version string) error {
 	defer w.changed()
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.listed = true
-	w.mu.Unlock()
-	return w.Store.Replace(all, version)
+	return w.Store.Replace(slices.DeleteFunc(all, func(o any) bool { return !w.match(o.(metav1.Object)) }), version)
 }

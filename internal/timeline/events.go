@@ -1,19 +1,15 @@
 package timeline
 
 import (
-	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
-
-// granted reads the event that tells a Job of its grant. Of several locks, each may be held in
-// another mode.
-var granted = regexp.MustCompile(`^Holds DistLock(s?) .* with fencing token (\d+)(, shared)?`)
 
 // addGrants adds the turns of Jobs that nobody has recorded yet, and that only events still know:
 // their Jobs are deleted. Events don't say when a turn has ended.
@@ -23,21 +19,13 @@ func (b *builder) addGrants() {
 		written = b.History.FencingToken
 	}
 	for _, e := range b.Events {
-		found := granted.FindStringSubmatch(e.Message)
-		if e.Reason != "LockGranted" || found == nil {
+		who, hold := "Job/"+e.InvolvedObject.Name, diagnosis.HoldOf(&e)
+		if e.Reason != diagnosis.EventGranted || hold.Token <= written || b.find(who, hold.Token) != nil {
 			continue
 		}
-		who := "Job/" + e.InvolvedObject.Name
-		token, _ := strconv.ParseInt(found[2], 10, 64)
-		if token <= written || b.find(who, token) != nil {
-			continue
-		}
-		turn := Entry{Who: who, State: Unknown, HeldSince: LastSeen(e), Token: token}
-		if found[1]+found[3] == "" {
-			turn.Mode = v1alpha1.Exclusive
-		}
+		turn := Entry{Who: who, State: Unknown, HeldSince: LastSeen(e), Token: hold.Token, Mode: hold.Mode}
 		for _, waits := range b.Events {
-			if waits.Reason == "WaitingForLock" && waits.InvolvedObject.UID == e.InvolvedObject.UID && LastSeen(waits).Before(turn.HeldSince) {
+			if waits.Reason == diagnosis.EventWaiting && waits.InvolvedObject.UID == e.InvolvedObject.UID && LastSeen(waits).Before(turn.HeldSince) {
 				turn.WaitingSince = LastSeen(waits)
 			}
 		}
@@ -45,18 +33,37 @@ func (b *builder) addGrants() {
 	}
 }
 
-// revoked reads the event of a revocation.
-var revoked = regexp.MustCompile(`^Revoked the hold of .* with fencing token (\d+)`)
+// addDeletedWaiters adds the Jobs that were reported as waiting, have no known hold, and are gone.
+func (b *builder) addDeletedWaiters() {
+	if b.MissesJobs {
+		return
+	}
+	known, lastSeen := sets.New[types.UID](), map[string]time.Time{}
+	for _, j := range b.Jobs {
+		known.Insert(j.UID)
+	}
+	for _, e := range b.entries {
+		lastSeen[e.Who] = laterOf(lastSeen[e.Who], e.end(b.now))
+	}
+	for _, e := range slices.Backward(b.Events) {
+		job := e.InvolvedObject
+		if e.Reason == diagnosis.EventWaiting && !known.Has(job.UID) && lastSeen["Job/"+job.Name].Before(LastSeen(e)) {
+			b.entries = append(b.entries, Entry{Who: "Job/" + job.Name, State: Deleted, WaitingSince: LastSeen(e)})
+		}
+		if e.Reason == diagnosis.EventWaiting || e.Reason == diagnosis.EventGranted {
+			known.Insert(job.UID)
+		}
+	}
+}
 
 // addRevocations finds the turns that ended by a revocation which nobody has recorded yet. If somebody
 // waited then, the lock went on at once. Otherwise the end stays unknown.
 func (b *builder) addRevocations() {
 	for _, event := range b.Events {
-		found := revoked.FindStringSubmatch(event.Message)
-		if event.Reason != "LockRevoked" || found == nil {
+		if event.Reason != diagnosis.EventRevoked {
 			continue
 		}
-		token, _ := strconv.ParseInt(found[1], 10, 64)
+		token := diagnosis.HoldOf(&event).Token
 		for i, e := range b.entries {
 			if e.Token == token && e.State == Unknown && slices.ContainsFunc(b.entries, func(next Entry) bool {
 				return next.HeldSince.Equal(e.Until) && !next.WaitingSince.IsZero() && !next.WaitingSince.After(LastSeen(event))
@@ -72,7 +79,7 @@ func (b *builder) addRevocations() {
 func notesOf(events []corev1.Event, entries []Entry, from time.Time) (notes []Note) {
 	for _, e := range events {
 		n := Note{Time: LastSeen(e), About: e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name, Reason: e.Reason, Text: e.Message}
-		isTurn := e.Reason == "LockGranted" || e.Reason == "WaitingForLock"
+		isTurn := e.Reason == diagnosis.EventGranted || e.Reason == diagnosis.EventWaiting
 		switch {
 		case n.Time.Before(from):
 		case isTurn && slices.ContainsFunc(entries, func(e Entry) bool { return e.Who == n.About }):

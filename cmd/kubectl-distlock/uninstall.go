@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/doctor"
 )
 
 // refuseWhileInstalled fails while a part of DistLock is there that holds waiting Jobs back or
@@ -40,7 +41,7 @@ func (c *cluster) refuseWhileInstalled(ctx context.Context) error {
 		}
 	}
 	controllers := &appsv1.DeploymentList{}
-	err := c.List(ctx, controllers, client.MatchingLabels{"app.kubernetes.io/name": "distlock", "app.kubernetes.io/component": "controller-manager"})
+	err := c.List(ctx, controllers, doctor.ControllerLabels)
 	switch {
 	case apierrors.IsForbidden(err):
 		unseen = true
@@ -59,12 +60,12 @@ func (c *cluster) refuseWhileInstalled(ctx context.Context) error {
 	if !meta.IsNoMatchError(err) {
 		return err
 	}
-	c.say("cannot see whether all of DistLock is gone: you may not read its policies or its controller")
+	c.say("cannot verify that DistLock is uninstalled: no permission to read its policies or its controller")
 	return nil
 }
 
 func stillInstalled(what, name string) error {
-	return exitWith(exitFailed, "--resume: DistLock is installed (the %s %s is there) and starts each Job in its turn: to free a lock, kubectl distlock revoke; to take DistLock away, see docs/getting-started/install.md",
+	return exitWith(exitFailed, "--resume: DistLock is installed (the %s %s exists) and starts waiting Jobs itself: to free a lock, run kubectl distlock revoke; to uninstall, see docs/getting-started/install.md",
 		what, name)
 }
 

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// untilEvent waits for an event about the named object whose message contains a text.
+func untilEvent(t *testing.T, ns, object, reason, text string) (e *corev1.Event) {
+	t.Helper()
+	ctx, cancel := context.WithTimeoutCause(t.Context(), patience, fmt.Errorf("no %s event about %s contains %q", reason, object, text))
+	defer cancel()
+	must(t, (&cluster{WithWatch: admin}).follow(ctx, &corev1.EventList{}, func(found runtime.Object) bool {
+		e, _ = found.(*corev1.Event)
+		return e != nil && strings.Contains(e.Message, text)
+	}, client.InNamespace(ns), client.MatchingFields{"involvedObject.name": object, "reason": reason}))
+	return e
+}
+
+func cronJobOn(t *testing.T, ns, name, lock string) *batchv1.CronJob {
+	t.Helper()
+	cron := &batchv1.CronJob{ObjectMeta: metaName(ns, name), Spec: batchv1.CronJobSpec{Schedule: "0 3 * * *", Suspend: new(true)}}
+	cron.Annotations, cron.Spec.JobTemplate.Spec = map[string]string{v1alpha1.LockAnnotation: lock}, gated(ns, name).Spec
+	must(t, admin.Create(t.Context(), cron))
+	return cron
+}
+
+func TestAMisspelledLockGetsASuggestionOnlyInItsOwnNamespace(t *testing.T) {
+	t.Parallel()
+	ns, other := ledger(t), testEnv.Namespace(t)
+	claimOn(t, ns, "holder", "ledger")
+	untilHeld(t, ns) // the controller has seen the lock
+	cron := cronJobOn(t, ns, "nightly", "ledgr")
+	jobOn(t, ns, "nightly-1", "ledgr", "true", 0, func(j *batchv1.Job) {
+		j.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
+	})
+	const suggestion = "Did you mean ledger?"
+	untilEvent(t, ns, "nightly-1", "LockNotFound", suggestion)
+	untilEvent(t, ns, "nightly", "LockNotFound", suggestion)
+	distlock(t, ns, "list").ends(t, 0, "CronJob/nightly, Job/nightly-1. "+suggestion)
+	distlock(t, ns, "describe", "ledgr").ends(t, exitNoLock, suggestion)
+	distlock(t, ns, "doctor", "-o", "json").ends(t, exitFailed, `"reason": "LockNotFound"`, suggestion)
+	jobOn(t, other, "guest", ns+"/ledgr", "true", 0)
+	if e := untilEvent(t, other, "guest", "LockNotFound", ""); strings.Contains(e.Message, "ledger") {
+		t.Errorf("another namespace is told %q", e.Message)
+	}
+}
+
+func TestAHolderWhosePodCannotRunIsReportedWithoutAnyWaiter(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	jobOn(t, ns, "stuck", "ledger", "true", 0, func(j *batchv1.Job) {
+		j.Spec.Template.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/never"}}
+	})
+	if e := untilEvent(t, ns, "stuck", "LockGranted", ""); e.Annotations[v1alpha1.TokenAnnotation] != tokenText(untilHeld(t, ns).Status.Holders[0]) {
+		t.Errorf("the event has the annotations %v", e.Annotations)
+	}
+	untilEvent(t, ns, "stuck", "LockHeldUp", "SchedulingGated")
+	untilEvent(t, ns, "ledger", "LockHeldUp", "SchedulingGated")
+	distlock(t, ns, "describe", "ledger", "--show-events=false").ends(t, 0, "Warning", "SchedulingGated")
+	distlock(t, ns, "doctor").ends(t, exitFailed, "HolderStuck", "SchedulingGated")
+}
+
+func TestAnUnavailableHubIsReportedWithoutAnyWaiter(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "far", func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} })
+	untilEvent(t, ns, "far", "HubUnavailable", "main")
+	distlock(t, ns, "doctor").ends(t, exitFailed, "HubUnavailable")
+}
+
+func TestHoldersAndCronJobsOfOtherNamespacesAreToldApart(t *testing.T) {
+	t.Parallel()
+	ns, other := testEnv.Namespace(t), testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", withCapacity(2), func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{other} })
+	for from, lock := range map[string]string{ns: "ledger", other: ns + "/ledger"} {
+		cronJobOn(t, from, "nightly", lock)
+		jobOn(t, from, "backup", lock, "sleep 3600", 0)
+		untilRuns(t, from, "backup")
+	}
+	distlock(t, ns, "describe", "ledger").ends(t, 0, "CronJob/nightly", "CronJob/"+other+"/nightly", "0 3 * * * (suspended)", "Job/"+other+"/backup")
+	distlock(t, ns, "revoke", "ledger", "Job/backup").ends(t, exitUsage, "Job/"+ns+"/backup", "Job/"+other+"/backup")
+	distlock(t, ns, "revoke", "ledger", "Job/"+other+"/backup", "--fail").ok(t)
+	if h := untilHeld(t, ns).Status.Holders[0]; h.RevokeTime != nil || protocol.NamespaceOf(h.Ref, ns) != ns {
+		t.Errorf("the remaining hold is %+v", h)
+	}
+}
+
+func TestAHungJobCanBeFailedInsteadOfRequeued(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	lockIn(t, ns, "limited", func(l *v1alpha1.DistLock) {
+		l.Spec.MaxHoldSeconds, l.Spec.MaxHoldPolicy = new(int32(2)), v1alpha1.MaxHoldFail
+	})
+	jobOn(t, ns, "overdue", "limited", "trap 'exit 0' TERM; sleep 3600 & wait", 5)
+	jobOn(t, ns, "hung", "ledger", forever, 3600)
+	untilRuns(t, ns, "hung")
+	claimOn(t, ns, "next", "ledger")
+	distlock(t, ns, "revoke", "ledger", "--fail", "--now").ends(t, 0, "requested that the controller fail Job/hung")
+	for name, reason := range map[string]string{"hung": v1alpha1.ReasonRevoked, "overdue": v1alpha1.ReasonMaxHoldExceeded} {
+		if c := diagnosis.Outcome(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
+			t.Errorf("%s ended with %+v", name, c)
+		}
+	}
+	untilClaim(t, ns, "next", v1alpha1.ReasonGranted)
+	distlock(t, ns, "revoke", "ledger", "--fail").ends(t, exitUsage, "LockClaim/next is not a Job")
+}
+
+func TestEverySubcommandEscapesTextFromTheCluster(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	l := lockIn(t, ns, "ledger")
+	held, err := protocol.State{Version: 1}.Grant(protocol.NewWaiter(l.Spec, "a\x1b[2J\u202e\u009b\nforged", nil, nil, new(int32(3600)), nil), time.Now())
+	must(t, err)
+	l.Status = held.Status
+	must(t, admin.Status().Update(t.Context(), l))
+	jobOn(t, ns, "next", "ledger", "true", 0)
+	for _, command := range []string{"list -o wide", "describe ledger", "waiting", "timeline ledger", "acquire ledger --no-wait", "revoke ledger"} {
+		r := distlock(t, ns, strings.Fields(command)...)
+		if all := r.out + r.err; strings.ContainsAny(all, "\x1b\u202e\u009b") || strings.Contains(r.out, "\nforged") || !strings.Contains(all, `\u202e`) {
+			t.Errorf("%s prints %q", command, all)
+		}
+	}
+}

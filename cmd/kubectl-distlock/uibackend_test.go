@@ -1,0 +1,85 @@
+package main
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/ui"
+	"github.com/distlock-dev/distlock/internal/ui/backend"
+)
+
+// untilAnswer waits until the board answers the question about a Job like this.
+func untilAnswer(t *testing.T, b *backend.Backend, j *batchv1.Job, want string) {
+	t.Helper()
+	end := time.After(patience)
+	for last := ""; ; {
+		changed := b.Changed()
+		if d, err := b.Details(t.Context(), j.Namespace, "ledger", protocol.JobOwner(j.Name, j.UID)); err == nil {
+			if last = d.Answer; strings.Contains(last, want) {
+				return
+			}
+		}
+		select {
+		case <-changed:
+		case <-end:
+			t.Fatalf("never %q, but %q", want, last)
+		}
+	}
+}
+
+func TestThePageAnswersWithTheLatestStateOfAJob(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	b := backend.New(t.Context(), admin, "", ns)
+	first := jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
+	untilRuns(t, ns, "first")
+	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
+	untilLock(t, ns, "ledger", "waited for", waiting(1))
+	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "with the first turn", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
+	distlock(t, ns, "revoke", "ledger").ok(t)
+	untilAnswer(t, b, first, "Job/first is waiting at position 1 of 1; the lock is held by Job/second")
+	distlock(t, ns, "revoke", "ledger").ok(t)
+	untilAnswer(t, b, first, "has held the lock since")
+	must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	untilAnswer(t, b, first, "was deleted or no longer requests this lock. Job/first")
+}
+
+func TestIfTheAnswerIsLostAHoldMayHaveBeenRevoked(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	claimOn(t, ns, "patient", "ledger")
+	h := untilLock(t, ns, "ledger", "held", heldBy("patient")).Status.Holders[0]
+	config := rest.CopyConfig(testEnv.Config())
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper {
+		return roundTripper(func(r *http.Request) (*http.Response, error) {
+			answer, err := next.RoundTrip(r)
+			if err != nil || r.Method != http.MethodPut {
+				return answer, err
+			}
+			_ = answer.Body.Close()
+			return nil, errors.New("connection reset by peer")
+		})
+	})
+	c, err := client.NewWithWatch(config, client.Options{Scheme: scheme})
+	must(t, err)
+	b := backend.New(t.Context(), c, "", ns)
+	asked := ui.HoldRef{Namespace: ns, Lock: "ledger", Owner: h.Owner, Token: tokenText(h)}
+	if said, err := b.Revoke(t.Context(), asked); err != nil || !strings.Contains(said, "may have been revoked") {
+		t.Errorf("says %q, error %v", said, err)
+	}
+	untilLock(t, ns, "ledger", "revoked", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RevokeTime != nil })
+	asked.Lock = "none"
+	if said, err := b.Revoke(t.Context(), asked); err == nil {
+		t.Errorf("of a lock that does not exist, it says %q", said)
+	}
+}

@@ -1,0 +1,82 @@
+package simulation
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+func (c *cluster) pauseLock(name string, d time.Duration) *v1alpha1.LockClaim {
+	pause := protocol.PauseClaim(lockKey(name), "maintenance", d)
+	pause.Name = fmt.Sprint("pause-", c.version)
+	return must(c.create("admin", pause)).(*v1alpha1.LockClaim)
+}
+
+// checkPause reports a grant while a pause heads the stored queue. Once a pause holds the lock,
+// mutual exclusion takes over.
+func (c *cluster) checkPause(l *v1alpha1.DistLock) {
+	before := c.previous[l.UID]
+	if c.previous[l.UID] = l; before == nil || len(before.Status.Queue) == 0 {
+		return
+	}
+	head, _ := c.store["LockClaim"][lockKey(before.Status.Queue[0].Ref.Name)].(*v1alpha1.LockClaim)
+	for _, h := range l.Status.Holders {
+		_, held := protocol.State{Status: before.Status}.Hold(h.Owner)
+		if protocol.IsPause(head) && !held && h.RevokeTime == nil && (h.Ref == nil || !strings.HasPrefix(h.Ref.Name, "pause-")) {
+			c.world.failf("pause: %s was granted to %s while it was paused", l.Name, h.Owner)
+		}
+	}
+}
+
+func TestAPausePrecedesWaitersOfAnyAgeAndPriority(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{Capacity: new(int32(1))}, "a")
+		holder := w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
+		waiter := w.local.submit(request{kind: kind, locks: "a", ahead: 3600})
+		w.runFor(30 * time.Second)
+		pause := w.local.pauseLock("a", 0)
+		if w.runUntil(5*time.Minute, waiter.started) || holder.outcome != succeeded {
+			w.failf("want the holder to finish and the waiter not to start")
+		}
+		must(w.local.delete("admin", pause))
+		w.within(5*time.Second, "the waiter starts", waiter.started)
+	})
+}
+
+func TestATimedPauseEndsOnTimeDespiteMaxHoldAndARestart(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{MaxHoldSeconds: new(int32(15))}, "a")
+		w.local.pauseLock("a", 10*time.Minute)
+		w.runFor(5 * time.Minute)
+		w.local.crashControllers()
+		waiter := w.local.submit(request{kind: job, locks: "a"})
+		w.startControllers()
+		if w.runUntil(5*time.Minute-time.Second, waiter.started) || w.local.lock("a").Status.Holders[0].RevokeTime != nil {
+			w.failf("the pause ended early")
+		}
+		w.within(5*time.Second, "the waiter starts", waiter.started)
+	})
+}
+
+func TestEveryWaitingClaimShowsTheReasonOnlyDuringThePause(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
+		var last *request
+		for range 3 * v1alpha1.MaxQueue {
+			last = w.local.submit(request{kind: claim, locks: "a"})
+		}
+		shows := func() bool {
+			return strings.Contains(fmt.Sprint(latest(w.local, last.object.(*v1alpha1.LockClaim)).Status), "maintenance")
+		}
+		w.runFor(5 * time.Second)
+		pause := w.local.pauseLock("a", 0)
+		w.within(5*time.Second, "the reason appears", shows)
+		must(w.local.delete("admin", pause))
+		w.within(5*time.Second, "the reason disappears", func() bool { return !shows() })
+	})
+}

@@ -1,0 +1,196 @@
+// Package diagnosis explains the state of a lock: its queue, what blocks it, and what needs attention.
+// Events, metrics, the kubectl plugin and the web UI all take their answers from here. It does no I/O,
+// and no lock decision depends on it.
+package diagnosis
+
+import (
+	"fmt"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Reason is what the next waiter is waiting for. It is the reason label of distlock_waiting_for.
+type Reason string
+
+// The values of Reason.
+const (
+	ForHolder   Reason = "holder"   // the holder is working
+	ForStart    Reason = "start"    // the holder's Job has no running pod
+	ForPods     Reason = "pods"     // pods have yet to terminate
+	ForLatePods Reason = "latePods" // a deleted Job might still get a pod
+	ForClaim    Reason = "claim"    // a revoked claim has yet to be deleted
+	ForCooldown Reason = "opening"  // the lock is in cooldown
+	ForRepair   Reason = "repair"   // the lock is being deleted, or has no token left
+	ForHub      Reason = "hub"      // the hub has yet to grant the lock
+	ForPause    Reason = "pause"    // the lock is paused
+)
+
+// Grace is how long a blocker must last to be reported. Most pods start and terminate sooner.
+const Grace = 10 * time.Second
+
+// Blocker is what keeps the next waiter from acquiring a lock.
+type Blocker struct {
+	Reason Reason
+	// Hold is the hold in question, if any.
+	Hold v1alpha1.Hold
+	// Detail says what is unusual. It is empty if the holder is simply working.
+	Detail string
+	// Remedy says what to do if the blocker persists. It is empty if waiting is enough.
+	Remedy string
+	// Lasts is a lower bound of its total duration.
+	Lasts time.Duration
+}
+
+// Key identifies a blocker across changes of its Detail. It is empty if nothing is unusual.
+func (b Blocker) Key() string {
+	if b.Detail == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s %d %s", b.Reason, b.Hold.FencingToken, b.Hold.Owner)
+}
+
+// Holder is what was observed of a hold.
+type Holder struct {
+	v1alpha1.Hold
+	// Held is the age of the hold.
+	Held time.Duration
+	// Job and Claim are the object behind the hold, or nil if it is gone.
+	Job   *batchv1.Job
+	Claim *v1alpha1.LockClaim
+	// Pods are pods of the Job that have not terminated. Healthy ones may be left out.
+	Pods []corev1.Pod
+	// LatePods is how much longer a deleted Job might get a pod, if that is known.
+	LatePods time.Duration
+}
+
+// IsJob reports whether a hold belongs to a Job.
+func IsJob(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "Job" }
+
+// Blocker returns what keeps the hold from ending.
+func (h Holder) Blocker(now time.Time) Blocker {
+	b := Blocker{Reason: ForHolder}
+	switch {
+	case protocol.IsPause(h.Claim):
+		b.Reason = ForPause
+	case h.isReservation():
+		b.Detail = "it has reserved this lock and is waiting for its other locks"
+	case IsJob(h.Hold):
+		b = h.jobBlocker(now)
+	case h.Ref != nil && h.RevokeTime != nil && h.LeaseDurationSeconds == nil:
+		b = Blocker{
+			Reason: ForClaim, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked and ends when " + ClaimText(h.Ref) + " is deleted",
+			Remedy: "Confirm that its work has stopped, then delete the LockClaim.",
+		}
+	}
+	b.Hold = h.Hold
+	return b
+}
+
+func (h Holder) isReservation() bool {
+	if h.Ref == nil || h.Ref.APIVersion != v1alpha1.SeveralLocks || h.RevokeTime != nil {
+		return false
+	}
+	return h.Claim != nil && protocol.ClaimWaits(h.Claim) || h.Job != nil && IsWaiting(h.Job)
+}
+
+func (h Holder) jobBlocker(now time.Time) Blocker {
+	deleted := h.Job == nil || h.Job.DeletionTimestamp != nil
+	switch {
+	case h.LatePods > 0:
+		return Blocker{Reason: ForLatePods, Lasts: h.LatePods, Detail: "the Job was deleted, but a pod might still be created until " + TimeText(now.Add(h.LatePods))}
+	case deleted && len(h.Pods) == 0:
+		return Blocker{Reason: ForLatePods, Detail: "the Job was deleted, but a pod might still be created for up to a minute"}
+	case deleted:
+		return h.terminating("was deleted", now)
+	case h.RevokeTime != nil && len(h.Pods) == 0:
+		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
+	case h.RevokeTime != nil:
+		return h.terminating("was revoked", now)
+	case isFinishing(h.Job) && len(h.Pods) > 0:
+		return h.terminating("has finished", now)
+	case isFinishing(h.Job):
+		return Blocker{Reason: ForHolder}
+	}
+	return h.starting(now)
+}
+
+func (h Holder) terminating(state string, now time.Time) Blocker {
+	pod := &h.Pods[0]
+	b := Blocker{
+		Reason: ForPods, Detail: fmt.Sprintf("the Job %s, but its pod %s has not terminated", state, pod.Name),
+		Remedy: fmt.Sprintf("Check the pod's node and finalizers: kubectl describe -n %s pod %s", pod.Namespace, pod.Name),
+	}
+	switch {
+	case pod.DeletionTimestamp != nil:
+		b.Lasts = now.Sub(pod.DeletionTimestamp.Time) // the end of its grace period
+	case h.RevokeTime != nil:
+		b.Lasts = now.Sub(h.RevokeTime.Time)
+	}
+	return b
+}
+
+// starting diagnoses a Job that should be running.
+func (h Holder) starting(now time.Time) Blocker {
+	j := h.Job
+	b := Blocker{Reason: ForStart, Remedy: fmt.Sprintf("Fix the cause, or free the lock: kubectl delete -n %s job %s", j.Namespace, j.Name)}
+	for i := range h.Pods {
+		if pod := &h.Pods[i]; PodProblem(pod) != "" {
+			b.Detail, b.Lasts = fmt.Sprintf("its pod %s is not running: %s", pod.Name, PodProblem(pod)), now.Sub(pod.CreationTimestamp.Time)
+			return b
+		}
+	}
+	switch {
+	case len(h.Pods) > 0 || j.Status.Active > 0:
+		return Blocker{Reason: ForHolder}
+	case ptr.Deref(j.Spec.Parallelism, 1) == 0:
+		b.Detail = "the Job has no pod because spec.parallelism is 0"
+	case h.Held < Grace:
+		return Blocker{Reason: ForHolder}
+	case IsWaiting(j):
+		b.Detail = "the Job is still suspended"
+	case j.Status.Failed > 0:
+		b.Detail = "the Job has no pod: it is backing off after a pod failure"
+	default:
+		b.Detail = "the Job has no pod"
+	}
+	if succeededPods(j) == 0 && j.Status.Failed == 0 { // otherwise it may be between two pods
+		b.Lasts = h.Held
+	}
+	return b
+}
+
+// ClaimText names a LockClaim in a sentence.
+func ClaimText(ref *v1alpha1.ObjectRef) string {
+	text := "LockClaim " + ref.Name
+	if namespace := protocol.NamespaceOf(ref, ""); namespace != "" {
+		text += " in namespace " + namespace
+	}
+	return text
+}
+
+// TimeText formats a time for a message.
+func TimeText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// MaxPauseReason is the maximum length of a pause's reason, in characters.
+const MaxPauseReason = 200
+
+// PauseText describes a pause, to follow "the lock is".
+func PauseText(c *v1alpha1.LockClaim) string {
+	text := "paused"
+	if end := protocol.PauseEnd(c); !end.IsZero() {
+		text += " until " + TimeText(end)
+	}
+	return fmt.Sprintf("%s: %.*q", text, MaxPauseReason, c.Annotations[v1alpha1.PauseAnnotation])
+}
+
+// Pauses reports whether a claim is a pause that holds the lock or is waiting for it.
+func Pauses(c *v1alpha1.LockClaim, l *v1alpha1.DistLock) bool {
+	_, holds := protocol.State{Status: l.Status}.Hold(protocol.ClaimOwner(c.UID))
+	return protocol.IsPause(c) && (holds || protocol.ClaimWaits(c))
+}

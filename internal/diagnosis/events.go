@@ -1,0 +1,59 @@
+package diagnosis
+
+import (
+	"regexp"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// Reasons of the controller's events that tools read.
+const (
+	EventGranted        = "LockGranted"
+	EventWaiting        = "WaitingForLock"
+	EventRevoked        = "LockRevoked"
+	EventUpdateRejected = "JobUpdateRefused"
+	EventHubUnavailable = "HubUnavailable"
+	EventHubAvailable   = "HubAvailable"
+)
+
+// ExplainsNoPod reports whether an event with this reason says why a Job has no pod.
+func ExplainsNoPod(reason string) bool {
+	return reason == "FailedCreate" || reason == EventUpdateRejected
+}
+
+// EventHold identifies the hold that an event is about. As an argument of the controller's Eventf, it
+// prints as the token and is also stored in the event's annotations.
+type EventHold struct {
+	Token int64
+	// Mode is empty if it is unknown.
+	Mode v1alpha1.Mode
+}
+
+// String returns the token.
+func (h EventHold) String() string { return strconv.FormatInt(h.Token, 10) }
+
+// Annotations returns the annotations that HoldOf reads.
+func (h EventHold) Annotations() map[string]string {
+	return map[string]string{v1alpha1.TokenAnnotation: h.String(), v1alpha1.ModeAnnotation: string(h.Mode)}
+}
+
+// legacyHold matches the messages of controllers that set no annotations. Their plugins parse the same
+// fragments, so current messages must keep them.
+var legacyHold = regexp.MustCompile(`^(Holds DistLocks?|Revoked the hold of) .* with fencing token (\d+)(, shared)?`)
+
+// HoldOf returns the hold of an EventGranted or EventRevoked event, or the zero value.
+func HoldOf(e *corev1.Event) (h EventHold) {
+	if token, err := strconv.ParseInt(e.Annotations[v1alpha1.TokenAnnotation], 10, 64); err == nil {
+		return EventHold{token, v1alpha1.Mode(e.Annotations[v1alpha1.ModeAnnotation])}
+	}
+	if found := legacyHold.FindStringSubmatch(e.Message); found != nil {
+		h.Token, _ = strconv.ParseInt(found[2], 10, 64)
+		if found[1] == "Holds DistLock" && found[3] == "" {
+			h.Mode = v1alpha1.Exclusive
+		}
+	}
+	return h
+}

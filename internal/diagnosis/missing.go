@@ -1,0 +1,63 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// MissingLockRemedy says what to do about a lock that does not exist. existing are the locks of its
+// namespace; pass none for a requester in another namespace.
+func MissingLockRemedy(name string, existing []*v1alpha1.DistLock) string {
+	if similar := Suggest(name, existing); similar != "" {
+		return fmt.Sprintf("Did you mean %s? Correct the name; a second lock would not prevent overlap", similar)
+	}
+	return "Check the name and namespace, or create the lock"
+}
+
+// Suggest returns the existing lock that a name most likely misspells, or "".
+func Suggest(name string, existing []*v1alpha1.DistLock) (best string) {
+	least := math.MaxInt
+	for _, l := range existing {
+		if protocol.MadeFor(l) != nil {
+			continue
+		}
+		typed := name
+		if l.Spec.PerKey {
+			typed = cmp.Or(protocol.ParentOf(name), name)
+		}
+		limit := min(len(l.Name)/3, 2)
+		if max(len(typed)-len(l.Name), len(l.Name)-len(typed)) > limit {
+			continue
+		}
+		d, candidate := editDistance(typed, l.Name), l.Name+name[len(typed):]
+		if d > 0 && d <= limit && (d < least || d == least && candidate < best) {
+			least, best = d, candidate
+		}
+	}
+	return best
+}
+
+// editDistance counts insertions, deletions, substitutions and swaps of adjacent bytes.
+func editDistance(a, b string) int {
+	older, previous, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	for i := range len(a) + 1 {
+		older, previous, row = previous, row, older
+		for j := range row {
+			switch {
+			case i == 0 || j == 0:
+				row[j] = i + j
+			case a[i-1] == b[j-1]:
+				row[j] = previous[j-1]
+			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
+				row[j] = 1 + min(previous[j], row[j-1], older[j-2])
+			default:
+				row[j] = 1 + min(previous[j], row[j-1], previous[j-1])
+			}
+		}
+	}
+	return row[len(b)]
+}

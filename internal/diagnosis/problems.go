@@ -1,0 +1,168 @@
+package diagnosis
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Problem is something that needs attention.
+type Problem struct {
+	// Reason is a stable identifier, such as LockNotFound.
+	Reason string `json:"reason"`
+	// Message states what was observed.
+	Message string `json:"message"`
+	// Remedy says what to do.
+	Remedy string `json:"remedy"`
+}
+
+// String returns the message and the remedy.
+func (p Problem) String() string { return p.Message + ". " + p.Remedy }
+
+// Reasons of the problems with a lock.
+const (
+	LockNotFound      = "LockNotFound"
+	UnguardedJob      = "UnguardedJob"
+	RequestRejected   = "RequestRejected"
+	ControllerStalled = "ControllerStalled"
+	HolderStuck       = "HolderStuck"
+)
+
+// ControllerRemedy is the first step if the controller doesn't act.
+const ControllerRemedy = "Check the controller's pods and log: kubectl get pods -A -l app.kubernetes.io/name=distlock"
+
+// LeaderLease is the name of the controller's leader election Lease.
+const LeaderLease = "distlock-controller-manager.distlock.dev"
+
+// ResponseTime is far more than a running controller needs to act on a change.
+const ResponseTime = 15 * time.Second
+
+// Problems returns the problems of all locks. A stalled controller is reported once.
+func (all Usages) Problems(now time.Time) (found []Problem) {
+	stalled := false
+	for _, u := range all.Sorted() {
+		for _, p := range u.Problems(now) {
+			if p.Reason != ControllerStalled || !stalled {
+				found, stalled = append(found, p), stalled || p.Reason == ControllerStalled
+			}
+		}
+	}
+	return found
+}
+
+// Problems returns what a lock and the objects that name it show to be wrong.
+func (u *Usage) Problems(now time.Time) (found []Problem) {
+	if overdue := u.Overdue(now); overdue != "" {
+		found = append(found, Problem{ControllerStalled, fmt.Sprintf("The controller is not serving DistLock %s: %s", u.Key, overdue), ControllerRemedy})
+	}
+	var running []string
+	for _, j := range u.Unguarded {
+		if IsActive(j) && !IsWaiting(j) {
+			running = append(running, u.ObjectName("Job", j))
+		}
+	}
+	if len(running) > 0 {
+		found = append(found, Problem{
+			UnguardedJob, fmt.Sprintf("Running without holding DistLock %s: %s", u.Key, Summarize(running)),
+			"The gate was not in effect at creation. Reinstall the admission policies; the controller then suspends and queues such Jobs.",
+		})
+	}
+	if u.Lock == nil {
+		return append(found, u.missingLock()...)
+	}
+	_, unqueued := u.Queue()
+	rejected := map[string][]string{}
+	for _, w := range unqueued {
+		if w.Rejected {
+			rejected[w.Note] = append(rejected[w.Note], u.Name(w.Owner, w.Ref))
+		}
+	}
+	for _, why := range slices.Sorted(maps.Keys(rejected)) {
+		found = append(found, Problem{
+			RequestRejected, fmt.Sprintf("%s can't acquire DistLock %s: %s", Summarize(rejected[why]), u.Key, why), "Change the lock's spec, or recreate the request.",
+		})
+	}
+	return found
+}
+
+func (u *Usage) missingLock() []Problem {
+	var users []string
+	for _, c := range u.CronJobs {
+		users = append(users, u.ObjectName("CronJob", c))
+	}
+	for _, r := range u.requests() {
+		users = append(users, u.Name(r.Owner, r.Ref))
+	}
+	if u.Missing == "" || len(users) == 0 {
+		return nil
+	}
+	return []Problem{{LockNotFound, fmt.Sprintf("DistLock %s does not exist, but is requested by %s", u.Key, Summarize(users)), u.Missing + "."}}
+}
+
+// Stuck returns the problem with a holder whose blocker has persisted and needs an intervention.
+func (u *Usage) Stuck(b Blocker) []Problem {
+	if b.Remedy == "" || b.Lasts < Grace {
+		return nil
+	}
+	return []Problem{{HolderStuck, fmt.Sprintf("%s holds DistLock %s, but %s", u.Name(b.Hold.Owner, b.Hold.Ref), u.Key, strings.TrimSuffix(b.Detail, ".")), b.Remedy}}
+}
+
+// Summarize lists the first few names and counts the rest.
+func Summarize(names []string) string {
+	const shown = 3
+	if len(names) <= shown {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+}
+
+// Overdue describes a step that the controller should have taken long ago, or returns "".
+func (u *Usage) Overdue(now time.Time) string {
+	late := func(since time.Time) bool { return now.Sub(since) > ResponseTime }
+	for _, c := range u.Claims {
+		if c.Spec.LeaseDurationSeconds == nil && protocol.ClaimWaits(c) && len(c.Status.Conditions) == 0 && late(c.CreationTimestamp.Time) {
+			return u.ObjectName("LockClaim", c) + " has no status"
+		}
+	}
+	if u.Lock == nil || u.Lock.DeletionTimestamp != nil {
+		return ""
+	}
+	for _, j := range u.Jobs {
+		if what := u.overdueFor(j, late); what != "" {
+			return u.ObjectName("Job", j) + " " + what
+		}
+	}
+	return ""
+}
+
+func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
+	s := u.state()
+	r := protocol.JobRequest(s.Spec, j)
+	h, holds := s.Hold(r.Owner)
+	switch {
+	case holds && Outcome(j) != nil && late(Outcome(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
+		return "has finished but still holds the lock"
+	case h.RevokeTime != nil && late(h.RevokeTime.Time) && IsActive(j) && !IsWaiting(j) && !isFinishing(j):
+		return "was revoked but has not been stopped"
+	case !IsWaiting(j) || r.Aside:
+		return ""
+	case holds && h.RevokeTime == nil && late(h.AcquireTime.Time) && s.Spec.Hub == nil:
+		return "was granted the lock but has not been started"
+	case !holds && late(r.Since) && u.belongsInStoredQueue(r):
+		return "has not been queued"
+	}
+	return ""
+}
+
+// belongsInStoredQueue reports whether a request should be in status.queue, but is not.
+func (u *Usage) belongsInStoredQueue(r protocol.Request) bool {
+	s := u.state()
+	position, _ := protocol.PlaceIn(s.Status, r.Owner)
+	return position == 0 && len(s.Status.Queue) < protocol.MinStoredQueue() && r.Once == "" && s.WhyBarred(r, u.Key.Namespace) == nil && !s.NeverFits(r.Waiter)
+}

@@ -1,0 +1,65 @@
+package diagnosis
+
+import (
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Waiter is a waiting request. Since is zero if its Job or claim was not read.
+type Waiter struct {
+	protocol.Request
+	// Note says why it has no queue position.
+	Note string
+	// Rejected reports whether the lock, as configured, is never granted to it.
+	Rejected bool
+}
+
+// Queue returns the waiters of an existing lock in grant order, and those without a position. Beyond
+// the stored queue, only the controller knows the order of requests from the same second.
+func (u *Usage) Queue() (queue, unqueued []Waiter) {
+	s, stored := u.state(), map[string]int{}
+	for i, w := range s.Status.Queue {
+		queue, stored[w.Owner] = append(queue, Waiter{Request: protocol.Request{Waiter: w}}), i
+	}
+	for _, r := range protocol.InOrder(nil, u.requests()) {
+		i, isStored := stored[r.Owner]
+		switch _, holds := s.Hold(r.Owner); {
+		case holds:
+		case isStored:
+			queue[i].Since = r.Since
+		case s.WhyBarred(r, u.Key.Namespace) != nil:
+			unqueued = append(unqueued, Waiter{r, s.WhyBarred(r, u.Key.Namespace).Error(), true})
+		case s.NeverFits(r.Waiter):
+			unqueued = append(unqueued, Waiter{r, "requests more permits than the lock has", true})
+		case r.Aside && s.Spec.Hub != nil:
+			unqueued = append(unqueued, Waiter{r, "a hub lock can't be part of a multi-lock request", true})
+		case r.Aside:
+			unqueued = append(unqueued, Waiter{r, "waiting until all its locks are free", false})
+		default:
+			queue = append(queue, Waiter{Request: r})
+		}
+	}
+	return queue, unqueued
+}
+
+func (u *Usage) state() protocol.State {
+	if u.Lock == nil {
+		return protocol.State{Missing: true}
+	}
+	return protocol.State{Spec: u.Lock.Spec, Status: u.Lock.Status}
+}
+
+// requests returns the requests of the Jobs and claims that have not started.
+func (u *Usage) requests() (all []protocol.Request) {
+	spec := u.state().Spec
+	for _, j := range u.Jobs {
+		if IsWaiting(j) {
+			all = append(all, protocol.JobRequest(spec, j))
+		}
+	}
+	for _, c := range u.Claims {
+		if protocol.ClaimWaits(c) {
+			all = append(all, protocol.ClaimRequest(spec, c))
+		}
+	}
+	return all
+}

@@ -1,0 +1,195 @@
+package diagnosis
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Snapshot is what was read from the cluster. Any part can be incomplete.
+type Snapshot struct {
+	Locks    []*v1alpha1.DistLock
+	Jobs     []*batchv1.Job
+	CronJobs []*batchv1.CronJob
+	Claims   []*v1alpha1.LockClaim
+	// HasAllLocks reports whether Locks is complete for Namespace, or for the cluster if that is empty.
+	HasAllLocks bool
+	Namespace   string
+	// MissesJobs reports whether some Jobs could not be read.
+	MissesJobs bool
+}
+
+// Usage is a lock together with the objects that name it.
+type Usage struct {
+	Key types.NamespacedName
+	// Lock is nil if the lock does not exist or was not read.
+	Lock *v1alpha1.DistLock
+	// Missing is the remedy if the lock is known not to exist, and is not created on demand.
+	Missing string
+	// OnDemand reports whether it is a per-key lock that the controller has yet to create.
+	OnDemand bool
+	// Jobs passed the gate. Unguarded did not.
+	Jobs, Unguarded []*batchv1.Job
+	CronJobs        []*batchv1.CronJob
+	Claims          []*v1alpha1.LockClaim
+	// MissesJobs is as in Snapshot.
+	MissesJobs bool
+
+	members map[types.UID]string // MemberName by claim
+}
+
+// Usages has a Usage for every lock that exists or is named.
+type Usages map[types.NamespacedName]*Usage
+
+// Sorted returns the usages by namespace and name.
+func (all Usages) Sorted() []*Usage {
+	return slices.SortedFunc(maps.Values(all), func(a, b *Usage) int {
+		return cmp.Or(cmp.Compare(a.Key.Namespace, b.Key.Namespace), cmp.Compare(a.Key.Name, b.Key.Name))
+	})
+}
+
+// Of returns the usage of a lock, with this version of it.
+func (all Usages) Of(l *v1alpha1.DistLock) *Usage {
+	key := types.NamespacedName{Namespace: l.Namespace, Name: l.Name}
+	u := ptr.Deref(all[key], Usage{Key: key})
+	u.Lock, u.Missing, u.OnDemand = l, "", false
+	return &u
+}
+
+// LockNamedBy returns the lock annotation of a Job or CronJob, or "".
+func LockNamedBy(o metav1.Object) string {
+	named := o.GetAnnotations()[v1alpha1.LockAnnotation]
+	if cron, ok := o.(*batchv1.CronJob); ok {
+		return cmp.Or(cron.Spec.JobTemplate.Annotations[v1alpha1.LockAnnotation], named)
+	}
+	return named
+}
+
+// Usages groups a snapshot by lock.
+func (s *Snapshot) Usages() Usages {
+	all := Usages{}
+	each := func(locks, from string, add func(*Usage)) {
+		for _, name := range protocol.LockNames(locks) {
+			var key types.NamespacedName
+			if key.Namespace, key.Name = protocol.SplitLock(strings.TrimSpace(name), from); key.Name == "" {
+				continue
+			}
+			if all[key] == nil {
+				all[key] = &Usage{Key: key, MissesJobs: s.MissesJobs}
+			}
+			add(all[key])
+		}
+	}
+	for _, l := range s.Locks {
+		each(l.Name, l.Namespace, func(u *Usage) { u.Lock = l })
+	}
+	for _, j := range s.Jobs {
+		each(LockNamedBy(j), j.Namespace, func(u *Usage) { u.addJob(j) })
+	}
+	for _, c := range s.CronJobs {
+		each(LockNamedBy(c), c.Namespace, func(u *Usage) { u.CronJobs = append(u.CronJobs, c) })
+	}
+	for _, c := range s.Claims {
+		each(c.Spec.LockName, c.Namespace, func(u *Usage) { u.addClaim(c) })
+	}
+	s.markMissing(all)
+	return all
+}
+
+func (u *Usage) addJob(j *batchv1.Job) {
+	if IsUnguarded(j) {
+		u.Unguarded = append(u.Unguarded, j)
+	} else {
+		u.Jobs = append(u.Jobs, j)
+	}
+}
+
+func (u *Usage) addClaim(c *v1alpha1.LockClaim) {
+	u.Claims = append(u.Claims, c)
+	if name := MemberName(c); name != "" {
+		if u.members == nil {
+			u.members = map[types.UID]string{}
+		}
+		u.members[c.UID] = name
+	}
+}
+
+func (s *Snapshot) markMissing(all Usages) {
+	ordinary := map[string][]*v1alpha1.DistLock{}
+	for _, l := range s.Locks {
+		if protocol.MadeFor(l) == nil {
+			ordinary[l.Namespace] = append(ordinary[l.Namespace], l)
+		}
+	}
+	for key, u := range all {
+		if u.Lock != nil || !s.HasAllLocks || s.Namespace != "" && s.Namespace != key.Namespace {
+			continue
+		}
+		parent := all[types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}]
+		if u.OnDemand = parent != nil && parent.Lock != nil && protocol.LockForKey(parent.Lock, key.Name) != nil; !u.OnDemand {
+			u.Missing = MissingLockRemedy(key.Name, ordinary[key.Namespace])
+		}
+	}
+}
+
+// MemberName names what a member cluster's claim represents, such as east:Job/reports/nightly. It
+// returns "" for any other claim, and for nil.
+func MemberName(c *v1alpha1.LockClaim) string {
+	if c == nil || !protocol.IsFromMember(c) {
+		return ""
+	}
+	return c.Namespace + ":" + c.Annotations[v1alpha1.ForAnnotation]
+}
+
+// Name returns the display name of a holder or waiter.
+func (u *Usage) Name(owner string, ref *v1alpha1.ObjectRef) string {
+	if ref != nil && u.members[ref.UID] != "" {
+		return u.members[ref.UID]
+	}
+	return protocol.NameOf(owner, ref)
+}
+
+// ObjectName returns the display name of an object that names the lock.
+func (u *Usage) ObjectName(kind string, o metav1.Object) string {
+	if o.GetNamespace() != u.Key.Namespace {
+		kind += "/" + o.GetNamespace()
+	}
+	return kind + "/" + o.GetName()
+}
+
+// IsNamedFrom reports whether a Job, CronJob or claim in this namespace names the lock.
+func (u *Usage) IsNamedFrom(namespace string) bool {
+	return anyIn(u.Jobs, namespace) || anyIn(u.Unguarded, namespace) || anyIn(u.CronJobs, namespace) || anyIn(u.Claims, namespace)
+}
+
+func anyIn[T metav1.Object](objects []T, namespace string) bool {
+	return slices.ContainsFunc(objects, func(o T) bool { return o.GetNamespace() == namespace })
+}
+
+// Pause returns the claim that pauses the lock, or nil.
+func (u *Usage) Pause() *v1alpha1.LockClaim {
+	for _, c := range u.Claims {
+		if u.Lock != nil && Pauses(c, u.Lock) {
+			return c
+		}
+	}
+	return nil
+}
+
+// Pointers returns a pointer to each item of a list.
+func Pointers[T any](items []T) []*T {
+	pointers := make([]*T, len(items))
+	for i := range items {
+		pointers[i] = &items[i]
+	}
+	return pointers
+}

@@ -1,0 +1,137 @@
+// Package doctor checks an installation of DistLock and its use, with the user's permissions.
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/printable"
+)
+
+// Options select what to check.
+type Options struct {
+	// Namespace is where the gate is tested and, without AllNamespaces, where workloads are checked.
+	Namespace     string
+	AllNamespaces bool
+	// Version is the version of the plugin.
+	Version string
+}
+
+// Report is the result of all checks.
+type Report struct {
+	// Namespace is empty if all namespaces were checked.
+	Namespace string `json:"namespace"`
+	// Problems is the total number of problems.
+	Problems int      `json:"problems"`
+	Checks   []*Check `json:"checks"`
+}
+
+// Check is the result of one check.
+type Check struct {
+	Name     string              `json:"name"`
+	Problems []diagnosis.Problem `json:"problems,omitempty"`
+	// Warnings are findings that may be intended.
+	Warnings []diagnosis.Problem `json:"warnings,omitempty"`
+	// Unchecked says what could not be checked, and why.
+	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+func (c *Check) problemf(reason, remedy, format string, args ...any) {
+	c.Problems = append(c.Problems, diagnosis.Problem{Reason: reason, Message: fmt.Sprintf(format, args...), Remedy: remedy})
+}
+
+func (c *Check) warnf(reason, remedy, format string, args ...any) {
+	c.Warnings = append(c.Warnings, diagnosis.Problem{Reason: reason, Message: fmt.Sprintf(format, args...), Remedy: remedy})
+}
+
+func (c *Check) skipf(format string, args ...any) {
+	c.Unchecked = append(c.Unchecked, fmt.Sprintf(format, args...))
+}
+
+// read reports whether a request succeeded, and records why not.
+func (c *Check) read(what string, err error) bool {
+	switch {
+	case apierrors.IsForbidden(err):
+		c.skipf("no permission to read %s", what)
+	case err != nil:
+		c.problemf("RequestFailed", "Check the kubeconfig and the API server, then retry.", "Can't read %s: %v", what, inspect.Explain(err))
+	}
+	return err == nil
+}
+
+// doctor holds what one check reads for later ones.
+type doctor struct {
+	client.Client
+	Options
+	scope       client.InNamespace
+	unavailable bool // the API server or DistLock's API
+	deployment  *appsv1.Deployment
+	locks       []*v1alpha1.DistLock
+}
+
+// Run runs all checks. A failed request becomes a finding.
+func Run(ctx context.Context, c client.Client, o Options) *Report {
+	d := &doctor{Client: c, Options: o}
+	if !o.AllNamespaces {
+		d.scope = client.InNamespace(o.Namespace)
+	}
+	report := &Report{Namespace: string(d.scope)}
+	for _, step := range []struct {
+		name string
+		run  func(context.Context, *Check)
+	}{
+		{"crds", d.checkCRDs}, {"controller", d.checkController}, {"versions", d.checkVersions}, {"gate", d.checkGate},
+		{"locks", d.checkLocks}, {"hubs", d.checkHubs}, {"annotations", d.checkAnnotations},
+	} {
+		check := &Check{Name: step.name}
+		if d.unavailable {
+			check.skipf("the DistLock API is unavailable")
+		} else {
+			step.run(ctx, check)
+		}
+		report.Checks, report.Problems = append(report.Checks, check), report.Problems+len(check.Problems)
+	}
+	return report
+}
+
+func (c *Check) status() string {
+	switch {
+	case len(c.Problems) > 0:
+		return "PROBLEM"
+	case len(c.Warnings) > 0:
+		return "warning"
+	case len(c.Unchecked) > 0:
+		return "incomplete"
+	}
+	return "ok"
+}
+
+// String formats the report for a terminal.
+func (r *Report) String() string {
+	var b strings.Builder
+	incomplete := 0
+	for _, c := range r.Checks {
+		fmt.Fprintf(&b, "%-12s %s\n", c.Name, c.status())
+		for _, p := range slices.Concat(c.Problems, c.Warnings) {
+			fmt.Fprintf(&b, "  %s: %s\n    %s\n", p.Reason, printable.Line(p.Message), printable.Line(p.Remedy))
+		}
+		for _, why := range c.Unchecked {
+			fmt.Fprintf(&b, "  Not checked: %s\n", printable.Line(why))
+		}
+		incomplete += min(len(c.Unchecked), 1)
+	}
+	scope := "all namespaces"
+	if r.Namespace != "" {
+		scope = "namespace " + r.Namespace + " (use -A for all)"
+	}
+	return fmt.Sprintf("%s\nProblems: %d. Incomplete checks: %d. Scope: %s.", &b, r.Problems, incomplete, scope)
+}

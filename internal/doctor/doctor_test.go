@@ -1,0 +1,157 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+var cluster *env.Env // without a controller
+
+func TestMain(m *testing.M) {
+	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { cluster = e; return nil }))
+}
+
+// patient is a cluster that a test breaks step by step.
+type patient struct {
+	*testing.T
+	client.Client
+	config    *rest.Config
+	namespace string
+}
+
+func (p patient) must(err error) {
+	p.Helper()
+	if err != nil {
+		p.Fatal(err)
+	}
+}
+
+func (p patient) named(name string, annotations ...string) metav1.ObjectMeta {
+	m := metav1.ObjectMeta{Namespace: p.namespace, Name: name}
+	for pair := range slices.Chunk(annotations, 2) {
+		metav1.SetMetaDataAnnotation(&m, pair[0], pair[1])
+	}
+	return m
+}
+
+// shows waits until the report has all texts, because policies and CRDs take effect asynchronously.
+func (p patient) shows(texts ...string) {
+	p.Helper()
+	var report string
+	if err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
+		config := rest.CopyConfig(p.config)
+		config.WarningHandler = rest.NoWarnings{}
+		c, err := client.New(config, client.Options{Scheme: env.Scheme()})
+		p.must(err)
+		report = Run(p.Context(), c, Options{Namespace: p.namespace, Version: "v1.2.0"}).String()
+		return !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(report, s) }), nil
+	}); err != nil {
+		p.Fatalf("want %q in:\n%s", texts, report)
+	}
+}
+
+func TestEachFaultIsNamed(t *testing.T) {
+	p := patient{t, cluster.Client(), cluster.Config(), cluster.Namespace(t)}
+	p.breakController()
+	p.breakAccess()
+	p.breakWorkloads()
+	p.breakGate()
+	p.breakCRDs()
+}
+
+// breakController leaves a healthy installation.
+func (p patient) breakController() {
+	ctx := p.Context()
+	p.shows("ControllerMissing", "Problems: 1.")
+	lease := &coordinationv1.Lease{ObjectMeta: p.named(diagnosis.LeaderLease), Spec: coordinationv1.LeaseSpec{
+		HolderIdentity: new("a"), LeaseDurationSeconds: new(int32(3600)), RenewTime: &metav1.MicroTime{Time: time.Now().Add(-2 * time.Hour)},
+	}}
+	d := &appsv1.Deployment{ObjectMeta: p.named("controller"), Spec: appsv1.DeploymentSpec{Replicas: new(int32(2)), Selector: &metav1.LabelSelector{MatchLabels: ControllerLabels}}}
+	d.Labels, d.Spec.Template.Labels, d.Spec.Template.Spec.Containers = ControllerLabels, ControllerLabels, []corev1.Container{{Name: "manager", Image: "example.com/distlock:v1.1.0"}}
+	p.must(p.Create(ctx, d))
+	p.shows("ControllerDown", "0 of 2 replicas", "VersionSkew")
+	d.Status = appsv1.DeploymentStatus{Replicas: 2, ReadyReplicas: 1, UpdatedReplicas: 1}
+	p.must(errors.Join(p.Status().Update(ctx, d), p.Create(ctx, lease)))
+	p.shows("ControllerDown: No replica is renewing", "RolloutIncomplete")
+	lease.Spec.RenewTime.Time = time.Now()
+	p.must(p.Update(ctx, lease))
+	p.shows("ControllerDegraded", "Problems: 0. Incomplete checks: 0.")
+}
+
+func (p patient) breakAccess() {
+	unknown := p
+	unknown.namespace = "no-such-namespace"
+	unknown.shows("NamespaceNotFound")
+	p.config = rest.CopyConfig(p.config)
+	p.config.Impersonate.UserName = "nobody"
+	p.shows("no permission to read the controller's Deployment", "Problems: 0. Incomplete checks: 7.")
+	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
+	defer broken.Close()
+	p.config = &rest.Config{Host: broken.URL}
+	p.shows("RequestFailed", "Problems: 1.")
+}
+
+func (p patient) breakWorkloads() {
+	spec := probeJob("").Spec
+	member := &coordinationv1.Lease{ObjectMeta: p.named(v1alpha1.MemberLease)}
+	member.Labels = map[string]string{v1alpha1.MemberLabel: "true"}
+	pause := protocol.PauseClaim(types.NamespacedName{Namespace: p.namespace, Name: "ledger"}, "upgrade", 0)
+	pause.Name = "pause"
+	for _, o := range []client.Object{
+		member, pause, &v1alpha1.DistLock{ObjectMeta: p.named("ledger")},
+		&corev1.ServiceAccount{ObjectMeta: p.named("default")},
+		&corev1.Pod{ObjectMeta: p.named("bare", v1alpha1.LockAnnotation, "ledger"), Spec: spec.Template.Spec},
+		&batchv1.Job{ObjectMeta: p.named("prefix", "distlock.io/lock", "ledger"), Spec: spec},
+		&batchv1.Job{ObjectMeta: p.named("once", v1alpha1.LockAnnotation, "ledger", v1alpha1.OnceAnnotation, "w"), Spec: spec},
+	} {
+		p.must(client.IgnoreAlreadyExists(p.Create(p.Context(), o.DeepCopyObject().(client.Object))))
+	}
+	p.shows("MemberLost", "LockPaused", "AnnotationMisplaced: Pod", "AnnotationMisspelled: Job", "RequestRejected: Job/once")
+}
+
+func (p patient) breakGate() {
+	ctx := p.Context()
+	if err := p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingAdmissionPolicyBinding{}); !meta.IsNoMatchError(err) {
+		p.must(err)
+	}
+	p.must(p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingWebhookConfiguration{}))
+	p.shows("GateRejects")
+	p.must(p.DeleteAllOf(ctx, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}))
+	p.shows("GateOpen", "PoliciesMissing")
+	p.must(p.Create(ctx, &batchv1.Job{ObjectMeta: p.named("rogue", v1alpha1.LockAnnotation, "ledger"), Spec: probeJob("").Spec}))
+	p.shows("UnguardedJob", "Job/rogue", "ControllerStalled")
+}
+
+func (p patient) breakCRDs() {
+	crd := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}}
+	crd.SetName("distlocks.distlock.dev")
+	p.must(p.Patch(p.Context(), crd, client.RawPatch(types.JSONPatchType, []byte(`[{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/failing"}]`))))
+	p.shows("CRDOutdated", "lacks status.failing")
+	p.must(p.Delete(p.Context(), crd))
+	p.shows("CRDMissing")
+}

@@ -1,0 +1,67 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/config/policy"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+)
+
+func (d *doctor) checkGate(ctx context.Context, c *Check) {
+	d.checkPolicies(ctx, c)
+	job := probeJob(d.Namespace)
+	job.Annotations = map[string]string{v1alpha1.LockAnnotation: "doctor"}
+	switch err := d.Create(ctx, job, client.DryRunAll); {
+	case err == nil && (diagnosis.IsUnguarded(job) || !diagnosis.IsWaiting(job)):
+		c.problemf("GateOpen", reinstall, "A dry run admitted an annotated Job unsuspended in namespace %s, so new Jobs run without their lock", d.Namespace)
+	case err == nil:
+	case apierrors.IsNotFound(err):
+		c.problemf("NamespaceNotFound", "Select another with -n.", "Namespace %q does not exist", d.Namespace)
+	case d.Create(ctx, probeJob(d.Namespace), client.DryRunAll) != nil:
+		c.skipf("a dry run of a Job is rejected even without a lock: %v", err)
+	default:
+		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, reinstall the admission policies.", "A dry run of an annotated Job was rejected: %v", err)
+	}
+}
+
+func probeJob(namespace string) *batchv1.Job {
+	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, GenerateName: "distlock-doctor-"}}
+	job.Spec.Template.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "probe", Image: "registry.k8s.io/pause:3.10"}}}
+	return job
+}
+
+// checkPolicies finds missing validating policies, which a successful dry run would not reveal.
+func (d *doctor) checkPolicies(ctx context.Context, c *Check) {
+	var policies admissionregistrationv1.ValidatingAdmissionPolicyList
+	var bindings admissionregistrationv1.ValidatingAdmissionPolicyBindingList
+	shipped, err := policy.All(v1alpha1.ControllerNamespace)
+	if !c.read("the admission policies", cmp.Or(err, d.List(ctx, &policies), d.List(ctx, &bindings))) {
+		return
+	}
+	installed, bound := sets.New[string](), sets.New[string]()
+	for i := range policies.Items {
+		installed.Insert(policies.Items[i].Name)
+	}
+	for i := range bindings.Items {
+		bound.Insert(bindings.Items[i].Spec.PolicyName)
+	}
+	var missing []string
+	for _, o := range shipped {
+		if p, ok := o.(*admissionregistrationv1.ValidatingAdmissionPolicy); ok && (!installed.Has(p.Name) || !bound.Has(p.Name)) {
+			missing = append(missing, p.Name)
+		}
+	}
+	if len(missing) > 0 {
+		c.problemf("PoliciesMissing", reinstall, "Admission policies are missing or unbound: %s", diagnosis.Summarize(missing))
+	}
+}

@@ -1,0 +1,73 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+func (d *doctor) checkLocks(ctx context.Context, c *Check) {
+	inspector := inspect.Client{Client: d.Client, Warn: c.skipf}
+	snapshot, err := inspector.Snapshot(ctx, string(d.scope))
+	if !c.read("the locks", err) {
+		return
+	}
+	d.locks = snapshot.Locks
+	for _, u := range snapshot.Usages().Sorted() {
+		if !d.AllNamespaces && u.Key.Namespace != d.Namespace {
+			if u.IsNamedFrom(d.Namespace) {
+				c.skipf("DistLock %s is in another namespace", u.Key)
+			}
+			continue
+		}
+		c.Problems = append(c.Problems, inspector.Diagnose(ctx, u).Problems...)
+		if u.Pause() != nil {
+			c.warnf("LockPaused", fmt.Sprintf("To end the pause: kubectl distlock resume -n %s %s", u.Key.Namespace, u.Key.Name), "DistLock %s is %s", u.Key, inspect.State(u))
+		}
+	}
+}
+
+// checkHubs checks this cluster's hubs by what its controller last reported, and its members by their Leases.
+func (d *doctor) checkHubs(ctx context.Context, c *Check) {
+	checked := sets.New[string]()
+	for _, l := range d.locks {
+		if l.Spec.Hub != nil && protocol.MadeFor(l) == nil && !checked.Has(l.Spec.Hub.Name) {
+			checked.Insert(l.Spec.Hub.Name)
+			d.checkHub(ctx, c, l)
+		}
+	}
+	var members coordinationv1.LeaseList
+	c.read("the Leases of member clusters", d.List(ctx, &members, client.MatchingLabels{v1alpha1.MemberLabel: "true"}))
+	for i := range members.Items {
+		if m := &members.Items[i]; inspect.LeaseHasExpired(m.Spec) {
+			c.problemf("MemberLost", "Check its controller and its connection to this hub. kubectl distlock fleet shows what it holds.",
+				"Member cluster %s was last seen %s", m.Namespace, inspect.Relative(renewal(m)))
+		}
+	}
+}
+
+func (d *doctor) checkHub(ctx context.Context, c *Check, l *v1alpha1.DistLock) {
+	events, err := inspect.Client{Client: d.Client}.Events(ctx, l)
+	if !c.read("the events about hub "+l.Spec.Hub.Name, err) {
+		return
+	}
+	for _, e := range slices.Backward(events) {
+		switch e.Reason {
+		case diagnosis.EventHubAvailable:
+			return
+		case diagnosis.EventHubUnavailable:
+			c.problemf(e.Reason, "Check the hub's kubeconfig and the network; see docs/tasks/multi-cluster.md.", "DistLock %s can't be granted: %s", client.ObjectKeyFromObject(l), e.Message)
+			return
+		}
+	}
+	c.skipf("the controller has not reported on hub %s", l.Spec.Hub.Name)
+}

@@ -1,0 +1,156 @@
+// Package inspect reads what package diagnosis needs, and revokes holds, with the permissions of the
+// user of the kubectl plugin or the web UI.
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/tools/pager"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+)
+
+// Client inspects a cluster.
+type Client struct {
+	client.Client
+	// Warn receives a message for each part of a result that is left out.
+	Warn func(format string, args ...any)
+}
+
+// Explain adds the remedy to an error from the API server.
+func Explain(err error) error {
+	failed, unreachable := errors.AsType[*url.Error](err)
+	switch {
+	case unreachable && strings.HasPrefix(err.Error(), "failed to get server groups"): // discovery, the first request
+		return fmt.Errorf("the API server cannot be reached: %w", failed)
+	case meta.IsNoMatchError(err):
+		return fmt.Errorf("DistLock is not installed in this cluster, or its CRDs are outdated: %w", err)
+	case apierrors.IsForbidden(err):
+		return fmt.Errorf("%w (see docs/operations/rbac.md for the required permissions)", err)
+	}
+	return err
+}
+
+// IsTransient reports whether a request may succeed on a retry. A write that failed this way may
+// have been stored.
+func IsTransient(err error) bool {
+	var status apierrors.APIStatus
+	if !errors.As(err, &status) {
+		return !meta.IsNoMatchError(err)
+	}
+	switch code := status.Status().Code; code {
+	case 0, http.StatusGone, http.StatusTooManyRequests: // gone is the version that a watch asked for
+		return true
+	default:
+		return code >= http.StatusInternalServerError
+	}
+}
+
+// tolerate turns a Forbidden error into a warning.
+func (c Client) tolerate(what string, err error) error {
+	if !apierrors.IsForbidden(err) {
+		return err
+	}
+	c.Warn("%s are omitted: %v", what, err)
+	return nil
+}
+
+// List reads objects page by page, and returns those that match. A nil match keeps all.
+func List[T client.Object](ctx context.Context, c client.Reader, kind client.ObjectList, match func(metav1.Object) bool, opts ...client.ListOption) (found []T, err error) {
+	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+		page := kind.DeepCopyObject().(client.ObjectList)
+		return page, c.List(ctx, page, append(opts, client.Limit(o.Limit), client.Continue(o.Continue))...)
+	})
+	err = pages.EachListItemWithAlloc(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
+		if match == nil || match(o.(T)) {
+			found = append(found, o.(T))
+		}
+		return nil
+	})
+	return found, err
+}
+
+// NamesLock reports whether a Job or CronJob has a lock annotation.
+func NamesLock(o metav1.Object) bool { return diagnosis.LockNamedBy(o) != "" }
+
+// Snapshot reads the locks of a namespace, or of all if it is empty, and the objects that name locks.
+func (c Client) Snapshot(ctx context.Context, namespace string) (*diagnosis.Snapshot, error) {
+	locks, err := List[*v1alpha1.DistLock](ctx, c, &v1alpha1.DistLockList{}, nil, client.InNamespace(namespace))
+	s := &diagnosis.Snapshot{Locks: locks, Namespace: namespace, HasAllLocks: err == nil}
+	if err := c.tolerate("DistLocks", err); err != nil {
+		return nil, err
+	}
+	return s, c.AddUsers(ctx, s)
+}
+
+// Usage reads the objects that name one lock.
+func (c Client) Usage(ctx context.Context, l *v1alpha1.DistLock) (*diagnosis.Usage, error) {
+	s := &diagnosis.Snapshot{Locks: []*v1alpha1.DistLock{l}, Namespace: l.Namespace}
+	err := c.AddUsers(ctx, s)
+	return s.Usages().Of(l), err
+}
+
+// AddUsers adds the Jobs, CronJobs and claims of a snapshot's namespace, and calls AddGuests.
+func (c Client) AddUsers(ctx context.Context, s *diagnosis.Snapshot) error {
+	if err := c.addNamespace(ctx, s, s.Namespace); err != nil {
+		return err
+	}
+	return c.AddGuests(ctx, s)
+}
+
+// AddGuests adds the Jobs, CronJobs and claims of the other namespaces that a snapshot's locks allow.
+func (c Client) AddGuests(ctx context.Context, s *diagnosis.Snapshot) error {
+	if s.Namespace == "" {
+		return nil
+	}
+	guests, hidden := sets.New[string](), sets.New[string]()
+	for _, l := range s.Locks {
+		guests.Insert(l.Spec.AllowedNamespaces...)
+	}
+	for _, namespace := range sets.List(guests.Delete(s.Namespace)) {
+		quiet := Client{c.Client, func(string, ...any) { hidden.Insert(namespace) }}
+		if err := quiet.addNamespace(ctx, s, namespace); err != nil {
+			return err
+		}
+	}
+	if len(hidden) > 0 {
+		c.Warn("requests from namespaces that you can't read may be omitted: %s", diagnosis.Summarize(sets.List(hidden)))
+	}
+	return nil
+}
+
+func (c Client) addNamespace(ctx context.Context, s *diagnosis.Snapshot, namespace string) error {
+	in := client.InNamespace(namespace)
+	jobs, jobsErr := List[*batchv1.Job](ctx, c, &batchv1.JobList{}, NamesLock, in)
+	crons, cronsErr := List[*batchv1.CronJob](ctx, c, &batchv1.CronJobList{}, NamesLock, in)
+	claims, claimsErr := List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, nil, in)
+	s.Jobs, s.CronJobs, s.Claims = append(s.Jobs, jobs...), append(s.CronJobs, crons...), append(s.Claims, claims...)
+	s.MissesJobs = s.MissesJobs || jobsErr != nil
+	return cmp.Or(c.tolerate("Jobs", jobsErr), c.tolerate("CronJobs", cronsErr), c.tolerate("LockClaims", claimsErr))
+}
+
+// NotFound explains that a lock does not exist.
+func (c Client) NotFound(ctx context.Context, lock types.NamespacedName) error {
+	if apierrors.IsNotFound(c.Get(ctx, types.NamespacedName{Name: lock.Namespace}, &corev1.Namespace{})) {
+		return fmt.Errorf("namespace %q does not exist: select another with -n", lock.Namespace)
+	}
+	var list v1alpha1.DistLockList
+	_ = c.List(ctx, &list, client.InNamespace(lock.Namespace), client.Limit(500)) // the suggestion is optional
+	return fmt.Errorf("DistLock %q does not exist in namespace %q. %s", lock.Name, lock.Namespace, diagnosis.MissingLockRemedy(lock.Name, diagnosis.Pointers(list.Items)))
+}

@@ -1,0 +1,166 @@
+package inspect
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// None is displayed for an absent value.
+const None = "<none>"
+
+// Age returns the time since t as kubectl prints it, by this machine's clock.
+func Age(t time.Time) string {
+	if t.IsZero() {
+		return None
+	}
+	return duration.HumanDuration(time.Since(t))
+}
+
+// Relative returns a time such as "in 5s" or "3m ago".
+func Relative(t time.Time) string {
+	if left := time.Until(t); left > 0 {
+		return "in " + duration.HumanDuration(left)
+	}
+	return Age(t) + " ago"
+}
+
+func seconds(n int32) string { return (time.Duration(n) * time.Second).String() }
+
+// Holders summarizes the holders of a lock, such as "Job/nightly +2".
+func Holders(u *diagnosis.Usage) string {
+	holds := u.Lock.Status.Holders
+	if len(holds) == 0 {
+		return None
+	}
+	s := u.Name(holds[0].Owner, holds[0].Ref)
+	if holds[0].RevokeTime != nil {
+		s += " (revoked)"
+	}
+	if more := len(holds) - 1; more > 0 {
+		s += fmt.Sprintf(" +%d", more)
+	}
+	if u.Pause() != nil {
+		s += " (paused)"
+	}
+	return s
+}
+
+// State continues "the lock is".
+func State(u *diagnosis.Usage) string {
+	switch l := u.Lock; {
+	case u.Pause() != nil:
+		return diagnosis.PauseText(u.Pause())
+	case len(l.Status.Holders) > 0:
+		return fmt.Sprintf("held by %s for %s", Holders(u), Age(l.Status.Holders[0].AcquireTime.Time))
+	case l.Spec.Hub != nil:
+		return "not held in this cluster; hub " + l.Spec.Hub.Name + " grants it"
+	case l.Status.ClosedSeconds > 0:
+		return "in cooldown for up to " + seconds(l.Status.ClosedSeconds)
+	case len(l.Status.Queue) > 0:
+		return "not yet granted to the next waiter"
+	}
+	return "free"
+}
+
+// Expiry is when a hold ends unless it is renewed. That time is by the holder's clock, and is
+// compared with this machine's. So it is only a hint.
+func Expiry(h v1alpha1.Hold) string {
+	switch {
+	case protocol.InSession(h):
+		return "with its session"
+	case h.ExpiryTime != nil:
+		return Relative(h.ExpiryTime.Time)
+	case h.Ref != nil:
+		return "with its " + h.Ref.Kind
+	}
+	return None
+}
+
+// Permits is how much of a lock's capacity is taken.
+func Permits(l *v1alpha1.DistLock) string {
+	if l.Spec.Permits() == nil {
+		return None
+	}
+	var taken int64
+	for _, h := range l.Status.Holders {
+		taken += int64(h.Permits)
+	}
+	return fmt.Sprintf("%d/%d", taken, *l.Spec.Permits())
+}
+
+// HoldMode returns the mode of a hold with its slots or permits.
+func HoldMode(l *v1alpha1.DistLock, h v1alpha1.Hold) string {
+	if slots := protocol.SlotsOf(l.Status, h.Owner); slots != "" {
+		return fmt.Sprintf("%s (%s)", h.Mode, slots)
+	}
+	return Mode(h.Mode, h.Permits)
+}
+
+// Mode returns a mode with its permits.
+func Mode(m v1alpha1.Mode, permits int32) string {
+	if m == v1alpha1.Shared && permits != 1 {
+		return fmt.Sprintf("%s (%d permits)", m, permits)
+	}
+	return string(m)
+}
+
+// Setting is a line of a lock's description.
+type Setting struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
+}
+
+// Settings describes a lock and its spec.
+func Settings(l *v1alpha1.DistLock) (all []Setting) {
+	add := func(applies bool, name string, value any) {
+		if applies {
+			all = append(all, Setting{name, fmt.Sprint(value)})
+		}
+	}
+	key, hasKey := protocol.OriginalKey(l.Name)
+	add(true, "Name", l.Name)
+	add(true, "Namespace", l.Namespace)
+	add(hasKey && protocol.MadeFor(l) != nil, "Key", strconv.Quote(key))
+	add(true, "Age", Age(l.CreationTimestamp.Time))
+	add(true, "Fencing Token", l.Status.FencingToken)
+	add(true, "Permits", Permits(l))
+	add(true, "Lease", seconds(cmp.Or(l.Spec.LeaseDurationSeconds, v1alpha1.DefaultLeaseSeconds)))
+	add(len(l.Spec.Slots) > 0, "Slots", strings.Join(l.Spec.Slots, ", "))
+	add(l.Spec.Hub != nil, "Hub", ptr.Deref(l.Spec.Hub, v1alpha1.Hub{}).Name)
+	add(l.Spec.PerKey, "Per Key", "yes: "+l.Name+".KEY is created on first use")
+	add(len(l.Spec.AllowedNamespaces) > 0, "Shared With", strings.Join(l.Spec.AllowedNamespaces, ", "))
+	add(l.Spec.Remember > 0, "Run Once", fmt.Sprintf("keeps %d records; done: %s", l.Spec.Remember, cmp.Or(strings.Join(l.Status.Done, ", "), None)))
+	add(l.Spec.MinHoldSeconds > 0, "Min Hold", seconds(l.Spec.MinHoldSeconds))
+	add(l.Spec.MaxHoldSeconds != nil, "Max Hold", fmt.Sprintf("%s (then %s)", seconds(ptr.Deref(l.Spec.MaxHoldSeconds, 0)), cmp.Or(l.Spec.MaxHoldPolicy, v1alpha1.MaxHoldRequeue)))
+	add(l.Spec.LockDelaySeconds > 0, "Lock Delay", seconds(l.Spec.LockDelaySeconds))
+	add(l.Status.ClosedSeconds > 0, "Cooldown", "up to "+seconds(l.Status.ClosedSeconds))
+	add(l.DeletionTimestamp != nil, "Deleted", "yes: it is no longer granted")
+	return all
+}
+
+// CronJobs lists the CronJobs that name a lock, with their schedules.
+func CronJobs(u *diagnosis.Usage) []Setting {
+	all := make([]Setting, len(u.CronJobs))
+	for i, c := range u.CronJobs {
+		if all[i] = (Setting{u.ObjectName("CronJob", c), c.Spec.Schedule}); ptr.Deref(c.Spec.Suspend, false) {
+			all[i].Value += " (suspended)"
+		}
+	}
+	return all
+}
+
+// LeaseHasExpired reports whether a Lease is overdue by this machine's clock.
+func LeaseHasExpired(l coordinationv1.LeaseSpec) bool {
+	return l.RenewTime == nil || time.Since(l.RenewTime.Time) > time.Duration(ptr.Deref(l.LeaseDurationSeconds, 0))*time.Second
+}

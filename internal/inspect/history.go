@@ -1,0 +1,59 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/timeline"
+)
+
+// ShownEvents is the number of recent events that describe and the web UI show.
+const ShownEvents = 15
+
+// Events returns the controller's events about a lock and its Jobs, oldest first.
+func (c Client) Events(ctx context.Context, l *v1alpha1.DistLock) ([]corev1.Event, error) {
+	return c.events(ctx, l.Namespace, "source", v1alpha1.ControllerServiceAccount, func(e *corev1.Event) bool {
+		return e.InvolvedObject.UID == l.UID || e.Related != nil && e.Related.UID == l.UID
+	})
+}
+
+func (c Client) events(ctx context.Context, namespace, field, value string, match func(*corev1.Event) bool) ([]corev1.Event, error) {
+	list := &corev1.EventList{}
+	err := c.List(ctx, list, client.InNamespace(namespace), client.MatchingFields{field: value})
+	events := slices.DeleteFunc(list.Items, func(e corev1.Event) bool { return !match(&e) })
+	slices.SortStableFunc(events, func(a, b corev1.Event) int { return timeline.LastSeen(a).Compare(timeline.LastSeen(b)) })
+	return events, err
+}
+
+// Timeline builds the timeline of a lock for the given time before now. It also returns the lock's
+// events. After an error, both have what could be read.
+func (c Client) Timeline(ctx context.Context, u *diagnosis.Usage, since time.Duration) (timeline.Timeline, []corev1.Event, error) {
+	history, historyErr := c.history(ctx, u.Lock)
+	events, eventsErr := c.Events(ctx, u.Lock)
+	now := time.Now()
+	t := timeline.Build(timeline.Sources{Usage: u, History: history, Events: events}, now.Add(-since), now)
+	return t, events, cmp.Or(historyErr, c.tolerate("events", eventsErr))
+}
+
+// history returns what the controller has recorded about a lock, or nil.
+func (c Client) history(ctx context.Context, l *v1alpha1.DistLock) (*v1alpha1.LockHistory, error) {
+	h := &v1alpha1.LockHistory{}
+	err := c.Get(ctx, client.ObjectKeyFromObject(l), h)
+	switch {
+	case err == nil && slices.ContainsFunc(h.OwnerReferences, func(o metav1.OwnerReference) bool { return o.UID == l.UID }):
+		return h, nil
+	case meta.IsNoMatchError(err):
+		c.Warn("the LockHistory CRD is missing, so only existing Jobs, claims and events are shown: apply the CRDs of this version")
+		return nil, nil
+	}
+	return nil, c.tolerate("LockHistories", client.IgnoreNotFound(err))
+}

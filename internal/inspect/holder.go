@@ -1,0 +1,134 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Report is the diagnosis of one lock.
+type Report struct {
+	// WaitingFor says, by owner, what has to happen for a hold to end. Healthy holds beyond the first few are left out.
+	WaitingFor map[string]string
+	Problems   []diagnosis.Problem
+}
+
+// explainedHolders is the number of holds that a Report explains even if they look healthy.
+const explainedHolders = 5
+
+// Diagnose reads the pods and events of a lock's holders, and reports on the lock.
+func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
+	r := Report{WaitingFor: map[string]string{}, Problems: u.Problems(time.Now())}
+	if u.Lock == nil {
+		return r
+	}
+	for i, h := range u.Lock.Status.Holders {
+		if i >= explainedHolders && looksHealthy(u, h) {
+			continue
+		}
+		name := u.Name(h.Owner, h.Ref)
+		holder, blocker, err := c.Blocker(ctx, u.Key.Namespace, h)
+		if err != nil {
+			c.Warn("the state of %s is unknown: %v", name, err)
+			continue
+		}
+		r.WaitingFor[h.Owner], r.Problems = name+waitingFor(holder, blocker), append(r.Problems, u.Stuck(blocker)...)
+	}
+	return r
+}
+
+func looksHealthy(u *diagnosis.Usage, h v1alpha1.Hold) bool {
+	return h.RevokeTime == nil && (!diagnosis.IsJob(h) || slices.ContainsFunc(u.Jobs, func(j *batchv1.Job) bool {
+		return j.UID == h.Ref.UID && j.Status.Active > 0 && ptr.Deref(j.Status.Ready, 0) == j.Status.Active
+	}))
+}
+
+// Blocker observes and diagnoses one hold of a lock in the given namespace.
+func (c Client) Blocker(ctx context.Context, namespace string, h v1alpha1.Hold) (diagnosis.Holder, diagnosis.Blocker, error) {
+	holder, err := c.Observe(ctx, namespace, h)
+	if err != nil {
+		return holder, diagnosis.Blocker{}, err
+	}
+	b := holder.Blocker(time.Now())
+	if b.Reason == diagnosis.ForStart && len(holder.Pods) == 0 {
+		events, err := c.events(ctx, holder.Job.Namespace, "involvedObject.uid", string(holder.Job.UID), func(e *corev1.Event) bool { return diagnosis.ExplainsNoPod(e.Reason) })
+		if len(events) > 0 {
+			b.Detail += ": " + events[len(events)-1].Message
+		}
+		return holder, b, c.tolerate("events", err)
+	}
+	return holder, b, nil
+}
+
+// Observe reads the Job and pods, or the claim, behind a hold of a lock in the given namespace.
+func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) (diagnosis.Holder, error) {
+	holder := diagnosis.Holder{Hold: h, Held: time.Since(h.AcquireTime.Time)}
+	if h.Ref == nil || h.LeaseDurationSeconds != nil {
+		return holder, nil
+	}
+	key := types.NamespacedName{Namespace: protocol.NamespaceOf(h.Ref, namespace), Name: h.Ref.Name}
+	if !diagnosis.IsJob(h) {
+		claim := &v1alpha1.LockClaim{}
+		err := c.Get(ctx, key, claim)
+		if claim.UID == h.Ref.UID {
+			holder.Claim = claim
+		}
+		return holder, client.IgnoreNotFound(err)
+	}
+	job, pods := &batchv1.Job{}, &corev1.PodList{}
+	if err := c.Get(ctx, key, job); client.IgnoreNotFound(err) != nil {
+		return holder, err
+	}
+	if job.UID == h.Ref.UID {
+		holder.Job = job
+	}
+	err := c.List(ctx, pods, client.InNamespace(key.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(h.Ref.UID)},
+		client.MatchingFieldsSelector{Selector: fields.ParseSelectorOrDie("status.phase!=Succeeded,status.phase!=Failed")})
+	holder.Pods = pods.Items
+	return holder, err
+}
+
+// waitingFor continues "waiting for NAME".
+func waitingFor(h diagnosis.Holder, b diagnosis.Blocker) string {
+	switch {
+	case b.Reason == diagnosis.ForPause:
+		return " to be removed by kubectl distlock resume"
+	case b.Detail != "":
+		return ": " + strings.TrimSuffix(b.Detail, ".") + podStates(h.Pods)
+	case h.LeaseDurationSeconds != nil:
+		return " to release the lock, or for its lease to expire"
+	case h.Job != nil && diagnosis.Outcome(h.Job) != nil:
+		return ": the Job has finished, and the controller has yet to release the lock"
+	case h.Job != nil || diagnosis.MemberName(h.Claim) != "":
+		return " to finish" + podStates(h.Pods)
+	}
+	return " to be deleted"
+}
+
+func podStates(pods []corev1.Pod) string {
+	if len(pods) == 0 {
+		return ""
+	}
+	states := make([]string, len(pods))
+	for i, p := range pods {
+		state := string(p.Status.Phase)
+		if p.DeletionTimestamp != nil {
+			state = "Terminating, grace period ends " + Relative(p.DeletionTimestamp.Time)
+		}
+		states[i] = fmt.Sprintf("%s (%s)", p.Name, state)
+	}
+	return "; pods: " + diagnosis.Summarize(states)
+}

@@ -1,0 +1,69 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"k8s.io/client-go/util/retry"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// ErrHoldEnded means that there was nothing left to revoke.
+var ErrHoldEnded = errors.New("the hold has already ended")
+
+// ErrFailUnsupported means that a hold was revoked, but the request to fail its Job was not stored.
+var ErrFailUnsupported = errors.New("the hold was revoked, but the installed CRDs are too old to fail a Job, so it will queue again: delete the Job, and upgrade DistLock")
+
+// Revoke revokes exactly this hold, and no later one of its owner. With fail, its Job fails instead of
+// queueing again. Apart from API errors, it returns ErrHoldEnded or ErrFailUnsupported.
+func (c Client) Revoke(ctx context.Context, l *v1alpha1.DistLock, h v1alpha1.Hold, fail bool) error {
+	return retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		live := &v1alpha1.DistLock{}
+		if err := c.Get(ctx, client.ObjectKeyFromObject(l), live); client.IgnoreNotFound(err) != nil {
+			return err
+		}
+		before := protocol.State{Spec: live.Spec, Status: live.Status}
+		if current, _ := before.Hold(h.Owner); live.UID != l.UID || current.FencingToken != h.FencingToken {
+			return ErrHoldEnded
+		}
+		next, err := before.Revoke(h.Owner, time.Now())
+		if fail {
+			next = next.FailJob(h.Owner, v1alpha1.ReasonRevoked)
+		}
+		if err != nil || !next.Differs(before) {
+			return err
+		}
+		live.Status = *next.Status.DeepCopy()
+		if err = c.Status().Update(ctx, live); err == nil && len(live.Status.Failing) < len(next.Status.Failing) {
+			return ErrFailUnsupported
+		}
+		return err
+	})
+}
+
+// AfterRevocation says what still has to happen before a revoked hold ends. namespace is the lock's.
+func (c Client) AfterRevocation(ctx context.Context, namespace string, h v1alpha1.Hold, fail bool) string {
+	name := protocol.NameOf(h.Owner, h.Ref)
+	switch holder, err := c.Observe(ctx, namespace, h); {
+	case h.LeaseDurationSeconds != nil || h.Ref == nil:
+		return "the hold ends when " + name + " releases it or its lease expires"
+	case diagnosis.IsJob(h) && err == nil && (holder.Job == nil || holder.Job.DeletionTimestamp != nil):
+		return name + " was deleted and does not queue again; the hold ends when none of its pods can run"
+	case diagnosis.IsJob(h) && fail:
+		return "requested that the controller fail " + name + "; the hold ends when its pods have terminated"
+	case diagnosis.IsJob(h):
+		return "requested that the controller suspend and requeue " + name + "; the hold ends when its pods have terminated"
+	case protocol.IsPause(holder.Claim):
+		return "the lock stays paused until you run kubectl distlock resume"
+	case diagnosis.MemberName(holder.Claim) != "":
+		return "the hold ends when the member cluster has stopped " + diagnosis.MemberName(holder.Claim) + "; if kubectl distlock fleet shows it as lost, see docs/tasks/multi-cluster.md"
+	}
+	return fmt.Sprintf("the hold ends when the claim is deleted: confirm that its work has stopped, then run kubectl delete -n %s lockclaim %s",
+		protocol.NamespaceOf(h.Ref, namespace), h.Ref.Name)
+}

@@ -1,0 +1,43 @@
+package protocol
+
+import (
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// A pause is an Exclusive claim that precedes every waiter. Clients and controllers that don't know
+// about pauses see an ordinary claim, and respect it.
+
+// pausePriority exceeds any wait.
+const pausePriority = 10 * 365 * 24 * time.Hour
+
+// PauseClaim returns an unnamed claim that pauses a lock, for d or, if d is zero, until it is deleted.
+func PauseClaim(lock types.NamespacedName, reason string, d time.Duration) *v1alpha1.LockClaim {
+	c := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: lock.Namespace, Annotations: map[string]string{v1alpha1.PauseAnnotation: reason}},
+		Spec:       v1alpha1.LockClaimSpec{LockName: lock.Name, Mode: new(v1alpha1.Exclusive), AheadSeconds: new(int32(maxAhead / time.Second))},
+	}
+	if d > 0 {
+		c.Spec.RenewSeconds = new(int32(d / time.Second)) //nolint:gosec // the caller limits it to 30 days
+	}
+	return c
+}
+
+// IsPause reports whether a claim, which may be nil, pauses its lock. Other namespaces can't pause a lock.
+func IsPause(c *v1alpha1.LockClaim) bool {
+	return c != nil && c.Annotations[v1alpha1.PauseAnnotation] != "" && !strings.ContainsAny(c.Spec.LockName, ",/") &&
+		c.Spec.LeaseDurationSeconds == nil && c.Spec.Mode != nil && *c.Spec.Mode == v1alpha1.Exclusive
+}
+
+// PauseEnd returns when a pause ends by the API server's clock, or zero if it has no duration.
+func PauseEnd(c *v1alpha1.LockClaim) time.Time {
+	if c.Spec.RenewSeconds == nil {
+		return time.Time{}
+	}
+	return c.CreationTimestamp.Add(time.Duration(*c.Spec.RenewSeconds+1) * time.Second) // the timestamp is truncated
+}

@@ -1,0 +1,51 @@
+package protocol
+
+import (
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// Revoke asks a holder to stop. After that, its hold can't be renewed. A hold that was
+// already revoked stays as it is. It fails with ErrNotHeld.
+func (s State) Revoke(owner string, now time.Time) (State, error) {
+	i := s.holdIndex(owner)
+	if i < 0 {
+		return s, ErrNotHeld
+	}
+	if s.Status.Holders[i].RevokeTime != nil {
+		return s, nil
+	}
+	next := s.clone()
+	t := metav1.NewMicroTime(now.Truncate(time.Microsecond))
+	next.Status.Holders[i].RevokeTime = &t
+	return next, nil
+}
+
+// ExceedsMaxHold reports whether a hold has outlasted spec.maxHoldSeconds.
+func ExceedsMaxHold(spec v1alpha1.DistLockSpec, f HoldFacts) bool {
+	return spec.MaxHoldSeconds != nil && !f.Idle && f.Held >= time.Duration(*spec.MaxHoldSeconds)*time.Second
+}
+
+// FailJob makes the Job behind a revoked hold fail with this reason instead of queueing again. It has
+// no effect on any other hold.
+func (s State) FailJob(owner, reason string) State {
+	if h, _ := s.Hold(owner); h.RevokeTime == nil || h.Ref == nil || h.Ref.Kind != "Job" || s.FailReason(h) != "" {
+		return s
+	}
+	next := s.clone()
+	next.Status.Failing = append(next.Status.Failing, v1alpha1.FailingJob{Owner: owner, Reason: reason})
+	return next
+}
+
+// FailReason returns the reason from FailJob, or "".
+func (s State) FailReason(h v1alpha1.Hold) string {
+	for _, f := range s.Status.Failing {
+		if f.Owner == h.Owner && h.RevokeTime != nil {
+			return f.Reason
+		}
+	}
+	return ""
+}

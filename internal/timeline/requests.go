@@ -1,0 +1,94 @@
+package timeline
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// addJob adds what a Job says of its wait and of its hold.
+func (b *builder) addJob(j *batchv1.Job) {
+	who, since := b.ObjectName("Job", j), protocol.JobSince(j)
+	outcome := ptr.Deref(diagnosis.Outcome(j), batchv1.JobCondition{})
+	finished := outcome.LastTransitionTime.Time
+	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+	e, holds := b.find(who, token), b.holds(protocol.JobOwner(j.Name, j.UID))
+	switch {
+	case slices.Contains(protocol.GiveUpReasons, outcome.Reason):
+		b.entries = append(b.entries, Entry{Who: who, State: stateFor(outcome.Reason), WaitingSince: since, Until: finished})
+		return
+	case !holds && diagnosis.IsWaiting(j):
+		b.entries = append(b.entries, Entry{Who: who, State: Waiting, WaitingSince: since}) // perhaps once more, after a revocation
+		return
+	case e != nil:
+	case holds: // the Job does not know yet
+		return
+	case token == 0 || j.Status.StartTime == nil:
+		return
+	default:
+		w, _ := protocol.JobWaiter(b.Lock.Spec, j) // a bad annotation counts as none
+		b.entries = append(b.entries, Entry{Who: who, State: Unknown, HeldSince: j.Status.StartTime.Time, Token: token, Mode: w.Mode})
+		e = &b.entries[len(b.entries)-1]
+	}
+	if e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
+		e.WaitingSince = since
+	}
+	if e.State == Unknown && !finished.IsZero() {
+		e.State, e.Until = Released, finished
+	}
+	e.FinishedAt = timeOf(diagnosis.FinishedLongBefore(j, e.end(b.now)))
+}
+
+// stateFor returns the state of a request that ended for one of protocol.GiveUpReasons.
+func stateFor(reason string) State {
+	if reason == v1alpha1.ReasonLockHeld || reason == v1alpha1.ReasonWaitTimeout {
+		return GaveUp
+	}
+	return State(reason)
+}
+
+// addUnguarded adds the Jobs that ran without passing the gate.
+func (b *builder) addUnguarded() {
+	for _, j := range b.Unguarded {
+		if j.Status.StartTime != nil && !diagnosis.IsWaiting(j) {
+			until := ptr.Deref(diagnosis.Outcome(j), batchv1.JobCondition{}).LastTransitionTime.Time
+			b.entries = append(b.entries, Entry{Who: b.ObjectName("Job", j), State: Unguarded, HeldSince: j.Status.StartTime.Time, Until: until})
+		}
+	}
+}
+
+func (b *builder) holds(owner string) bool {
+	return slices.ContainsFunc(b.Lock.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner })
+}
+
+// addClaim adds a claim that waits. One that holds the lock is there already.
+func (b *builder) addClaim(c *v1alpha1.LockClaim) {
+	who, since := b.ObjectName("LockClaim", c), c.CreationTimestamp.Time
+	if b.holds(protocol.ClaimOwner(c.UID)) {
+		for i, e := range b.entries {
+			if e.Who == who && e.State == Holding && e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
+				b.entries[i].WaitingSince = since
+			}
+		}
+		return
+	}
+	if protocol.ClaimGaveUp(c) {
+		ended := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
+		e := Entry{Who: who, State: stateFor(ended.Reason), WaitingSince: since, Until: ended.LastTransitionTime.Time}
+		if ended.Reason == v1alpha1.ReasonWaitTimeout { // the condition was False before, so its time is older
+			e.Until = since.Add(protocol.ClaimPatience(c))
+		}
+		b.entries = append(b.entries, e)
+	}
+	if protocol.ClaimWaits(c) {
+		b.entries = append(b.entries, Entry{Who: who, State: Waiting, WaitingSince: since})
+	}
+}

@@ -1,0 +1,45 @@
+package timeline
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+func TestALateReleaseIsNotBlamedOnTheJob(t *testing.T) {
+	turn := v1alpha1.PastTurn{Holder: "Job/a", State: v1alpha1.TurnReleased, HeldSince: at(5), Until: new(at(40)), FencingToken: 7}
+	recorded := turn
+	recorded.FinishedAt = new(at(6))
+	for name, c := range map[string]struct {
+		turn v1alpha1.PastTurn
+		jobs []batchv1.Job
+	}{"the Job exists": {turn, []batchv1.Job{job("a", 7, 5, 5, 6)}}, "the Job is gone": {recorded, nil}} {
+		in := inputs{Lock: lock(8, holdOf("b", 8, 40)), Jobs: append(c.jobs, job("b", 8, 5, 40, 0)), History: &v1alpha1.LockHistory{FencingToken: 8, Turns: []v1alpha1.PastTurn{c.turn}}}
+		if part, _ := build(in, start, at(100).Time).Explain("b"); !strings.Contains(part.Answer, "the Job finished after 1m; the rest was spent waiting for the controller") {
+			t.Errorf("%s: %s", name, part.Answer)
+		}
+	}
+}
+
+func TestEachOutcomeHasItsOwnState(t *testing.T) {
+	done, rogue := job("done", 0, 5, 0, 6), job("rogue", 0, 10, 10, 20)
+	done.Status.Conditions[0].Reason, rogue.Labels = v1alpha1.ReasonAlreadyDone, nil
+	waited := corev1.Event{Reason: diagnosis.EventWaiting, LastTimestamp: at(30), InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: "gone", UID: "x"}}
+	member := holdOf("", 9, 100) // too recent for the history, which is not a gap
+	member.Ref = protocol.RefFor(protocol.ClaimRef("nightly-00000000-0000-4000-8000-000000000001", "y"), "billing/ledger", "east")
+	all := build(inputs{Lock: lock(9, member), Jobs: []batchv1.Job{done, rogue}, Events: []corev1.Event{waited}}, start, at(100).Time)
+	got := make([]string, len(all.Entries))
+	for i, e := range all.Entries {
+		got[i] = e.Who + " " + string(e.State)
+	}
+	if want := []string{"Job/done AlreadyDone", "Job/rogue Unguarded", "Job/gone Deleted", "east/nightly Holding"}; !slices.Equal(got, want) || all.Incomplete == "" {
+		t.Errorf("got %q and the note %q, want %q and a note", got, all.Incomplete, want)
+	}
+}

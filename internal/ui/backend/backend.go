@@ -1,0 +1,179 @@
+// Package backend implements ui.Source with the user's watches on a cluster.
+package backend
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/timeline"
+	"github.com/distlock-dev/distlock/internal/ui"
+)
+
+// Backend serves the web UI. It is safe for concurrent use.
+type Backend struct {
+	client                        client.WithWatch
+	server, namespace             string
+	locks, claims, jobs, cronJobs *watched
+
+	mu      sync.Mutex
+	changed chan struct{}
+}
+
+// New watches a namespace, or all if it is empty, until ctx ends. server is the URL to display.
+func New(ctx context.Context, c client.WithWatch, server, namespace string) *Backend {
+	b := &Backend{client: c, server: server, namespace: namespace, changed: make(chan struct{})}
+	all := func(metav1.Object) bool { return true }
+	b.locks = b.watch(ctx, &v1alpha1.DistLock{}, &v1alpha1.DistLockList{}, all)
+	b.claims = b.watch(ctx, &v1alpha1.LockClaim{}, &v1alpha1.LockClaimList{}, all)
+	b.jobs = b.watch(ctx, &batchv1.Job{}, &batchv1.JobList{}, inspect.NamesLock)
+	b.cronJobs = b.watch(ctx, &batchv1.CronJob{}, &batchv1.CronJobList{}, inspect.NamesLock)
+	return b
+}
+
+func (b *Backend) snapshot() *diagnosis.Snapshot {
+	return &diagnosis.Snapshot{
+		Namespace: b.namespace, HasAllLocks: b.locks.isCurrent(), MissesJobs: !b.jobs.isCurrent(),
+		Locks: objectsOf[*v1alpha1.DistLock](b.locks), Claims: objectsOf[*v1alpha1.LockClaim](b.claims),
+		Jobs: objectsOf[*batchv1.Job](b.jobs), CronJobs: objectsOf[*batchv1.CronJob](b.cronJobs),
+	}
+}
+
+// inspector returns a client that collects its warnings as sentences.
+func (b *Backend) inspector(warnings *[]string) inspect.Client {
+	*warnings = []string{}
+	return inspect.Client{Client: b.client, Warn: func(format string, args ...any) { *warnings = append(*warnings, fmt.Sprintf(format, args...)+".") }}
+}
+
+// Changed returns a channel that is closed with the next change.
+func (b *Backend) Changed() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.changed
+}
+
+func (b *Backend) change() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	close(b.changed)
+	b.changed = make(chan struct{})
+}
+
+// View returns the locks and the requests that fit a query.
+func (b *Backend) View(q ui.Query) ui.View {
+	search := strings.ToLower(timeline.ShownName(strings.TrimSpace(q.Search)))
+	snapshot := b.snapshot()
+	usages := snapshot.Usages()
+	found := choose(snapshot.Locks, func(l *v1alpha1.DistLock) bool { return strings.Contains(l.Namespace+"/"+l.Name, search) })
+	held := choose(found, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) > 0 })
+	waited := choose(found, func(l *v1alpha1.DistLock) bool { return l.Status.Waiting > 0 || len(l.Status.Queue) > 0 })
+	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
+	v.Reading, v.Old, v.Missing = b.trouble()
+	if !v.Reading && v.Old == nil {
+		v.Missing = append(v.Missing, problems(usages)...)
+	}
+	shown := found
+	switch q.Show {
+	case "held":
+		shown = longestHeldFirst(held)
+	case "waited":
+		shown = longestHeldFirst(waited)
+	}
+	v.From = min(q.From, max(len(shown)-1, 0)/ui.PageSize*ui.PageSize)
+	for _, l := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
+		v.Locks = append(v.Locks, lockRow(usages.Of(l)))
+	}
+	if search != "" {
+		requests := requestsLike(usages, search)
+		v.Found = len(requests)
+		v.Requests = append(v.Requests, requests[:min(len(requests), ui.PageSize)]...)
+	}
+	return v
+}
+
+// trouble returns what keeps the view from being complete and current.
+func (b *Backend) trouble() (reading bool, old *ui.Old, missing []string) {
+	missing = []string{}
+	for what, w := range map[string]*watched{"DistLocks": b.locks, "LockClaims": b.claims, "Jobs": b.jobs, "CronJobs": b.cronJobs} {
+		listed, since, err := w.state()
+		reading = reading || w == b.locks && !listed
+		switch {
+		case err == nil:
+		case apierrors.IsForbidden(err), meta.IsNoMatchError(err):
+			missing = append(missing, fmt.Sprintf("%s are omitted: %v", what, inspect.Explain(err)))
+		case old == nil || since.Before(old.Since):
+			old = &ui.Old{Since: since, Why: inspect.Explain(err).Error()}
+		}
+	}
+	slices.Sort(missing)
+	return reading, old, missing
+}
+
+// problems returns the first few problems, for the top of the page.
+func problems(usages diagnosis.Usages) (lines []string) {
+	const shown = 5
+	all := usages.Problems(time.Now())
+	for _, p := range all[:min(len(all), shown)] {
+		lines = append(lines, p.String())
+	}
+	if len(all) > shown {
+		lines = append(lines, fmt.Sprintf("Run kubectl distlock doctor to see %d more.", len(all)-shown))
+	}
+	return lines
+}
+
+// objectsOf returns what a watch shows, by namespace and name.
+func objectsOf[T client.Object](w *watched) []T {
+	stored := w.List()
+	all := make([]T, 0, len(stored))
+	for _, o := range stored {
+		all = append(all, o.(T))
+	}
+	slices.SortFunc(all, func(a, b T) int {
+		return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
+	})
+	return all
+}
+
+func choose[T any](all []T, fits func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(one T) bool { return !fits(one) })
+}
+
+// longestHeldFirst sorts locks so that one that is stuck comes early.
+func longestHeldFirst(locks []*v1alpha1.DistLock) []*v1alpha1.DistLock {
+	slices.SortStableFunc(locks, func(a, b *v1alpha1.DistLock) int {
+		switch {
+		case len(a.Status.Holders) == 0 || len(b.Status.Holders) == 0:
+			return cmp.Compare(len(b.Status.Holders), len(a.Status.Holders))
+		default:
+			return a.Status.Holders[0].AcquireTime.Compare(b.Status.Holders[0].AcquireTime.Time)
+		}
+	})
+	return locks
+}
+
+func lockRow(u *diagnosis.Usage) ui.Lock {
+	l := u.Lock
+	row := ui.Lock{
+		Namespace: l.Namespace, Name: l.Name, Token: strconv.FormatInt(l.Status.FencingToken, 10),
+		Waiting: max(l.Status.Waiting, int32(len(l.Status.Queue))), //nolint:gosec // at most 32
+	}
+	if len(l.Status.Holders) > 0 {
+		row.Holder, row.Since = inspect.Holders(u), &l.Status.Holders[0].AcquireTime.Time
+	}
+	return row
+}

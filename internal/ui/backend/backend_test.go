@@ -1,0 +1,126 @@
+package backend
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/ui"
+)
+
+// storedBoard returns a Backend that shows what is put into it, without an API server.
+func storedBoard() *Backend {
+	b := &Backend{server: "https://cluster.example.com", namespace: "billing", changed: make(chan struct{})}
+	for _, w := range []**watched{&b.locks, &b.claims, &b.jobs, &b.cronJobs} {
+		*w = &watched{Store: cache.NewStore(cache.MetaNamespaceKeyFunc), changed: b.change, match: func(metav1.Object) bool { return true }}
+	}
+	return b
+}
+
+func gated(ns, name string) *batchv1.Job {
+	return &batchv1.Job{ObjectMeta: metav1.ObjectMeta{
+		Namespace: ns, Name: name, Labels: map[string]string{v1alpha1.GatedLabel: "true"}, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"},
+	}}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A Job that waits because no controller runs has no other reason that a user could find.
+func TestTheBoardSeesThatNoControllerRuns(t *testing.T) {
+	t.Parallel()
+	longAgo, justNow := metav1.NewTime(time.Now().Add(-time.Hour)), metav1.Now()
+	job := func(change ...func(*batchv1.Job)) *batchv1.Job {
+		j := gated("billing", "nightly")
+		j.UID, j.CreationTimestamp, j.Spec.Suspend = "x", longAgo, new(true)
+		for _, f := range change {
+			f(j)
+		}
+		return j
+	}
+	ended := func(at metav1.Time) func(*batchv1.Job) {
+		return func(j *batchv1.Job) {
+			j.Spec.Suspend = new(false)
+			j.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobComplete, Status: corev1.ConditionTrue, LastTransitionTime: at}}
+		}
+	}
+	ref, owner := protocol.JobRef("nightly", "x"), protocol.JobOwner("nightly", "x")
+	held := func(since metav1.Time) v1alpha1.DistLockStatus {
+		return v1alpha1.DistLockStatus{FencingToken: 5, Holders: []v1alpha1.Hold{{
+			Owner: owner, Ref: ref, Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 5, AcquireTime: metav1.NewMicroTime(since.Time),
+		}}}
+	}
+	queued := v1alpha1.DistLockStatus{Queue: []v1alpha1.Waiter{{Owner: owner, Ref: ref, Mode: v1alpha1.Exclusive, Permits: 1}}}
+	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "patient", CreationTimestamp: longAgo}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
+	answered := claim.DeepCopy()
+	answered.Status.Conditions = []metav1.Condition{{Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonWaiting}}
+	for name, c := range map[string]struct {
+		status v1alpha1.DistLockStatus
+		object any
+		want   string // empty: nothing shows that no controller runs
+	}{
+		"a Job without a place":          {v1alpha1.DistLockStatus{}, job(), "Job/nightly has not been queued"},
+		"a new Job":                      {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.CreationTimestamp = justNow }), ""},
+		"a Job with a place":             {queued, job(), ""},
+		"a Job that asks for nonsense":   {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.Annotations[v1alpha1.ModeAnnotation] = "odd" }), ""},
+		"a Job that wants several locks": {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.Annotations[v1alpha1.LockAnnotation] = "ledger,other" }), ""},
+		"a Job that was not started":     {held(longAgo), job(), "Job/nightly was granted the lock but has not been started"},
+		"a Job that is about to start":   {held(justNow), job(), ""},
+		"a Job that runs":                {held(longAgo), job(func(j *batchv1.Job) { j.Spec.Suspend = new(false) }), ""},
+		"a Job that ended long ago":      {held(longAgo), job(ended(longAgo)), "Job/nightly has finished but still holds the lock"},
+		"a Job that has just ended":      {held(longAgo), job(ended(justNow)), ""},
+		"a claim without an answer":      {v1alpha1.DistLockStatus{}, claim, "LockClaim/patient has no status"},
+		"a claim that waits":             {v1alpha1.DistLockStatus{}, answered, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := storedBoard()
+			into := b.jobs
+			if _, is := c.object.(*v1alpha1.LockClaim); is {
+				into = b.claims
+			}
+			must(t, into.Replace([]any{c.object}, ""))
+			must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Status: c.status}}, ""))
+			said := strings.Join(b.View(ui.Query{}).Missing, "\n")
+			if c.want == "" && strings.Contains(said, "controller") || !strings.Contains(said, c.want) {
+				t.Errorf("says %q, want %q", said, c.want)
+			}
+		})
+	}
+}
+
+func TestAJobThatWaitsForALockForAKeyIsNotToldToCreateIt(t *testing.T) {
+	t.Parallel()
+	b := storedBoard()
+	j := gated("billing", "nightly")
+	j.UID, j.Spec.Suspend, j.Annotations[v1alpha1.LockAnnotation] = "x", new(true), "orders.4711"
+	orders := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "orders", ResourceVersion: "7"}, Spec: v1alpha1.DistLockSpec{PerKey: true}}
+	must(t, errors.Join(b.jobs.Replace([]any{j}, ""), b.locks.Replace([]any{orders}, "")))
+	if found := b.View(ui.Query{Search: "nightly"}).Requests; len(found) != 1 || !strings.Contains(found[0].State, "for the controller to create this per-key lock") {
+		t.Errorf("found %+v", found)
+	}
+}
+
+func TestThePageFlagsAMisspelledLockAndAnUnguardedJob(t *testing.T) {
+	b, typo, rogue := storedBoard(), gated("billing", "typo"), gated("billing", "rogue")
+	typo.Spec.Suspend, typo.Annotations[v1alpha1.LockAnnotation], rogue.Labels = new(true), "ledgr", nil
+	must(t, b.jobs.Replace([]any{typo, rogue}, ""))
+	must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, ""))
+	shown := strings.Join(b.View(ui.Query{}).Missing, "\n")
+	for _, want := range []string{"Job/typo. Did you mean ledger?", "without holding DistLock billing/ledger: Job/rogue"} {
+		if !strings.Contains(shown, want) {
+			t.Errorf("the page shows %q, want %q", shown, want)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/timeline"
+	"github.com/distlock-dev/distlock/internal/ui"
+)
+
+const (
+	// detailsTime is how long the API server may take to tell more about a lock than the watches do.
+	detailsTime = 10 * time.Second
+	// shownTime is how far the timeline on the page goes back.
+	shownTime = 24 * time.Hour
+)
+
+// Details returns all about one lock, and why an owner has to wait for it, or had to.
+func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*ui.Details, error) {
+	ctx, cancel := context.WithTimeout(ctx, detailsTime)
+	defer cancel()
+	d := &ui.Details{Namespace: namespace, Name: lock}
+	c := b.inspector(&d.Missing)
+	u, err := b.usage(ctx, c, types.NamespacedName{Namespace: namespace, Name: lock})
+	if err != nil {
+		return nil, err
+	}
+	d.State, d.Settings, d.CronJobs, d.Paused = inspect.State(u), inspect.Settings(u.Lock), inspect.CronJobs(u), u.Pause() != nil
+	b.addHolders(ctx, d, u, c.Diagnose(ctx, u))
+	addQueue(d, u, owner)
+	t, events, err := b.inspector(&d.NotRecorded).Timeline(ctx, u, shownTime)
+	if err != nil {
+		c.Warn("the history is incomplete: %v", inspect.Explain(err))
+	}
+	addEvents(d, events, owner)
+	if owner != "" {
+		t = explainTo(d, t, requestsOn(u), owner)
+	}
+	addTimeline(d, t)
+	return d, nil
+}
+
+// usage returns a lock from the watches, with the requests from namespaces that they don't cover.
+func (b *Backend) usage(ctx context.Context, c inspect.Client, key types.NamespacedName) (*diagnosis.Usage, error) {
+	s := b.snapshot()
+	s.Locks, s.HasAllLocks = choose(s.Locks, func(l *v1alpha1.DistLock) bool { return client.ObjectKeyFromObject(l) == key }), false
+	if len(s.Locks) == 0 {
+		return nil, c.NotFound(ctx, key)
+	}
+	if err := c.AddGuests(ctx, s); err != nil {
+		c.Warn("requests from other namespaces are omitted: %v", inspect.Explain(err))
+	}
+	return s.Usages()[key], nil
+}
+
+func (b *Backend) addHolders(ctx context.Context, d *ui.Details, u *diagnosis.Usage, report inspect.Report) {
+	d.Holders, d.Problems = []ui.Holder{}, append([]diagnosis.Problem{}, report.Problems...)
+	for _, h := range u.Lock.Status.Holders {
+		shown := ui.Holder{
+			Name: u.Name(h.Owner, h.Ref), Owner: h.Owner, Mode: inspect.HoldMode(u.Lock, h), Token: strconv.FormatInt(h.FencingToken, 10), Since: h.AcquireTime.Time,
+			Expires: inspect.Expiry(h), Revoked: h.RevokeTime != nil, Revoking: revocationEffect(h), WaitsFor: report.WaitingFor[h.Owner], IsJob: diagnosis.IsJob(h),
+		}
+		if h.LeaseDurationSeconds != nil && !protocol.InSession(h) {
+			shown.Expires += " unless it is renewed"
+		}
+		d.Holders = append(d.Holders, shown)
+	}
+	if len(d.Holders) > 0 {
+		d.NoRevoke = b.whyNoRevoke(ctx, u.Key)
+	}
+}
+
+// addQueue adds the first that wait, and the owner wherever it stands.
+func addQueue(d *ui.Details, u *diagnosis.Usage, owner string) {
+	d.Queue = []ui.Waiter{}
+	queue, others := u.Queue()
+	d.Waiting = len(queue) + len(others)
+	for i, x := range append(queue, others...) {
+		if i >= ui.PageSize && x.Owner != owner {
+			continue
+		}
+		row := ui.Waiter{Name: u.Name(x.Owner, x.Ref), Owner: x.Owner, Mode: inspect.Mode(x.Mode, x.Permits), Note: x.Note}
+		if i < len(queue) {
+			row.Place = fmt.Sprint(i + 1)
+		}
+		if !x.Since.IsZero() {
+			row.Since = &x.Since
+		}
+		d.Queue = append(d.Queue, row)
+	}
+}
+
+// addEvents adds the latest events of the lock and its Jobs, the last one first.
+func addEvents(d *ui.Details, events []corev1.Event, owner string) {
+	d.Events = []ui.Event{}
+	for _, e := range slices.Backward(events[max(len(events)-inspect.ShownEvents, 0):]) {
+		d.Events = append(d.Events, ui.Event{
+			Time: timeline.LastSeen(e), Reason: e.Reason, About: e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name, Message: e.Message,
+			Warning: e.Type == corev1.EventTypeWarning, Asked: owner != "" && strings.HasSuffix(owner, "/"+string(e.InvolvedObject.UID)),
+		})
+	}
+}
+
+// explainTo answers why an owner has to wait for a lock, or had to. It returns the part of the
+// timeline that shows it.
+func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner string) timeline.Timeline {
+	i := slices.IndexFunc(requests, func(r ui.Request) bool { return r.Owner == owner })
+	if i < 0 {
+		d.Answer = "It was deleted or no longer requests this lock."
+		part, found := t.Explain(protocol.NameOf(owner, nil))
+		if found {
+			d.Answer += " " + part.Answer
+		}
+		return part
+	}
+	r := requests[i]
+	d.Answer = r.Name + " " + r.State + "."
+	if !strings.HasPrefix(r.Name, "Job/") && !strings.HasPrefix(r.Name, "LockClaim/") { // a program has many turns
+		return t
+	}
+	part, _ := t.Explain(r.Name)
+	var latest timeline.Entry // its last turn or wait
+	for _, e := range part.Entries {
+		if e.Who == r.Name {
+			latest = e
+		}
+	}
+	if !latest.HeldSince.IsZero() {
+		d.Answer = "" // the timeline says more
+	}
+	d.Answer = strings.TrimSpace(d.Answer + " " + part.Answer)
+	return part
+}
+
+func addTimeline(d *ui.Details, t timeline.Timeline) {
+	if t.Incomplete != "" {
+		d.NotRecorded = append(d.NotRecorded, t.Incomplete)
+	}
+	t.Answer, t.Incomplete = "", "" // the page has it
+	var picture strings.Builder
+	_ = t.SVG(&picture) // a Builder takes all
+	d.Picture, d.Turns = picture.String(), []string{}
+	for _, e := range t.Entries {
+		d.Turns = append(d.Turns, t.Sentence(e)+".")
+	}
+}

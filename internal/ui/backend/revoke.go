@@ -1,0 +1,80 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	authorizationv1 "k8s.io/api/authorization/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/ui"
+)
+
+// Revoke implements ui.Source.
+func (b *Backend) Revoke(ctx context.Context, ref ui.HoldRef) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, detailsTime)
+	defer cancel()
+	c, l := b.inspector(new([]string)), &v1alpha1.DistLock{}
+	if err := c.Get(ctx, types.NamespacedName{Namespace: ref.Namespace, Name: ref.Lock}, l); err != nil {
+		return "", inspect.Explain(err)
+	}
+	h, holds := protocol.State{Status: l.Status}.Hold(ref.Owner)
+	err := inspect.ErrHoldEnded
+	if holds && strconv.FormatInt(h.FencingToken, 10) == ref.Token {
+		err = c.Revoke(ctx, l, h, ref.Fail)
+	}
+	switch {
+	case errors.Is(err, inspect.ErrHoldEnded):
+		return fmt.Sprintf("The hold with token %s has already ended: nothing was revoked.", ref.Token), nil
+	case errors.Is(err, inspect.ErrFailUnsupported):
+		return "Warning: " + err.Error() + ".", nil
+	case err != nil && inspect.IsTransient(err):
+		return fmt.Sprintf("The API server's response was lost, so the hold with token %s may have been revoked. The current state is shown below. (%v)", ref.Token, err), nil
+	case err != nil:
+		return "", inspect.Explain(err)
+	}
+	return fmt.Sprintf("Revoked the hold of %s with token %s: %s.", protocol.NameOf(h.Owner, h.Ref), ref.Token, c.AfterRevocation(ctx, l.Namespace, h, ref.Fail)), nil
+}
+
+// whyNoRevoke says why the user may not revoke a hold on a lock. It is empty otherwise.
+func (b *Backend) whyNoRevoke(ctx context.Context, lock types.NamespacedName) string {
+	c := b.client
+	needed := []authorizationv1.ResourceAttributes{{Verb: "update", Subresource: "status"}}
+	ns := &corev1.Namespace{}
+	if c.Get(ctx, client.ObjectKey{Name: lock.Namespace}, ns) == nil && ns.Labels[v1alpha1.GuardHoldsLabel] == "true" {
+		needed = append(needed, authorizationv1.ResourceAttributes{Verb: "oversee"}) // only the holder ends its hold there
+	}
+	for _, one := range needed {
+		one.Namespace, one.Group, one.Resource, one.Name = lock.Namespace, v1alpha1.GroupVersion.Group, "distlocks", lock.Name
+		review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &one}}
+		if err := c.Create(ctx, review); err != nil {
+			return fmt.Sprintf("Your permission to revoke could not be checked: %v", err)
+		}
+		if !review.Status.Allowed {
+			what := one.Resource
+			if one.Subresource != "" {
+				what += "/" + one.Subresource
+			}
+			return fmt.Sprintf("Revoking requires the permission %s on %s in namespace %s.", one.Verb, what, lock.Namespace)
+		}
+	}
+	return ""
+}
+
+func revocationEffect(h v1alpha1.Hold) string {
+	switch {
+	case h.LeaseDurationSeconds != nil:
+		return "The holder is asked to stop and can no longer renew its lease. The hold ends on release or lease expiry."
+	case diagnosis.IsJob(h):
+		return "The Job's pods get SIGTERM, and the hold ends when they have terminated. Unless you fail the Job, it then queues again and restarts from the beginning."
+	}
+	return "The claim's Granted condition becomes False, with the reason Revoked. The hold ends when the claim is deleted."
+}
