@@ -10,6 +10,7 @@ export CGO_ENABLED ?= 0
 export GOFLAGS     ?= -trimpath
 
 CONTROLLER_GEN := bin/controller-gen
+CRD_REF_DOCS   := bin/crd-ref-docs
 GOLANGCI_LINT  := bin/golangci-lint
 GOVULNCHECK    := bin/govulncheck
 ACTIONLINT     := bin/actionlint
@@ -20,7 +21,7 @@ GITOPS         := bin/gitops
 HELM           := bin/helm
 
 # generated is what `generate` and `manifests` write, and `verify` compares.
-generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/rbac/role.yaml config/older/policy/webhook.yaml dist charts/distlock/files charts/distlock/templates/generated
+generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/rbac/role.yaml config/older/policy/webhook.yaml docs/reference/api.md docs/reference/cli.md dist charts/distlock/files charts/distlock/templates/generated
 
 # with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.35, or newest. The default is the newest prebuilt version.
 with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS
@@ -93,6 +94,11 @@ manifests: $(CONTROLLER_GEN) ## Generate the CRDs, the controller role, shared p
 	go run ./hack/policies
 	go run ./hack/webhook >config/older/policy/webhook.yaml
 
+.PHONY: reference
+reference: $(CRD_REF_DOCS) ## Generate the API and command references.
+	$(CRD_REF_DOCS) --log-level=error --config=hack/api-reference.yaml --source-path=api --renderer=markdown --output-path=docs/reference/api.md
+	go run -tags reference ./cmd/kubectl-distlock >docs/reference/cli.md
+
 .PHONY: fmt
 fmt: $(GOLANGCI_LINT) ## Format the code.
 	$(GOLANGCI_LINT) fmt ./...
@@ -148,7 +154,7 @@ lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint and vet the code, including tests.
 	@cd examples && go vet ./... # they are to be read, and leave out what a linter wants
 
 .PHONY: verify
-verify: generate manifests install-yaml ## Check that generated files and go.mod are up to date.
+verify: generate manifests install-yaml reference ## Check that generated files and go.mod are up to date.
 	@for module in . test examples; do go mod tidy -C $$module -diff || exit 1; done
 	@go mod verify
 	@git diff --exit-code -- $(generated) || { echo "verify: the files above are generated and not up to date: commit them" >&2; exit 1; }
@@ -190,6 +196,9 @@ release: $(GORELEASER) $(HELM) ## Publish the tag that is checked out, as .githu
 # The tools have modules of their own, so that their requirements do not become ours.
 $(CONTROLLER_GEN): hack/tools/go.mod hack/tools/go.sum
 	go build -modfile=hack/tools/go.mod -o $@ sigs.k8s.io/controller-tools/cmd/controller-gen
+
+$(CRD_REF_DOCS): hack/tools/go.mod hack/tools/go.sum
+	go build -modfile=hack/tools/go.mod -o $@ github.com/elastic/crd-ref-docs
 
 $(GOVULNCHECK): hack/tools/go.mod hack/tools/go.sum
 	go build -modfile=hack/tools/go.mod -o $@ golang.org/x/vuln/cmd/govulncheck

@@ -27,6 +27,7 @@ tests:
   - {eval_time: 26h30m, alertname: DistLockPoliciesMissing}
   - {eval_time: 26h30m, alertname: DistLockStalled}
   - {eval_time: 26h30m, alertname: DistLockHubUnreachable}
+  - {eval_time: 26h30m, alertname: DistLockNotFound}
   - {eval_time: 26h30m, alertname: DistLockWaitingLong}
   - {eval_time: 26h30m, alertname: DistLockHeldLong}
   - {eval_time: 26h30m, alertname: DistLockLeasesExpire}
@@ -98,6 +99,21 @@ tests:
           2 of DistLock's policies or bindings are missing, modified or invalid. New Jobs can start without their lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockpoliciesmissing
   - {eval_time: 12m, alertname: DistLockPoliciesMissing}
+
+- name: a CronJob misspells its lock
+  interval: 1m
+  input_series:
+  - {series: 'distlock_missing_lock_waiters{namespace="books", lock="ledgr"}', values: 2x10}
+  alert_rule_test:
+  - {eval_time: 4m, alertname: DistLockNotFound}
+  - eval_time: 6m
+    alertname: DistLockNotFound
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: books, lock: ledgr}
+      exp_annotations:
+        summary: DistLock books/ledgr does not exist but has 2 waiters.
+        description: Check the name for a typo before you create the lock.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknotfound
 
 - name: one replica does not reach the hub
   interval: 1m
