@@ -37,6 +37,7 @@ const formatShell = "sh"
 
 type acquireOptions struct {
 	lockFlags
+	keyFlag
 	claim  string
 	format string
 }
@@ -72,6 +73,7 @@ deleted while waiting, %d+N interrupted by signal N.`, exitNoLock, exitHeld, exi
 		RunE:              p.verb(o.run),
 	}
 	o.add(cmd)
+	o.addKey(cmd)
 	cmd.Flags().StringVar(&o.claim, "claim", "", "Name of the LockClaim. Defaults to the lock name plus a random suffix.")
 	restrict(cmd, "claim", "must be lowercase letters, digits, - and .", func() bool { return o.claim == "" || len(validation.IsDNS1123Subdomain(o.claim)) == 0 })
 	cmd.Flags().StringVarP(&o.format, "output", "o", formatShell, "Output format: sh (for eval), json, yaml or name.")
@@ -89,7 +91,10 @@ func (o *acquireOptions) run(ctx context.Context, c *cluster, args []string) err
 	ctx, stop := interruptible(ctx, caught)
 	defer stop()
 	context.AfterFunc(ctx, func() { signal.Stop(caught) }) // a second signal ends the program
-	names, err := o.findLocks(ctx, c, args[0])
+	names, err := o.lockName(args[0])
+	if err == nil {
+		names, err = o.findLocks(ctx, c, names)
+	}
 	if err != nil {
 		return err
 	}

@@ -45,3 +45,22 @@ func namesForKey(parents, key string) (string, error) {
 	}
 	return strings.Join(names, ","), nil
 }
+
+// keyFlag is the flag --key. The empty string is a valid key.
+type keyFlag struct{ key *string }
+
+func (f *keyFlag) addKey(cmd *cobra.Command) {
+	cmd.Flags().Func("key", "Acquire the per-key lock of NAME for this `string`, such as an order ID.", func(key string) error {
+		f.key = &key
+		return nil
+	})
+}
+
+// lockName returns the comma-separated locks that NAME and --key select.
+func (f *keyFlag) lockName(argument string) (string, error) {
+	name, err := nameOfKind("DistLock", "NAME", argument)
+	if err != nil || f.key == nil {
+		return name, err
+	}
+	return namesForKey(name, *f.key)
+}

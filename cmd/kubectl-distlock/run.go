@@ -29,7 +29,7 @@ import (
 
 type runOptions struct {
 	lockFlags
-	key       *string // nil without --key
+	keyFlag
 	reentrant bool
 	once      string
 	lease     time.Duration
@@ -85,10 +85,7 @@ func (p *plugin) runCommand() *cobra.Command {
 		return o.lease == 0 || o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
 	})
 	restrict(cmd, "grace", "must be a duration such as 30s, and must not be negative", func() bool { return o.grace >= 0 })
-	cmd.Flags().Func("key", "Acquire the per-key lock of NAME for this `string`, such as an order ID.", func(key string) error {
-		o.key = &key
-		return nil
-	})
+	o.addKey(cmd)
 	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If an enclosing run or Job holds the lock, run under its hold and token.")
 	cmd.MarkFlagsMutuallyExclusive("once", "reentrant")
 	o.addContexts(p, cmd)
@@ -167,15 +164,6 @@ func (o *runOptions) run(ctx context.Context, c *cluster, args []string) error {
 func catchRunSignals() chan os.Signal {
 	return catchSignals(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT,
 		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGCONT)
-}
-
-// lockName returns the comma-separated locks that NAME and --key select.
-func (o *runOptions) lockName(argument string) (string, error) {
-	name, err := nameOfKind("DistLock", "NAME", argument)
-	if err != nil || o.key == nil {
-		return name, err
-	}
-	return namesForKey(name, *o.key)
 }
 
 // findCommand resolves a command as a shell does.

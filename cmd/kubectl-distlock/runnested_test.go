@@ -1,0 +1,40 @@
+//go:build linux
+
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/distlock-dev/distlock/lock"
+)
+
+func TestANestedRunFailsImmediatelyOrReenters(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	distlock(t, ns, "create", "other").ok(t)
+	run := "'" + strings.Join(process(t, ns, "run", "--wait=1m").Args, "' '") + "' "
+	for _, inner := range []string{"ledger", "other,ledger", "other -- " + run + "ledger"} {
+		if out := startRun(t, ns, run+inner+" -- true 2>&1").exits(t, exitHeld); !strings.Contains(out, "use --reentrant") {
+			t.Errorf("run %s printed %q", inner, out)
+		}
+	}
+	// The last command shows that the inner run has not released the lock.
+	startRun(t, ns, `token=$(`+run+`ledger --reentrant -- printenv DISTLOCK_FENCING_TOKEN) && [ "$token" = "$DISTLOCK_FENCING_TOKEN" ] || exit 1
+		`+run+`ledger -- true`).exits(t, exitHeld)
+	freeAgain(t, ns)
+}
+
+func TestAllSubcommandsMapAKeyToTheSameLock(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	distlock(t, ns, "create", "orders", "--per-key").ok(t)
+	for _, key := range []string{"4711", "Ann.Lee,Jr/2@example.com", ""} {
+		for _, args := range [][]string{{"key", "orders", key}, {"run", "orders", "--key", key, "--", "printenv", "DISTLOCK_NAME"}, {"acquire", "orders", "--key", key}} {
+			if out := distlock(t, ns, args...).ok(t).out; !strings.Contains(out, lock.Key("orders", key)+"\n") {
+				t.Errorf("%q printed %q", args, out)
+			}
+		}
+	}
+	distlock(t, ns, "key", strings.Repeat("a", 250), "user:42").ends(t, exitUsage, "at most 180")
+}
