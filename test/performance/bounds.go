@@ -15,6 +15,8 @@ type bound struct {
 
 var bounds = []bound{
 	{"Acquire and Release, to a status update", 1.15, 0, []string{"acquire", "release"}},
+	{"first use of a key, to an existing key", 3, 0, []string{"key-first-to-existing"}},
+	{"controller's peak memory with keys used once each, MiB", 200, 0, []string{"keys-peak-memory"}},
 	{"handover with 10 waiting, to an update and its event", 1.4, 0, []string{"handover-lock"}},
 	{"100 drained, of bare updates", 0, 0.4, []string{"drain-100"}},
 	{"1000 drained to 100", 0, 0.9, []string{"drain-many-to-few"}},
@@ -36,7 +38,7 @@ func (r report) bounded() table {
 	for _, f := range slices.Concat(r.figures, r.alone, r.handovers) {
 		measured[f.Name] = f.Ratio
 	}
-	for _, m := range r.measures {
+	for _, m := range slices.Concat(r.measures, r.newKey, r.keys) {
 		measured[m.Name] = m.Value
 	}
 	t := table{name: "bounds", head: []string{"", "measured", "bound", ""}}

@@ -36,6 +36,8 @@
 // it takes a lock through kubectl distlock agent: from the request to the first line of the answer, and
 // then until the agent has answered that the lock is released. Package lock is the floor of that.
 //
+// newkey: the first use of a per-key lock, compared with a key that exists.
+//
 // handover: ten processes wait while one holds the lock for 50 ms. This measures the time
 // from the start of Release until the next holder runs, in each of these ways. Leader
 // election takes long, so there are ten times fewer samples. The floor is a status update
@@ -72,6 +74,7 @@
 //   - sessions: ten processes hold 10,000 locks, and each renews one hold for all of its own. Beside
 //     it, they renew each of 1,000 holds. Then all of them die, while somebody waits for a lock of
 //     each.
+//   - keys: 250 keys per round are used once each, while the controller's metrics are scraped.
 //   - queued: 1,000 Jobs wait for one lock, and run one after the other.
 //   - scale: 10,000 locks, of which programs hold 1,000, and 20,000 Jobs, of which 1,000 run. This
 //     measures the controller's memory, and the time from its start to its first grant.
@@ -110,11 +113,11 @@ import (
 const warmUp = 5
 
 // phases has everything that can be measured, in order.
-var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"waiters", "holders", "locks", "sessions", "queued", "scale", "quorum"})
+var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"waiters", "holders", "locks", "sessions", "queued", "scale", "keys", "quorum"})
 
 // lockPhases has the phases of package lock, which share a control plane. The first one
 // looks at the memory of this process.
-var lockPhases = []string{"many", "client", "handover", "drain", "hot"}
+var lockPhases = []string{"many", "client", "newkey", "handover", "drain", "hot"}
 
 func main() {
 	n := flag.Int("n", 200, "rounds, each of which gives one sample of every figure and four of the floor; and as many handovers with few and with many waiting, and of each kind in package lock's phases")
@@ -260,6 +263,10 @@ func (r *report) add(ctx context.Context, s *stage, phase string, n int) (err er
 		r.queued, err = measureQueued(ctx, s)
 	case "scale":
 		r.scale, err = measureScale(ctx, s)
+	case "newkey":
+		r.newKey, err = measureFirstUse(ctx, s, n)
+	case "keys":
+		r.keys, err = measureKeys(ctx, s, n*keysPerRound)
 	case "sessions":
 		r.heartbeats, err = measureSessions(ctx, s)
 	case "quorum":

@@ -24,6 +24,7 @@ type report struct {
 	gaps                  []gap
 	measures              []measure
 	queued, scale         []measure // these come from runs of their own
+	newKey, keys          []measure
 	growths               []growth
 	renewals              []renewal
 	heartbeats            []heartbeats
@@ -52,7 +53,8 @@ func (r report) tables() []table {
 	for _, g := range r.growths {
 		all = append(all, g.table())
 	}
-	all = append(all, renewalTable(r.renewals), heartbeatTable(r.heartbeats), measureTable("queued", r.queued), measureTable("scale", r.scale), measureTable("measures", r.measures), r.ofRequests())
+	all = append(all, renewalTable(r.renewals), heartbeatTable(r.heartbeats), measureTable("queued", r.queued), measureTable("scale", r.scale),
+		measureTable("newkey", r.newKey), measureTable("keys", r.keys), measureTable("measures", r.measures), r.ofRequests())
 	return slices.DeleteFunc(all, func(t table) bool { return len(t.rows) == 0 })
 }
 
@@ -132,7 +134,7 @@ func (r report) printJSON(out io.Writer) error {
 			machine
 		}{f.Name, f.N, ms(f.Median), ms(f.P99), f.Ratio, r.machine})
 	}
-	for _, m := range slices.Concat(r.measures, r.queued, r.scale) {
+	for _, m := range slices.Concat(r.measures, r.queued, r.scale, r.newKey, r.keys) {
 		lines = append(lines, struct {
 			measure
 			machine

@@ -78,7 +78,7 @@ func build(ctx context.Context, program, file string) error {
 
 // startController starts the controller with the flags of config/manager. It doesn't wait:
 // the measurements show whether it works.
-func (s *stage) startController(ctx context.Context) error {
+func (s *stage) startController(ctx context.Context, flags ...string) error {
 	kubeconfig, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func (s *stage) startController(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = log.Close() }()
-	cmd := exec.Command(s.controllerPath(), "--leader-elect", "--health-probe-bind-address=0") //nolint:noctx // package process ends it
+	cmd := exec.Command(s.controllerPath(), append(flags, "--leader-elect", "--health-probe-bind-address=0")...) //nolint:noctx // package process ends it
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	cmd.Stdout, cmd.Stderr = log, log
 	s.controller, err = process.Start(cmd)
