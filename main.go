@@ -55,7 +55,21 @@ type options struct {
 	probeAddr     string
 	webhookAddr   string
 	hubs          string
+	maxKeys       int
+	keyRetention  time.Duration
 	zap           zap.Options
+}
+
+func (o options) validate(args []string) error {
+	switch {
+	case len(args) > 0:
+		return fmt.Errorf("unexpected argument %q", args[0])
+	case o.maxKeys < 1:
+		return fmt.Errorf("--max-keys: %d: must be at least 1", o.maxKeys)
+	case o.keyRetention < time.Second:
+		return fmt.Errorf("--key-retention: %s: must be at least 1s", o.keyRetention)
+	}
+	return nil
 }
 
 func main() {
@@ -67,37 +81,37 @@ func main() {
 	flag.StringVar(&o.webhookAddr, "webhook-bind-address", "",
 		"Address of the webhook, if it is installed (Kubernetes 1.32 to 1.35). Defaults to :9443, or to the URL in the webhook configuration; 0 disables it.")
 	flag.StringVar(&o.hubs, "hubs", "/etc/distlock/hubs", "Directory with one kubeconfig per hub cluster, named after the hub.")
+	flag.IntVar(&o.maxKeys, "max-keys", controllers.DefaultMaxKeys, "Number of per-key locks in the cluster at which new keys are rejected.")
+	flag.DurationVar(&o.keyRetention, "key-retention", controllers.DefaultKeyRetention, "How long an idle per-key lock is kept. With many keys, idle ones are deleted sooner.")
 	showVersion := flag.Bool("version", false, "Print the version and exit.")
-	o.zap.StacktraceLevel = zapcore.PanicLevel // an error says what went wrong; --zap-stacktrace-level adds where
+	o.zap.StacktraceLevel = zapcore.PanicLevel // --zap-stacktrace-level enables stack traces for errors
 	o.zap.BindFlags(flag.CommandLine)
 	flag.Parse()
 	if *showVersion || flag.Arg(0) == "version" {
 		fmt.Println(versionString())
 		return
 	}
-	if flag.NArg() > 0 {
-		fmt.Fprintf(os.Stderr, "manager: unexpected argument %q; see --help\n", flag.Arg(0))
+	if err := o.validate(flag.Args()); err != nil {
+		fmt.Fprintf(os.Stderr, "manager: %v; see --help\n", err)
 		os.Exit(2)
 	}
 	ctrl.SetLogger(zap.New(zap.UseFlagOptions(&o.zap)))
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(25) // it reads much that it does not keep; less memory is worth a little more processor time
+		debug.SetGCPercent(25) // trade some CPU time for a smaller heap
 	}
 	ctx := ctrl.SetupSignalHandler()
-	if err := endInTime(ctx, func() error { return run(ctx, o) }); err != nil {
+	if err := runWithShutdownTimeout(ctx, func() error { return run(ctx, o) }); err != nil {
 		ctrl.Log.Error(err, "manager stopped")
 		os.Exit(1)
 	}
 }
 
-// stopTime is how long the controller has to end in order when it is told to stop. Its pod
-// is killed a little later.
-const stopTime = 5 * time.Second
+// shutdownTimeout bounds a graceful shutdown. It is shorter than the pod's grace period.
+const shutdownTimeout = 5 * time.Second
 
-// endInTime runs the controller, and returns when it has ended, or some time after it was
-// told to: a manager whose caches have not synced then never ends. All that is cut off like
-// this is as after a crash.
-func endInTime(ctx context.Context, run func() error) error {
+// runWithShutdownTimeout returns when run does, or shutdownTimeout after ctx ends, because a manager
+// whose caches have not synced never stops. Exiting early is as safe as a crash.
+func runWithShutdownTimeout(ctx context.Context, run func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- run() }()
 	select {
@@ -108,8 +122,8 @@ func endInTime(ctx context.Context, run func() error) error {
 	select {
 	case err := <-ended:
 		return err
-	case <-time.After(stopTime):
-		ctrl.Log.Info("not all has ended in time; the process ends")
+	case <-time.After(shutdownTimeout):
+		ctrl.Log.Info("graceful shutdown timed out; exiting")
 		return nil
 	}
 }
@@ -124,7 +138,7 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	r := controllers.New(clock.RealClock{})
-	r.HubsDir = o.hubs
+	r.HubsDir, r.MaxKeys, r.KeyRetention = o.hubs, o.maxKeys, o.keyRetention
 	mgr, err := newManager(config, o, self.Namespace, r.CacheOptions())
 	if err != nil {
 		return err
@@ -152,10 +166,9 @@ func run(ctx context.Context, o options) error {
 	return mgr.Start(ctx)
 }
 
-// identity is this process as the API server knows it, for events: its pod, or
-// where it runs in none its service account. It fails unless that is the service
-// account that the policies let start Jobs: anybody else would grant locks and
-// start nothing. So a second installation, in another namespace, refuses to run.
+// identity returns the subject of the controller's events: its pod, or else its service account. It fails
+// unless the policies let that account start Jobs, so a second installation in another namespace does
+// not grant locks to Jobs that it cannot start.
 func identity(ctx context.Context, config *rest.Config) (*corev1.ObjectReference, error) {
 	c, err := kubernetes.NewForConfig(config)
 	if err != nil {
@@ -163,15 +176,15 @@ func identity(ctx context.Context, config *rest.Config) (*corev1.ObjectReference
 	}
 	review, err := c.AuthenticationV1().SelfSubjectReviews().Create(ctx, &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
 	if err != nil {
-		return nil, fmt.Errorf("asking the API server who this is: %w", err)
+		return nil, fmt.Errorf("looking up the controller's identity: %w", err)
 	}
 	user := review.Status.UserInfo
 	policies, err := c.AdmissionregistrationV1().ValidatingAdmissionPolicies().List(ctx, metav1.ListOptions{FieldSelector: "metadata.name=distlock-guard-jobs"})
 	if apierrors.IsForbidden(err) {
-		return nil, fmt.Errorf("has no rights, as it is if DistLock was installed in another namespace since: %w", err)
+		return nil, fmt.Errorf("the controller lacks permissions; check whether DistLock was reinstalled in another namespace: %w", err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("asking which controller may start Jobs: %w", err)
+		return nil, fmt.Errorf("looking up which controller may start Jobs: %w", err)
 	}
 	trusted := v1alpha1.ControllerUser
 	if len(policies.Items) > 0 {
@@ -179,7 +192,7 @@ func identity(ctx context.Context, config *rest.Config) (*corev1.ObjectReference
 	}
 	namespace, name, err := serviceaccount.SplitUsername(user.Username)
 	if err != nil || name != v1alpha1.ControllerServiceAccount || len(policies.Items) > 0 && user.Username != trusted {
-		return nil, fmt.Errorf("runs as %q, but DistLock's policies in this cluster let only %q start Jobs. Use a kubeconfig of that service account. If this is a second installation, remove one of them: they share the policies and locks", user.Username, trusted)
+		return nil, fmt.Errorf("running as %q, but DistLock's policies in this cluster let only %q start Jobs. Use a kubeconfig of that service account. If this is a second installation, remove one of them: they share the policies and locks", user.Username, trusted)
 	}
 	self := &corev1.ObjectReference{APIVersion: "v1", Kind: "ServiceAccount", Namespace: namespace, Name: name, UID: types.UID(user.UID)}
 	if pod, uid := user.Extra["authentication.kubernetes.io/pod-name"], user.Extra["authentication.kubernetes.io/pod-uid"]; len(pod) == 1 && len(uid) == 1 {
@@ -192,7 +205,7 @@ func newManager(config *rest.Config, o options, namespace string, caches cache.O
 	scheme := runtime.NewScheme()
 	utilruntime.Must(clientgoscheme.AddToScheme(scheme))
 	utilruntime.Must(v1alpha1.AddToScheme(scheme))
-	config.QPS = -1 // the API server's fairness limits us; a limit here would starve the next grant
+	config.QPS = -1 // rely on API Priority and Fairness; a client-side limit would delay grants
 	return ctrl.NewManager(config, ctrl.Options{
 		Scheme:                        scheme,
 		Cache:                         caches,
@@ -200,16 +213,15 @@ func newManager(config *rest.Config, o options, namespace string, caches cache.O
 		Metrics:                       metricsOptions(o),
 		HealthProbeBindAddress:        o.probeAddr,
 		LeaderElection:                o.leaderElect,
-		LeaderElectionConfig:          apart(config),
+		LeaderElectionConfig:          withOwnConnection(config),
 		LeaderElectionID:              diagnosis.LeaderLease,
 		LeaderElectionNamespace:       namespace,
-		LeaderElectionReleaseOnCancel: true, // the process ends when the manager does
+		LeaderElectionReleaseOnCancel: true, // the process exits when the manager does
 	})
 }
 
-// apart is config with a connection of its own, so that the election does not depend on
-// the one over which all else goes.
-func apart(config *rest.Config) *rest.Config {
+// withOwnConnection isolates leader election from the connection that carries all other requests.
+func withOwnConnection(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
 	config.Dial = (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 30 * time.Second}).DialContext
 	return config
@@ -224,7 +236,7 @@ func metricsOptions(o options) metricsserver.Options {
 	return m
 }
 
-// cachesSynced is ready when the manager has seen the whole cluster once.
+// cachesSynced reports readiness once the initial lists are complete.
 func cachesSynced(mgr manager.Manager) healthz.Checker {
 	return func(req *http.Request) error {
 		if !mgr.GetCache().WaitForCacheSync(req.Context()) {

@@ -6,6 +6,7 @@ package controllers
 
 import (
 	"context"
+	"time"
 
 	clientevents "k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
@@ -15,7 +16,14 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/engine"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
+	"github.com/distlock-dev/distlock/controllers/internal/keys"
 	"github.com/distlock-dev/distlock/controllers/internal/sweep"
+)
+
+// Defaults of Reconciler.MaxKeys and Reconciler.KeyRetention.
+const (
+	DefaultMaxKeys      = keys.DefaultMax
+	DefaultKeyRetention = keys.DefaultRetention
 )
 
 // Reconciler keeps the status of each lock, and the Jobs and claims that name it, up to
@@ -37,6 +45,10 @@ type Reconciler struct {
 	// HubsDir is the folder with the kubeconfigs of the hubs (see v1alpha1.Hub), each in a file with the
 	// name of the hub. Set it before SetupWithManager. By default, there are no hubs.
 	HubsDir string
+	// MaxKeys is the number of per-key locks at which new keys are rejected, and KeyRetention is how long
+	// an idle key is kept. Set them before SetupWithManager. Zero selects the default.
+	MaxKeys      int
+	KeyRetention time.Duration
 
 	engine    *engine.Engine
 	histories *history.Recorder

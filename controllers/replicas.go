@@ -24,11 +24,11 @@ const followerDelay = 300 * time.Millisecond
 type replicaQueue struct {
 	priorityqueue.PriorityQueue[reconcile.Request]
 	leads    func() bool
-	isWanted func(lock types.NamespacedName) bool
+	isUrgent func(lock types.NamespacedName) bool
 }
 
 func (r *Reconciler) newQueue(name string, limiter workqueue.TypedRateLimiter[reconcile.Request]) workqueue.TypedRateLimitingInterface[reconcile.Request] {
-	q := &replicaQueue{leads: r.Leads, isWanted: r.engine.IsWanted, PriorityQueue: priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = limiter })}
+	q := &replicaQueue{leads: r.Leads, isUrgent: r.engine.IsUrgent, PriorityQueue: priorityqueue.New(name, func(o *priorityqueue.Opts[reconcile.Request]) { o.RateLimiter = limiter })}
 	r.engine.Wake = func(lock types.NamespacedName) {
 		q.PriorityQueue.AddWithOpts(priorityqueue.AddOpts{Priority: new(1)}, reconcile.Request{NamespacedName: lock})
 	}
@@ -42,7 +42,7 @@ func (q *replicaQueue) AddWithOpts(o priorityqueue.AddOpts, locks ...reconcile.R
 	}
 	for _, lock := range locks {
 		o.Priority = new(0)
-		if q.isWanted(lock.NamespacedName) {
+		if q.isUrgent(lock.NamespacedName) {
 			o.Priority = new(1)
 		}
 		q.PriorityQueue.AddWithOpts(o, lock)

@@ -16,7 +16,7 @@ func TestLocksThatSomebodyWantsAreServedFirst(t *testing.T) {
 	q := &replicaQueue{
 		PriorityQueue: priorityqueue.New[reconcile.Request](t.Name()),
 		leads:         func() bool { return true },
-		isWanted:      func(lock types.NamespacedName) bool { return lock.Name == "wanted" },
+		isUrgent:      func(lock types.NamespacedName) bool { return lock.Name == "wanted" },
 	}
 	defer q.ShutDown()
 	for _, name := range []string{"a", "b", "wanted"} {

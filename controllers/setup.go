@@ -111,6 +111,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 	if r.histories, err = history.AddTo(mgr, r.Clock, r.Leads); err != nil {
 		return err
 	}
+	r.engine.Keys.Max, r.engine.Keys.Retention, r.engine.Metrics.Keys = r.MaxKeys, r.KeyRetention, r.engine.Keys.Usage
 	r.engine.Metrics.OnHolds = r.histories.Observe
 	if err := r.engine.Metrics.Watch(ctx, mgr); err != nil {
 		return err

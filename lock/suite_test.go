@@ -92,11 +92,14 @@ func lockIn(t *testing.T, ns, name string, spec v1alpha1.DistLockSpec) *v1alpha1
 
 // startController runs the controller for a namespace, until the test ends. Other tests'
 // namespaces have their own, or none.
-func startController(t *testing.T, ns string) {
+func startController(t *testing.T, ns string, configure ...func(*controllers.Reconciler)) {
 	t.Helper()
 	account, err := controlPlane.ControllerConfig(t.Context())
 	must(t, err)
 	r := controllers.New(clock.RealClock{})
+	for _, f := range configure {
+		f(r)
+	}
 	caches := r.CacheOptions()
 	caches.DefaultNamespaces = map[string]cache.Config{ns: {}}
 	m, err := ctrl.NewManager(account, ctrl.Options{

@@ -10,19 +10,17 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// ParentOf returns the name of the lock that could have a lock for each key, if that one has
-// this name: what stands before the last dot. It is empty if there is none.
+// ParentOf returns the part of a lock name before the last dot, or "" if there is no dot.
 func ParentOf(name string) string {
 	return name[:max(strings.LastIndexByte(name, '.'), 0)]
 }
 
-// LockForKey returns the lock to make when somebody asks for a name that no lock has. It is nil
-// if there must not be one: only a lock with spec.perKey has locks for keys. So a misspelt name
-// never makes a lock.
+// LockForKey returns the per-key lock to create for a name, or nil unless the parent has spec.perKey.
+// A misspelled name therefore never creates a lock.
 //
-// parent must have been read after the last lock of this name was removed. A new lock has
-// greater tokens than that one (see State.nextToken), unless the tokens had been raised. Then
-// the parent's token is the last one, and the new lock begins above it (see TokenToKeep).
+// parent must have been read after any earlier lock with this name was deleted. The new lock has greater
+// tokens (see State.nextToken) unless they were raised. In that case, it starts above the token that
+// the parent has saved (see TokenToKeep).
 func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	before, err := StateOf(parent)
 	if err != nil || before.Deleted || !parent.Spec.PerKey || ParentOf(name) != parent.Name {
@@ -45,8 +43,7 @@ func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	}
 }
 
-// MadeFor returns the reference to the lock for whose key a lock was made, or nil if somebody
-// else has made it.
+// MadeFor returns the parent of a per-key lock, or nil for a lock that a user created.
 func MadeFor(l *v1alpha1.DistLock) *metav1.OwnerReference {
 	owner := metav1.GetControllerOfNoCopy(l)
 	if owner == nil || owner.Kind != "DistLock" || owner.Name != ParentOf(l.Name) {
@@ -55,15 +52,14 @@ func MadeFor(l *v1alpha1.DistLock) *metav1.OwnerReference {
 	return owner
 }
 
-// IsIdle reports whether nothing is lost if the lock is removed now and made again later:
-// nobody holds it or waits for it, it is open, and it remembers no work.
+// IsIdle reports whether the lock can be deleted and recreated without loss: it has no holders,
+// waiters, cooldown or run-once records.
 func (s State) IsIdle() bool {
 	return !s.Missing && !s.Deleted && len(s.Status.Holders) == 0 && len(s.Status.Queue) == 0 && s.Status.ClosedSeconds == 0 && len(s.Status.Done) == 0
 }
 
-// TokenToKeep returns the token that the parent of a lock must have before the lock is removed.
-// It is zero unless the tokens were raised: a lock that is made later has greater ones anyway. It is
-// zero for a lock of a hub, too, since its tokens come from there.
+// TokenToKeep returns the raised token that the parent must save before a key is deleted. It is zero
+// if a new lock gets greater tokens anyway, or gets them from a hub.
 func (s State) TokenToKeep() int64 {
 	if s.Status.FencingToken <= s.Version || s.Spec.Hub != nil {
 		return 0
@@ -71,7 +67,7 @@ func (s State) TokenToKeep() int64 {
 	return s.Status.FencingToken
 }
 
-// Raise returns the state with at least this fencing token. Those who hold the lock keep theirs.
+// Raise returns the state with at least this fencing token. Current holders keep their tokens.
 func (s State) Raise(token int64) State {
 	if token <= s.Status.FencingToken {
 		return s

@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/apply"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
+	"github.com/distlock-dev/distlock/controllers/internal/keys"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/tell"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -33,6 +34,7 @@ type Engine struct {
 	*gather.Reader
 	Applier *apply.Applier
 	Metrics *metrics.Collector
+	Keys    *keys.Index
 	// Backoff blocks for at least d before a conflicting write is retried. By default it adds jitter.
 	Backoff func(d time.Duration)
 	// Wake queues a reconcile of a lock without delay. It must not block.
@@ -48,7 +50,7 @@ func New(cluster *gather.Cluster) *Engine {
 	reader, collector := gather.NewReader(cluster), metrics.New(cluster.Clock, cluster.Leads)
 	teller := &tell.Teller{Reader: reader}
 	return &Engine{
-		Reader: reader, Metrics: collector, teller: teller,
+		Reader: reader, Metrics: collector, teller: teller, Keys: keys.NewIndex(),
 		Applier:    &apply.Applier{Reader: reader, Tell: teller, Metrics: collector},
 		Backoff:    func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
 		hubWorkers: hubWorkers{admitted: sets.New[types.NamespacedName]()},
@@ -97,7 +99,7 @@ func (r *Engine) decide(ctx context.Context, locks client.Reader, key types.Name
 	if err != nil || g.Lock == nil {
 		return g, protocol.Effects{}, err
 	}
-	if err := r.makeLock(ctx, &g); err != nil {
+	if g, err = r.createKey(ctx, g); err != nil || g.Lock == nil {
 		return g, protocol.Effects{}, err
 	}
 	next, effects := protocol.Decide(g.State, g.Observed, r.Clock.Now())

@@ -8,40 +8,91 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// keepUnused is how long a lock that was made for a key stays when nobody uses it. Whoever asks
-// for it again within this time finds it, and need not wait for the controller.
-const keepUnused = time.Hour
-
-// makeLock makes a lock for a key if somebody wants it. Then it fails with ErrChanged, because
-// the lock has to be read. If the API server refuses the lock, for example because of a quota,
-// those who want it are told, and it is tried again soon.
-func (r *Engine) makeLock(ctx context.Context, g *gather.Facts) error {
+// createKey creates a requested per-key lock and gathers its facts. If the key limit or the API server,
+// for example through a quota, rejects the lock, it stays missing and is retried soon.
+func (r *Engine) createKey(ctx context.Context, g gather.Facts) (gather.Facts, error) {
 	if g.Make == nil {
-		return nil
+		return g, nil
 	}
-	err := r.Client.Create(ctx, g.Make)
-	switch {
+	if full := r.Keys.Admit(g.Key); full != nil {
+		g.Remedy = full.Error()
+		if err := r.rejectClients(ctx, g); err != nil {
+			return g, err
+		}
+		return r.leaveMissing(ctx, g)
+	}
+	switch err := r.Client.Create(ctx, g.Make); {
 	case err == nil:
-		log.FromContext(ctx).Info("made, because somebody wants it", "lock", g.Key.String())
-		return gather.ErrChanged
+		log.FromContext(ctx).V(1).Info("created a per-key lock", "lock", g.Key.String())
+		if g, err = r.Gather(ctx, justCreated{r.Live, g.Make}, g.Key); err == nil && g.Make != nil {
+			err = gather.ErrChanged
+		}
+		return g, err
 	case apierrors.IsAlreadyExists(err):
-		return gather.ErrChanged
+		return g, gather.ErrChanged
 	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err):
-		log.FromContext(ctx).Error(err, "can't make a lock that somebody wants; trying again soon", "lock", g.Key.String())
-		g.Remedy = "the controller can't make it: " + err.Error()
-		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, gather.UnwatchedPause)
+		log.FromContext(ctx).Error(err, "can't create a per-key lock; retrying soon", "lock", g.Key.String())
+		g.Remedy = "the controller can't create it: " + err.Error()
+		return r.leaveMissing(ctx, g)
+	default:
+		return g, fmt.Errorf("creating DistLock %s: %w", g.Key, err)
+	}
+}
+
+// leaveMissing schedules a retry. During an uninstall it clears g.Lock, so that no running Job is stopped.
+func (r *Engine) leaveMissing(ctx context.Context, g gather.Facts) (gather.Facts, error) {
+	g.LookAgainIn = protocol.Soonest(g.LookAgainIn, gather.UnwatchedPause)
+	uninstalled, err := r.IsUninstalled(ctx)
+	if uninstalled {
+		g.Lock = nil
+	}
+	return g, err
+}
+
+// justCreated serves a lock from the response to its creation, which saves a read.
+type justCreated struct {
+	client.Reader
+	lock *v1alpha1.DistLock
+}
+
+// Get implements client.Reader.
+func (c justCreated) Get(ctx context.Context, key client.ObjectKey, into client.Object, opts ...client.GetOption) error {
+	if lock, ok := into.(*v1alpha1.DistLock); ok && key == client.ObjectKeyFromObject(c.lock) {
+		c.lock.DeepCopyInto(lock)
 		return nil
 	}
-	return fmt.Errorf("making DistLock %s: %w", g.Key, err)
+	return c.Reader.Get(ctx, key, into, opts...)
+}
+
+// rejectClients reports the key limit to leased claims, so that applications fail quickly. Jobs and
+// other claims wait for the lock.
+func (r *Engine) rejectClients(ctx context.Context, g gather.Facts) error {
+	for _, claim := range queue.ByUID(g.Claims) {
+		next := claim.DeepCopy()
+		rejected := metav1.Condition{
+			Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonTooManyKeys, Message: g.Remedy, ObservedGeneration: claim.Generation,
+		}
+		if claim.Spec.LeaseDurationSeconds == nil || !protocol.ClaimWaits(claim) || meta.IsStatusConditionFalse(claim.Status.Conditions, rejected.Type) {
+			continue
+		}
+		meta.SetStatusCondition(&next.Status.Conditions, rejected)
+		if err := r.Client.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
+			return fmt.Errorf("writing the status of LockClaim %s/%s: %w", claim.Namespace, claim.Name, err)
+		}
+	}
+	return nil
 }
 
 // followParent applies changes of a parent to its per-key lock, and then fails with ErrChanged. It
@@ -82,9 +133,8 @@ func inherit(ctx context.Context, from client.Reader, key *v1alpha1.DistLock) (*
 	return protocol.FollowParent(key, parent), nil
 }
 
-// removeUnused removes a lock that was made for a key, when nobody has used it for keepUnused.
-// If somebody uses it meanwhile, it has changed, and the deletion is refused. It returns how
-// long until it has to look again.
+// removeUnused deletes an idle per-key lock when it is due, and otherwise returns the time until then. A
+// concurrent use changes the lock, which makes the deletion conflict.
 func (r *Engine) removeUnused(ctx context.Context, g *gather.Facts) (time.Duration, error) {
 	parent := protocol.MadeFor(g.Lock)
 	if parent == nil || g.State.Missing {
@@ -95,8 +145,11 @@ func (r *Engine) removeUnused(ctx context.Context, g *gather.Facts) (time.Durati
 		return 0, err
 	}
 	unused := r.Seen.UnusedFor(g.Lock.UID, !state.IsIdle() || r.IsWanted(g.Key))
-	if unused < keepUnused {
-		return keepUnused - unused, nil
+	if !state.IsIdle() {
+		return 0, nil // the watch reports when it is
+	}
+	if left := r.Keys.RetentionOf(g.Key) - unused; left > 0 {
+		return left, nil
 	}
 	if err := r.keepToken(ctx, types.NamespacedName{Namespace: g.Key.Namespace, Name: parent.Name}, state.TokenToKeep()); err != nil {
 		return 0, err
@@ -104,16 +157,16 @@ func (r *Engine) removeUnused(ctx context.Context, g *gather.Facts) (time.Durati
 	err = r.Client.Delete(ctx, g.Lock.DeepCopy(), client.Preconditions{UID: &g.Lock.UID, ResourceVersion: &g.Lock.ResourceVersion})
 	switch {
 	case apierrors.IsNotFound(err) || apierrors.IsConflict(err):
-		return 0, nil // a watch shows why
+		return 0, nil // the watch reports the change
 	case err != nil:
-		return 0, fmt.Errorf("removing DistLock %s, which nobody uses: %w", g.Key, err)
+		return 0, fmt.Errorf("deleting idle DistLock %s: %w", g.Key, err)
 	}
-	log.FromContext(ctx).Info("removed, because nobody has used it for a while", "lock", g.Key.String())
+	log.FromContext(ctx).V(1).Info("deleted an idle per-key lock", "lock", g.Key.String())
 	return 0, nil
 }
 
-// keepToken notes a raised token in the parent of a lock before the lock is removed. The next
-// lock of that name begins above it (see protocol.LockForKey).
+// keepToken saves a raised token in the parent before a key is deleted, so that the next lock with that
+// name starts above it (see protocol.LockForKey).
 func (r *Engine) keepToken(ctx context.Context, parent types.NamespacedName, token int64) error {
 	if token == 0 {
 		return nil
@@ -128,4 +181,10 @@ func (r *Engine) keepToken(ctx context.Context, parent types.NamespacedName, tok
 	}
 	_, err = r.store(ctx, lock, before.Raise(token))
 	return err
+}
+
+// IsUrgent reports whether a lock is reconciled before the others. That includes evicted keys, because
+// a steady stream of new keys would otherwise starve their deletion.
+func (r *Engine) IsUrgent(lock types.NamespacedName) bool {
+	return r.IsWanted(lock) || r.Keys.Evicting(lock)
 }

@@ -55,6 +55,7 @@ func (r *Engine) OnLocks() handler.EventHandler {
 			r.Observe(now)
 		}
 		wake(q, client.ObjectKeyFromObject(now))
+		wakeAll(q, r.Keys.Observe(now))
 		edited := before != nil && before.Generation != now.Generation && (before.Spec.PerKey || now.Spec.PerKey)
 		if now.Spec.PerKey && before == nil || edited {
 			r.wakeThoseForKeys(q, now)
@@ -69,7 +70,11 @@ func (r *Engine) OnLocks() handler.EventHandler {
 	}, func(q workQueue, last *v1alpha1.DistLock, _ bool) {
 		r.Seen.ForgetLock(last.UID)
 		r.Told.Forget(last.UID)
-		wake(q, client.ObjectKeyFromObject(last))
+		key := client.ObjectKeyFromObject(last)
+		if !r.Keys.Evicting(key) || r.IsWanted(key) { // an evicted key leaves nothing to do
+			wake(q, key)
+		}
+		wakeAll(q, r.Keys.Forget(key))
 		r.wakeWantedTogether(q, last)
 		r.wakeThoseInSession(q, last)
 	})

@@ -21,16 +21,19 @@ func (r *Reader) gatherMissingLock(ctx context.Context, g *Facts) error {
 	if !r.IsWanted(g.Key) {
 		return nil
 	}
-	if uninstalled, err := r.isUninstalled(ctx); err != nil || uninstalled {
-		return err
-	}
 	g.Lock = &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: g.Key.Namespace, Name: g.Key.Name}}
 	g.State.Missing = true
 	g.Remedy = diagnosis.MissingLockRemedy(g.Key.Name, nil)
-	if !r.Contenders.AnyFrom(g.Key, func(string) bool { return true }) {
-		return nil
+	if r.Contenders.AnyFrom(g.Key, func(string) bool { return true }) {
+		if err := r.findParent(ctx, g); err != nil || g.Make != nil { // creating a key fails during an uninstall
+			return err
+		}
 	}
-	return r.findParent(ctx, g)
+	uninstalled, err := r.IsUninstalled(ctx)
+	if uninstalled {
+		g.Lock, g.State.Missing = nil, false
+	}
+	return err
 }
 
 // MissingLockWaiters returns the number of waiters if the lock does not exist, and zero otherwise.
@@ -103,11 +106,11 @@ func (r *Reader) suggestLock(ctx context.Context, g *Facts) error {
 
 // +kubebuilder:rbac:groups=apiextensions.k8s.io,resources=customresourcedefinitions,resourceNames=distlocks.distlock.dev,verbs=get
 
-// isUninstalled reports whether all locks are gone because the CRD of DistLock was deleted.
+// IsUninstalled reports whether all locks are gone because the CRD of DistLock was deleted.
 // Deleting the CRD deletes the locks, too, and no policy can prevent that. Whoever does it
 // doesn't mean to stop the Jobs that run. The CRD gets its deletionTimestamp before the
 // locks go. So if a lock is missing for this reason, the CRD shows it.
-func (r *Reader) isUninstalled(ctx context.Context) (bool, error) {
+func (r *Reader) IsUninstalled(ctx context.Context) (bool, error) {
 	crd, err := r.crd(ctx)
 	if apierrors.IsNotFound(err) {
 		return true, nil

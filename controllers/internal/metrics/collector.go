@@ -23,14 +23,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Collector has the metrics of this process, as docs/reference/metrics.md describes them. Grants and
-// ends of holds are counted when the watch on locks shows them, because programs write
-// them, too. Only what the watch can't show is counted from the controller's decisions. No
-// metric costs a request. It is safe for concurrent use.
+// Collector implements the metrics in docs/reference/metrics.md without sending any request. It counts
+// grants and releases from the watch on locks, because clients write them too. It is safe for
+// concurrent use.
 type Collector struct {
-	// Hubs returns for each hub that is in use whether it answers; nil: there are none. Set it before the
-	// first scrape.
+	// Hubs returns whether each hub in use is reachable. Set it before the first scrape.
 	Hubs func() map[string]bool
+	// Keys returns the number of per-key locks and their limit. Set it before the first scrape.
+	Keys func() (keys, limit int)
 
 	clock clock.PassiveClock
 	leads func() bool // Only the leader counts and shows the metrics of locks. So the values of several replicas can be added up.
@@ -44,6 +44,8 @@ type Collector struct {
 
 	mu           sync.Mutex
 	locks        map[types.NamespacedName]*lockFigures
+	series       seriesIndex
+	namespaces   map[string]int               // their locks
 	since        map[types.UID]time.Time      // when a Job or claim was first seen to wait
 	missingLocks map[types.NamespacedName]int // their waiters
 	countedJobs  map[types.UID]bool           // Jobs that ran without their lock and are already counted
@@ -64,12 +66,14 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 	return &Collector{
 		clock:           clk,
 		leads:           leads,
-		wait:            histogram("wait_seconds", "Time from when a Job or LockClaim was seen to wait to its grant."),
-		hold:            histogram("hold_seconds", "Time from when a hold was seen to be granted to its end."),
-		conflicts:       counter("conflicts_total", "Writes of a lock's status that conflicted and were decided again."),
+		wait:            histogram("wait_seconds", "Time that Jobs and LockClaims waited for a grant."),
+		hold:            histogram("hold_seconds", "Duration of holds."),
+		conflicts:       counter("conflicts_total", "Lock status updates that conflicted and were retried."),
 		jobsWithoutLock: counter("intruders_total", "Jobs found running without their lock."),
-		refused:         counter("refused_job_updates_total", "Attempts to start or suspend a Job that a policy or webhook of others refused."),
+		refused:         counter("refused_job_updates_total", "Attempts to resume or suspend a Job that another policy or webhook rejected."),
 		locks:           map[types.NamespacedName]*lockFigures{},
+		series:          seriesIndex{byLabel: map[types.NamespacedName]*series{}, namedKeys: map[types.NamespacedName]int{}},
+		namespaces:      map[string]int{},
 		since:           map[types.UID]time.Time{},
 		missingLocks:    map[types.NamespacedName]int{},
 		countedJobs:     map[types.UID]bool{},
@@ -146,8 +150,8 @@ func (m *Collector) objectDeleted(o client.Object) {
 	delete(m.countedJobs, o.GetUID())
 }
 
-// NoteRevocations notes why the controller is about to revoke these holds. Call it before
-// the watch can show the revocations. One that was not noted counts as somebody else's.
+// NoteRevocations records why the controller is about to revoke holds. Call it before the write: any
+// other revocation is attributed to an administrator.
 func (m *Collector) NoteRevocations(lock *v1alpha1.DistLock, revoked []v1alpha1.Hold, facts map[string]protocol.HoldFacts) {
 	if len(revoked) == 0 {
 		return
@@ -171,7 +175,7 @@ type Decision struct {
 	Effects protocol.Effects
 	// MoreWaiting is how many others wait behind those in Effects.
 	MoreWaiting int
-	// WaitingFor is the reason for distlock_waiting_for; empty: nobody waits.
+	// WaitingFor is the reason for distlock_waiting_for, or empty without waiters.
 	WaitingFor string
 	// JobExists reports whether a Job still exists. A deleted one was counted before.
 	JobExists func(types.UID) bool
@@ -233,7 +237,7 @@ func (m *Collector) CountGivenUp(lock *v1alpha1.DistLock, reason string) {
 	}
 }
 
-// CountRefusal counts that somebody's policy or webhook refused to start or suspend a Job.
+// CountRefusal counts a Job update that another policy or webhook rejected.
 func (m *Collector) CountRefusal() { m.refused.Inc() }
 
 // CountConflict counts an error that is a conflict, and returns every error as it is.

@@ -15,19 +15,18 @@ type lockFigures struct {
 	uid          types.UID
 	holds        map[string]*holdFigures // by owner
 	waiting      int
-	waitingSince time.Time // since when the first in the queue has waited; zero: nobody waits
-	waitingFor   string    // what has to happen first; empty: nobody waits
+	waitingSince time.Time // when the first waiter joined; zero without waiters
+	waitingFor   string    // what blocks the first waiter; empty without waiters
 	closed       int32     // closedSeconds
 
-	grants, releases, expiries uint64
-	revocations                [byOthers + 1]uint64
-	givenUp                    map[string]uint64 // by reason
+	*series
+	namedKey bool // a per-key lock with its own series
 }
 
 type holdFigures struct {
 	protocol.HoldSeen[time.Time]
 	object   types.UID // the Job or claim behind the hold; empty: none
-	acquired time.Time // according to whoever granted it
+	acquired time.Time // on the granting process's clock
 	waited   time.Time // since when its Job or claim had waited; zero: not known
 	lease    time.Duration
 	revoked  bool
@@ -66,17 +65,6 @@ func (f *lockFigures) hold(h v1alpha1.Hold) *holdFigures {
 	return nil
 }
 
-// oldest returns when the oldest hold was granted, according to whoever granted it; zero:
-// there is none.
-func (f *lockFigures) oldest() (first time.Time) {
-	for _, h := range f.holds {
-		if first.IsZero() || h.acquired.Before(first) {
-			first = h.acquired
-		}
-	}
-	return first
-}
-
 // figures returns the figures of a lock, or nil if the watch doesn't show this lock now.
 func (m *Collector) figures(l *v1alpha1.DistLock) *lockFigures {
 	if f := m.locks[client.ObjectKeyFromObject(l)]; f != nil && f.uid == l.UID {
@@ -109,13 +97,12 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 	defer m.mu.Unlock()
 	f := m.figures(l)
 	if f == nil {
-		f = &lockFigures{uid: l.UID, waiting: int(l.Status.Waiting)}
-		m.locks[client.ObjectKeyFromObject(l)] = f
+		f = m.addLock(l)
 	}
 	now := m.clock.Now()
 	count := !atStart && m.leads()
 	holds := make(map[string]*holdFigures, len(l.Status.Holders))
-	for owner, was := range f.holds { // first: who got the lock again in the same write has waited since then
+	for owner, was := range f.holds { // first, so that a reacquisition counts its wait from now
 		if !slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner && h.FencingToken == was.Token }) {
 			m.holdEnded(f, l.Namespace, was, now)
 			changes = append(changes, HoldChange{
@@ -187,23 +174,35 @@ func (m *Collector) holdEnded(f *lockFigures, namespace string, was *holdFigures
 	m.hold.WithLabelValues(namespace).Observe(seconds(now.Sub(was.First)))
 }
 
-// forgetLock removes the metrics of a deleted lock and, if it was the last one there, those
-// of its namespace.
+// addLock starts tracking a lock. It replaces an earlier lock whose deletion the watch has missed.
+func (m *Collector) addLock(l *v1alpha1.DistLock) *lockFigures {
+	key := client.ObjectKeyFromObject(l)
+	if earlier := m.locks[key]; earlier != nil {
+		m.series.unassign(earlier.series, earlier.namedKey)
+	} else {
+		m.namespaces[l.Namespace]++
+	}
+	f := &lockFigures{uid: l.UID, waiting: int(l.Status.Waiting)}
+	f.series, f.namedKey = m.series.assign(l)
+	m.locks[key] = f
+	return f
+}
+
+// forgetLock removes a deleted lock's metrics, and its namespace's if it was the last lock there.
 func (m *Collector) forgetLock(o client.Object) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := client.ObjectKeyFromObject(o)
-	if f := m.locks[key]; f == nil || f.uid != o.GetUID() {
+	f := m.locks[key]
+	if f == nil || f.uid != o.GetUID() {
 		return
 	}
 	delete(m.locks, key)
-	for other := range m.locks {
-		if other.Namespace == key.Namespace {
-			return
-		}
+	m.series.unassign(f.series, f.namedKey)
+	if decrement(m.namespaces, key.Namespace) {
+		m.wait.DeleteLabelValues(key.Namespace)
+		m.hold.DeleteLabelValues(key.Namespace)
 	}
-	m.wait.DeleteLabelValues(key.Namespace)
-	m.hold.DeleteLabelValues(key.Namespace)
 }
 
 // WaitsSince returns since when a Job or claim has waited, according to what is written in

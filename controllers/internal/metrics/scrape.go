@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,19 +15,21 @@ func newDesc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	missingDesc      = newDesc("missing_policies", "DistLock's admission policies and bindings that are absent, differ from those of this version or do not compile.")
-	hubDesc          = newDesc("hub_reachable", "1 if the hub answers this replica, and 0 if it does not.", "hub")
-	holdsDesc        = newDesc("holds", "Holds of the lock.", "namespace", "lock")
-	waitingDesc      = newDesc("waiting", "Jobs and LockClaims that wait for the lock.", "namespace", "lock")
-	heldSinceDesc    = newDesc("held_since_timestamp_seconds", "When the oldest hold of the lock was granted; absent while it is free.", "namespace", "lock")
-	waitingSinceDesc = newDesc("waiting_since_timestamp_seconds", "When the first in the lock's queue joined it; absent while nobody waits.", "namespace", "lock")
-	waitingForDesc   = newDesc("waiting_for", "1 for what has to happen before the first that waits is granted the lock; absent while nobody waits.", "namespace", "lock", "reason")
-	closedDesc       = newDesc("closed_seconds", "How long the lock is closed after its last hold ended; absent while it is open.", "namespace", "lock")
+	keysDesc         = newDesc("keys", "Per-key locks in the cluster.")
+	keysLimitDesc    = newDesc("keys_limit", "Number of per-key locks at which new keys are rejected.")
+	missingDesc      = newDesc("missing_policies", "Admission policies and bindings that are missing, modified or invalid.")
+	hubDesc          = newDesc("hub_reachable", "1 if this replica can reach the hub, and 0 otherwise.", "hub")
+	holdsDesc        = newDesc("holds", "Current holds.", "namespace", "lock")
+	waitingDesc      = newDesc("waiting", "Waiting Jobs and LockClaims.", "namespace", "lock")
+	heldSinceDesc    = newDesc("held_since_timestamp_seconds", "When the oldest hold was granted. Absent while the lock is free.", "namespace", "lock")
+	waitingSinceDesc = newDesc("waiting_since_timestamp_seconds", "When the first waiter joined the queue. Absent without waiters.", "namespace", "lock")
+	waitingForDesc   = newDesc("waiting_for", "1 for the reason that blocks the first waiter. Absent without waiters.", "namespace", "lock", "reason")
+	closedDesc       = newDesc("closed_seconds", "Length of the current cooldown. Absent otherwise.", "namespace", "lock")
 	grantsDesc       = newDesc("grants_total", "Holds granted.", "namespace", "lock")
-	releasesDesc     = newDesc("releases_total", "Holds that ended in any way but an expired lease.", "namespace", "lock")
-	expiriesDesc     = newDesc("expiries_total", "Holds that ended after their lease had run out.", "namespace", "lock")
-	givenUpDesc      = newDesc("given_up_total", "Jobs that gave up waiting.", "namespace", "lock", "reason")
-	revocationsDesc  = newDesc("revocations_total", "Holders asked to stop.", "namespace", "lock", "reason")
+	releasesDesc     = newDesc("releases_total", "Holds that ended other than by lease expiry.", "namespace", "lock")
+	expiriesDesc     = newDesc("expiries_total", "Holds whose lease expired.", "namespace", "lock")
+	givenUpDesc      = newDesc("given_up_total", "Requests that ended without a grant.", "namespace", "lock", "reason")
+	revocationsDesc  = newDesc("revocations_total", "Revoked holds.", "namespace", "lock", "reason")
 )
 
 // Describe implements prometheus.Collector.
@@ -36,7 +39,7 @@ func (m *Collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 	for _, d := range []*prometheus.Desc{
 		missingDesc, missingLockDesc, hubDesc, holdsDesc, waitingDesc, heldSinceDesc, waitingSinceDesc, waitingForDesc, closedDesc,
-		grantsDesc, releasesDesc, expiriesDesc, revocationsDesc, givenUpDesc,
+		grantsDesc, releasesDesc, expiriesDesc, revocationsDesc, givenUpDesc, keysDesc, keysLimitDesc,
 	} {
 		ch <- d
 	}
@@ -52,9 +55,14 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 	if missing >= 0 {
 		ch <- prometheus.MustNewConstMetric(missingDesc, prometheus.GaugeValue, float64(missing))
 	}
+	if m.Keys != nil {
+		keys, limit := m.Keys()
+		ch <- prometheus.MustNewConstMetric(keysDesc, prometheus.GaugeValue, float64(keys))
+		ch <- prometheus.MustNewConstMetric(keysLimitDesc, prometheus.GaugeValue, float64(limit))
+	}
 	if m.Hubs != nil {
-		for hub, answers := range m.Hubs() {
-			ch <- prometheus.MustNewConstMetric(hubDesc, prometheus.GaugeValue, map[bool]float64{true: 1}[answers], hub)
+		for hub, reachable := range m.Hubs() {
+			ch <- prometheus.MustNewConstMetric(hubDesc, prometheus.GaugeValue, map[bool]float64{true: 1}[reachable], hub)
 		}
 	}
 	if !m.leads() {
@@ -63,28 +71,51 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 	m.wait.Collect(ch)
 	m.hold.Collect(ch)
 	m.collectMissingLocks(ch)
-	for i := range rows {
-		rows[i].show(ch)
+	for _, r := range rows {
+		r.show(ch)
 	}
 }
 
-// row is a copy of a lock's figures, so that the controller need not wait for a scrape.
+// row is a snapshot of the locks in one series, so that a scrape does not block the controller.
 type row struct {
-	lockFigures
-	lock types.NamespacedName
-	held int
-	// since is when the oldest hold was granted; zero: there is none.
-	since time.Time
+	counters
+	lock                types.NamespacedName
+	held, waiting       int
+	since, waitingSince time.Time // the oldest hold and waiter; zero if there is none
+	waitingFor          []string
+	closed              int32
 }
 
-func (m *Collector) rows() (rows []row, missing int) {
+func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	rows = make([]row, 0, len(m.locks))
-	for lock, f := range m.locks {
-		rows = append(rows, row{lockFigures: *f, lock: lock, held: len(f.holds), since: f.oldest()})
+	rows = make(map[types.NamespacedName]*row, len(m.series.byLabel))
+	for label, s := range m.series.byLabel {
+		rows[label] = &row{counters: s.counters, lock: label}
+	}
+	for _, f := range m.locks {
+		rows[f.label].add(f)
 	}
 	return rows, m.missing
+}
+
+func (r *row) add(f *lockFigures) {
+	r.held, r.waiting, r.closed = r.held+len(f.holds), r.waiting+f.waiting, max(r.closed, f.closed)
+	r.waitingSince = earliest(r.waitingSince, f.waitingSince)
+	for _, h := range f.holds {
+		r.since = earliest(r.since, h.acquired)
+	}
+	if f.waitingFor != "" && !slices.Contains(r.waitingFor, f.waitingFor) {
+		r.waitingFor = append(r.waitingFor, f.waitingFor)
+	}
+}
+
+// earliest ignores zero times.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // show sends the metrics of one lock.
@@ -100,8 +131,8 @@ func (r *row) show(ch chan<- prometheus.Metric) {
 	if !r.waitingSince.IsZero() {
 		send(waitingSinceDesc, prometheus.GaugeValue, unixSeconds(r.waitingSince))
 	}
-	if r.waitingFor != "" {
-		send(waitingForDesc, prometheus.GaugeValue, 1, r.waitingFor)
+	for _, reason := range r.waitingFor {
+		send(waitingForDesc, prometheus.GaugeValue, 1, reason)
 	}
 	if r.closed > 0 {
 		send(closedDesc, prometheus.GaugeValue, float64(r.closed))

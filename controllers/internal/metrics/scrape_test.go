@@ -113,6 +113,8 @@ func busy(locks int) *Collector {
 	m := New(clock.RealClock{}, leads(true))
 	m.SetMissingPolicies(0)
 	m.Hubs = func() map[string]bool { return map[string]bool{"main": true} }
+	m.SetMissingLock(types.NamespacedName{Namespace: "billing", Name: "ledgr"}, 1)
+	m.Keys = func() (int, int) { return 1, 2 }
 	now := metav1.NewMicroTime(time.Now())
 	for i := range locks {
 		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "busy", Name: fmt.Sprintf("lock-%d", i), UID: types.UID(fmt.Sprintf("lock-%d", i))}}
