@@ -44,7 +44,7 @@ assumes patch 0 of the Kubernetes release that it was built with: 1.34 for Helm 
 
 {{- /* Which gate is wanted: policy or webhook. */ -}}
 {{- define "distlock.gate" -}}
-{{- if ne .Values.gate "auto" }}{{ .Values.gate }}{{ else if include "distlock.hasPolicies" . }}policy{{ else }}webhook{{ end }}
+{{- if ne (.Values.gate | default "auto") "auto" }}{{ .Values.gate }}{{ else if include "distlock.hasPolicies" . }}policy{{ else }}webhook{{ end }}
 {{- end }}
 
 {{- /*

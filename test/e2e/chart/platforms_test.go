@@ -25,7 +25,7 @@ func withEachHelm(t *testing.T, test func(t *testing.T, render func(args ...stri
 func TestHelmsOwnVersionDoesNotSelectTheGate(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
 		for flags, webhook := range map[string]bool{
-			"": true, "--set=gate=policy": false, "--kube-version=1.36.2": false, "--kube-version=1.35.2": true,
+			"": true, "--set=gate=null": true, "--set=gate=policy": false, "--kube-version=1.36.2": false, "--kube-version=1.35.2": true,
 			"--kube-version=1.36.0 --api-versions=batch/v1/Job": false, "--kube-version=1.37.0 --api-versions=batch/v1/Job": false,
 		} {
 			out, err := render(append(strings.Fields(flags), env.Chart(t))...)
