@@ -20,12 +20,12 @@ func (g *generator) degradeNetwork() {
 	if g.use("loss", 1) {
 		w.lossRate = pick(w, 0.01, 0.05)
 	}
-	lateRate, rivals := pick(w, 0.1, 0.25, 0.7), 0
+	lateRate, rivals := pick(w, 0.1, 0.25, 0.7, 0.7), pick(w, 1, 1, 5)
 	w.extraDelay = func(c *connection, written client.Object) time.Duration {
 		l, isLock := written.(*v1alpha1.DistLock)
 		switch {
-		case isLock && len(l.Status.Holders) > 0 && g.isAuthoritative(c.cluster, l) && rivals < 5 && g.use("rival", c.cluster.rivalRate(l)):
-			rivals++ // a program races with this write
+		case isLock && len(l.Status.Holders) > 0 && g.isAuthoritative(c.cluster, l) && rivals > 0 && g.use("rival", c.cluster.rivalRate(l)):
+			rivals-- // a program races with this write
 			c.cluster.submit(request{kind: program, locks: l.Name, duration: w.upTo(pick(w, 300*time.Millisecond, 300*time.Millisecond, 3*time.Second))})
 			return 50 * time.Millisecond
 		case written != nil && (isLock && len(l.Status.Holders) == 0 || w.chance(0.3)) && g.use("late-write", lateRate):
@@ -43,7 +43,7 @@ func (c *cluster) rivalRate(written *v1alpha1.DistLock) float64 {
 			return 0.7
 		}
 	}
-	return 0.1
+	return 0.03
 }
 
 // isAuthoritative reports whether a lock issues its own tokens, rather than following the hub.

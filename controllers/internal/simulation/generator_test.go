@@ -22,6 +22,10 @@ var features = []string{
 // reordering lists the features under which a waiter can legitimately lose its position.
 var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
 
+// races lists the features that make writes overtake each other. Some schedules use little else, because
+// any unrelated write makes a late one conflict, which hides its effect.
+var races = []string{"multi-lock", "raise", "late-write", "rival"}
+
 // unknownToHistoryCheck lists the features that package invariants, which also checks the real-time
 // tests, does not model.
 var unknownToHistoryCheck = []string{"hub", "raise", "guest", "tick", "ahead"}
@@ -31,6 +35,7 @@ type generator struct {
 	enabled, used sets.Set[string]
 	emphasized    sets.Set[string] // used at almost every opportunity
 	kinds         []requestKind
+	sparse        bool // requests rarely meet
 	onlyA         bool // all single-lock requests contend for a
 }
 
@@ -47,6 +52,10 @@ func newGenerator(w *world) *generator {
 		if w.chance(0.4) {
 			g.emphasized.Insert(f)
 		}
+	}
+	if w.chance(0.1) {
+		g.enabled = sets.New(races...).Insert(pick(w, features...), pick(w, features...))
+		g.emphasized, g.sparse = g.enabled, true
 	}
 	if w.strictOrder = w.chance(0.15); w.strictOrder {
 		g.enabled.Delete(reordering...)
@@ -76,6 +85,9 @@ func randomSchedule(w *world) sets.Set[string] {
 	w.monitorProgress()
 	g.degradeNetwork()
 	requests, window := 3+w.rand.IntN(8), pick(w, 100*time.Millisecond, 5*time.Second, 30*time.Second)
+	if g.sparse {
+		requests, window = 3, 30*time.Second
+	}
 	if g.use("long-queue", 0.05) {
 		requests += 2 * protocol.Limits.StoredQueue
 	}
