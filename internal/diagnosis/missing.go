@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -12,6 +13,9 @@ import (
 // MissingLockRemedy says what to do about a lock that does not exist. existing are the locks of its
 // namespace; pass none for a requester in another namespace.
 func MissingLockRemedy(name string, existing []*v1alpha1.DistLock) string {
+	if parent := protocol.ParentOf(name); slices.ContainsFunc(existing, func(l *v1alpha1.DistLock) bool { return l.Name == parent && !l.Spec.PerKey }) {
+		return "For a per-key lock, set spec.perKey of DistLock " + parent
+	}
 	if similar := Suggest(name, existing); similar != "" {
 		return fmt.Sprintf("Did you mean %s? Correct the name; a second lock would not prevent overlap", similar)
 	}

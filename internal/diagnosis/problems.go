@@ -8,6 +8,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -78,6 +79,12 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 	}
 	_, unqueued := u.Queue()
 	rejected := map[string][]string{}
+	for _, c := range u.CronJobs {
+		r := protocol.JobRequest(u.Lock.Spec, &metav1.ObjectMeta{Namespace: c.Namespace, Annotations: c.Spec.JobTemplate.Annotations})
+		if why := u.whyRejected(r); why != "" && r.Invalid == nil { // the gate normalizes the spelling of each Job
+			rejected[why] = append(rejected[why], u.ObjectName("CronJob", c))
+		}
+	}
 	for _, w := range unqueued {
 		if w.Rejected {
 			rejected[w.Note] = append(rejected[w.Note], u.Name(w.Owner, w.Ref))

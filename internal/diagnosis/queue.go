@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"fmt"
+
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -26,12 +28,8 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 		case holds:
 		case isStored:
 			queue[i].Since = r.Since
-		case s.WhyBarred(r, u.Key.Namespace) != nil:
-			unqueued = append(unqueued, Waiter{r, s.WhyBarred(r, u.Key.Namespace).Error(), true})
-		case s.NeverFits(r.Waiter):
-			unqueued = append(unqueued, Waiter{r, "requests more permits than the lock has", true})
-		case r.Aside && s.Spec.Hub != nil:
-			unqueued = append(unqueued, Waiter{r, "a hub lock can't be part of a multi-lock request", true})
+		case u.whyRejected(r) != "":
+			unqueued = append(unqueued, Waiter{r, u.whyRejected(r), true})
 		case r.Aside:
 			unqueued = append(unqueued, Waiter{r, "waiting until all its locks are free", false})
 		default:
@@ -39,6 +37,20 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 		}
 	}
 	return queue, unqueued
+}
+
+// whyRejected returns why the lock, as configured, is never granted to a request, or "".
+func (u *Usage) whyRejected(r protocol.Request) string {
+	s := u.state()
+	switch barred := s.WhyBarred(r, u.Key.Namespace); {
+	case barred != nil:
+		return barred.Error()
+	case s.NeverFits(r.Waiter):
+		return fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *s.Spec.Permits())
+	case r.Aside && s.Spec.Hub != nil:
+		return "a hub lock can't be part of a multi-lock request"
+	}
+	return ""
 }
 
 func (u *Usage) state() protocol.State {

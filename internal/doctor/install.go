@@ -83,7 +83,7 @@ func (d *doctor) checkController(ctx context.Context, c *Check) {
 	case !leads && len(leases.Items) > 0:
 		c.problemf("ControllerDown", diagnosis.ControllerRemedy, "No replica is renewing the leader election Lease; the last renewal was %s", inspect.Relative(renewal(&leases.Items[0])))
 	case !leads && d.deployment == nil && knowsDeployments && knowsLeases:
-		c.problemf("ControllerMissing", reinstall, "The controller has neither a Deployment nor a leader election Lease")
+		c.problemf("ControllerMissing", reinstall+" A controller outside the cluster is detected only if it runs with --leader-elect.", "The controller has neither a Deployment nor a leader election Lease")
 	case ready < wanted:
 		c.warnf("ControllerDegraded", diagnosis.ControllerRemedy, "Deployment %s has %d of %d replicas ready", client.ObjectKeyFromObject(d.deployment), ready, wanted)
 	}

@@ -16,6 +16,13 @@ import (
 // pausePriority exceeds any wait.
 const pausePriority = 10 * 365 * 24 * time.Hour
 
+// PausePrefix begins the name of a pause's claim. It identifies the hold after the claim was deleted.
+const PausePrefix = "distlock-pause-"
+
+func isPauseHold(h v1alpha1.Hold) bool {
+	return h.Ref != nil && h.Ref.APIVersion == v1alpha1.GroupVersion.String() && strings.HasPrefix(h.Ref.Name, PausePrefix)
+}
+
 // PauseClaim returns an unnamed claim that pauses a lock, for d or, if d is zero, until it is deleted.
 func PauseClaim(lock types.NamespacedName, reason string, d time.Duration) *v1alpha1.LockClaim {
 	c := &v1alpha1.LockClaim{

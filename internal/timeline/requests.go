@@ -42,7 +42,9 @@ func (b *builder) addJob(j *batchv1.Job) {
 		e.WaitingSince = since
 	}
 	if e.State == Unknown && !finished.IsZero() {
-		e.State, e.Until = Released, finished
+		if e.State, e.Until = Released, finished; outcome.Reason == v1alpha1.ReasonRevoked || outcome.Reason == v1alpha1.ReasonMaxHoldExceeded {
+			e.State = Revoked
+		}
 	}
 	e.FinishedAt = timeOf(diagnosis.FinishedLongBefore(j, e.end(b.now)))
 }

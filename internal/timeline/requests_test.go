@@ -43,3 +43,11 @@ func TestEachOutcomeHasItsOwnState(t *testing.T) {
 		t.Errorf("got %q and the note %q, want %q and a note", got, all.Incomplete, want)
 	}
 }
+
+func TestAJobThatWasFailedShowsAsRevokedBeforeItIsRecorded(t *testing.T) {
+	failed := job("a", 7, 99, 99, 100)
+	failed.Status.Conditions[0].Type, failed.Status.Conditions[0].Reason = batchv1.JobFailed, v1alpha1.ReasonRevoked
+	if got := build(inputs{Lock: lock(7), Jobs: []batchv1.Job{failed}}, start, at(100).Time).Entries; len(got) != 1 || got[0].State != Revoked {
+		t.Errorf("got %+v", got)
+	}
+}

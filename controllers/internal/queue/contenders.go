@@ -366,8 +366,8 @@ func (s *Contenders) Position(lock types.NamespacedName, uid types.UID) (place, 
 		return 0, len(l.waiting)
 	}
 	i, found := slices.BinarySearchFunc(l.waiting, a, (*Contender).before)
-	if found {
-		i++
+	if !found {
+		return 0, len(l.waiting)
 	}
-	return i, len(l.waiting)
+	return i + 1, len(l.waiting)
 }

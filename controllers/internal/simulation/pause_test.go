@@ -12,7 +12,7 @@ import (
 
 func (c *cluster) pauseLock(name string, d time.Duration) *v1alpha1.LockClaim {
 	pause := protocol.PauseClaim(lockKey(name), "maintenance", d)
-	pause.Name = fmt.Sprint("pause-", c.version)
+	pause.Name = fmt.Sprint(protocol.PausePrefix, c.version)
 	return must(c.create("admin", pause)).(*v1alpha1.LockClaim)
 }
 
@@ -26,7 +26,7 @@ func (c *cluster) checkPause(l *v1alpha1.DistLock) {
 	head, _ := c.store["LockClaim"][lockKey(before.Status.Queue[0].Ref.Name)].(*v1alpha1.LockClaim)
 	for _, h := range l.Status.Holders {
 		_, held := protocol.State{Status: before.Status}.Hold(h.Owner)
-		if protocol.IsPause(head) && !held && h.RevokeTime == nil && (h.Ref == nil || !strings.HasPrefix(h.Ref.Name, "pause-")) {
+		if protocol.IsPause(head) && !held && h.RevokeTime == nil && (h.Ref == nil || !strings.HasPrefix(h.Ref.Name, protocol.PausePrefix)) {
 			c.world.failf("pause: %s was granted to %s while it was paused", l.Name, h.Owner)
 		}
 	}
@@ -78,5 +78,15 @@ func TestEveryWaitingClaimShowsTheReasonOnlyDuringThePause(t *testing.T) {
 		w.within(5*time.Second, "the reason appears", shows)
 		must(w.local.delete("admin", pause))
 		w.within(5*time.Second, "the reason disappears", func() bool { return !shows() })
+	})
+}
+
+func TestResumingStartsNoCooldown(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{MinHoldSeconds: 60}, "a")
+		pause := w.local.pauseLock("a", 0)
+		w.runFor(time.Second)
+		must(w.local.delete("admin", pause))
+		w.local.start(request{kind: job, locks: "a"})
 	})
 }
