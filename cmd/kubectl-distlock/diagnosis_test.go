@@ -109,7 +109,7 @@ func TestAHungJobCanBeFailedInsteadOfRequeued(t *testing.T) {
 	jobOn(t, ns, "hung", "ledger", forever, 3600)
 	untilRuns(t, ns, "hung")
 	claimOn(t, ns, "next", "ledger")
-	distlock(t, ns, "revoke", "ledger", "--fail", "--now").ends(t, 0, "requested that the controller fail Job/hung")
+	distlock(t, ns, "revoke", "ledger", "hung", "--fail", "--now").ends(t, 0, "requested that the controller fail Job/hung")
 	for name, reason := range map[string]string{"hung": v1alpha1.ReasonRevoked, "overdue": v1alpha1.ReasonMaxHoldExceeded} {
 		if c := diagnosis.Outcome(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
 			t.Errorf("%s ended with %+v", name, c)

@@ -53,6 +53,9 @@ func (c *cluster) stateNow(ctx context.Context, name string) string {
 	if err != nil {
 		return fmt.Sprintf("not free; its holder cannot be read: %v", err)
 	}
+	if pauses, _ := c.pausesOf(ctx, name); len(pauses) > 0 {
+		return diagnosis.PauseText(pauses[0])
+	}
 	return strings.TrimSuffix(lockState(l)+"; "+c.blockerOf(ctx, l), "; ")
 }
 

@@ -49,8 +49,13 @@ effect, which can be before the holders have finished. Pausing again replaces th
 }
 
 func (o *pauseOptions) run(ctx context.Context, c *cluster, args []string) error {
-	if strings.TrimSpace(o.reason) == "" || utf8.RuneCountInString(o.reason) > diagnosis.MaxPauseReason {
-		return usageError("--reason: %.40q: give a reason of 1 to %d characters", o.reason, diagnosis.MaxPauseReason)
+	switch {
+	case strings.TrimSpace(o.reason) == "":
+		return usageError("--reason is required: it is shown to waiters")
+	case utf8.RuneCountInString(o.reason) > diagnosis.MaxPauseReason:
+		return usageError("--reason: %.40q...: shorten it to %d characters", o.reason, diagnosis.MaxPauseReason)
+	case protocol.WantsSeveral(args[0]):
+		return usageError("NAME: %q: pause one lock at a time", args[0])
 	}
 	l, err := c.lockToTake(ctx, args[0])
 	switch {
@@ -66,7 +71,7 @@ func (o *pauseOptions) run(ctx context.Context, c *cluster, args []string) error
 		return err
 	}
 	claim := protocol.PauseClaim(c.key(l.Name), o.reason, o.duration)
-	claim.Name = newClaimName(l.Name + "-pause")
+	claim.Name = newClaimName(protocol.PausePrefix + l.Name)
 	if claim, err = c.createClaim(ctx, claim); err != nil {
 		return err
 	}
@@ -97,7 +102,7 @@ func (c *cluster) awaitPause(ctx context.Context, claim *v1alpha1.LockClaim, ear
 		position, _ := protocol.PlaceIn(l.Status, owner)
 		next := position > 0 && !slices.ContainsFunc(l.Status.Queue[:position], func(w v1alpha1.Waiter) bool { return !pauses.Has(w.Owner) })
 		if next && len(l.Status.Holders) > 0 && !pauses.Has(l.Status.Holders[0].Owner) {
-			c.say("still held by %s; to wait for that, run kubectl wait -n %s lockclaim/%s --for=condition=Granted --timeout=1h", holder(l), c.namespace, claim.Name)
+			c.say("still held by %s; to wait until all holders have finished, run kubectl wait -n %s lockclaim/%s --for=condition=Granted --timeout=1h", holder(l), c.namespace, claim.Name)
 		}
 		_, holds := protocol.State{Status: l.Status}.Hold(owner)
 		return holds || next

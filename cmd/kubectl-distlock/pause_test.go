@@ -15,7 +15,7 @@ func TestAPauseLetsHoldersFinishAndStartsNothing(t *testing.T) {
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
 	distlock(t, ns, "pause", "ledger", "--reason", "draft").ends(t, 0, "still held by LockClaim/first")
 	distlock(t, ns, "pause", "ledger", "--reason", "upgrade", "--for", "2h").ends(t, 0, "paused until")
-	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, exitHeld)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, exitHeld, `"upgrade"`)
 	jobOn(t, ns, "next", "ledger", "true", 0)
 	untilEvent(t, ns, "next", "LockPaused", `"upgrade"`)
 	must(t, admin.Delete(t.Context(), first))
@@ -38,6 +38,7 @@ func TestAPauseThatWouldNotBlockEverythingIsRejected(t *testing.T) {
 	distlock(t, ns, "pause", "far", "--reason", "x").ends(t, exitUsage, "hub main")
 	distlock(t, ns, "pause", "ledger").ends(t, exitUsage, "--reason")
 	distlock(t, ns, "pause", "ledger", "--reason", "x", "--for", "5s").ends(t, exitUsage, "--for", "1m")
+	distlock(t, ns, "pause", "ledger,far", "--reason", "x").ends(t, exitUsage, "one lock at a time")
 	noClaims(t, ns)
 	distlock(t, ns, "pause", "orders.7", "--reason", "x").ok(t)
 }

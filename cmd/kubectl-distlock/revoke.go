@@ -119,7 +119,7 @@ func othersOf(l *v1alpha1.DistLock) string {
 func isMeant(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
 	resource, name, _ := strings.Cut(given, "/")
 	kind, _, _ := strings.Cut(resource, ".")
-	return given == h.Owner || strings.EqualFold(given, u.Name(h.Owner, h.Ref)) ||
+	return given == h.Owner || h.Ref != nil && given == h.Ref.Name || strings.EqualFold(given, u.Name(h.Owner, h.Ref)) ||
 		h.Ref != nil && protocol.MatchesName(strings.ToLower(kind+"/"+name), strings.ToLower(qualifiedName(u, h)))
 }
 
@@ -138,7 +138,7 @@ func (o *revokeOptions) revoke(ctx context.Context, c *cluster, u *diagnosis.Usa
 	if err := c.print("distlock.distlock.dev/%s: revoked the hold of %s with token %d%s", u.Key.Name, name, h.FencingToken, c.dryRunNote()); err != nil || c.dryRunNote() != "" {
 		return err
 	}
-	c.say("%s", c.inspector().AfterRevocation(ctx, c.namespace, h, o.fail))
+	c.say("%s", c.inspector().AfterRevocation(ctx, c.namespace, h, o.fail || protocol.State{Status: u.Lock.Status}.FailReason(h) != ""))
 	if overdue := u.Overdue(time.Now()); overdue != "" {
 		c.say("the controller is not serving this lock (%s): run kubectl distlock doctor", overdue)
 	}

@@ -40,6 +40,9 @@ func seconds(n int32) string { return (time.Duration(n) * time.Second).String() 
 // Holders summarizes the holders of a lock, such as "Job/nightly +2".
 func Holders(u *diagnosis.Usage) string {
 	holds := u.Lock.Status.Holders
+	if len(holds) == 0 && u.Pause() != nil {
+		return None + " (paused)"
+	}
 	if len(holds) == 0 {
 		return None
 	}
