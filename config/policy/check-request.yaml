@@ -203,7 +203,7 @@ spec:
       !('wait-timeout' in variables.keys) || variables.timeout != '' && variables.timeout.matches(variables.durationPattern) && duration(variables.timeout) > duration('0s')
     messageExpression: >
       variables.shown[variables.keys.indexOf('wait-timeout')]
-      + ' must be a duration, such as 30m, 1.5h or 1d; to disable waiting, set distlock.dev/if-held to Skip'
+      + ' must be a positive duration, such as 30m, 1.5h or 1d; to disable waiting, set distlock.dev/if-held to Skip'
   - expression: variables.ifHeld in ['Wait', 'Skip']
     messageExpression: >
       variables.shown[variables.keys.indexOf('if-held')]

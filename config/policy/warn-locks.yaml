@@ -11,7 +11,7 @@ spec:
     resourceRules:
     - apiGroups: [distlock.dev]
       apiVersions: ["*"]
-      operations: [UPDATE, DELETE]
+      operations: [CREATE, UPDATE, DELETE]
       resources: [distlocks]
   matchConditions:
   # The controller saves a key's token in the parent before it deletes the key.
@@ -48,6 +48,8 @@ spec:
       'status.done: the run-once records of this lock are lost, so work such as '
       + strings.quote(string(dyn(oldObject).status.done[dyn(oldObject).status.done.size() - 1]))
       + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
+  - expression: request.operation == 'DELETE' || !dyn(object).?spec.?maxHoldPolicy.hasValue() || dyn(object).?spec.?maxHoldSeconds.hasValue()
+    message: "spec.maxHoldPolicy: has no effect without spec.maxHoldSeconds; set a limit, or remove the policy"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

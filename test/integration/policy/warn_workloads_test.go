@@ -107,3 +107,11 @@ func TestDeletingALockWithRunOnceRecordsWarns(t *testing.T) {
 	must(t, admin.Status().Update(t.Context(), l))
 	expectWarning(t, `"schema-42" can run again`, func(c client.Client) error { return c.Delete(t.Context(), l) })
 }
+
+func TestAMaxHoldPolicyWithoutALimitWarns(t *testing.T) {
+	for want, limit := range map[string]*int32{"no effect without spec.maxHoldSeconds": nil, "": new(int32(60))} {
+		l := newLock("default", "limited")
+		l.Spec.MaxHoldPolicy, l.Spec.MaxHoldSeconds = v1alpha1.MaxHoldFail, limit
+		expectWarningOnCreate(t, want, l)
+	}
+}

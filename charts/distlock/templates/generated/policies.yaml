@@ -194,7 +194,7 @@ spec:
   - expression: |
       !('wait-timeout' in variables.keys) || variables.timeout != '' && variables.timeout.matches(variables.durationPattern) && duration(variables.timeout) > duration('0s')
     messageExpression: |
-      variables.shown[variables.keys.indexOf('wait-timeout')] + ' must be a duration, such as 30m, 1.5h or 1d; to disable waiting, set distlock.dev/if-held to Skip'
+      variables.shown[variables.keys.indexOf('wait-timeout')] + ' must be a positive duration, such as 30m, 1.5h or 1d; to disable waiting, set distlock.dev/if-held to Skip'
   - expression: variables.ifHeld in ['Wait', 'Skip']
     messageExpression: |
       variables.shown[variables.keys.indexOf('if-held')] + ' must be Wait or Skip'
@@ -825,7 +825,7 @@ spec:
   validations:
   - expression: variables.holders.size() == 0 || has(namespaceObject.metadata.deletionTimestamp)
     messageExpression: |
-      'status.holders: held by ' + variables.holders[0].owner + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '') + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '') + '; before deleting the lock, wait for the holders, revoke them, or delete their Jobs and LockClaims'
+      'status.holders: held by ' + variables.holders[0].owner + (has(variables.holders[0].ref) ? ' (' + variables.holders[0].ref.kind + ' ' + variables.holders[0].ref.name + ')' : '') + (variables.holders.size() > 1 ? ' and ' + string(variables.holders.size() - 1) + ' more' : '') + '; before deleting the lock, wait for the holders, revoke them, or delete their Jobs and LockClaims.' + ' If the lock is paused, run kubectl distlock resume'
     reason: Forbidden
   variables:
   - expression: oldObject.?status.?holders.orValue([])
@@ -997,6 +997,7 @@ spec:
       apiVersions:
       - '*'
       operations:
+      - CREATE
       - UPDATE
       - DELETE
       resources:
@@ -1019,6 +1020,10 @@ spec:
       == 0'
     messageExpression: |
       'status.done: the run-once records of this lock are lost, so work such as ' + strings.quote(string(dyn(oldObject).status.done[dyn(oldObject).status.done.size() - 1])) + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
+  - expression: request.operation == 'DELETE' || !dyn(object).?spec.?maxHoldPolicy.hasValue()
+      || dyn(object).?spec.?maxHoldSeconds.hasValue()
+    message: 'spec.maxHoldPolicy: has no effect without spec.maxHoldSeconds; set a
+      limit, or remove the policy'
   variables:
   - expression: request.operation == 'DELETE' && !dyn(oldObject).?spec.?hub.hasValue()
     name: losesTokens
