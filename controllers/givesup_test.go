@@ -120,7 +120,7 @@ func TestARunOfACronJobThatSkipsIsGone(t *testing.T) {
 	byHand := jobOn(t, ns, "by-hand", "ledger", of, skips)
 	untilFailed(t, byHand, "LockHeld", "held by job/holder/")
 	tick := jobOn(t, ns, "tick", "ledger", of, skips, asks(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
-	untilNoted(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick skipped instead of waiting for DistLock ledger: held by job/holder/")
+	untilNoted(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick was skipped instead of waiting for DistLock ledger: held by job/holder/")
 	untilDeleted(t, tick)
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")

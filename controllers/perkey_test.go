@@ -45,11 +45,11 @@ func TestAMisspeltKeyedLockIsNotMade(t *testing.T) {
 	startController(t, ns)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	lockIn(t, ns, "customers", v1alpha1.DistLockSpec{})
-	untilToldOf(t, jobOn(t, ns, "misspelt", "order.4711"), "LockNotFound", "in this namespace: create it")
-	untilToldOf(t, jobOn(t, ns, "two-dots", "orders.eu.4711"), "LockNotFound", "in this namespace: create it")
-	untilToldOf(t, jobOn(t, ns, "not-per-key", "customers.7"), "LockNotFound", "create it, or set spec.perKey of DistLock customers")
+	untilToldOf(t, jobOn(t, ns, "misspelt", "order.4711"), "LockNotFound", "Did you mean orders.4711?")
+	untilToldOf(t, jobOn(t, ns, "two-dots", "orders.eu.4711"), "LockNotFound", "its key can't contain a dot")
+	untilToldOf(t, jobOn(t, ns, "not-per-key", "customers.7"), "LockNotFound", "set spec.perKey of DistLock customers")
 	claim := untilClaim(t, claimOn(t, ns, "claim", "customers.8", nil), v1alpha1.ReasonLockNotFound)
-	if said := claim.Status.Conditions[0].Message; !strings.Contains(said, "or set spec.perKey of DistLock customers") {
+	if said := claim.Status.Conditions[0].Message; !strings.Contains(said, "set spec.perKey of DistLock customers") {
 		t.Errorf("the claim is told %q", said)
 	}
 	var locks v1alpha1.DistLockList

@@ -32,7 +32,7 @@ func TestWhoAsksForPermitsOfALockWithoutACapacityHoldsItAloneAndIsToldSo(t *test
 		Spec:       v1alpha1.LockClaimSpec{LockName: "reports", Permits: new(int32(2))},
 	}
 	must(t, admin.Create(t.Context(), claim))
-	if said := untilClaim(t, claim, v1alpha1.ReasonGranted).Status.Conditions[0].Message; !strings.Contains(said, "alone: spec.permits: 2 counts only") {
+	if said := untilClaim(t, claim, v1alpha1.ReasonGranted).Status.Conditions[0].Message; !strings.Contains(said, "exclusively: spec.permits: 2 has no effect") {
 		t.Errorf("the claim is told %q", said)
 	}
 }

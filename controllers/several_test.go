@@ -1,13 +1,16 @@
 package controllers_test
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -79,8 +82,13 @@ func TestTwoThatWantTheSameLocksInAnotherOrderTakeTurns(t *testing.T) {
 // workWith lets the next Job that gets a lock do its work.
 func workWith(t *testing.T, ns, lock string) {
 	t.Helper()
-	l := untilLock(t, ns, lock, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-	works := untilStarted(t, ns, l.Status.Holders[0].Ref.Name)
+	works := &batchv1.Job{}
+	must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		l := untilLock(t, ns, lock, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+		err := admin.Get(ctx, client.ObjectKey{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}, works)
+		return err == nil && !suspended(works), err // a partial acquisition is rolled back without starting its Job
+	}))
+	works = untilStarted(t, ns, works.Name)
 	allHeldBy(t, works, strings.Split(works.Annotations[v1alpha1.LockAnnotation], ",")...)
 	setPhase(t, podOf(t, works), corev1.PodSucceeded)
 	untilLock(t, ns, lock, "not held by "+works.Name, func(l *v1alpha1.DistLock) bool { return !heldBy(works)(l) })
@@ -183,7 +191,7 @@ func TestAClaimIsToldThatALockOfAHubCannotBeTakenTogetherWithOthers(t *testing.T
 	untilClaim(t, claimOn(t, ns, "holder", "near", nil), v1alpha1.ReasonGranted)
 	for i := range 5 {
 		both := untilClaim(t, claimOn(t, ns, fmt.Sprintf("both-%d", i), "near,far", nil), v1alpha1.ReasonWaiting)
-		if why := both.Status.Conditions[0].Message; !strings.Contains(why, "DistLock far lives in a hub") {
+		if why := both.Status.Conditions[0].Message; !strings.Contains(why, "DistLock far is a hub lock") {
 			t.Errorf("it was told %q", why)
 		}
 	}

@@ -70,7 +70,7 @@ func TestJobsOfTwoClustersTakeTurns(t *testing.T) {
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	untilToldWhy(t, west, ns, "Waits for DistLock ledger: not granted by its hub: the lock is held; place 1 of 1")
+	untilToldWhy(t, west, ns, "Waiting for DistLock ledger: not granted by its hub: the lock is held; position 1 of 1")
 	jobIn(t, east, ns, "third", work(dir, "third"))
 	finish(t, dir, "first")
 	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
@@ -117,7 +117,7 @@ func TestWhileTheHubIsAwayNobodyStartsAndHoldersGoOn(t *testing.T) {
 	untilTold(t, east, ns, "hub main is unreachable")
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
-	untilTold(t, west, ns, "Waits for DistLock ledger")
+	untilTold(t, west, ns, "Waiting for DistLock ledger")
 	for c, name := range map[*fleet.Cluster]string{east: "second", west: "third"} {
 		j := &batchv1.Job{}
 		must(t, c.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
@@ -143,7 +143,7 @@ func TestARevocationAtTheHubStopsAJobOfAMember(t *testing.T) {
 	must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
 	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
-	untilToldWhy(t, east, ns, "Waits for DistLock ledger: not granted by its hub: the lock is held")
+	untilToldWhy(t, east, ns, "Waiting for DistLock ledger: not granted by its hub: the lock is held")
 	finish(t, dir, "second")
 	three := tokenOf(t, untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) != one }))
 	if one >= two || two >= three {
@@ -212,7 +212,7 @@ func TestAClaimOfAMemberTakesItsTurn(t *testing.T) {
 		return len(j.Status.Conditions) > 0 && j.Status.Conditions[len(j.Status.Conditions)-1].Reason == v1alpha1.ReasonLockHeld
 	})
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	untilTold(t, west, ns, "Waits for DistLock ledger")
+	untilTold(t, west, ns, "Waiting for DistLock ledger")
 	must(t, east.Client.Delete(t.Context(), claim))
 	untilJob(t, west, ns, "second", runs)
 	finish(t, dir, "second")
@@ -311,7 +311,7 @@ func TestAHubWhoseControllerIsAwayIsNamed(t *testing.T) {
 	goOn := all.Hub.Controller.Halt()
 	t.Cleanup(goOn)
 	jobIn(t, east, ns, "waits", []string{"true"})
-	untilTold(t, east, ns, "hub main has not answered: see whether DistLock's controller runs there")
+	untilTold(t, east, ns, "hub main has not responded: check the DistLock controller there")
 	goOn()
 	untilJob(t, east, ns, "waits", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 }
