@@ -17,9 +17,6 @@ import (
 // stateTime is how long it may take to find out who holds a lock. That is only for people.
 const stateTime = 5 * time.Second
 
-// nameOf is how people name a holder or a waiter.
-func nameOf(owner string, ref *v1alpha1.ObjectRef) string { return protocol.NameOf(owner, ref) }
-
 func tokenText(h v1alpha1.Hold) string { return strconv.FormatInt(h.FencingToken, 10) }
 
 // holder and lockState describe a lock without reading the objects that name it.

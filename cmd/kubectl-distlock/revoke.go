@@ -34,7 +34,7 @@ func (p *plugin) revokeCommand() *cobra.Command {
   LockClaim    Its Granted condition becomes False. The hold ends when the claim is deleted.
   Application  It is notified by its next renewal. The hold ends on release or lease expiry.
 
-OWNER is the owner string, or a name such as Job/nightly or Job/NAMESPACE/nightly. It is optional
+OWNER is the Holder or Owner column of describe, such as Job/nightly. It is optional
 if there is one holder.
 Revoking a hold that has ended or is already revoked succeeds.
 

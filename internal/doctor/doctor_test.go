@@ -63,12 +63,12 @@ func (p patient) named(name string, annotations ...string) metav1.ObjectMeta {
 func (p patient) shows(texts ...string) {
 	p.Helper()
 	var report string
-	if err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
+	if err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		config := rest.CopyConfig(p.config)
 		config.WarningHandler = rest.NoWarnings{}
 		c, err := client.New(config, client.Options{Scheme: env.Scheme()})
 		p.must(err)
-		report = Run(p.Context(), c, Options{Namespace: p.namespace, Version: "v1.2.0"}).String()
+		report = Run(ctx, c, Options{Namespace: p.namespace, Version: "v1.2.0"}).String()
 		return !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(report, s) }), nil
 	}); err != nil {
 		p.Fatalf("want %q in:\n%s", texts, report)

@@ -30,7 +30,7 @@ func (d *doctor) checkGate(ctx context.Context, c *Check) {
 	case d.Create(ctx, probeJob(d.Namespace), client.DryRunAll) != nil:
 		c.skipf("a dry run of a Job is rejected even without a lock: %v", err)
 	default:
-		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, reinstall the admission policies.", "A dry run of an annotated Job was rejected: %v", err)
+		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, check MutatingAdmissionPolicy distlock-gate-jobs and its binding.", "A dry run of an annotated Job was rejected: %v", err)
 	}
 }
 

@@ -16,7 +16,8 @@ const maxMissingLocks = 1000
 func (m *Collector) SetMissingLock(lock types.NamespacedName, waiters int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if delete(m.missingLocks, lock); waiters > 0 && len(m.missingLocks) < maxMissingLocks {
+	delete(m.missingLocks, lock)
+	if waiters > 0 && len(m.missingLocks) < maxMissingLocks {
 		m.missingLocks[lock] = waiters
 	}
 }

@@ -96,7 +96,8 @@ func (g *generator) administer() {
 	authoritative := g.isAuthoritative(c, l)
 	switch {
 	case len(l.Status.Holders) > 0 && g.use("revoke", 0.5):
-		if c.revoke(l.Name); g.use("fail", 0.5) {
+		c.revoke(l.Name)
+		if g.use("fail", 0.5) {
 			c.failJobs(l.Name)
 		}
 	case authoritative && g.use("maintenance", 0.15):

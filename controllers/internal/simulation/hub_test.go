@@ -196,7 +196,8 @@ func TestALaggingHubWatchCausesNoWriteLoop(t *testing.T) {
 			}
 		}
 		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
-		if w.runFor(5 * time.Second); w.writes > 50 {
+		w.runFor(5 * time.Second)
+		if w.writes > 50 {
 			w.failf("%d writes in 5 seconds", w.writes)
 		}
 	})

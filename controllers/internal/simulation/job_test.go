@@ -50,7 +50,8 @@ func (r *request) syncJob(j *batchv1.Job, pod *corev1.Pod) (*corev1.Pod, string)
 	for _, c := range j.Status.Conditions {
 		final := map[batchv1.JobConditionType]batchv1.JobConditionType{batchv1.JobFailureTarget: batchv1.JobFailed, batchv1.JobSuccessCriteriaMet: batchv1.JobComplete}[c.Type]
 		if final != "" {
-			if r.terminate(pod); pod != nil { // the final condition waits for the pod
+			r.terminate(pod)
+			if pod != nil { // the final condition waits for the pod
 				j.Status.Terminating = new(int32(1))
 				return pod, ""
 			}
