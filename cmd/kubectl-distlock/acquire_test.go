@@ -59,7 +59,7 @@ func TestAHeldLockIsNotWaitedForWithNoWait(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	r := distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, exitHeld, `DistLock "ledger" is held by LockClaim/first,`)
+	r := distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, exitHeld, `DistLock "ledger" is held by LockClaim/first for `)
 	if strings.Contains(r.err, "waits") || strings.Contains(r.err, "claim/") {
 		t.Errorf("says %q", r.err)
 	}
@@ -80,7 +80,7 @@ func TestAClaimIsRemovedWhenItsTimeIsOver(t *testing.T) {
 	first := claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
 	distlock(t, ns, "acquire", "ledger", "--wait", "-2s").ends(t, exitUsage, "--wait")
-	distlock(t, ns, "acquire", "ledger", "--wait", "5s").ends(t, exitTimedOut, "within 5s: held by LockClaim/first,")
+	distlock(t, ns, "acquire", "ledger", "--wait", "5s").ends(t, exitTimedOut, "within 5s: held by LockClaim/first for ")
 	must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "free", isFree)
 	noClaims(t, ns)

@@ -363,7 +363,7 @@ func TestOnAMachineTheAgentNeedsASecret(t *testing.T) {
 	t.Setenv(agent.SecretEnv, "short")
 	distlock(t, "default", "agent", "--port", "0").ends(t, exitUsage, "has 5 characters")
 	distlock(t, "default", "agent", "--port", "70000").ends(t, exitUsage, "--port", "from 0 to 65535")
-	distlock(t, "default", "agent", "ledger").ends(t, exitUsage, `"ledger": not expected`)
+	distlock(t, "default", "agent", "ledger").ends(t, exitUsage, `"ledger": unexpected argument`)
 }
 
 func TestTheScriptWithCurlTakesTheLockAndGivesItBack(t *testing.T) {

@@ -110,6 +110,9 @@ func (c *cluster) lockToTake(ctx context.Context, given string) (*v1alpha1.DistL
 }
 
 func (c *cluster) noLock(ctx context.Context, name string) error {
+	if parent := (&v1alpha1.DistLock{}); protocol.ParentOf(name) != "" && c.Get(ctx, c.key(protocol.ParentOf(name)), parent) == nil && !parent.Spec.PerKey {
+		return exitWith(exitNoLock, "DistLock %q does not exist in namespace %q. If it is a key, set spec.perKey of DistLock %q", name, c.namespace, parent.Name)
+	}
 	return exitError{exitNoLock, c.inspector().NotFound(ctx, c.key(name))}
 }
 

@@ -96,7 +96,7 @@ func TestALockThatNobodyServesIsDescribedAsSuch(t *testing.T) {
 func TestALockThatIsNotThereHasAnExitCode(t *testing.T) {
 	t.Parallel()
 	for _, verb := range []string{"describe", "revoke", "acquire", "raise"} {
-		distlock(t, testEnv.Namespace(t), verb, "none-such").ends(t, exitNoLock, `no DistLock "none-such"`, "-n")
+		distlock(t, testEnv.Namespace(t), verb, "none-such").ends(t, exitNoLock, `DistLock "none-such" does not exist`, "namespace")
 	}
 }
 
@@ -173,7 +173,7 @@ func TestWhatALockWaitsForIsDescribed(t *testing.T) {
 	untilLock(t, ns, "ledger", "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 
 	jobOn(t, ns, "second", "ledger", "true", 0, func(j *batchv1.Job) { j.Spec.Template.Spec.PriorityClassName = "none-such" })
-	untilDescribed(t, ns, "Job/second, which has no pod: Error creating: pods")
+	untilDescribed(t, ns, "Job/second: the Job has no pod: Error creating: pods")
 }
 
 func TestTheJobOfAnotherNamespaceIsDescribed(t *testing.T) {
@@ -182,7 +182,7 @@ func TestTheJobOfAnotherNamespaceIsDescribed(t *testing.T) {
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{team} })
 	jobOn(t, team, "first", ns+"/ledger", forever, 3600)
 	untilRuns(t, team, "first")
-	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to finish; pods: first-")
+	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/"+team+"/first to finish; pods: first-")
 	distlock(t, ns, "revoke", "ledger", "--now").ends(t, 0, "pod/first-")
 }
 
@@ -194,7 +194,7 @@ func TestWhatAClusterSaysReachesNoTerminalAsACommand(t *testing.T) {
 	now := metav1.NowMicro()
 	l.Status.Holders = []v1alpha1.Hold{{Owner: "anna\x1b[31m@laptop", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: l.Status.FencingToken, AcquireTime: now, RenewTime: now, LeaseDurationSeconds: new(int32(3600))}}
 	must(t, admin.Status().Update(t.Context(), l))
-	if out := distlock(t, ns, "describe", "ledger").ends(t, 0, `anna\x1b[31m@laptop`).out; strings.Contains(out, "\x1b") {
+	if out := distlock(t, ns, "describe", "ledger").ends(t, 0, `anna\u001b[31m@laptop`).out; strings.Contains(out, "\x1b") {
 		t.Errorf("prints %q", out)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -51,9 +52,9 @@ func (c *cluster) stateNow(ctx context.Context, name string) string {
 		return fmt.Sprintf("not free; its holder cannot be read: %v", err)
 	}
 	if pauses, _ := c.pausesOf(ctx, name); len(pauses) > 0 {
-		return diagnosis.PauseText(pauses[0])
+		return printable.Line(diagnosis.PauseText(pauses[0]))
 	}
-	return strings.TrimSuffix(lockState(l)+"; "+c.blockerOf(ctx, l), "; ")
+	return printable.Line(strings.TrimSuffix(lockState(l)+"; "+c.blockerOf(ctx, l), "; "))
 }
 
 func revoked(h v1alpha1.Hold) string {

@@ -20,7 +20,7 @@ name in a Job's annotation or with other subcommands. This does not contact the 
 			kubectl distlock describe "$(kubectl distlock key orders user:42)"`),
 		Args:              checkArguments,
 		ValidArgsFunction: p.completeLocks(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			p.understood = true
 			parent, err := nameOfKind("DistLock", "PARENT", args[0])
 			if err != nil {
@@ -30,6 +30,7 @@ name in a Job's annotation or with other subcommands. This does not contact the 
 			if err != nil {
 				return err
 			}
+			warnIfEmpty(cmd, args[1])
 			return p.print("%s", name)
 		},
 	}
@@ -51,6 +52,7 @@ type keyFlag struct{ key *string }
 
 func (f *keyFlag) addKey(cmd *cobra.Command) {
 	cmd.Flags().Func("key", "Acquire the per-key lock of NAME for this `string`, such as an order ID.", func(key string) error {
+		warnIfEmpty(cmd, key)
 		f.key = &key
 		return nil
 	})
@@ -63,4 +65,10 @@ func (f *keyFlag) lockName(argument string) (string, error) {
 		return name, err
 	}
 	return namesForKey(name, *f.key)
+}
+
+func warnIfEmpty(cmd *cobra.Command, key string) {
+	if key == "" {
+		cmd.PrintErrln("distlock: warning: the key is empty; check that its shell variable is set")
+	}
 }

@@ -81,7 +81,7 @@ func TestALockIsListedByItsName(t *testing.T) {
 	if rows := wordsOf(distlock(t, ns, "list", "reports", "ledger").ok(t).out); len(rows) != 3 || rows[1][0] != "reports" {
 		t.Errorf("prints %q", rows)
 	}
-	distlock(t, ns, "list", "none-such").ends(t, exitNoLock, `no DistLock "none-such"`, "kubectl distlock create")
+	distlock(t, ns, "list", "none-such").ends(t, exitNoLock, `DistLock "none-such" does not exist`, "create the lock")
 	l := &v1alpha1.DistLock{}
 	must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "ledger", "-o", "json").ok(t).out), l))
 	if l.Kind != "DistLock" || l.Name != "ledger" { // as kubectl get

@@ -64,7 +64,7 @@ func (o *pauseOptions) run(ctx context.Context, c *cluster, args []string) error
 	case l.Spec.Hub != nil:
 		return usageError("NAME: DistLock %q is granted by hub %s: pause it there, with --context", l.Name, l.Spec.Hub.Name)
 	case l.Spec.PerKey:
-		return usageError("NAME: pausing DistLock %q would not pause its per-key locks: pause a key, such as %[1]s.KEY", l.Name)
+		return usageError("NAME: pausing DistLock %q would not pause its per-key locks: pause a key, such as %[1]s.KEY; kubectl distlock key %[1]s KEY prints its name", l.Name)
 	}
 	earlier, err := c.pausesOf(ctx, l.Name)
 	if err != nil {

@@ -93,7 +93,7 @@ func TestWhatNamesContainStaysText(t *testing.T) {
 		Owner: "\x1b[2J\u009b2Jred\r\n\u202e", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1, AcquireTime: now, RenewTime: now, LeaseDurationSeconds: new(int32(3600)),
 	}}}
 	must(t, admin.Status().Update(t.Context(), l))
-	const text = `\x1b[2J\u009b2Jred\r`
+	const text = `\u001b[2J\u009b2Jred\u000d\u000a\u202e`
 	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, exitTimedOut, "by "+text, "held by "+text)
 	if strings.ContainsAny(r.err, "\x1b\u009b\r\u202e") {
 		t.Errorf("says %q", r.err)
@@ -150,7 +150,7 @@ func TestRevokeNowSaysWhatItWaitsFor(t *testing.T) {
 	ended := make(chan error, 1)
 	said := make(chan struct{})
 	c.messages.out = writerFunc(func(b []byte) (int, error) {
-		if strings.Contains(string(b), "waiting until Job/first is suspended") {
+		if strings.Contains(string(b), "waiting for the controller to stop Job/first") {
 			close(said)
 		}
 		return errs.Write(b)

@@ -148,9 +148,9 @@ func TestRunHasAnExitCodeForEachReasonNotToRun(t *testing.T) {
 	}
 	claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, exitHeld, `DistLock "ledger" is held by LockClaim/first,`)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, exitHeld, `DistLock "ledger" is held by LockClaim/first for `)
 	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, exitTimedOut,
-		"waiting for ledger: ", " by LockClaim/first\n", "within 5s: held by LockClaim/first,")
+		"waiting for ledger: ", " by LockClaim/first\n", "within 5s: held by LockClaim/first for ")
 	if strings.Contains(r.err, "deadline") || strings.Contains(r.err, "claim/") {
 		t.Errorf("says %q", r.err)
 	}
@@ -244,7 +244,7 @@ func TestARevokedCommandMayEndByItself(t *testing.T) {
 	ns := ledger(t)
 	r := startRun(t, ns, `trap 'echo asked; sleep 1; echo ready; exit 0' TERM; `+printGroup+`while :; do sleep 0.1; done`)
 	group := r.group(t)
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "lease is over")
+	distlock(t, ns, "revoke", "ledger").ends(t, 0, "lease expires")
 	untilLock(t, ns, "ledger", "no more held", unheld)
 	wantNothingRuns(t, group, "after the hold")
 	if out := r.exits(t, exitLost); !strings.HasSuffix(out, "asked\nready") {

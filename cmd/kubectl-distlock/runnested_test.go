@@ -15,7 +15,7 @@ func TestANestedRunFailsImmediatelyOrReenters(t *testing.T) {
 	distlock(t, ns, "create", "other").ok(t)
 	run := "'" + strings.Join(process(t, ns, "run", "--wait=1m").Args, "' '") + "' "
 	for _, inner := range []string{"ledger", "other,ledger", "other -- " + run + "ledger"} {
-		if out := startRun(t, ns, run+inner+" -- true 2>&1").exits(t, exitHeld); !strings.Contains(out, "use --reentrant") {
+		if out := startRun(t, ns, run+inner+" -- true 2>&1").exits(t, exitHeld); !strings.Contains(out, "--reentrant") {
 			t.Errorf("run %s printed %q", inner, out)
 		}
 	}
@@ -36,5 +36,7 @@ func TestAllSubcommandsMapAKeyToTheSameLock(t *testing.T) {
 			}
 		}
 	}
+	distlock(t, ns, "key", "orders", "").ends(t, 0, "the key is empty")
+	distlock(t, ledger(t), "run", "ledger", "--key=", "--", "true").ends(t, exitNoLock, "the key is empty", "set spec.perKey")
 	distlock(t, ns, "key", strings.Repeat("a", 250), "user:42").ends(t, exitUsage, "at most 180")
 }

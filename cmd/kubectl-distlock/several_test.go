@@ -19,7 +19,7 @@ func TestSeveralLocksAreTakenTogetherOrNotAtAll(t *testing.T) {
 		t.Errorf("the command finds %q", r.out)
 	}
 	name := strings.TrimSpace(distlock(t, ns, "acquire", "network", "-o", "name").ok(t).out)
-	const busy = "disk is free again; network is held by LockClaim/"
+	const busy = "disk is free; network is held by LockClaim/"
 	distlock(t, ns, "run", "disk,network", "--no-wait", "--", "true").ends(t, exitHeld, busy)
 	distlock(t, ns, "run", "disk,network", "--wait", "1s", "--", "true").ends(t, exitTimedOut, busy)
 	distlock(t, ns, "acquire", "disk,network", "--wait", "1s").ends(t, exitTimedOut)

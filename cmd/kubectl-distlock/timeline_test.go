@@ -95,7 +95,7 @@ func TestATimelineLeavesOutWhatTheUserMayNotRead(t *testing.T) {
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	distlock(t, ns, "timeline", "ledger", "--as", asHolder(t, ns)).ends(t, 0, "Job/first", "Holding",
-		"without the LockHistory", "without the Jobs", "without the events")
+		"LockHistories are omitted", " Jobs are omitted", "events are omitted")
 }
 
 func TestABadTimelineCommandSaysWhatToDo(t *testing.T) {
@@ -103,11 +103,11 @@ func TestABadTimelineCommandSaysWhatToDo(t *testing.T) {
 	ns := ledger(t)
 	for _, c := range []struct{ flag, value, what string }{
 		{"--since", "yesterday", "such as 90m or 12h"}, {"--since", "-1h", "such as 90m or 12h"}, {"--since", "0", "such as 90m or 12h"},
-		{"--since", "2d", "such as 90m or 12h"}, {"--output", "png", "text, json or svg"},
+		{"--since", "2w", "such as 90m or 12h"}, {"--output", "png", "text, json or svg"},
 	} {
 		distlock(t, ns, "timeline", "ledger", c.flag+"="+c.value).ends(t, exitUsage, c.flag, `"`+c.value+`"`, c.what)
 	}
-	distlock(t, ns, "timeline", "none-such").ends(t, exitNoLock, `no DistLock "none-such"`)
+	distlock(t, ns, "timeline", "none-such").ends(t, exitNoLock, `DistLock "none-such" does not exist`)
 	distlock(t, ns, "timeline", "ledger", "nobody").ends(t, exitFailed, `JOB: "nobody"`, "--since")
 	distlock(t, ns, "timeline").ends(t, exitUsage, "NAME")
 }

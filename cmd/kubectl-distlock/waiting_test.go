@@ -22,7 +22,7 @@ func TestJobsThatWaitAreListedAcrossLocks(t *testing.T) {
 	}
 	out := distlock(t, ns, "waiting").ok(t).out
 	rows := wordsOf(out)
-	if len(rows) != 3 || strings.Join(rows[0], " ") != "NAME LOCK PLACE WAITS HOLDER" {
+	if len(rows) != 3 || strings.Join(rows[0], " ") != "NAME LOCK POSITION WAITING HOLDER" {
 		t.Fatalf("prints\n%s", out)
 	}
 	for i, lock := range []string{"ledger", "reports"} {
@@ -86,7 +86,7 @@ func TestNothingIsResumedWhileDistLockIsThere(t *testing.T) {
 	if byWebhook {
 		gate = "webhook distlock-gate"
 	}
-	distlock(t, "default", "waiting", "--resume", "--all").ends(t, exitFailed, "--resume", gate+" is there", "kubectl distlock revoke")
+	distlock(t, "default", "waiting", "--resume", "--all").ends(t, exitFailed, "--resume", gate+" exists", "kubectl distlock revoke")
 	distlock(t, "default", "waiting", "--resume").ends(t, exitUsage, "JOB", "--all")
 	distlock(t, "default", "waiting", "--resume", "a", "-A").ends(t, exitUsage, "--all-namespaces")
 }
