@@ -85,7 +85,7 @@ type endReporter struct {
 
 // reportEnd reports the end of a hold once.
 //
-//nolint:contextcheck // the event has the acquiring context
+//nolint:contextcheck,nolintlint // contextcheck reads this for the callers: the event has the acquiring context
 func (h *Hold) reportEnd() {
 	r := h.reporter
 	if r == nil || r.reported.Swap(true) {

@@ -64,7 +64,7 @@ func ExampleClient_Lead() {
 		term++
 		fmt.Println("leading in term", term)
 		if term == 1 {
-			cluster.Revoke("leader")
+			cluster.Revoke("leader") //nolint:contextcheck // acts as an administrator
 		}
 		return ctx.Err()
 	})

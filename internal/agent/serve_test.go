@@ -44,7 +44,11 @@ func serve(t *testing.T, test func(*served)) {
 		s := &served{locktest.New(t, "a", "b"), t, make(chan net.Conn, 2*maxConnections), make(chan struct{})}
 		ended := make(chan error)
 		go func() { ended <- (&Agent{Locks: s.Client(), Logf: t.Logf}).Serve(t.Context(), s) }()
-		t.Cleanup(func() { <-ended })
+		t.Cleanup(func() {
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		})
 		test(s)
 	})
 }

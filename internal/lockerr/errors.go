@@ -53,7 +53,15 @@ func Unavailable(err error) error {
 
 // NoLock returns ErrNoLock with its remedy.
 func NoLock(namespace, name string) error {
+	if parent := protocol.ParentOf(name); parent != "" {
+		return fmt.Errorf("%w: DistLock %s in namespace %s; create it or, if it is a key, check that DistLock %s exists and has spec.perKey", ErrNoLock, name, namespace, parent)
+	}
 	return fmt.Errorf("%w: DistLock %s in namespace %s; create it with kubectl distlock create", ErrNoLock, name, namespace)
+}
+
+// NotMade returns an error that matches ErrNotMade and ErrNoController.
+func NotMade(name string) error {
+	return &usageError{"the controller has not created DistLock %s; check that it is running", []any{name}, []error{ErrNotMade, ErrNoController}}
 }
 
 // HeldError is the observation that a lock could not be granted. It matches ErrHeld.
@@ -64,6 +72,8 @@ type HeldError struct {
 	Waiting      int
 	// Reason is the protocol's reason for not granting the lock.
 	Reason error
+
+	paused bool
 }
 
 // Held describes a version of a lock that could not be granted.
@@ -73,12 +83,16 @@ func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 	if len(l.Status.Holders) > 0 && (errors.Is(reason, protocol.ErrHeld) || errors.Is(reason, protocol.ErrQueued)) {
 		h := l.Status.Holders[0]
 		e.Holder, e.Token, e.Since = h.Owner, h.FencingToken, h.AcquireTime.Time
+		e.paused = protocol.IsPauseHold(h)
 	}
 	return e
 }
 
 // Error names the lock, its holder and the number of waiters.
 func (e *HeldError) Error() string {
+	if e.paused {
+		return fmt.Sprintf("DistLock %s is paused (kubectl distlock describe shows why); %d waiting", e.Lock, e.Waiting)
+	}
 	if e.Holder == "" {
 		return fmt.Sprintf("DistLock %s: %v; %d waiting", e.Lock, cmp.Or(e.Reason, ErrHeld), e.Waiting)
 	}

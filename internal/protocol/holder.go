@@ -31,7 +31,7 @@ func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace stri
 	bound := h.LeaseDurationSeconds == nil
 	switch {
 	case c == nil:
-		return HoldFacts{Ended: bound, Idle: bound && isPauseHold(h)}
+		return HoldFacts{Ended: bound, Idle: bound && IsPauseHold(h)}
 	case bound && ClaimIsDone(c) && (c.Status.FencingToken != 0 || Allows(s.Spec, namespace, c.Namespace)):
 		return HoldFacts{Ended: true, Done: c.Spec.Once}
 	case c.Status.FencingToken != 0:

@@ -19,7 +19,8 @@ const pausePriority = 10 * 365 * 24 * time.Hour
 // PausePrefix begins the name of a pause's claim. It identifies the hold after the claim was deleted.
 const PausePrefix = "distlock-pause-"
 
-func isPauseHold(h v1alpha1.Hold) bool {
+// IsPauseHold reports whether a hold belongs to a pause.
+func IsPauseHold(h v1alpha1.Hold) bool {
 	return h.Ref != nil && h.Ref.APIVersion == v1alpha1.GroupVersion.String() && strings.HasPrefix(h.Ref.Name, PausePrefix)
 }
 

@@ -14,7 +14,7 @@ func ExampleServer_Revoke() {
 	defer cluster.Close()
 
 	err := cluster.Client().Do(context.Background(), "ledger", func(ctx context.Context, _ *lock.Hold) error {
-		cluster.Revoke("ledger")
+		cluster.Revoke("ledger") //nolint:contextcheck // acts as an administrator
 		return context.Cause(ctx)
 	})
 	fmt.Println(err)

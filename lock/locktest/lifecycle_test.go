@@ -136,7 +136,7 @@ func TestTheCallbackSeesALossAsSoonAsTheHoldDoes(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		name := cmp.Or(map[string]string{"multi": "b.outer"}[h.kind], "a")
 		wantIs(t, h.do(t.Context(), func(ctx context.Context) error {
-			s.Revoke(name)
+			s.Revoke(name) //nolint:contextcheck // acts as an administrator
 			wantIs(t, context.Cause(ctx), lock.ErrRevoked)
 			return nil
 		}), lock.ErrRevoked)

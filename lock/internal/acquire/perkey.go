@@ -60,7 +60,7 @@ func (t *target) expectKey(ctx context.Context, missing error, useCache bool) er
 	case errors.Is(err, lockerr.ErrNoLock):
 		return missing
 	case retry.Rejected(err):
-		return fmt.Errorf("%w; or, if it is a per-key lock, allow reading its parent: %w", missing, err)
+		return fmt.Errorf("%w; the parent cannot be read: %w", missing, err)
 	case err != nil:
 		return err
 	}
@@ -70,12 +70,12 @@ func (t *target) expectKey(ctx context.Context, missing error, useCache bool) er
 func (t *target) predictKey(ctx context.Context, parent *v1alpha1.DistLock, missing error) error {
 	future := protocol.LockForKey(parent, t.view.Name)
 	if future == nil {
-		return fmt.Errorf("%w; or set spec.perKey of DistLock %s", missing, parent.Name)
+		return missing
 	}
 	future.ResourceVersion = "1" // older than any stored version
 	if t.seen == nil {
 		t.seen = future
 	}
-	t.request.progress.BlockedBy(fmt.Errorf("DistLock %s: %w: %w", t.view.Name, lockerr.ErrNotMade, lockerr.ErrNoController))
+	t.request.progress.BlockedBy(lockerr.NotMade(t.view.Name))
 	return t.report(ctx, future, t.decide(future).denied)
 }
