@@ -108,7 +108,7 @@ func TestABadTimelineCommandSaysWhatToDo(t *testing.T) {
 		distlock(t, ns, "timeline", "ledger", c.flag+"="+c.value).ends(t, exitUsage, c.flag, `"`+c.value+`"`, c.what)
 	}
 	distlock(t, ns, "timeline", "none-such").ends(t, exitNoLock, `DistLock "none-such" does not exist`)
-	distlock(t, ns, "timeline", "ledger", "nobody").ends(t, exitFailed, `JOB: "nobody"`, "--since")
+	distlock(t, ns, "timeline", "ledger", "nobody").ends(t, exitFailed, `JOB: no wait or hold of "nobody"`, "--since")
 	distlock(t, ns, "timeline").ends(t, exitUsage, "NAME")
 }
 

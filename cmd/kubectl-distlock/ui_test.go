@@ -62,7 +62,7 @@ func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes_Slow(t *test
 	p.Shows(t, "Job/second", "is waiting at position 1 of 1; the lock is held by Job/first")
 	tabTo(t, p, "Job/second")
 	p.Press(t, input.Enter)
-	p.Shows(t, "Held for", "its pods: first-")
+	p.Shows(t, "Held for", "; pods: first-")
 	tabTo(t, p, "Revoke the hold of Job/first")
 	p.Press(t, input.Enter)
 	p.Shows(t, "Revoke the hold of Job/first on ledger?", "queues again")
@@ -159,9 +159,9 @@ func TestWhoMayNotRevokeSeesWhy_Slow(t *testing.T) {
 	jobOn(t, ns, "first", "ledger", forever, 1)
 	untilRuns(t, ns, "first")
 	p, _ := openUI(t, ns, "--as", viewer)
-	p.Shows(t, "Jobs are missing here", "LockClaims are missing here", "Job/first")
+	p.Shows(t, "Jobs are omitted", "LockClaims are omitted", "Job/first")
 	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.Shows(t, "Revoking requires the permission update on distlocks/status", "Events cannot be read")
+	p.Shows(t, "Revoking requires the permission update on distlocks/status", "events are omitted")
 	if p.Eval(t, "document.querySelectorAll('#details button').length") != 0.0 {
 		t.Error("there is a button")
 	}
