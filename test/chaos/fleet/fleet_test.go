@@ -70,7 +70,7 @@ func TestJobsOfTwoClustersTakeTurns(t *testing.T) {
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	untilToldWhy(t, west, ns, "Waiting for DistLock ledger: not granted by its hub: the lock is held; position 1 of 1")
+	untilToldWhy(t, west, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held; position 1 of 1")
 	jobIn(t, east, ns, "third", work(dir, "third"))
 	finish(t, dir, "first")
 	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
@@ -143,7 +143,7 @@ func TestARevocationAtTheHubStopsAJobOfAMember(t *testing.T) {
 	must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
 	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
-	untilToldWhy(t, east, ns, "Waiting for DistLock ledger: not granted by its hub: the lock is held")
+	untilToldWhy(t, east, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held")
 	finish(t, dir, "second")
 	three := tokenOf(t, untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) != one }))
 	if one >= two || two >= three {
