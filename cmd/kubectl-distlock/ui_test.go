@@ -161,7 +161,7 @@ func TestWhoMayNotRevokeSeesWhy_Slow(t *testing.T) {
 	p, _ := openUI(t, ns, "--as", viewer)
 	p.Shows(t, "Jobs are omitted", "LockClaims are omitted", "Job/first")
 	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.Shows(t, "Revoking requires the permission update on distlocks/status", "events are omitted")
+	p.Shows(t, "Revoking requires the permission update on distlocks/status", "Events are omitted")
 	if p.Eval(t, "document.querySelectorAll('#details button').length") != 0.0 {
 		t.Error("there is a button")
 	}

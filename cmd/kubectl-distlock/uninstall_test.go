@@ -46,7 +46,7 @@ func TestWaitingJobsAreResumedAfterAnUninstall_Slow(t *testing.T) {
 	}
 	root := env.Root(t)
 
-	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "policy distlock-gate-jobs is there")
+	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "policy distlock-gate-jobs exists")
 	kubectl("delete", "-f", root+"/config/policy/gate-jobs.yaml")
 	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "policy distlock-guard-jobs is there")
 	kubectl("delete", "-k", root+"/config/policy", "--ignore-not-found")
