@@ -48,11 +48,11 @@ func TestWaitingJobsAreResumedAfterAnUninstall_Slow(t *testing.T) {
 
 	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "policy distlock-gate-jobs exists")
 	kubectl("delete", "-f", root+"/config/policy/gate-jobs.yaml")
-	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "policy distlock-guard-jobs is there")
+	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "policy distlock-guard-jobs exists")
 	kubectl("delete", "-k", root+"/config/policy", "--ignore-not-found")
 	controller := deployment()
 	must(t, c.Create(t.Context(), controller))
-	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "controller default/distlock-controller-manager is there")
+	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "controller default/distlock-controller-manager exists")
 	must(t, c.Delete(t.Context(), controller))
 	// The CRDs may stay, as after `helm uninstall`.
 	resumed(t, func() result { return plugin("waiting", "--resume", "four") })
