@@ -66,7 +66,7 @@ function draw(d) {
     el("details", {}, el("summary", {}, "Text version"), el("ul", {}, d.turns.map((turn) => el("li", {}, turn)))),
     d.cronJobs.length > 0 ? [el("h3", {}, "Used by"), definitions(d.cronJobs)] : undefined,
     el("h3", {}, "Events"),
-    d.events.length > 0 ? drawEvents(d) : el("p", { class: "faint" }, "No events. By default, Kubernetes keeps them for an hour."),
+    d.events.length > 0 ? drawEvents(d) : el("p", { class: "faint" }, "No events that you can read. By default, Kubernetes keeps them for an hour."),
     el("details", {}, el("summary", {}, "Settings"), definitions(d.settings)),
   ];
 }
