@@ -350,7 +350,7 @@ spec:
       variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.annotations), dyn(variables.own)]
 
         .filter(m, 'distlock.dev/lock' in m)
-        .map(m, m.filter(k, m[k] == '' && !k.contains('/') && !(k in ['description', 'comment', 'note', 'owner'])
+        .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
         .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
     name: cutOff
