@@ -180,7 +180,8 @@ func (w *world) checkOrder(r *request) {
 	}
 	for _, other := range w.requests {
 		waiting := other.locks == r.locks && !other.started() && !other.ended() && other.created < w.now-tolerance
-		mayBePassed := other.once != "" || other.timeout > 0 || other.skip || other.permits > 1
+		deleted := other.object != nil && latest(other.cluster, other.object) == nil
+		mayBePassed := deleted || other.once != "" || other.timeout > 0 || other.skip || other.permits > 1
 		if waiting && !mayBePassed && position(other) < position(r)-tolerance && (w.isExclusive(r, r.locks) || w.isExclusive(other, r.locks)) {
 			w.failf("order: %s overtook %s", r.name, other.name)
 		}
