@@ -137,3 +137,19 @@ func ExampleOnEvent() {
 	// acquired ledger
 	// released ledger
 }
+
+// This example needs a cluster.
+func Example_inCluster() {
+	book := func(context.Context, int64) error { return nil }
+	run := func(ctx context.Context) error {
+		locks, err := lock.NewClient(nil) // the pod's service account, or your kubeconfig
+		if err != nil {
+			return err
+		}
+		defer locks.Close(ctx) //nolint:errcheck // a failed release ends with its lease
+		return locks.Do(ctx, "ledger", func(ctx context.Context, h *lock.Hold) error {
+			return book(ctx, h.Token()) // ctx ends when the hold is lost; the token is for the database
+		}, lock.Wait(time.Minute))
+	}
+	fmt.Println(run(context.Background()))
+}

@@ -6,6 +6,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY api/ api/
 COPY cmd/ cmd/
+COPY config/policy/ config/policy/
 COPY internal/ internal/
 COPY lock/ lock/
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /kubectl-distlock ./cmd/kubectl-distlock

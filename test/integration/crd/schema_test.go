@@ -61,7 +61,7 @@ func TestABadSpecIsRefusedWithAMessageThatNamesTheField(t *testing.T) {
 		{"LockClaim", spec{}, "spec.lockName: Required value"},
 		{"LockClaim", spec{"lockName": "l"}, ""},
 		{"LockClaim", spec{"lockName": ""}, "spec.lockName: Invalid value"},
-		{"LockClaim", spec{"lockName": long}, "spec.lockName: Too long"},
+		{"LockClaim", spec{"lockName": long}, "spec.lockName: each lock name must have at most 253"},
 		{"LockClaim", spec{"lockName": "l", "mode": "Shared", "permits": int64(1000000)}, ""},
 		{"LockClaim", spec{"lockName": "l", "mode": "shared"}, `spec.mode: Unsupported value: "shared": supported values: "Exclusive", "Shared"`},
 		{"LockClaim", spec{"lockName": "l", "permits": int64(2)}, ""},
