@@ -84,7 +84,7 @@ func workWith(t *testing.T, ns, lock string) {
 	t.Helper()
 	works := &batchv1.Job{}
 	must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
-		l := untilLock(t, ns, lock, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+		l := untilLock(t, ns, lock, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }) //nolint:contextcheck // it uses the context of t
 		err := admin.Get(ctx, client.ObjectKey{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}, works)
 		return err == nil && !suspended(works), err // a partial acquisition is rolled back without starting its Job
 	}))

@@ -125,7 +125,7 @@ func TestAFencedObjectIsCreatedWithATokenOrWithoutOne(t *testing.T) {
 // What was no token before the policy came: writes that leave it pass, but nobody can
 // say which tokens are stale until it is repaired.
 func TestAMarkThatCannotBeReadLetsNoTokenPass(t *testing.T) {
-	const unreadable = "nobody knows which tokens are stale"
+	const unreadable = "stale tokens cannot be detected"
 	for _, mark := range []string{"seven", "", "08", "9223372036854775808", "17660000000000000001"} {
 		c := newConfigMap(t, false)
 		expect(t, c.patch(t, strconv.Quote(mark)), "")

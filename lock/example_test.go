@@ -139,7 +139,7 @@ func ExampleOnEvent() {
 }
 
 // This example needs a cluster.
-func Example_inCluster() {
+func Example_inCluster() { //nolint:testableexamples // it needs a cluster
 	book := func(context.Context, int64) error { return nil }
 	run := func(ctx context.Context) error {
 		locks, err := lock.NewClient(nil) // the pod's service account, or your kubeconfig
