@@ -193,7 +193,7 @@ func TestAHeldErrorSaysWhyNobodyHoldsTheLock(t *testing.T) {
 	must(t, h.Release(t.Context()))
 	_, err = q.TryAcquire(t.Context(), "closed")
 	var held *lock.HeldError
-	if !errors.As(err, &held) || held.Holder != "" || held.Error() != "DistLock closed: the lock is closed for a while; 0 waiting" {
+	if !errors.As(err, &held) || held.Holder != "" || held.Error() != "DistLock closed: the lock is in cooldown; 0 waiting" {
 		t.Errorf("got %v", err)
 	}
 	l := lockIn(t, ns, "wanted", v1alpha1.DistLockSpec{Capacity: new(int32(2))})

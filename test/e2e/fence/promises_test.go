@@ -127,11 +127,11 @@ func nonsenseIsRefused(t *testing.T, d *guarded) {
 	}{
 		{"nonsense", 0, "0 is not a fencing token"},
 		{"nonsense", -7, "-7 is not a fencing token"},
-		{"nonsense", 1<<63 - 1023, "9223372036854774785 is not a fencing token: want 1 to 9223372036854774784"},
+		{"nonsense", 1<<63 - 1023, "9223372036854774785 is not a fencing token: must be from 1 to 9223372036854774784"},
 		{"", 1, "the resource name is empty"},
 		{strings.Repeat("é", 128), 1, "256 bytes, more than 255"},
-		{"a\x00b", 1, "not UTF-8 without NUL"},
-		{"a\xff", 1, "not UTF-8 without NUL"},
+		{"a\x00b", 1, "must be UTF-8 without NUL"},
+		{"a\xff", 1, "must be UTF-8 without NUL"},
 	} {
 		err := d.advance(t, row.resource, row.token)
 		if err == nil || !strings.Contains(err.Error(), row.want) || errors.Is(err, fence.ErrStaleToken) {
