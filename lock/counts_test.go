@@ -12,7 +12,9 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/lock"
@@ -93,6 +95,9 @@ func TestOneWatchAndOneReadServeAllThatWaitInAProcess_Slow(t *testing.T) {
 		a.cancel()
 		a.result(t)
 	}
+	// A waiter that leaves shortens the stored queue, which is refilled only with another write. Force one.
+	until(t, l, "left by the canceled waiters", func(l *v1alpha1.DistLock) bool { return int(l.Status.Waiting) == len(left) })
+	must(t, admin.Status().Patch(t.Context(), l.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"status": {"waiting": 99}}`))))
 	until(t, l, "waited for by the others", queued(len(left))) // if the stored queue ran empty, the watch would pause
 	must(t, h.Release(t.Context()))
 	eachHolds(t, left)

@@ -223,7 +223,7 @@ func (r *report) addAll(ctx context.Context, s *stage, phases []string, n int) e
 
 // add measures one phase.
 //
-//nolint:gocyclo // one flat case per phase
+//nolint:gocyclo,funlen // one flat case per phase
 func (r *report) add(ctx context.Context, s *stage, phase string, n int) (err error) {
 	if r.machine, err = factsOf(s); err != nil {
 		return err

@@ -79,8 +79,8 @@ func TestThePluginRunsACommandOverClusters(t *testing.T) {
 		`--contexts: "east,west": must name 3, 5 or 7`: {"--contexts", "east,west"},
 		`--contexts: "": must name 3, 5 or 7`:          {"--contexts", ""}, // and not take the lock in one cluster alone
 		"--contexts: south:":                           {"--contexts", "east,west,south"},
-		"--context: is for one cluster":                {"--contexts", "east,west,north", "--context", "east"},
-		"--contexts and --no-wait: do not go together": {"--contexts", "east,west,north", "--no-wait"},
+		"--context: cannot be combined":                {"--contexts", "east,west,north", "--context", "east"},
+		"--contexts and --no-wait: mutually exclusive": {"--contexts", "east,west,north", "--no-wait"},
 	} {
 		if out, code := run(append(args, "--", "true")...); code != 64 && code != 124 || !strings.Contains(out, says) || strings.Contains(out, "may be held") {
 			t.Errorf("%v ends with %d: %s", args, code, out)
