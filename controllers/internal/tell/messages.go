@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// PermitsUnused returns a text for somebody who asked for permits of a lock without a
-// capacity: they have no effect there. It is empty for everybody else.
+// PermitsUnused explains that requested permits have no effect on a lock without a capacity.
+// It returns "" if that does not apply.
 func PermitsUnused(h v1alpha1.Hold, field, permits string) string {
 	if h.Mode != v1alpha1.Exclusive || permits == "" || permits == "1" {
 		return ""
@@ -21,7 +21,7 @@ func PermitsUnused(h v1alpha1.Hold, field, permits string) string {
 	return fmt.Sprintf(", exclusively: %s: %s has no effect without spec.capacity; set a capacity, or omit the permits", field, permits)
 }
 
-// WhyNotGranted says why a lock was not granted to somebody who doesn't wait.
+// WhyNotGranted explains why a request was not granted the lock.
 func WhyNotGranted(g gather.Facts, r protocol.Request) string {
 	switch {
 	case g.IsElsewhere(r) && (g.State.Missing || r.Barred):
