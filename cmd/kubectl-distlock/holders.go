@@ -40,7 +40,7 @@ func (c *cluster) blockerOf(ctx context.Context, l *v1alpha1.DistLock) string {
 func (c *cluster) stateNow(ctx context.Context, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, stateTime)
 	defer cancel()
-	if protocol.WantsSeveral(name) {
+	if protocol.IsMultiLock(name) {
 		var states []string
 		for _, one := range protocol.LockNames(name) {
 			states = append(states, one+" is "+c.stateNow(ctx, one))

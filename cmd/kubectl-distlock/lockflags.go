@@ -87,7 +87,7 @@ func (f *lockFlags) findLocks(ctx context.Context, c *cluster, given string) (st
 	if err != nil {
 		return "", err
 	}
-	if !protocol.WantsSeveral(name) {
+	if !protocol.IsMultiLock(name) {
 		_, err := f.findLock(ctx, c, name)
 		return name, err
 	}

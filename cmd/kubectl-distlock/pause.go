@@ -54,7 +54,7 @@ func (o *pauseOptions) run(ctx context.Context, c *cluster, args []string) error
 		return usageError("--reason is required: it is shown to waiters")
 	case utf8.RuneCountInString(o.reason) > diagnosis.MaxPauseReason:
 		return usageError("--reason: %.40q...: shorten it to %d characters", o.reason, diagnosis.MaxPauseReason)
-	case protocol.WantsSeveral(args[0]):
+	case protocol.IsMultiLock(args[0]):
 		return usageError("NAME: %q: pause one lock at a time", args[0])
 	}
 	l, err := c.lockToTake(ctx, args[0])

@@ -48,7 +48,7 @@ func (o *runOptions) acquire(ctx context.Context, c *cluster, locks *lock.Client
 		defer cancel()
 	}
 	obtain, subject := o.acquireOne, fmt.Sprintf("DistLock %q is", name)
-	if protocol.WantsSeveral(name) {
+	if protocol.IsMultiLock(name) {
 		obtain, subject = o.acquireAll, fmt.Sprintf("DistLocks %q are", name)
 	}
 	h, err := obtain(ctx, c, locks, name)
@@ -58,11 +58,11 @@ func (o *runOptions) acquire(ctx context.Context, c *cluster, locks *lock.Client
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), preflightTime)
 	defer cancel()
 	switch held := errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrNested); {
-	case errors.Is(err, lock.ErrNoLock) && !protocol.WantsSeveral(name):
+	case errors.Is(err, lock.ErrNoLock) && !protocol.IsMultiLock(name):
 		return nil, c.noLock(ctx, name)
 	case held && o.noWait:
 		return nil, exitWith(exitHeld, "%s %s", subject, c.stateNow(ctx, name))
-	case held && protocol.WantsSeveral(name):
+	case held && protocol.IsMultiLock(name):
 		return nil, exitWith(exitTimedOut, "DistLocks %q were not granted within %s: they are %s", name, o.wait, c.stateNow(ctx, name))
 	case held:
 		return nil, exitWith(exitTimedOut, "DistLock %q was not granted within %s: %s", name, o.wait, c.stateNow(ctx, name))

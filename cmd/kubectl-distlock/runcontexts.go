@@ -59,7 +59,7 @@ func (o *runOptions) runQuorum(p *plugin, cmd *cobra.Command, args []string) err
 	if err != nil {
 		return err
 	}
-	if protocol.WantsSeveral(name) {
+	if protocol.IsMultiLock(name) {
 		return usageError("NAME: %q: with --contexts, name one lock", name)
 	}
 	command, err := p.findCommand(args[1:])

@@ -71,7 +71,7 @@ func standingBehind(asked string, locks []*v1alpha1.DistLock, owner string) (s s
 	default:
 		s.holder, s.since = holder(l), l.Status.Holders[0].AcquireTime.Time
 	}
-	if !protocol.WantsSeveral(asked) { // else it has no place
+	if !protocol.IsMultiLock(asked) { // else it has no place
 		s.place, s.waiting = protocol.PlaceIn(locks[0].Status, owner)
 	}
 	return s, true

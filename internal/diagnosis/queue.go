@@ -30,7 +30,7 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 			queue[i].Since = r.Since
 		case u.whyRejected(r) != "":
 			unqueued = append(unqueued, Waiter{r, u.whyRejected(r), true})
-		case r.Aside:
+		case r.MultiLock:
 			unqueued = append(unqueued, Waiter{r, "waiting until all its locks are free", false})
 		default:
 			queue = append(queue, Waiter{Request: r})
@@ -47,7 +47,7 @@ func (u *Usage) whyRejected(r protocol.Request) string {
 		return barred.Error()
 	case s.NeverFits(r.Waiter):
 		return fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *s.Spec.Permits())
-	case r.Aside && s.Spec.Hub != nil:
+	case r.MultiLock && s.Spec.Hub != nil:
 		return "a hub lock can't be part of a multi-lock request"
 	}
 	return ""

@@ -59,9 +59,9 @@ func ClaimAhead(c *v1alpha1.LockClaim) time.Duration {
 	return time.Duration(*c.Spec.AheadSeconds) * time.Second
 }
 
-// ClaimPatience returns how long a LockClaim waits before it gives up. It is zero for one that
+// ClaimTimeout returns how long a LockClaim waits before it gives up. It is zero for one that
 // doesn't wait at all, and negative for one that waits as long as it takes.
-func ClaimPatience(c *v1alpha1.LockClaim) time.Duration {
+func ClaimTimeout(c *v1alpha1.LockClaim) time.Duration {
 	switch {
 	case c.Spec.IfHeld == v1alpha1.SkipIfHeld:
 		return 0

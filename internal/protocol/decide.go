@@ -81,9 +81,9 @@ type Effects struct {
 	// others one more lease, so their claims are to be deleted. A client that is alive
 	// after all asks again.
 	Abandoned []Request
-	// Free are those that stand aside, and for whom this lock is free now. Aside are the
-	// others that do.
-	Free, Aside []Request
+	// MultiLockReady are the waiting multi-lock requests for which this lock is free now.
+	// MultiLockBlocked are the others.
+	MultiLockReady, MultiLockBlocked []Request
 	// MultiLocks are the multi-lock acquisitions and rollbacks to store.
 	MultiLocks []MultiLockPlan
 	// Deferred are passed over for now, and keep their position (see Request.Deferred).
@@ -123,14 +123,14 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	}
 	q := grantInOrder(next, next.deferDuplicates(InOrder(s.Status.Queue, o.Requests), o.Holds), now)
 	e.Granted, e.Waiting, e.NeverFit, e.GaveUp, e.Why = q.granted, q.waiting, q.neverFit, q.gaveUp, q.why
-	e.Free, e.Aside, e.Barred, e.Deferred = q.free, q.aside, q.barred, q.deferred
+	e.MultiLockReady, e.MultiLockBlocked, e.Barred, e.Deferred = q.free, q.multiLock, q.barred, q.deferred
 	for _, h := range e.Granted {
 		_, due := judge(s.Spec, h, HoldFacts{})
 		e.Next = Soonest(e.Next, due)
 	}
 	next, due := updateQueue(s, q.state, q.waiting, o)
 	e.Next = Soonest(e.Next, due)
-	e.MultiLocks = planMultiLocks(s, next, o.MultiLocks, e.Free, now)
+	e.MultiLocks = planMultiLocks(s, next, o.MultiLocks, e.MultiLockReady, now)
 	return next, e
 }
 

@@ -39,7 +39,7 @@ func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace stri
 	}
 	allowed := Allows(s.Spec, namespace, c.Namespace)
 	facts := s.judgeUnstarted(h, Holder{
-		Work: c.Spec.Once, MultiLock: WantsSeveral(c.Spec.LockName), Allowed: allowed,
+		Work: c.Spec.Once, MultiLock: IsMultiLock(c.Spec.LockName), Allowed: allowed,
 		Withdrawn: c.Status.RevokedToken >= h.FencingToken || !allowed && hasReason(c, v1alpha1.ReasonRevoked),
 	})
 	facts.Ended = facts.Ended || bound && ClaimGaveUp(c)

@@ -83,7 +83,7 @@ func TestNobodyTakesALockOfAHubByItself(t *testing.T) {
 		t.Errorf("handed over: %+v", next.Status)
 	}
 	ask := func(v1alpha1.DistLockSpec) v1alpha1.Waiter { return bound(exclusive("a")) }
-	if _, err := protocol.TakeAll([]protocol.State{s}, ask, 0, noon); err == nil {
+	if _, err := protocol.GrantAll([]protocol.State{s}, ask, 0, noon); err == nil {
 		t.Error("taken together with others")
 	}
 }

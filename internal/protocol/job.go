@@ -57,9 +57,9 @@ func JobAhead(job metav1.Object) time.Duration {
 // in the end.
 const maxAhead = time.Hour
 
-// JobPatience returns how long a Job waits before it gives up. It is zero for a Job that
+// JobTimeout returns how long a Job waits before it gives up. It is zero for a Job that
 // doesn't wait at all, and negative for one that waits as long as it takes.
-func JobPatience(job metav1.Object) time.Duration {
+func JobTimeout(job metav1.Object) time.Duration {
 	if job.GetAnnotations()[v1alpha1.IfHeldAnnotation] == v1alpha1.SkipIfHeld {
 		return 0
 	}

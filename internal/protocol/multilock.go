@@ -23,15 +23,15 @@ func CheckLocks(names []string) error {
 // LockNames returns the locks that a Job or LockClaim names. They are separated by commas.
 func LockNames(asked string) []string { return strings.Split(asked, ",") }
 
-// WantsSeveral reports whether a Job or LockClaim names several locks. It gets all or none.
-func WantsSeveral(asked string) bool { return strings.Contains(asked, ",") }
+// IsMultiLock reports whether a Job or LockClaim names several locks. It gets all or none.
+func IsMultiLock(asked string) bool { return strings.Contains(asked, ",") }
 
 // RefFor returns the ref of a hold or waiter whose Job or claim names these locks, and is in a
 // namespace. If they are several, or in another namespace, it marks the ref. Controllers of
 // earlier versions don't know such an apiVersion, so they leave these holds alone.
 func RefFor(ref *v1alpha1.ObjectRef, asked, namespace string) *v1alpha1.ObjectRef {
 	switch {
-	case WantsSeveral(asked):
+	case IsMultiLock(asked):
 		ref.APIVersion = v1alpha1.SeveralLocks
 	case strings.Contains(asked, "/"):
 		ref.APIVersion = v1alpha1.OtherNamespace + namespace
@@ -48,14 +48,14 @@ func GreatestToken(locks []State, owner string) (token int64) {
 	return token
 }
 
-// TakeAll decides about a request for several locks. If each of them is free for it, or it
-// holds the lock already, TakeAll returns the next state of each lock. In these, it holds all
+// GrantAll decides about a request for several locks. If each of them is free for it, or it
+// holds the lock already, GrantAll returns the next state of each lock. In these, it holds all
 // of them, with one token, which is greater than every earlier one of each lock. If they are as
 // they were, it holds all already. ask returns what it asks of a lock with this spec.
 //
 // Store the states one after the other. If one of the locks has changed meanwhile, read all
-// again and decide again. If a lock is not free, TakeAll fails with why, and the request must
-// GiveBack what it holds.
+// again and decide again. If a lock is not free, GrantAll fails with why, and the request must
+// RollBack what it holds.
 //
 // Two controllers may do this for one request at the same time. A hold whose token is great enough
 // for all locks is never granted anew, so the slower one can't change what the faster one has
@@ -64,7 +64,7 @@ func GreatestToken(locks []State, owner string) (token int64) {
 //
 // revoked is the request's revoked token. A release of any hold up to that token may still be in
 // flight, so such holds are granted anew, which makes the late release conflict.
-func TakeAll(locks []State, ask func(v1alpha1.DistLockSpec) v1alpha1.Waiter, revoked int64, now time.Time) ([]State, error) {
+func GrantAll(locks []State, ask func(v1alpha1.DistLockSpec) v1alpha1.Waiter, revoked int64, now time.Time) ([]State, error) {
 	kept := GreatestToken(locks, ask(v1alpha1.DistLockSpec{}).Owner)
 	if revoked >= v1alpha1.MaxToken {
 		return nil, ErrTokensExhausted
@@ -122,9 +122,9 @@ func (s State) holdsWith(w v1alpha1.Waiter, token int64) bool {
 	return holds && h.FencingToken == token && (h.LeaseDurationSeconds == nil) == (w.LeaseDurationSeconds == nil)
 }
 
-// GiveBack ends a hold whose owner has not started, because it wants other locks, too. It does
+// RollBack ends a hold whose owner has not started, because it wants other locks, too. It does
 // not close the lock.
-func (s State) GiveBack(owner string, now time.Time) State {
+func (s State) RollBack(owner string, now time.Time) State {
 	h, holds := s.Hold(owner)
 	if !holds {
 		return s

@@ -143,12 +143,12 @@ func (w *town) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 	for _, i := range g.locks {
 		states = append(states, w.locks[i].read())
 	}
-	next, err := protocol.TakeAll(states, func(v1alpha1.DistLockSpec) v1alpha1.Waiter { return exclusive(g.owner) }, 0, noon)
+	next, err := protocol.GrantAll(states, func(v1alpha1.DistLockSpec) v1alpha1.Waiter { return exclusive(g.owner) }, 0, noon)
 	at := slices.Index(w.waiting, g)
 	if err != nil {
 		for _, i := range g.locks {
 			if !g.patient && at >= 0 {
-				w.write(t, i, w.locks[i].read().GiveBack(g.owner, noon))
+				w.write(t, i, w.locks[i].read().RollBack(g.owner, noon))
 			}
 		}
 		return

@@ -40,7 +40,7 @@ func (s State) MultiLockCandidates(requests []Request) (holders, waiters []*v1al
 	}
 	var free []Request
 	for _, r := range requests {
-		if r.Aside && !r.Barred && !r.Running && r.Deferred == "" && s.holdIndex(r.Owner) < 0 && s.checkRoom(r.Waiter) == nil {
+		if r.MultiLock && !r.Barred && !r.Running && r.Deferred == "" && s.holdIndex(r.Owner) < 0 && s.checkRoom(r.Waiter) == nil {
 			free = append(free, r)
 		}
 	}
@@ -69,7 +69,7 @@ func planMultiLocks(before, decided State, observed []MultiLockFacts, free []Req
 // plan acquires all locks. If that is impossible, it rolls back the holds unless they are reserved.
 func (m MultiLockFacts) plan(now time.Time) MultiLockPlan {
 	r := m.Request(v1alpha1.DistLockSpec{})
-	next, err := TakeAll(m.Locks, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return m.Request(spec).Waiter }, r.RevokedToken, now)
+	next, err := GrantAll(m.Locks, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return m.Request(spec).Waiter }, r.RevokedToken, now)
 	if err == nil {
 		return MultiLockPlan{Ref: r.Ref, Next: next, Start: true}
 	}
@@ -78,7 +78,7 @@ func (m MultiLockFacts) plan(now time.Time) MultiLockPlan {
 		return MultiLockPlan{Ref: r.Ref}
 	}
 	for _, s := range m.Locks {
-		plan.Next = append(plan.Next, s.GiveBack(r.Owner, now))
+		plan.Next = append(plan.Next, s.RollBack(r.Owner, now))
 	}
 	return plan
 }

@@ -9,17 +9,17 @@ import (
 )
 
 type grants struct {
-	state    State
-	hubToken int64 // the only token that this write can grant on a hub lock
-	granted  []v1alpha1.Hold
-	waiting  []Request
-	neverFit []Request
-	gaveUp   []Request
-	free     []Request
-	aside    []Request
-	barred   []Request
-	deferred []Request
-	why      error // why the first of waiting isn't granted the lock
+	state     State
+	hubToken  int64 // the only token that this write can grant on a hub lock
+	granted   []v1alpha1.Hold
+	waiting   []Request
+	neverFit  []Request
+	gaveUp    []Request
+	free      []Request
+	multiLock []Request
+	barred    []Request
+	deferred  []Request
+	why       error // why the first of waiting isn't granted the lock
 }
 
 // grantInOrder grants the lock to the first requests while there is room. A request that doesn't
@@ -42,15 +42,15 @@ func grantInOrder(s State, ordered []Request, now time.Time) grants {
 			g.gaveUp = append(g.gaveUp, r)
 		case r.Deferred != "":
 			g.deferred = append(g.deferred, r)
-		case r.Aside:
-			g.aside = append(g.aside, r)
+		case r.MultiLock:
+			g.multiLock = append(g.multiLock, r)
 		case s.NeverFits(r.Waiter) && !r.GivesUp:
 			g.neverFit = append(g.neverFit, r)
 		default:
 			g.serve(r, now)
 		}
 	}
-	return g.judgeAside()
+	return g.splitMultiLock()
 }
 
 // serve grants the lock to a request, queues the request, or lets it give up.
@@ -70,11 +70,10 @@ func (g *grants) serve(r Request, now time.Time) {
 	}
 }
 
-// judgeAside finds out for whom of those that stand aside the lock is free: nobody waits for it,
-// and there is room.
-func (g grants) judgeAside() grants {
-	all := g.aside
-	g.aside = nil
+// splitMultiLock finds the multi-lock requests for which the lock is free: it has room and no waiter.
+func (g grants) splitMultiLock() grants {
+	all := g.multiLock
+	g.multiLock = nil
 	for _, r := range all {
 		switch {
 		case len(g.waiting) == 0 && g.state.checkRoom(r.Waiter) == nil:
@@ -82,7 +81,7 @@ func (g grants) judgeAside() grants {
 		case r.GivesUp:
 			g.gaveUp = append(g.gaveUp, r)
 		default:
-			g.aside = append(g.aside, r)
+			g.multiLock = append(g.multiLock, r)
 		}
 	}
 	return g

@@ -32,9 +32,9 @@ type Request struct {
 	// Once is the work that it does. If the lock remembers it, the request leaves. Empty: it
 	// may be done again.
 	Once string
-	// Aside: it wants other locks, too, and all at once. It has no place in the queue, and
-	// holds up nobody: see TakeAll.
-	Aside bool
+	// MultiLock: it acquires other locks together with this one (see GrantAll). It has no queue
+	// position and blocks no one.
+	MultiLock bool
 	// Barred: it is never granted the lock, because this doesn't allow its namespace, or because
 	// it asks for something impossible. It holds up nobody.
 	Barred bool

@@ -11,7 +11,7 @@ func JobRequest(spec v1alpha1.DistLockSpec, job metav1.Object) Request {
 	w, invalid := JobWaiter(spec, job)
 	return Request{
 		Waiter: w, Invalid: invalid, Since: JobSince(job), Ahead: JobAhead(job), Once: JobWork(job),
-		Aside: WantsSeveral(job.GetAnnotations()[v1alpha1.LockAnnotation]), Skips: JobPatience(job) == 0, RevokedToken: JobRevokedToken(job),
+		MultiLock: IsMultiLock(job.GetAnnotations()[v1alpha1.LockAnnotation]), Skips: JobTimeout(job) == 0, RevokedToken: JobRevokedToken(job),
 	}
 }
 
@@ -19,7 +19,7 @@ func JobRequest(spec v1alpha1.DistLockSpec, job metav1.Object) Request {
 func ClaimRequest(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) Request {
 	return Request{
 		Waiter: ClaimWaiter(spec, c), Since: c.CreationTimestamp.Time, Ahead: ClaimAhead(c), Once: c.Spec.Once,
-		Aside: WantsSeveral(c.Spec.LockName), Skips: ClaimPatience(c) == 0, RevokedToken: c.Status.RevokedToken,
+		MultiLock: IsMultiLock(c.Spec.LockName), Skips: ClaimTimeout(c) == 0, RevokedToken: c.Status.RevokedToken,
 		FromMember: IsFromMember(c),
 	}
 }

@@ -26,7 +26,7 @@ func CanReserve(locks []State) bool {
 // Queued returns a request for several locks as one that stands in the queue of one of them, and
 // keeps it while it waits for the others. Nobody renews its hold, so this has no lease.
 func (r Request) Queued() Request {
-	r.Aside, r.LeaseDurationSeconds = false, nil
+	r.MultiLock, r.LeaseDurationSeconds = false, nil
 	return r
 }
 

@@ -86,7 +86,7 @@ func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 		ended := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
 		e := Entry{Who: who, State: stateFor(ended.Reason), WaitingSince: since, Until: ended.LastTransitionTime.Time}
 		if ended.Reason == v1alpha1.ReasonWaitTimeout { // the condition was False before, so its time is older
-			e.Until = since.Add(protocol.ClaimPatience(c))
+			e.Until = since.Add(protocol.ClaimTimeout(c))
 		}
 		b.entries = append(b.entries, e)
 	}

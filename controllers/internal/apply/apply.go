@@ -48,7 +48,7 @@ func (a *Applier) Apply(ctx context.Context, g gather.Facts, effects protocol.Ef
 	}
 	errs = append(errs, a.suspendThoseWithoutLock(ctx, &g, effects.Waiting)...)
 	errs = append(errs, a.tellClaimsWhy(ctx, &g, effects))
-	for _, r := range effects.Free {
+	for _, r := range effects.MultiLockReady {
 		a.Contenders.NoteTold(g.Key, r.Ref.UID, true) // the lock that is not free says why
 	}
 	for _, r := range effects.GaveUp {
@@ -95,7 +95,7 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, h v1alpha1.Ho
 	}
 	f := objects.FactsOf(job)
 	switch {
-	case f.CanResume(h) && protocol.WantsSeveral(f.Lock):
+	case f.CanResume(h) && protocol.IsMultiLock(f.Lock):
 		return nil // see StartMultiLock
 	case f.CanResume(h):
 		slots, err := a.proveHold(ctx, g, h)
@@ -177,10 +177,10 @@ func (a *Applier) suspendStartedJob(ctx context.Context, job *batchv1.Job) error
 // revoked.
 func (a *Applier) applyToClaim(ctx context.Context, g *gather.Facts, h v1alpha1.Hold) error {
 	claim := g.Claims[h.Ref.UID]
-	if claim != nil && protocol.WantsSeveral(claim.Spec.LockName) && h.RevokeTime == nil {
+	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && h.RevokeTime == nil {
 		return nil // see StartMultiLock
 	}
-	if claim != nil && protocol.WantsSeveral(claim.Spec.LockName) && protocol.ClaimWaits(claim) { // a revoked reservation
+	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && protocol.ClaimWaits(claim) { // a revoked reservation
 		a.Tell.Revoked(*g, h)
 		return a.withdrawFromClaim(ctx, claim, h.FencingToken)
 	}
@@ -231,13 +231,13 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 			}
 		}
 	}
-	answer(effects.Aside, v1alpha1.ReasonWaiting, "waiting until all its locks exist and are free at the same time")
+	answer(effects.MultiLockBlocked, v1alpha1.ReasonWaiting, "waiting until all its locks exist and are free at the same time")
 	answer(effects.Deferred, v1alpha1.ReasonWaiting, "")
 	answer(effects.Barred, v1alpha1.ReasonLockNotFound, tell.MissingToOthers)
 	answer(effects.NeverFit, v1alpha1.ReasonTooManyPermits, "requests more permits than the capacity of DistLock "+g.Key.Name)
 	for _, c := range queue.ByUID(g.Claims) {
 		lost := objects.ClaimIsLost(c, g.Lock) || g.State.Missing && c.Status.FencingToken != 0
-		if lost && c.Spec.LeaseDurationSeconds != nil && protocol.WantsSeveral(c.Spec.LockName) {
+		if lost && c.Spec.LeaseDurationSeconds != nil && protocol.IsMultiLock(c.Spec.LockName) {
 			errs = append(errs, a.deleteClaim(ctx, c.Namespace, protocol.ClaimRef(c.Name, c.UID)))
 		} else if lost {
 			errs = append(errs, a.refuseClaim(ctx, c, v1alpha1.ReasonLost, "the hold ended: stop, then delete this LockClaim"))
@@ -251,13 +251,13 @@ func whyRefused(g *gather.Facts, w protocol.Request, c *v1alpha1.LockClaim, mess
 	switch {
 	case w.Deferred != "" && !w.Barred:
 		return "waiting for DistLock " + c.Spec.LockName + ": " + w.Deferred
-	case w.Aside && g.InHub[c.UID] != "":
+	case w.MultiLock && g.InHub[c.UID] != "":
 		return "can't acquire all its locks: DistLock " + g.InHub[c.UID] + " is a hub lock and can't be part of a multi-lock request"
 	case errors.Is(g.WhyBarred(w), protocol.ErrNotTheHub):
 		return "this cluster is not the hub of DistLock " + c.Spec.LockName + ": its spec.hub names hub " + g.Lock.Spec.Hub.Name
 	case errors.Is(g.WhyBarred(w), protocol.ErrNoRemember):
 		return "spec.once: " + protocol.ErrNoRemember.Error()
-	case w.Aside && g.Pause != nil:
+	case w.MultiLock && g.Pause != nil:
 		return message + ": " + g.Key.Name + " is " + diagnosis.PauseText(g.Pause)
 	case g.IsElsewhere(w):
 		return "waiting for DistLock " + c.Spec.LockName + ": " + tell.WhyNotGranted(*g, w)

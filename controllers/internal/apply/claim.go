@@ -41,7 +41,7 @@ func (a *Applier) refuseClaim(ctx context.Context, c *v1alpha1.LockClaim, reason
 func (a *Applier) explainToClaim(ctx context.Context, g *gather.Facts, w protocol.Request, reason, message string) error {
 	c := g.Claims[w.Ref.UID]
 	shown := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
-	single := !protocol.WantsSeveral(c.Spec.LockName) // several locks would overwrite each other's messages
+	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
 	pauseMatters := single && (a.Told.Clear(c.UID, events.Paused) || g.Pause != nil)
 	var err error
 	if shown != nil && shown.Message != message && a.Leads() && (pauseMatters || w.AtHub.Why != "" && g.AtHub.Rejects(g.Key, w, a.Clock.Now())) {
@@ -59,7 +59,7 @@ func (a *Applier) explainToClaim(ctx context.Context, g *gather.Facts, w protoco
 // the token has changed. The holder of a leased claim watches the lock itself, and is only
 // told when it has several locks. The write fails if the claim has changed since it was read.
 func (a *Applier) setGrantedCondition(ctx context.Context, before, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
-	watchesItself := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.WantsSeveral(before.Spec.LockName))
+	watchesItself := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.IsMultiLock(before.Spec.LockName))
 	if watchesItself || before.DeletionTimestamp != nil {
 		return nil
 	}

@@ -49,7 +49,7 @@ func whyClaimGaveUp(g *gather.Facts, claim *v1alpha1.LockClaim, r protocol.Reque
 	case v1alpha1.ReasonLockHeld:
 		return "skipped instead of waiting for DistLock " + claim.Spec.LockName + ": " + tell.WhyNotGranted(*g, r)
 	}
-	return fmt.Sprintf("waited %.0f seconds for DistLock %s: %s", protocol.ClaimPatience(claim).Seconds(), claim.Spec.LockName, tell.WhyNotGranted(*g, r))
+	return fmt.Sprintf("waited %.0f seconds for DistLock %s: %s", protocol.ClaimTimeout(claim).Seconds(), claim.Spec.LockName, tell.WhyNotGranted(*g, r))
 }
 
 func whyJobGaveUp(g *gather.Facts, job *batchv1.Job, r protocol.Request, reason string) string {

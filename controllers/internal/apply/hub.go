@@ -19,9 +19,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// restAtHub is the pause before a hub is asked again whose tokens are too low. Meanwhile, other clusters
+// hubBackoff is the pause before a hub is asked again whose tokens are too low. Meanwhile, other clusters
 // can have the lock.
-const restAtHub = 20 * time.Second
+const hubBackoff = 20 * time.Second
 
 // applyToHub asks the hub for the lock, for each that waits here, and gives up there what nobody here
 // needs any more. If the hub refuses something, those that wait are told.
@@ -34,7 +34,7 @@ func (a *Applier) applyToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 		return nil
 	}
 	if err != nil && g.AtHub.Hub.Trouble() == nil {
-		g.AtHub.Rest(g.Key, a.Clock.Now().Add(gather.UnwatchedPause), err)
+		g.AtHub.BackOff(g.Key, a.Clock.Now().Add(gather.UnwatchedPause), err)
 	}
 	return errors.Join(gather.ErrChanged, err)
 }
@@ -44,13 +44,13 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 	waiting := make(map[types.UID]protocol.Request, len(e.Waiting))
 	for _, w := range e.Waiting {
 		waiting[w.Ref.UID] = w
-		if !w.Running && g.AtHub.Claims[w.Ref.UID] == nil && g.AtHub.Rests(g.Key, a.Clock.Now()) == nil {
+		if !w.Running && g.AtHub.Claims[w.Ref.UID] == nil && g.AtHub.BackoffReason(g.Key, a.Clock.Now()) == nil {
 			errs = append(errs, a.claimAtHub(ctx, g, w))
 		}
 	}
 	for uid, c := range queue.ByUID(g.AtHub.Claims) {
 		if w, waits := waiting[uid]; !waits || a.isBehind(g, w) || !g.State.CanServe(c, w) {
-			errs = append(errs, a.giveUpAtHub(ctx, g, uid, c))
+			errs = append(errs, a.releaseAtHub(ctx, g, uid, c))
 		}
 	}
 	return errs
@@ -59,7 +59,7 @@ func (a *Applier) writeToHub(ctx context.Context, g *gather.Facts, e protocol.Ef
 // claimAtHub asks the hub for the lock, for one that waits here.
 func (a *Applier) claimAtHub(ctx context.Context, g *gather.Facts, w protocol.Request) error {
 	// Another replica may have withdrawn a token that was too low before this one saw it.
-	if w.RevokedToken != 0 && w.RevokedToken < g.State.Status.FencingToken && !g.HubHasReachedLocalToken() && !a.Seen.AllowRetry(w.Ref.UID, restAtHub) {
+	if w.RevokedToken != 0 && w.RevokedToken < g.State.Status.FencingToken && !g.HubHasReachedLocalToken() && !a.Seen.AllowRetry(w.Ref.UID, hubBackoff) {
 		return nil
 	}
 	now, err := a.Server.Time(ctx)
@@ -85,17 +85,17 @@ func (a *Applier) isBehind(g *gather.Facts, w protocol.Request) bool {
 	}
 	why := g.State.CheckHubToken(w.AtHub.Token)
 	if why != nil && !g.HubHasReachedLocalToken() {
-		g.AtHub.Rest(g.Key, a.Clock.Now().Add(restAtHub), why)
+		g.AtHub.BackOff(g.Key, a.Clock.Now().Add(hubBackoff), why)
 	}
 	return why != nil
 }
 
-// giveUpAtHub deletes a claim at the hub, unless somebody here holds the lock with it.
+// releaseAtHub deletes a claim at the hub, unless somebody here holds the lock with it.
 //
 // Nobody must be started under it after that, and another replica may be about to do so: it saw the claim
 // before. So the Job or LockClaim must be one that can't start any more, or the claim one that was never
 // granted the lock. Otherwise the Job or LockClaim is changed first, and its start is refused then.
-func (a *Applier) giveUpAtHub(ctx context.Context, g *gather.Facts, uid types.UID, c *v1alpha1.LockClaim) error {
+func (a *Applier) releaseAtHub(ctx context.Context, g *gather.Facts, uid types.UID, c *v1alpha1.LockClaim) error {
 	holds := slices.ContainsFunc(g.Lock.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == uid })
 	if holds || c.DeletionTimestamp != nil || protocol.AwaitsRecordAtHub(c) {
 		return nil
@@ -132,11 +132,11 @@ func deleteAtHub(ctx context.Context, g *gather.Facts, h *hub.Hub, c *v1alpha1.L
 	return h.Done(ctx, c.Name)
 }
 
-// GiveUpElsewhere deletes the claims for a lock at the hubs where it does not live: it may have moved, or it
+// ReleaseAtFormerHubs deletes the claims for a lock at the hubs where it does not live: it may have moved, or it
 // was deleted, for example with its namespace, while pods still run. If this cluster knows one hub by two names,
 // it sees the claims of the lock's hub under the other name, too, and leaves them alone. It returns how long until
 // it has to look again.
-func (a *Applier) GiveUpElsewhere(ctx context.Context, g *gather.Facts) (time.Duration, error) {
+func (a *Applier) ReleaseAtFormerHubs(ctx context.Context, g *gather.Facts) (time.Duration, error) {
 	lives := ""
 	if g.Lock != nil && g.Lock.Spec.Hub != nil {
 		lives = g.Lock.Spec.Hub.Name

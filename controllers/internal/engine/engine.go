@@ -76,7 +76,7 @@ func (r *Engine) Reconcile(ctx context.Context, key types.NamespacedName) (time.
 		return 0, err
 	}
 	r.Metrics.SetMissingLock(key, g.MissingLockWaiters(effects))
-	elsewhere, err := r.Applier.GiveUpElsewhere(ctx, &g)
+	elsewhere, err := r.Applier.ReleaseAtFormerHubs(ctx, &g)
 	if err != nil {
 		log.FromContext(ctx).Error(err, "can't delete this cluster's claims at a hub; retrying soon")
 		elsewhere = gather.UnwatchedPause

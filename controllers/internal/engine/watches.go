@@ -103,8 +103,8 @@ func (r *Engine) wakeThoseInSession(q workQueue, session *v1alpha1.DistLock) {
 // wakeWantedTogether wakes the locks that somebody wants together with this one. It may be their
 // turn now, or somebody has got this one and joins the queue of another.
 func (r *Engine) wakeWantedTogether(q workQueue, lock *v1alpha1.DistLock) {
-	for _, a := range r.Contenders.Aside(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
-		for _, name := range protocol.LockNames(a.Several) {
+	for _, a := range r.Contenders.MultiLockWaiters(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
+		for _, name := range protocol.LockNames(a.Locks) {
 			wake(q, types.NamespacedName{Namespace: lock.Namespace, Name: name})
 		}
 	}

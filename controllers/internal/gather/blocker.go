@@ -41,11 +41,11 @@ const explanationLasts = time.Minute
 // FindBlocker diagnoses a decided lock. Without waiters, only a holder that can't run is a blocker.
 func (r *Reader) FindBlocker(ctx context.Context, g *Facts, e protocol.Effects) Blocker {
 	b := r.diagnose(ctx, g, e)
-	observed, why, known := r.Seen.ObstacleAge(g.Lock.UID, b.Key())
+	observed, why, known := r.Seen.BlockerAge(g.Lock.UID, b.Key())
 	if b.Reason == diagnosis.ForStart && g.Jobs[b.Hold.Ref.UID].Status.Active == 0 {
 		if known >= explanationLasts {
 			why = r.whyNoPod(ctx, g.Jobs[b.Hold.Ref.UID])
-			r.Seen.ExplainObstacle(g.Lock.UID, why)
+			r.Seen.ExplainBlocker(g.Lock.UID, why)
 		}
 		b.Detail += why
 	}
@@ -62,7 +62,7 @@ func (r *Reader) diagnose(ctx context.Context, g *Facts, e protocol.Effects) dia
 	case !contended, errors.Is(e.Why, protocol.ErrHeld):
 	case errors.Is(e.Why, protocol.ErrClosed):
 		return diagnosis.Blocker{Reason: diagnosis.ForCooldown}
-	case errors.Is(e.Why, protocol.ErrTokenBehind), errors.Is(e.Why, protocol.ErrAtHub) && g.AtHub.isInTheWay(g.Key, e.Waiting[0], r.Clock.Now()):
+	case errors.Is(e.Why, protocol.ErrTokenBehind), errors.Is(e.Why, protocol.ErrAtHub) && g.AtHub.needsAttention(g.Key, e.Waiting[0], r.Clock.Now()):
 		return diagnosis.Blocker{Reason: diagnosis.ForHub, Detail: e.Why.Error()}
 	case errors.Is(e.Why, protocol.ErrAtHub):
 		return diagnosis.Blocker{Reason: diagnosis.ForHub}

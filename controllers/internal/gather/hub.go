@@ -47,15 +47,15 @@ func (h *AtHub) WhyStopped(owner string) string { return h.stops[owner] }
 // Answers reports whether the lock lives in a hub that can be asked.
 func (h *AtHub) Answers() bool { return h.Hub != nil && h.Trouble == nil }
 
-// isInTheWay reports whether a request gets no response from the hub, or one that needs attention.
-func (h *AtHub) isInTheWay(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
+// needsAttention reports whether a request gets no response from the hub, or one that needs attention.
+func (h *AtHub) needsAttention(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
 	return isUnanswered(h.Claims[r.Ref.UID], now) || h.Trouble != nil && !errors.Is(h.Trouble, hub.ErrNew) || h.Rejects(lock, r, now)
 }
 
 // Rejects reports whether the hub responds, but not with a usable grant or a queue position.
 func (h *AtHub) Rejects(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
 	reason := reasonOf(h.Claims[r.Ref.UID])
-	return h.Answers() && (h.Rests(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted)
+	return h.Answers() && (h.BackoffReason(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted)
 }
 
 // HubHasReachedLocalToken reports whether a claim proves that the hub's next token is usable here.
@@ -233,7 +233,7 @@ func (rs *requestMaker) addAnswer(ctx context.Context, request *protocol.Request
 // whyWaiting explains why a hub claim, which may be nil, has no usable grant. It returns "" if the
 // hub has yet to respond.
 func (h *AtHub) whyWaiting(lock types.NamespacedName, c *v1alpha1.LockClaim, now time.Time) string {
-	switch reason, backoff := reasonOf(c), h.Rests(lock, now); {
+	switch reason, backoff := reasonOf(c), h.BackoffReason(lock, now); {
 	case backoff != nil:
 		return backoff.Error()
 	case isUnanswered(c, now):

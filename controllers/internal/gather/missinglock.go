@@ -41,13 +41,13 @@ func (g *Facts) MissingLockWaiters(e protocol.Effects) int {
 	if !g.State.Missing {
 		return 0
 	}
-	return len(e.Waiting) + len(e.Aside) + g.Observed.MoreWaiting
+	return len(e.Waiting) + len(e.MultiLockBlocked) + g.Observed.MoreWaiting
 }
 
 // IsWanted reports whether a Job or claim names a lock, and still matters to it.
 func (r *Reader) IsWanted(lock types.NamespacedName) bool {
 	_, waiting := r.Contenders.Position(lock, "")
-	return waiting > 0 || len(r.Contenders.Aside(lock, 1)) > 0 || len(r.Contenders.NeedingCheck(lock)) > 0
+	return waiting > 0 || len(r.Contenders.MultiLockWaiters(lock, 1)) > 0 || len(r.Contenders.NeedingCheck(lock)) > 0
 }
 
 // findParent finds out whether the missing lock is one for a key, and has to be made. It reads

@@ -98,24 +98,24 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 	return set, nil
 }
 
-// addAside adds the multi-lock requests. They block no one, except for the one that reserves.
-func (rs *requestMaker) addAside(ctx context.Context) (err error) {
-	aside := rs.Contenders.Aside(rs.g.Key, protocol.Limits.MultiLock)
-	if len(aside) == 0 {
+// addMultiLock adds the multi-lock requests. They block no one, except for the one that reserves.
+func (rs *requestMaker) addMultiLock(ctx context.Context) (err error) {
+	multiLock := rs.Contenders.MultiLockWaiters(rs.g.Key, protocol.Limits.MultiLock)
+	if len(multiLock) == 0 {
 		return nil
 	}
 	if rs.g.reserver, err = rs.findReserver(ctx, rs.g); err != nil {
 		return err
 	}
-	if a, found := rs.Contenders.Find(rs.g.Key, rs.g.reserver); found && len(aside) == protocol.Limits.MultiLock {
-		aside = append(aside, a) // it may be behind requests that can never be granted
+	if a, found := rs.Contenders.Find(rs.g.Key, rs.g.reserver); found && len(multiLock) == protocol.Limits.MultiLock {
+		multiLock = append(multiLock, a) // it may be behind requests that can never be granted
 	}
-	for _, a := range aside {
+	for _, a := range multiLock {
 		request, err := rs.requestOf(ctx, a)
 		if err != nil {
 			return err
 		}
-		names := objects.LocksIn(rs.g.Key.Namespace, a.Several)
+		names := objects.LocksIn(rs.g.Key.Namespace, a.Locks)
 		set, err := readLocks(ctx, rs.Client, names) // a lagging cache only makes it join another queue
 		if err != nil {
 			return err
@@ -139,14 +139,14 @@ func (r *Reader) findReserver(ctx context.Context, g *Facts) (types.UID, error) 
 	if err != nil {
 		return "", err
 	}
-	for _, oldest := range r.Contenders.AllAside(g.Key.Namespace) {
+	for _, oldest := range r.Contenders.MultiLockWaitersIn(g.Key.Namespace) {
 		if left := protocol.UntilReservation(oldest.Since, now); left > 0 {
 			g.LookAgainIn = protocol.Soonest(g.LookAgainIn, left)
 			return "", nil
 		}
 		// The turn to reserve can pass on without any event for this lock.
 		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, UnwatchedPause)
-		if set, err := readLocks(ctx, r.Client, objects.LocksIn(g.Key.Namespace, oldest.Several)); err != nil || protocol.CanReserve(set.States) {
+		if set, err := readLocks(ctx, r.Client, objects.LocksIn(g.Key.Namespace, oldest.Locks)); err != nil || protocol.CanReserve(set.States) {
 			return oldest.UID, err
 		}
 	}

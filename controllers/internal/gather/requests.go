@@ -83,7 +83,7 @@ func (r *Reader) gatherRequests(ctx context.Context, g *Facts) error {
 			return err
 		}
 	}
-	for _, add := range []func(context.Context) error{rs.addAside, rs.addAtHub, rs.addGivingUp, rs.addQueueHead, rs.addAnswers} {
+	for _, add := range []func(context.Context) error{rs.addMultiLock, rs.addAtHub, rs.addGivingUp, rs.addQueueHead, rs.addAnswers} {
 		if err := add(ctx); err != nil {
 			return err
 		}
@@ -195,7 +195,7 @@ func (rs *requestMaker) requestOf(ctx context.Context, a queue.Contender) (*prot
 		request.Seen, request.Barred = a.Seen, rs.g.WhyBarred(*request) != nil
 	}
 	rs.made[a.UID] = request
-	if a.Waits() && a.Several == "" {
+	if a.Waits() && a.Locks == "" {
 		rs.counted++
 	}
 	return request, err
@@ -279,7 +279,7 @@ func (rs *requestMaker) requestOfClaim(ctx context.Context, a queue.Contender) (
 	request := objects.Claim{LockClaim: claim}.Request(rs.g.Lock.Spec)
 	_, holds := rs.g.State.Hold(request.Owner)
 	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
-	if claim.Spec.LeaseDurationSeconds != nil && !request.Aside && !holds && (a.Found == queue.Done || rs.g.Lock.Status.LastGranted == request.Owner) {
+	if claim.Spec.LeaseDurationSeconds != nil && !request.MultiLock && !holds && (a.Found == queue.Done || rs.g.Lock.Status.LastGranted == request.Owner) {
 		rs.noteHoldHasEnded(claim)
 		return nil, nil
 	}

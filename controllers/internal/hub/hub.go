@@ -214,15 +214,15 @@ func refused(err error) bool {
 	return errors.As(err, &status)
 }
 
-// Rest makes a pause before a lock is asked for again, and notes why.
-func (h *Hub) Rest(lock types.NamespacedName, until time.Time, why error) {
+// BackOff makes a pause before a lock is asked for again, and notes why.
+func (h *Hub) BackOff(lock types.NamespacedName, until time.Time, why error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.rests[lock] = rest{until, why}
 }
 
-// Rests returns why a lock is not asked for now, or nil.
-func (h *Hub) Rests(lock types.NamespacedName, now time.Time) error {
+// BackoffReason returns why a lock is not asked for now, or nil.
+func (h *Hub) BackoffReason(lock types.NamespacedName, now time.Time) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r, found := h.rests[lock]

@@ -115,9 +115,9 @@ func from(namespace, asked string) string {
 	return ""
 }
 
-// several returns what somebody asks for, if it is several locks, and "" otherwise.
-func several(asked string) string {
-	if protocol.WantsSeveral(asked) {
+// multiLockNames returns the list of a multi-lock request, and "" for a single lock.
+func multiLockNames(asked string) string {
+	if protocol.IsMultiLock(asked) {
 		return asked
 	}
 	return ""
@@ -133,8 +133,8 @@ func ContenderOfClaim(c *v1alpha1.LockClaim) queue.Contender {
 	}
 	return queue.Contender{
 		Kind: queue.Claim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
-		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Several: several(c.Spec.LockName), From: from(c.Namespace, c.Spec.LockName),
-		GivesUpAt: givesUpAt(c.CreationTimestamp.Time, protocol.ClaimPatience(c)),
+		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Locks: multiLockNames(c.Spec.LockName), From: from(c.Namespace, c.Spec.LockName),
+		GivesUpAt: givesUpAt(c.CreationTimestamp.Time, protocol.ClaimTimeout(c)),
 	}
 }
 
@@ -160,19 +160,19 @@ func LocksOf(o client.Object) []types.NamespacedName {
 func ContenderOfJob(job *batchv1.Job) queue.Contender {
 	return queue.Contender{
 		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: FactsOf(job).phase(),
-		Several: several(LockAnnotation(job)), From: from(job.Namespace, LockAnnotation(job)),
+		Locks: multiLockNames(LockAnnotation(job)), From: from(job.Namespace, LockAnnotation(job)),
 		Since:     protocol.JobSince(job).Add(-protocol.JobAhead(job)),
-		GivesUpAt: givesUpAt(protocol.JobSince(job), protocol.JobPatience(job)),
+		GivesUpAt: givesUpAt(protocol.JobSince(job), protocol.JobTimeout(job)),
 	}
 }
 
 // givesUpAt returns when somebody stops waiting who has waited since then; zero: never.
-func givesUpAt(since time.Time, patience time.Duration) time.Time {
+func givesUpAt(since time.Time, timeout time.Duration) time.Time {
 	switch {
-	case patience == 0:
+	case timeout == 0:
 		return time.Unix(1, 0) // at once, whatever a clock says
-	case patience > 0:
-		return since.Add(patience + time.Second) // the time of creation is truncated
+	case timeout > 0:
+		return since.Add(timeout + time.Second) // the time of creation is truncated
 	}
 	return time.Time{}
 }

@@ -142,7 +142,7 @@ func (f JobFacts) WasRequeuedAfter(h v1alpha1.Hold) bool {
 // AsHolder returns what the Job itself shows about a hold. Allowed and OnlyPodSucceeded stay unset.
 func (f JobFacts) AsHolder(h v1alpha1.Hold) protocol.JobHolder {
 	return protocol.JobHolder{
-		Holder:  protocol.Holder{Work: f.Once, MultiLock: protocol.WantsSeveral(f.Lock), Withdrawn: f.WasRequeuedAfter(h)},
+		Holder:  protocol.Holder{Work: f.Once, MultiLock: protocol.IsMultiLock(f.Lock), Withdrawn: f.WasRequeuedAfter(h)},
 		Deleted: f.Deleted && !f.Finished, Stopped: f.Stopped, Suspended: f.Suspended, Resumed: f.WasResumedFor(h),
 		Finished: f.Finished, Ending: f.Ending, Done: f.Done(),
 	}

@@ -28,9 +28,8 @@ type Contender struct {
 	GivesUpAt time.Time
 	// From is its namespace, if the lock is in another one.
 	From string
-	// Several has the names of all locks that it wants, separated by commas, if there are
-	// several. Then it has no place in their queues, and stands aside.
-	Several string
+	// Locks is the comma-separated list of a multi-lock request, and otherwise empty.
+	Locks string
 	// Leased: it is a claim with a lease. Its holder watches the lock itself.
 	Leased bool
 	// Gone: the Job is deleted. It stays here until its pods have ended.
@@ -127,7 +126,7 @@ func (a Contender) Ref() *v1alpha1.ObjectRef {
 		ref = protocol.ClaimRef(a.Name, a.UID)
 	}
 	switch {
-	case a.Several != "":
+	case a.Locks != "":
 		ref.APIVersion = v1alpha1.SeveralLocks
 	case a.From != "":
 		ref.APIVersion = v1alpha1.OtherNamespace + a.From

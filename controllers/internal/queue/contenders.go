@@ -27,7 +27,7 @@ type Contenders struct {
 type contendersOfLock struct {
 	byUID     map[types.UID]*Contender
 	waiting   []*Contender           // those that wait, the first one first
-	aside     []*Contender           // those that wait for several locks, the first one first
+	multiLock []*Contender           // those that wait for several locks, the first one first
 	needCheck map[types.UID]struct{} // those that every decision has to look at
 }
 
@@ -82,8 +82,8 @@ func (l *contendersOfLock) store(a Contender) {
 
 // lineOf returns those among whom a Job or claim waits.
 func (l *contendersOfLock) lineOf(a *Contender) *[]*Contender {
-	if a.Several != "" {
-		return &l.aside
+	if a.Locks != "" {
+		return &l.multiLock
 	}
 	return &l.waiting
 }
@@ -115,7 +115,7 @@ func (s *Contenders) HoldEnded(lock types.NamespacedName, uid types.UID) {
 	}
 	s.change(lock, uid, func(a *Contender) {
 		switch {
-		case a.Leased && a.Several == "" || !a.wantsLock():
+		case a.Leased && a.Locks == "" || !a.wantsLock():
 			a.Found = Done
 		case a.Found == Nothing:
 			a.Found = HoldOver
@@ -252,7 +252,7 @@ func (s *Contenders) GivingUp(lock types.NamespacedName, now time.Time) (due []C
 	if l == nil {
 		return nil, next
 	}
-	for _, line := range [][]*Contender{l.waiting, l.aside} {
+	for _, line := range [][]*Contender{l.waiting, l.multiLock} {
 		for _, a := range line {
 			switch {
 			case a.Phase != Waiting || a.GivesUpAt.IsZero():
@@ -271,23 +271,23 @@ func (s *Contenders) AnyFrom(lock types.NamespacedName, wanted func(namespace st
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.locks[lock]
-	return l != nil && (len(l.aside) > 0 || slices.ContainsFunc(l.waiting, func(a *Contender) bool { return wanted(cmp.Or(a.From, lock.Namespace)) }))
+	return l != nil && (len(l.multiLock) > 0 || slices.ContainsFunc(l.waiting, func(a *Contender) bool { return wanted(cmp.Or(a.From, lock.Namespace)) }))
 }
 
-// Aside returns the first n multi-lock requests that are waiting for a lock, in order.
-func (s *Contenders) Aside(lock types.NamespacedName, n int) []Contender {
+// MultiLockWaiters returns the first n multi-lock requests that are waiting for a lock, in order.
+func (s *Contenders) MultiLockWaiters(lock types.NamespacedName, n int) []Contender {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.locks[lock]
 	if l == nil {
 		return nil
 	}
-	return l.unstartedAside(n)
+	return l.unstartedMultiLock(n)
 }
 
-// unstartedAside returns the first n multi-lock requests, excluding Jobs that have pods.
-func (l *contendersOfLock) unstartedAside(n int) (found []Contender) {
-	for _, a := range l.aside {
+// unstartedMultiLock returns the first n multi-lock requests, excluding Jobs that have pods.
+func (l *contendersOfLock) unstartedMultiLock(n int) (found []Contender) {
+	for _, a := range l.multiLock {
 		if len(found) == n {
 			break
 		}
@@ -298,15 +298,15 @@ func (l *contendersOfLock) unstartedAside(n int) (found []Contender) {
 	return found
 }
 
-// AllAside returns all waiting multi-lock requests of a namespace, in an order on which all
+// MultiLockWaitersIn returns all waiting multi-lock requests of a namespace, in an order on which all
 // replicas agree. Seen can't break ties, because it differs after a restart.
-func (s *Contenders) AllAside(namespace string) []Contender {
+func (s *Contenders) MultiLockWaitersIn(namespace string) []Contender {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var all []Contender
 	for lock, l := range s.locks {
 		if lock.Namespace == namespace {
-			all = append(all, l.unstartedAside(len(l.aside))...)
+			all = append(all, l.unstartedMultiLock(len(l.multiLock))...)
 		}
 	}
 	slices.SortFunc(all, func(a, b Contender) int {

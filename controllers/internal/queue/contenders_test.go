@@ -89,7 +89,7 @@ func TestThoseThatNeedACheckAreFoundWhateverTheirPlace(t *testing.T) {
 		s.NoteTold(nightly, uid, true)
 	}
 	if got := uids(s.NeedingCheck(nightly)); !slices.Equal(got, []types.UID{"running"}) {
-		t.Errorf("aside: %v, want the one that runs", got)
+		t.Errorf("multiLock: %v, want the one that runs", got)
 	}
 	s.Note(nightly, "new", PodsWithoutLock)
 	newest := waiter("newest", 4, 4)
@@ -98,7 +98,7 @@ func TestThoseThatNeedACheckAreFoundWhateverTheirPlace(t *testing.T) {
 	got := uids(s.NeedingCheck(nightly))
 	slices.Sort(got)
 	if !slices.Equal(got, []types.UID{"new", "newest", "running"}) {
-		t.Errorf("aside: %v", got)
+		t.Errorf("multiLock: %v", got)
 	}
 }
 

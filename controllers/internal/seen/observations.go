@@ -38,7 +38,7 @@ type lockSeen struct {
 	waiting    int32     // status.waiting
 	countSince time.Time // when this value was first seen
 	usedAt     time.Time // when it was last wanted, or changed
-	obstacle   obstacleSeen
+	blocker    blockerSeen
 
 	hubRenewals map[types.UID]renewalSeen // of its claims at a hub
 }
@@ -49,8 +49,8 @@ type holdSeen struct {
 	revoked time.Time // when it was first seen to be revoked
 }
 
-// obstacleSeen is what keeps the next in the queue from getting the lock.
-type obstacleSeen struct {
+// blockerSeen is what keeps the next in the queue from getting the lock.
+type blockerSeen struct {
 	name  string
 	first time.Time
 	why   string
@@ -177,27 +177,27 @@ func (o *Observations) since(first time.Time) time.Duration {
 	return o.clock.Since(first)
 }
 
-// ObstacleAge returns for how long this obstacle has been there, why it is there, and how
-// long ago that was found out. An empty name means that there is no obstacle.
-func (o *Observations) ObstacleAge(lock types.UID, name string) (lasted time.Duration, why string, known time.Duration) {
+// BlockerAge returns for how long this blocker has been there, why it is there, and how
+// long ago that was found out. An empty name means that there is no blocker.
+func (o *Observations) BlockerAge(lock types.UID, name string) (lasted time.Duration, why string, known time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	seen := o.locks[lock]
-	if seen.obstacle.name != name {
-		seen.obstacle = obstacleSeen{name: name, first: o.clock.Now()}
+	if seen.blocker.name != name {
+		seen.blocker = blockerSeen{name: name, first: o.clock.Now()}
 		o.locks[lock] = seen
 	}
 	if name == "" {
 		return 0, "", 0
 	}
-	return o.clock.Since(seen.obstacle.first), seen.obstacle.why, o.clock.Since(seen.obstacle.asked)
+	return o.clock.Since(seen.blocker.first), seen.blocker.why, o.clock.Since(seen.blocker.asked)
 }
 
-// ExplainObstacle notes why the present obstacle is there.
-func (o *Observations) ExplainObstacle(lock types.UID, why string) {
+// ExplainBlocker notes why the present blocker is there.
+func (o *Observations) ExplainBlocker(lock types.UID, why string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	seen := o.locks[lock]
-	seen.obstacle.why, seen.obstacle.asked = why, o.clock.Now()
+	seen.blocker.why, seen.blocker.asked = why, o.clock.Now()
 	o.locks[lock] = seen
 }

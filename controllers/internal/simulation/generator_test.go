@@ -194,7 +194,7 @@ func (g *generator) submitRequest() {
 
 // addOptions adds only the combinations that admission and package lock accept.
 func (g *generator) addOptions(r *request) {
-	w, single := g.world, !protocol.WantsSeveral(r.locks)
+	w, single := g.world, !protocol.IsMultiLock(r.locks)
 	if single && g.use("once", 0.5) {
 		if r.once = pick(w, "w", "w", "x"); r.kind == job && g.use("tick", 0.5) {
 			r.once, r.tick = "report", pick[int64](w, 60, 120)

@@ -175,7 +175,7 @@ func (w *world) checkNamespace(r *request) {
 func (w *world) checkOrder(r *request) {
 	const tolerance = 3 * time.Second
 	position := func(r *request) time.Duration { return r.created - time.Duration(r.ahead)*time.Second }
-	if !w.strictOrder || protocol.WantsSeveral(r.locks) {
+	if !w.strictOrder || protocol.IsMultiLock(r.locks) {
 		return
 	}
 	for _, other := range w.requests {

@@ -70,7 +70,7 @@ func (a *attempt) change(name string, transition func(protocol.State) (protocol.
 // acquire reports whether the program was granted its locks.
 func (a *attempt) acquire() bool {
 	for w := a.cluster.world; ; w.sleep(pollInterval) {
-		if !protocol.WantsSeveral(a.locks) && a.try() || a.done {
+		if !protocol.IsMultiLock(a.locks) && a.try() || a.done {
 			return true
 		}
 		if a.claim.UID == "" {

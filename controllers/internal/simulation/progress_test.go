@@ -32,7 +32,7 @@ func (w *world) monitorProgress() {
 func (w *world) missingReservation() (stall string) {
 	for _, r := range w.requests {
 		running := r.started() && r.runs[len(r.runs)-1].until > w.now
-		if !protocol.WantsSeveral(r.locks) || r.outcome != "" || running {
+		if !protocol.IsMultiLock(r.locks) || r.outcome != "" || running {
 			continue
 		}
 		if w.local.holdsOrQueues(r) {

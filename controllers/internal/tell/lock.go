@@ -68,7 +68,7 @@ func (t *Teller) tellPause(g gather.Facts, e protocol.Effects) {
 	if g.Pause == nil || g.State.Missing {
 		return
 	}
-	for _, w := range slices.Concat(e.Waiting, e.Aside) {
+	for _, w := range slices.Concat(e.Waiting, e.MultiLockBlocked) {
 		if job := jobOf(g, w.Ref); job != nil && t.Told.IsNew(job.UID, events.Paused, pauseKey(g, w)) {
 			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Paused, "Wait", "DistLock %s is %s", g.Key.Name, diagnosis.PauseText(g.Pause))
 		}

@@ -36,7 +36,7 @@ func WhyNotGranted(g gather.Facts, r protocol.Request) string {
 		return "the request is invalid"
 	case g.State.NeverFits(r.Waiter):
 		return protocol.ErrTooManyPermits.Error()
-	case g.Lock.Spec.Hub != nil && r.Aside:
+	case g.Lock.Spec.Hub != nil && r.MultiLock:
 		return "it is granted by hub " + g.Lock.Spec.Hub.Name + " and can't be part of a multi-lock request"
 	case g.Lock.Spec.Hub != nil && r.AtHub.Why != "":
 		return r.AtHub.Why

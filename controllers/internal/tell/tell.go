@@ -44,14 +44,14 @@ func (t *Teller) Tell(ctx context.Context, g gather.Facts, e protocol.Effects) e
 		t.tellLockAndJob(g, h.Ref, events.Expired, "Expire", "The lease of %s with fencing token %d was not renewed", h.Owner, h.FencingToken)
 	}
 	t.tellBlocker(g, e)
-	if len(g.Jobs) == 0 || len(e.Waiting)+len(e.Aside)+len(e.Barred)+len(e.NeverFit)+len(g.BadRequests) == 0 {
+	if len(g.Jobs) == 0 || len(e.Waiting)+len(e.MultiLockBlocked)+len(e.Barred)+len(e.NeverFit)+len(g.BadRequests) == 0 {
 		return nil
 	}
 	if err := t.Told.ReadEarlier(ctx, t.Live, g.Key.Namespace); err != nil {
 		return err
 	}
 	t.tellWaiting(g, e)
-	t.tellAside(g, e)
+	t.tellMultiLock(g, e)
 	t.tellPause(g, e)
 	for _, w := range e.Barred {
 		if !g.IsElsewhere(w) {
@@ -128,9 +128,9 @@ func (t *Teller) tellCronJob(g gather.Facts, w protocol.Request) {
 	}
 }
 
-// tellAside tells Jobs that want several locks why they wait.
-func (t *Teller) tellAside(g gather.Facts, e protocol.Effects) {
-	for _, w := range e.Aside {
+// tellMultiLock tells Jobs that want several locks why they wait.
+func (t *Teller) tellMultiLock(g gather.Facts, e protocol.Effects) {
+	for _, w := range e.MultiLockBlocked {
 		job := jobOf(g, w.Ref)
 		switch {
 		case job == nil:

@@ -54,7 +54,7 @@ func (c *Cluster) reconcile(name string) {
 		_, _ = c.deleteClaim(r.Ref.Name)
 	}
 	for _, claim := range waiting {
-		if protocol.WantsSeveral(claim.Spec.LockName) && slices.Contains(c.claims, claim) {
+		if protocol.IsMultiLock(claim.Spec.LockName) && slices.Contains(c.claims, claim) {
 			c.grantAll(claim)
 		}
 	}
@@ -71,7 +71,7 @@ func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 	for i, claim := range waiting {
 		o.Requests = append(o.Requests, protocol.Request{
 			Waiter: protocol.ClaimWaiter(e.lock.Spec, claim.LockClaim), Since: claim.CreationTimestamp.Time, Seen: int64(i),
-			Ahead: protocol.ClaimAhead(claim.LockClaim), Aside: protocol.WantsSeveral(claim.Spec.LockName),
+			Ahead: protocol.ClaimAhead(claim.LockClaim), MultiLock: protocol.IsMultiLock(claim.Spec.LockName),
 		})
 	}
 	for _, h := range e.lock.Status.Holders {
@@ -98,7 +98,7 @@ func (c *Cluster) grantAll(claim *claim) {
 	for i, name := range names {
 		states[i] = c.state(name)
 	}
-	next, err := protocol.TakeAll(states, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return protocol.ClaimWaiter(spec, claim.LockClaim) }, 0, time.Now())
+	next, err := protocol.GrantAll(states, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return protocol.ClaimWaiter(spec, claim.LockClaim) }, 0, time.Now())
 	if err != nil {
 		return
 	}

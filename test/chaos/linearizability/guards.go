@@ -116,7 +116,7 @@ var guards = []guard{
 	{
 		"a Job starts only when it has all its locks",
 		[]string{"requests fail"},
-		[]patch{{"controllers/internal/apply/apply.go", "case f.CanResume(h) && protocol.WantsSeveral(f.Lock):", "case f.CanResume(h) && protocol.WantsSeveral(f.Lock) && false:"}},
+		[]patch{{"controllers/internal/apply/apply.go", "case f.CanResume(h) && protocol.IsMultiLock(f.Lock):", "case f.CanResume(h) && protocol.IsMultiLock(f.Lock) && false:"}},
 		false,
 	},
 	{
