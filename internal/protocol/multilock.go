@@ -109,7 +109,7 @@ func (s State) roomFor(w v1alpha1.Waiter) (State, error) {
 		return s, ErrRevoked
 	case holds:
 		s, _ = s.removeHold(h.Owner, h.FencingToken)
-	case len(s.Status.Queue) > 0 && s.Status.Queue[0].Owner != w.Owner:
+	case s.UnstoredWaiter, len(s.Status.Queue) > 0 && s.Status.Queue[0].Owner != w.Owner:
 		return s, ErrQueued
 	}
 	return s, s.checkRoom(w)
@@ -131,4 +131,11 @@ func (s State) RollBack(owner string, now time.Time) State {
 	}
 	next, _ := s.removeHold(owner, h.FencingToken)
 	return next.HandOver(now)
+}
+
+// PrecedesMultiLock reports whether a waiting single-lock request is certain to be granted or queued by
+// the lock's next decision, or to leave. namespace is the lock's.
+func (s State) PrecedesMultiLock(r Request, namespace string) bool {
+	mayBeDeferred := r.sharesWork() || r.FromMember
+	return s.holdIndex(r.Owner) < 0 && s.WhyBarred(r, namespace) == nil && !s.NeverFits(r.Waiter) && !mayBeDeferred
 }

@@ -61,6 +61,8 @@ type State struct {
 	Missing bool
 	// Outdated: a change from FollowParent can't be stored yet. Nothing is granted or queued for a handover.
 	Outdated bool
+	// UnstoredWaiter: an earlier request is waiting but not yet in the stored queue. GrantAll yields to it.
+	UnstoredWaiter bool
 
 	key         types.NamespacedName // for messages
 	issuedToken int64                // the token of the write that is being prepared; 0: it has none yet

@@ -1,6 +1,7 @@
 package gather
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,16 +53,17 @@ func (r *Reader) gatherMultiLock(ctx context.Context, g *Facts, ref *v1alpha1.Ob
 	facts := func() protocol.MultiLockFacts {
 		return protocol.MultiLockFacts{Locks: m.States, Request: m.Request, Reserves: g.reserver == ref.UID}
 	}
-	if m.Requester == nil || !m.AwaitsStart() {
+	// Until the watch shows the request, it may not show earlier waiters either.
+	if _, watched := r.Contenders.Find(g.Key, ref.UID); !watched || m.Requester == nil || !m.AwaitsStart() {
 		return false, nil
 	}
-	if m.LockSet, err = readLocks(ctx, r.Client, m.Locks()); err != nil || !facts().CanAdvance() {
+	if m.LockSet, err = r.readLocksFor(ctx, r.Client, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
 	}
 	if m.Requester, err = r.liveRequester(ctx, ref, g.Key.Namespace); err != nil || m.Requester == nil || !m.AwaitsStart() {
 		return false, err
 	}
-	if m.LockSet, err = readLocks(ctx, r.Live, m.Locks()); err != nil || !facts().CanAdvance() {
+	if m.LockSet, err = r.readLocksFor(ctx, r.Live, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
 	}
 	g.MultiLocks[ref.UID], g.Observed.MultiLocks = m, append(g.Observed.MultiLocks, facts())
@@ -70,18 +72,39 @@ func (r *Reader) gatherMultiLock(ctx context.Context, g *Facts, ref *v1alpha1.Ob
 
 // liveRequester reads a Job or claim from the API server. It returns nil if the object is gone.
 func (r *Reader) liveRequester(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (objects.Requester, error) {
-	if queue.KindOf(ref) == queue.Job {
-		job, err := r.LiveJob(ctx, ref, namespace)
-		if job == nil {
-			return nil, err
-		}
-		return objects.Job{Job: job}, nil
-	}
-	claim, err := r.LiveClaim(ctx, ref, namespace)
-	if claim == nil {
+	requester, object := objects.NewRequester(queue.KindOf(ref))
+	if found, err := r.findLive(ctx, namespace, ref, object); !found {
 		return nil, err
 	}
-	return objects.Claim{LockClaim: claim}, nil
+	return requester, nil
+}
+
+// readLocksFor reads the locks of a multi-lock request, and marks those that an earlier request is waiting for.
+func (r *Reader) readLocksFor(ctx context.Context, from client.Reader, names []types.NamespacedName, request types.UID) (LockSet, error) {
+	set, err := readLocks(ctx, from, names)
+	for i, s := range set.States {
+		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && r.hasEarlierWaiter(ctx, names[i], s, request)
+	}
+	return set, err
+}
+
+// hasEarlierWaiter reports whether the watch shows a waiter that precedes a multi-lock request. If that
+// waiter leaves, the event wakes its lock, whose reconcile advances the multi-lock request.
+func (r *Reader) hasEarlierWaiter(ctx context.Context, lock types.NamespacedName, s protocol.State, request types.UID) bool {
+	for a := range r.Contenders.WaitingBefore(lock, request) {
+		if a.Phase != queue.Waiting {
+			continue
+		}
+		key := types.NamespacedName{Namespace: cmp.Or(a.From, lock.Namespace), Name: a.Name}
+		waiter, object := objects.NewRequester(a.Kind)
+		if r.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
+			return true // its event is still being processed
+		}
+		if waiter.AwaitsStart() && s.PrecedesMultiLock(waiter.Request(s.Spec), lock.Namespace) {
+			return true
+		}
+	}
+	return false
 }
 
 func readLocks(ctx context.Context, from client.Reader, names []types.NamespacedName) (set LockSet, err error) {

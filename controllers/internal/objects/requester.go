@@ -4,7 +4,10 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -17,6 +20,16 @@ type Requester interface {
 	Locks() []types.NamespacedName
 	// AwaitsStart reports whether it is waiting and can be started.
 	AwaitsStart() bool
+}
+
+// NewRequester returns an empty Job or claim, and the object to read it into.
+func NewRequester(kind queue.Kind) (Requester, client.Object) {
+	if kind == queue.Job {
+		job := &batchv1.Job{}
+		return Job{job}, job
+	}
+	claim := &v1alpha1.LockClaim{}
+	return Claim{claim}, claim
 }
 
 // Job is the Requester for a Job.

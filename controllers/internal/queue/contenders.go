@@ -274,47 +274,6 @@ func (s *Contenders) AnyFrom(lock types.NamespacedName, wanted func(namespace st
 	return l != nil && (len(l.multiLock) > 0 || slices.ContainsFunc(l.waiting, func(a *Contender) bool { return wanted(cmp.Or(a.From, lock.Namespace)) }))
 }
 
-// MultiLockWaiters returns the first n multi-lock requests that are waiting for a lock, in order.
-func (s *Contenders) MultiLockWaiters(lock types.NamespacedName, n int) []Contender {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	l := s.locks[lock]
-	if l == nil {
-		return nil
-	}
-	return l.unstartedMultiLock(n)
-}
-
-// unstartedMultiLock returns the first n multi-lock requests, excluding Jobs that have pods.
-func (l *contendersOfLock) unstartedMultiLock(n int) (found []Contender) {
-	for _, a := range l.multiLock {
-		if len(found) == n {
-			break
-		}
-		if a.Phase == Waiting {
-			found = append(found, *a)
-		}
-	}
-	return found
-}
-
-// MultiLockWaitersIn returns all waiting multi-lock requests of a namespace, in an order on which all
-// replicas agree. Seen can't break ties, because it differs after a restart.
-func (s *Contenders) MultiLockWaitersIn(namespace string) []Contender {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var all []Contender
-	for lock, l := range s.locks {
-		if lock.Namespace == namespace {
-			all = append(all, l.unstartedMultiLock(len(l.multiLock))...)
-		}
-	}
-	slices.SortFunc(all, func(a, b Contender) int {
-		return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID))
-	})
-	return slices.CompactFunc(all, func(a, b Contender) bool { return a.UID == b.UID })
-}
-
 // LastJoined returns when the last in the queue of a lock joined it. It is zero if nobody
 // waits for the lock or holds it.
 func (s *Contenders) LastJoined(lock types.NamespacedName) time.Time {

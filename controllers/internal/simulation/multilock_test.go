@@ -105,3 +105,23 @@ func TestARestartedReplicaAgreesOnWhichRequestReserves(t *testing.T) {
 		}
 	})
 }
+
+func TestAMultiLockRequestDoesNotOvertakeAWaiterThatIsNotYetStored(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "a", "b")
+		w.local.crashControllers()
+		first := w.local.submit(request{kind: kind, locks: "b"})
+		w.runFor(2 * time.Second)
+		both := w.local.submit(request{kind: kind, locks: "a,b"})
+		w.extraDelay = func(_ *connection, written client.Object) time.Duration {
+			if l, ok := written.(*v1alpha1.DistLock); ok && len(l.Status.Holders) > 0 && l.Status.Holders[0].Ref.Name == first.name {
+				return 2 * time.Second
+			}
+			return 0
+		}
+		w.startControllers()
+		if w.within(time.Minute, "the multi-lock request starts", both.started); !first.started() {
+			w.failf("%s overtook %s", both.name, first.name)
+		}
+	})
+}

@@ -17,7 +17,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -72,6 +71,8 @@ type queued struct {
 	*batchv1.Job
 	joined  time.Time
 	version int64
+	// dropped: it had no queue position because it requested too many permits, and has yet to get one.
+	dropped bool
 }
 
 func newWorld() *world {
@@ -119,11 +120,12 @@ func (w *world) storeLock(l *v1alpha1.DistLock, deleted bool) {
 		return
 	}
 	w.forget(l, before)
+	w.noteDropped(before)
 	w.exclusion(l, before)
 	for _, h := range l.Status.Holders {
 		if before == nil || !holds(before, h.Owner, h.FencingToken) {
 			w.fencing(l, h)
-			w.order(l, h)
+			w.order(l, before, h)
 			w.overtakes(l, before, h)
 			w.besidePods(l, h)
 		}
@@ -142,7 +144,7 @@ func (w *world) storeJob(j *batchv1.Job, deleted bool) {
 	w.once(j)
 	q := queued{Job: j, joined: joined(j), version: w.at}
 	if before, ok := w.jobs[j.UID]; ok && before.joined.Equal(q.joined) {
-		q.version = before.version
+		q.version, q.dropped = before.version, before.dropped
 	}
 	w.jobs[j.UID] = q
 	if j.Labels[v1alpha1.GatedLabel] != "" {
@@ -218,50 +220,6 @@ func (w *world) besidePods(l *v1alpha1.DistLock, h v1alpha1.Hold) {
 			w.breaks("pods before the next", "%s was granted to %s while pod %s may run, whose Job does not hold it", l.Name, h.Owner, p.Name)
 		}
 	}
-}
-
-// order checks this rule for a new hold among Jobs. No Job may be granted the lock while
-// another one waits that joined in an earlier second. Within a second, the order is the one
-// in which the controller saw them. The API server sets the time of a Job a moment before
-// it stores the Job. So a Job that was stored later doesn't count, because nobody could
-// have seen it first.
-func (w *world) order(l *v1alpha1.DistLock, h v1alpha1.Hold) {
-	if h.Ref == nil {
-		return
-	}
-	granted, ok := w.jobs[h.Ref.UID]
-	if !ok {
-		return
-	}
-	for _, j := range w.jobs {
-		if j.UID != granted.UID && j.joined.Before(granted.joined) && j.version < granted.version && waits(j.Job, l) {
-			w.breaks("order", "%s was granted to Job %s before Job %s, which had come earlier", l.Name, granted.Name, j.Name)
-		}
-	}
-}
-
-// waits reports whether a Job wants the lock and could be granted it.
-func waits(j *batchv1.Job, l *v1alpha1.DistLock) bool {
-	if j.Annotations[v1alpha1.LockAnnotation] != l.Name || j.DeletionTimestamp != nil || !ptr.Deref(j.Spec.Suspend, false) {
-		return false
-	}
-	if EndOf(j) != nil || mayLeave(j, l) {
-		return false
-	}
-	if permits, err := strconv.ParseInt(j.Annotations[v1alpha1.PermitsAnnotation], 10, 32); err == nil &&
-		l.Spec.Permits() != nil && permits > int64(*l.Spec.Permits()) && j.Annotations[v1alpha1.ModeAnnotation] != string(v1alpha1.Exclusive) {
-		return false
-	}
-	return !holdsFor(l, j.UID)
-}
-
-// joined returns the second in which a Job joined the queue, or so much earlier as it goes ahead.
-func joined(j *batchv1.Job) time.Time {
-	if t, err := time.Parse(metav1.RFC3339Micro, j.Annotations[v1alpha1.QueuedAtAnnotation]); err == nil {
-		return t.Truncate(time.Second)
-	}
-	ahead, _ := time.ParseDuration(j.Annotations[v1alpha1.AheadAnnotation])
-	return j.CreationTimestamp.Add(-ahead)
 }
 
 func holds(l *v1alpha1.DistLock, owner string, token int64) bool {

@@ -2,6 +2,12 @@ package invariants
 
 import (
 	"slices"
+	"strconv"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
@@ -30,4 +36,63 @@ func (w *world) overtakes(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 
 func placeOf(queue []v1alpha1.Waiter, owner string) int {
 	return slices.IndexFunc(queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner })
+}
+
+// order checks this rule for a new hold among Jobs. No Job may be granted the lock while
+// another one waits that joined in an earlier second. Within a second, the order is the one
+// in which the controller saw them. The API server sets the time of a Job a moment before
+// it stores the Job. So a Job that was stored later doesn't count, because nobody could
+// have seen it first.
+func (w *world) order(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
+	if h.Ref == nil {
+		return
+	}
+	granted, ok := w.jobs[h.Ref.UID]
+	if !ok {
+		return
+	}
+	wasStored := before != nil && placeOf(before.Status.Queue, h.Owner) >= 0
+	for _, j := range w.jobs {
+		if j.dropped && wasStored { // a handover follows the stored queue until the controller adds j again
+			continue
+		}
+		if j.UID != granted.UID && j.joined.Before(granted.joined) && j.version < granted.version && waits(j.Job, l) {
+			w.breaks("order", "%s was granted to Job %s before Job %s, which had come earlier", l.Name, granted.Name, j.Name)
+		}
+	}
+}
+
+// waits reports whether a Job wants the lock and could be granted it.
+func waits(j *batchv1.Job, l *v1alpha1.DistLock) bool {
+	if j.Annotations[v1alpha1.LockAnnotation] != l.Name || j.DeletionTimestamp != nil || !ptr.Deref(j.Spec.Suspend, false) {
+		return false
+	}
+	if EndOf(j) != nil || mayLeave(j, l) {
+		return false
+	}
+	return !exceedsCapacity(j, l) && !holdsFor(l, j.UID)
+}
+
+func exceedsCapacity(j *batchv1.Job, l *v1alpha1.DistLock) bool {
+	permits, err := strconv.ParseInt(j.Annotations[v1alpha1.PermitsAnnotation], 10, 32)
+	return err == nil && l.Spec.Permits() != nil && permits > int64(*l.Spec.Permits()) && j.Annotations[v1alpha1.ModeAnnotation] != string(v1alpha1.Exclusive)
+}
+
+// noteDropped updates queued.dropped from a version of a lock, which may be nil.
+func (w *world) noteDropped(l *v1alpha1.DistLock) {
+	for uid, j := range w.jobs {
+		if l != nil && j.Annotations[v1alpha1.LockAnnotation] == l.Name {
+			j.dropped = exceedsCapacity(j.Job, l) || j.dropped && placeOf(l.Status.Queue, "job/"+j.Name+"/"+string(uid)) < 0
+			w.jobs[uid] = j
+		}
+	}
+}
+
+// joined returns the second in which a Job joined the queue, or so much earlier as it goes ahead.
+func joined(j *batchv1.Job) time.Time {
+	if t, err := time.Parse(metav1.RFC3339Micro, j.Annotations[v1alpha1.QueuedAtAnnotation]); err == nil {
+		return t.Truncate(time.Second)
+	}
+	ahead, _ := time.ParseDuration(j.Annotations[v1alpha1.AheadAnnotation])
+	return j.CreationTimestamp.Add(-ahead)
 }
