@@ -132,9 +132,10 @@ e2e: ## Test with real containers, on kind or as root on Debian. E2E_ARGS are fl
 	@go test -C test/e2e/containers -count 1 -parallel 8 -timeout 1h -v . $(E2E_ARGS)
 
 .PHONY: bench
+bench: KUBERNETES ?= newest
 bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only client,handover' is a short run.
 	@hack/rivals.sh || echo "bench: without what is missing" >&2
-	@cd test/performance && go run . $(BENCH_ARGS)
+	@$(with_control_plane) && hack/bench.sh $(BENCH_ARGS)
 
 .PHONY: soak
 soak: ## Run 200 CronJobs for 30 minutes under faults. SOAK_ARGS=-soak.time=2m shortens it.

@@ -24,7 +24,7 @@ import (
 // its own, because package lock takes a free lock with one write only if nobody else has changed it.
 func (s *stage) agentWays(ctx context.Context, namespace string) ([]way, error) {
 	plugin := filepath.Join(s.Dir(), "kubectl-distlock")
-	if err := build(ctx, "./cmd/kubectl-distlock", plugin); err != nil {
+	if err := s.build(ctx, "./cmd/kubectl-distlock", plugin); err != nil {
 		return nil, err
 	}
 	ports, err := cluster.FreePorts(ctx, 1)
@@ -34,8 +34,8 @@ func (s *stage) agentWays(ctx context.Context, namespace string) ([]way, error) 
 	secret, port := string(uuid.NewUUID()), strconv.Itoa(ports[0])
 	var ways []way
 	for _, a := range []struct{ name, label, flag, value, address string }{
-		{"socket", "agent, over a Unix socket", "--socket", "socket", filepath.Join(s.Dir(), "agent-socket", "socket")},
-		{"port", "agent, over 127.0.0.1", "--port", port, net.JoinHostPort("127.0.0.1", port)},
+		{"socket", "Acquire and release through the agent, over a Unix socket", "--socket", "socket", filepath.Join(s.Dir(), "agent-socket", "socket")},
+		{"port", "Acquire and release through the agent, over 127.0.0.1", "--port", port, net.JoinHostPort("127.0.0.1", port)},
 	} {
 		folder := filepath.Join(s.Dir(), "agent-"+a.name)
 		if err := os.MkdirAll(folder, 0o755); err != nil {
@@ -44,13 +44,13 @@ func (s *stage) agentWays(ctx context.Context, namespace string) ([]way, error) 
 		cmd := exec.Command(plugin, "agent", a.flag, a.value, "--kubeconfig", s.Kubeconfig(), "--namespace", namespace) //nolint:noctx // package process ends it
 		cmd.Env = append(os.Environ(), agent.SecretEnv+"="+secret)
 		if err := s.startServer(ctx, cmd, folder, a.address); err != nil {
-			return nil, fmt.Errorf("starting the %s: %w", a.label, err)
+			return nil, fmt.Errorf("starting the agent with %s: %w", a.flag, err)
 		}
 		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "agent-" + a.name}}
 		if err := s.Client().Create(ctx, l); err != nil {
 			return nil, err
 		}
-		ways = append(ways, way{"agent-" + a.name, a.label, 1, func(context.Context, string, string) (turn, error) {
+		ways = append(ways, way{"agent-" + a.name, a.label, s, 1, func(context.Context, string, string) (turn, error) {
 			return newAgentTurn(a.address, secret, l.Name), nil
 		}})
 	}
@@ -114,13 +114,4 @@ func (t *agentTurn) ask(ctx context.Context, method, path string, status int) (i
 		return nil, fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
 	}
 	return answer.Body, nil
-}
-
-// agentTable compares the agent with package lock, in the same rounds.
-func agentTable(all []figure) table {
-	t := table{name: "agent", head: []string{"", "median ms", "p99 ms", "to package lock"}}
-	for _, f := range all {
-		t.rows = append(t.rows, append([]string{f.Label}, f.cells()...))
-	}
-	return t
 }

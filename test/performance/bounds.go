@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 )
 
 // bound is a limit for some figures. Durations are compared as ratios to their floor.
@@ -34,13 +33,7 @@ var bounds = []bound{
 
 // bounded returns a table that says whether each bound was kept.
 func (r report) bounded() table {
-	measured := map[string]float64{}
-	for _, f := range slices.Concat(r.figures, r.alone, r.handovers) {
-		measured[f.Name] = f.Ratio
-	}
-	for _, m := range slices.Concat(r.measures, r.newKey, r.keys) {
-		measured[m.Name] = m.Value
-	}
+	measured := r.values()
 	t := table{name: "bounds", head: []string{"", "measured", "bound", ""}}
 	for _, b := range bounds {
 		if row, ok := b.row(measured); ok {

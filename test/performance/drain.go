@@ -16,7 +16,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/lock"
 )
 
 const (
@@ -25,7 +24,7 @@ const (
 	manyDrained = 1000
 	// perProcess is how many waiters share a process, and its lock.Client.
 	perProcess = 10
-	// barePerDrain is how many plain status updates are made before and after each drain,
+	// barePerDrain is how many Lease updates are made before and after each drain,
 	// to compare with.
 	barePerDrain = 300
 	// lockAgent is the name of these processes in their requests.
@@ -35,7 +34,7 @@ const (
 // drained is what was measured while everybody who waited for a lock got it once.
 type drained struct {
 	waiters  int
-	bareRate float64 // status updates in a second, one after the other
+	bareRate float64 // Lease updates in a second, one after the other
 	rate     float64 // handovers in a second
 	events   int64   // of watches
 	spent    spent   // from the release until the last one has released
@@ -47,10 +46,19 @@ func (d drained) share() float64 { return d.rate / d.bareRate }
 // measureDrain returns how fast a lock passes through those that wait for it, if each
 // releases it at once. It measures this with few and with many of them in turn.
 func measureDrain(ctx context.Context, s *stage, n int) ([]measure, error) {
-	var few, many []drained
+	stages, err := s.withBaseline(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var few, many, before []drained
 	for range max(n/20, 1) { // the results vary by a third
 		if err := s.drainOnce(ctx, fewDrained, &few); err != nil {
 			return nil, err
+		}
+		for _, on := range stages[1:] {
+			if err := on.drainOnce(ctx, fewDrained, &before); err != nil {
+				return nil, err
+			}
 		}
 		if err := s.drainOnce(ctx, manyDrained, &many); err != nil {
 			return measuresOf(few), err
@@ -60,7 +68,13 @@ func measureDrain(ctx context.Context, s *stage, n int) ([]measure, error) {
 		"drain-many-to-few", fmt.Sprintf("%d drained, to %d: rate", manyDrained, fewDrained),
 		shareOf(many) / shareOf(few), "times",
 	}
-	return slices.Concat(measuresOf(few), measuresOf(many), []measure{flat}), nil
+	all := slices.Concat(measuresOf(few), measuresOf(many), []measure{flat})
+	if len(before) > 0 {
+		for _, m := range measuresOf(before) {
+			all = append(all, measure{m.Name + baselineSuffix, baselineCommit + ", " + m.Label, m.Value, m.Unit})
+		}
+	}
+	return all, nil
 }
 
 func (s *stage) drainOnce(ctx context.Context, waiters int, all *[]drained) error {
@@ -68,12 +82,12 @@ func (s *stage) drainOnce(ctx context.Context, waiters int, all *[]drained) erro
 	if err != nil {
 		return fmt.Errorf("draining %d: %w", waiters, err)
 	}
-	_, _ = fmt.Fprintf(os.Stderr, "bench: drained %d at %.0f a second, bare updates %.0f\n", waiters, d.rate, d.bareRate)
+	_, _ = fmt.Fprintf(os.Stderr, "bench: drained %d at %.0f a second, Lease updates %.0f\n", waiters, d.rate, d.bareRate)
 	*all = append(*all, d)
 	return nil
 }
 
-// shareOf returns the median rate of some drains, as a part of the rate of plain updates.
+// shareOf returns the median rate of some drains, as a part of the rate of Lease updates.
 func shareOf(all []drained) float64 {
 	shares := make([]float64, len(all))
 	for i, d := range all {
@@ -97,7 +111,7 @@ func measuresOf(all []drained) []measure {
 		}
 	}
 	out := []measure{
-		{prefix, fmt.Sprintf("%s, %d a process, %d times: rate", label, perProcess, len(all)), shareOf(all), "of bare updates"},
+		{prefix, fmt.Sprintf("%s, %d a process, %d times: rate", label, perProcess, len(all)), shareOf(all), "of Lease updates"},
 		{prefix + "-events", label + ": events, each", events / waiters, ""},
 	}
 	for i, who := range spenders {
@@ -124,11 +138,10 @@ func (s *stage) drain(ctx context.Context, waiters int) (d drained, err error) {
 	if err := s.Client().Create(ctx, l); err != nil {
 		return d, err
 	}
-	floor, err := newBareFloor(ctx, s, namespace)
+	floor, err := newLeaseFloor(ctx, s, namespace)
 	if err != nil {
 		return d, err
 	}
-	defer floor.stop()
 	r := &reservoir{stage: s, namespace: namespace, waiters: waiters, watches: waiters / perProcess}
 	if err := r.fill(ctx); err != nil {
 		return d, errors.Join(err, r.close(ctx))
@@ -162,8 +175,8 @@ type reservoir struct {
 	waiters   int
 	watches   int // there are at least this many watches when all wait: one for each process
 	wire      wire
-	clients   []*lock.Client
-	first     *lock.Hold
+	clients   []locker
+	first     releaser
 	group     sync.WaitGroup
 	cancel    context.CancelCauseFunc
 	ctx       context.Context //nolint:containedctx // of those that wait
@@ -173,19 +186,19 @@ type reservoir struct {
 func (r *reservoir) fill(ctx context.Context) error {
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	for range r.waiters/perProcess + 1 {
-		c, err := lock.NewClient(r.wire.onWire(r.Config(), lockAgent), lock.Namespace(r.namespace))
+		c, err := r.connect(r.wire.onWire(r.Config(), lockAgent), r.namespace)
 		if err != nil {
 			return err
 		}
 		r.clients = append(r.clients, c)
 	}
 	var err error
-	if r.first, err = r.clients[0].Acquire(ctx, lockName); err != nil {
+	if r.first, err = r.clients[0].lock(ctx, lockName); err != nil {
 		return err
 	}
 	for i := range r.waiters {
 		r.group.Go(func() {
-			h, err := r.clients[1+i/perProcess].Acquire(r.ctx, lockName)
+			h, err := r.clients[1+i/perProcess].lock(r.ctx, lockName)
 			if err == nil {
 				err = h.Release(r.ctx)
 			}
@@ -243,7 +256,7 @@ func (r *reservoir) close(ctx context.Context) error {
 	r.group.Wait()
 	var errs []error
 	for _, c := range r.clients {
-		errs = append(errs, c.Close(context.WithoutCancel(ctx)))
+		errs = append(errs, c.close(context.WithoutCancel(ctx)))
 	}
 	return errors.Join(errs...)
 }

@@ -9,7 +9,7 @@ import (
 
 // samples has the times that were measured in the rounds.
 type samples struct {
-	update, floor, freeLock, nextFromComplete, nextFromPod, complete []time.Duration
+	floor, freeLock, nextFromComplete, nextFromPod, complete []time.Duration
 }
 
 // figure is the result of some samples.
@@ -27,11 +27,10 @@ func (s samples) figures() []figure {
 		name, label string
 		samples     []time.Duration
 	}{
-		{"floor", "floor: a status update and its event", s.floor},
-		{"update", "the status update alone", s.update},
-		{"free-lock", "Job on a free lock, from its creation", s.freeLock},
-		{"next-from-complete", "next Job, from Complete", s.nextFromComplete},
-		{"next-from-pod", "next Job, from the end of the last pod", s.nextFromPod},
+		{"floor", "One Lease update", s.floor},
+		{"free-lock", "Start a Job on a free lock", s.freeLock},
+		{"next-from-complete", "Job handover, from the Complete condition", s.nextFromComplete},
+		{"next-from-pod", "Job handover, from the end of the last pod", s.nextFromPod},
 		{"complete", "Complete itself, from the end of the last pod", s.complete},
 	} {
 		if len(f.samples) == 0 {

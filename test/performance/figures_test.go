@@ -59,11 +59,11 @@ func TestStatisticsLeaveTheSamplesInTheirOrder(t *testing.T) {
 
 func TestEveryFigureIsComparedWithTheFloor(t *testing.T) {
 	s := samples{
-		update: []time.Duration{5}, floor: []time.Duration{10, 10, 30}, freeLock: []time.Duration{25},
+		floor: []time.Duration{10, 10, 30}, freeLock: []time.Duration{25},
 		nextFromComplete: []time.Duration{35}, nextFromPod: []time.Duration{45}, complete: []time.Duration{100},
 	}
 	want := map[string]float64{
-		"update": 0.5, "floor": 1, "free-lock": 2.5, "next-from-complete": 3.5, "next-from-pod": 4.5, "complete": 10,
+		"floor": 1, "free-lock": 2.5, "next-from-complete": 3.5, "next-from-pod": 4.5, "complete": 10,
 	}
 	figures := s.figures()
 	if len(figures) != len(want) {

@@ -1,18 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -23,10 +21,11 @@ const (
 	localTurns = 100 * time.Millisecond
 	// hotPerSample is for how long this is measured for each sample that is wanted.
 	hotPerSample = 50 * time.Millisecond
+	// hotWarmUp is the time for all goroutines to connect and join the queue.
+	hotWarmUp = 3 * time.Second
+	// hotRepeats is how often the versions alternate with empty sections. The median run is reported.
+	hotRepeats = 3
 )
-
-// hotSections is how long they keep the lock each time.
-var hotSections = []time.Duration{0, time.Millisecond}
 
 // sociable is a turn that can have others beside it in its process, which share its connection,
 // and end with it.
@@ -37,83 +36,85 @@ type sociable interface {
 
 // hot is what many goroutines in several processes got of one lock, in one way.
 type hot struct {
-	Name    string  `json:"figure"`
-	Label   string  `json:"-"`
-	Section float64 `json:"sectionMs"`
-	Rate    float64 `json:"sectionsPerSecond"`
-	Worked  float64 `json:"workedPercent"` // of the time, somebody was in a section
-	Longest float64 `json:"longestWaitMs"`
+	Name      string  `json:"figure"`
+	Label     string  `json:"-"`
+	Section   float64 `json:"sectionMs"`
+	Rate      float64 `json:"sectionsPerSecond"`
+	LeaseRate float64 `json:"leaseUpdatesPerSecond"` // sequential, just before
+	Worked    float64 `json:"workedPercent"`         // of the time, somebody was in a section
+	Longest   float64 `json:"longestWaitMs"`
 }
 
 // measureHot returns how many sections in a second many goroutines get done, and the longest
 // wait, in all ways in which the goroutines of a process can share a connection.
 func measureHot(ctx context.Context, s *stage, n int) ([]hot, error) {
-	ways, err := s.ways(ctx)
+	versions, peers, err := s.ways(ctx)
 	if err != nil {
 		return nil, err
 	}
-	withTurns := way{name: "lock-turns", label: fmt.Sprintf("package lock, LocalTurns(%s)", localTurns), join: func(_ context.Context, namespace, _ string) (turn, error) {
-		return newLockTurn(s.Config(), namespace, lock.LocalTurns(localTurns))
-	}}
-	var all []hot
-	for _, w := range append([]way{withTurns}, ways...) {
-		for _, section := range hotSections {
-			h, err := s.heat(ctx, w, section, time.Duration(n)*hotPerSample)
-			if errors.Is(err, errors.ErrUnsupported) {
-				break
-			}
-			if err != nil {
-				return all, fmt.Errorf("%s: %w", w.label, err)
-			}
-			_, _ = fmt.Fprintf(os.Stderr, "bench: %+v\n", h)
-			all = append(all, h)
-		}
+	if s.peers {
+		peers = append(peers, way{"lock-turns", fmt.Sprintf("DistLock, batched by LocalTurns(%s)", localTurns), s, 1, func(_ context.Context, namespace, _ string) (turn, error) {
+			return newLockTurn(s.Config(), namespace, lock.LocalTurns(localTurns))
+		}})
 	}
-	return all, nil
+	during := time.Duration(n) * hotPerSample
+	empty, err := heatAll(ctx, slices.Concat(slices.Repeat(versions, hotRepeats), peers), 0, during)
+	if err != nil {
+		return nil, err
+	}
+	working, err := heatAll(ctx, slices.Concat(versions, peers), time.Millisecond, during)
+	return append(empty, working...), err
 }
 
-// heat has all goroutines take the lock again and again, for so long. It fails with
-// errors.ErrUnsupported if they can't share a connection.
-func (s *stage) heat(ctx context.Context, w way, section, during time.Duration) (h hot, err error) {
-	namespace, err := s.newNamespace(ctx, "hot")
+// heatAll returns the median run of each distinct way.
+func heatAll(ctx context.Context, ways []way, section, during time.Duration) (medians []hot, _ error) {
+	runs := map[string][]hot{}
+	for _, w := range ways {
+		h, err := w.heat(ctx, section, during)
+		if errors.Is(err, errors.ErrUnsupported) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", w.label, err)
+		}
+		_, _ = fmt.Fprintf(os.Stderr, "bench: %s: %.0f sections of %s per second\n", h.Label, h.Rate, section)
+		runs[w.name] = append(runs[w.name], h)
+	}
+	for _, w := range ways {
+		if all := runs[w.name]; len(all) > 0 {
+			slices.SortFunc(all, func(a, b hot) int { return cmp.Compare(a.Rate, b.Rate) })
+			medians = append(medians, all[len(all)/2])
+			delete(runs, w.name)
+		}
+	}
+	return medians, nil
+}
+
+// heat has all goroutines acquire the lock in a loop. It fails with errors.ErrUnsupported if they
+// cannot share a connection.
+func (w way) heat(ctx context.Context, section, during time.Duration) (h hot, err error) {
+	all, err := w.contend(ctx, hotProcesses, hotGoroutines)
+	defer func() { err = errors.Join(err, all.stop(ctx)) }()
 	if err != nil {
 		return h, err
 	}
-	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: lockName}}
-	if err := s.Client().Create(ctx, l); err != nil {
+	floor, err := all.floor.rate(ctx, barePerDrain)
+	if err != nil {
 		return h, err
 	}
-	var first, all []turn
-	defer func() {
-		for _, t := range first {
-			err = errors.Join(err, t.stop(context.WithoutCancel(ctx)))
-		}
-	}()
-	for i := range hotProcesses {
-		t, err := w.join(ctx, namespace, strconv.Itoa(i))
-		if err != nil {
-			return h, err
-		}
-		first = append(first, t)
-		p, ok := t.(sociable)
-		if !ok {
-			return h, errors.ErrUnsupported
-		}
-		for range hotGoroutines {
-			all = append(all, p.beside())
-		}
-	}
-	c := contest{section: section, from: time.Now().Add(during / 5)} // at first connections are made
-	if err := c.run(ctx, all, during+during/5); err != nil {
+	from := time.Now().Add(hotWarmUp)
+	c := contest{section: section, from: from, until: from.Add(during)}
+	if err := c.run(ctx, all.goroutines); err != nil {
 		return h, err
 	}
-	return hot{"hot-" + w.name, w.label, ms(section), float64(c.sections) / during.Seconds(), 100 * c.worked.Seconds() / during.Seconds(), ms(c.longest)}, nil
+	return hot{"hot-" + w.name, w.label, ms(section), float64(c.sections) / during.Seconds(), floor, 100 * c.worked.Seconds() / during.Seconds(), ms(c.longest)}, nil
 }
 
 // contest counts what goroutines get that want the same lock.
 type contest struct {
 	section time.Duration
 	from    time.Time // nothing is counted before
+	until   time.Time // or after
 	inside  atomic.Int32
 
 	mu       sync.Mutex
@@ -124,12 +125,13 @@ type contest struct {
 
 var (
 	errTimeIsUp = errors.New("the time is up")
+	errBlocked  = errors.New("the lock was never acquired, so there is no rate to report")
 	errNotAlone = errors.New("two had the lock at the same time")
 )
 
-func (c *contest) run(ctx context.Context, all []turn, during time.Duration) error {
+func (c *contest) run(ctx context.Context, all []turn) error {
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer time.AfterFunc(during, func() { cancel(errTimeIsUp) }).Stop()
+	defer time.AfterFunc(time.Until(c.until), func() { cancel(errTimeIsUp) }).Stop()
 	var group sync.WaitGroup
 	for _, t := range all {
 		group.Go(func() {
@@ -143,6 +145,9 @@ func (c *contest) run(ctx context.Context, all []turn, during time.Duration) err
 	group.Wait()
 	if why := context.Cause(ctx); !errors.Is(why, errTimeIsUp) {
 		return why
+	}
+	if c.sections == 0 {
+		return errBlocked
 	}
 	return nil
 }
@@ -181,6 +186,9 @@ func (c *contest) work(ctx context.Context) {
 // count notes a wait that has ended, and the section that follows it.
 func (c *contest) count(began time.Time, section bool) {
 	now := time.Now()
+	if now.After(c.until) { // canceling a request is not part of its wait
+		now = c.until
+	}
 	if now.Before(c.from) {
 		return
 	}
@@ -190,28 +198,4 @@ func (c *contest) count(began time.Time, section bool) {
 	if section {
 		c.sections++
 	}
-}
-
-// hotTable returns a table with a row for each way.
-func hotTable(all []hot) table {
-	t := table{name: "hot", head: []string{""}}
-	for _, section := range hotSections {
-		t.head = append(t.head, fmt.Sprintf("sections of %s in a second", section))
-		if section > 0 {
-			t.head = append(t.head, "working, % of the time")
-		}
-		t.head = append(t.head, "longest wait, ms")
-	}
-	for i, h := range all {
-		if i == 0 || all[i-1].Name != h.Name {
-			t.rows = append(t.rows, []string{h.Label})
-		}
-		last := len(t.rows) - 1
-		t.rows[last] = append(t.rows[last], number(h.Rate))
-		if h.Section > 0 {
-			t.rows[last] = append(t.rows[last], number(h.Worked))
-		}
-		t.rows[last] = append(t.rows[last], number(h.Longest))
-	}
-	return t
 }

@@ -25,7 +25,7 @@ const (
 
 // orders is a client with a per-key parent in a namespace of its own.
 type orders struct {
-	*lock.Client
+	locker
 	namespace string
 }
 
@@ -37,24 +37,42 @@ func newOrders(ctx context.Context, s *stage) (o orders, err error) {
 	if err := s.Client().Create(ctx, parent); err != nil {
 		return o, err
 	}
-	o.Client, err = lock.NewClient(s.Config(), lock.Namespace(o.namespace))
+	o.locker, err = s.connect(s.Config(), o.namespace)
 	return o, err
 }
 
 // use acquires and releases an order's lock.
 func (o orders) use(ctx context.Context, order int) error {
-	return o.Do(ctx, lock.Key("orders", fmt.Sprintf("pi_%024d", order)), func(context.Context, *lock.Hold) error { return nil }, lock.Wait(2*time.Minute))
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	h, err := o.lock(ctx, lock.Key("orders", fmt.Sprintf("pi_%024d", order)))
+	if err != nil {
+		return err
+	}
+	return h.Release(ctx)
 }
 
-// measureFirstUse compares a new key with one that the client has just used. It alternates in blocks,
-// so that the cleanup after a first use rarely slows down the baseline.
-func measureFirstUse(ctx context.Context, s *stage, n int) (_ []measure, err error) {
+// measureFirstUse compares a new key with one that the client has just used, in each version.
+func measureFirstUse(ctx context.Context, s *stage, n int) (all []figure, err error) {
+	stages, err := s.withBaseline(ctx)
+	for i := 0; err == nil && i < len(stages); i++ {
+		var figures []figure
+		figures, err = stages[i].firstUse(ctx, n)
+		all = append(all, figures...)
+	}
+	return all, err
+}
+
+func (s *stage) firstUse(ctx context.Context, n int) (_ []figure, err error) {
 	o, err := newOrders(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, o.Close(ctx)) }()
-	const block = 10
+	defer func() { err = errors.Join(err, o.close(ctx)) }()
+	floor, err := newLeaseFloor(ctx, s, o.namespace)
+	if err != nil {
+		return nil, err
+	}
 	var samples [2][]time.Duration
 	for first := 0; first < block+n; first += block {
 		for i := range 2 * block {
@@ -64,12 +82,13 @@ func measureFirstUse(ctx context.Context, s *stage, n int) (_ []measure, err err
 			}
 			samples[i/block] = append(samples[i/block], time.Since(began))
 		}
+		if _, err := floor.rate(ctx, block); err != nil {
+			return nil, err
+		}
 	}
-	created, existing := ms(median(samples[0][block:])), ms(median(samples[1][block:]))
-	return []measure{
-		{"key-existing", "Acquire and Release of an existing key, median", existing, "ms"},
-		{"key-first", "Acquire and Release of a new key, median", created, "ms"},
-		{"key-first-to-existing", "new key to existing key", created / existing, ""},
+	return []figure{
+		figureOf("key-existing"+s.suffix, "Acquire and release an existing key", samples[1][block:], floor.samples),
+		figureOf("key-first"+s.suffix, "Acquire and release a new key", samples[0][block:], floor.samples),
 	}, nil
 }
 
@@ -88,7 +107,7 @@ func measureKeys(ctx context.Context, s *stage, keys int) (_ []measure, err erro
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, o.Close(ctx)) }()
+	defer func() { err = errors.Join(err, o.close(ctx)) }()
 	if err := o.use(ctx, 0); err != nil { // waits for the controller
 		return nil, err
 	}

@@ -98,7 +98,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -113,7 +112,7 @@ import (
 const warmUp = 5
 
 // phases has everything that can be measured, in order.
-var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"waiters", "holders", "locks", "sessions", "queued", "scale", "keys", "quorum"})
+var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"fsync", "gate", "waiters", "holders", "locks", "sessions", "queued", "scale", "keys", "quorum"})
 
 // lockPhases has the phases of package lock, which share a control plane. The first one
 // looks at the memory of this process.
@@ -124,7 +123,10 @@ func main() {
 	only := flag.String("only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; by default all")
 	asJSON := flag.Bool("json", false, "print one JSON object per figure, each on a line of its own, and no table")
 	asDocs := flag.Bool("docs", false, "also write the tables into docs/reference/performance.md, and the plots beside it")
-	dir := flag.String("dir", "", "folder for the control planes' data and logs, which are kept; by default a temporary one")
+	var with settings
+	flag.StringVar(&with.dir, "dir", "", "directory in which to keep the control planes' data and logs; by default a temporary one")
+	flag.StringVar(&with.profiles, "profiles", "", "directory for CPU profiles of the API server in each phase; profiling slows it down")
+	flag.BoolVar(&with.peers, "peers", true, "also measure other locks, and LocalTurns")
 	flag.Parse()
 	chosen, err := choose(*only)
 	if flag.NArg() > 0 || *n < 1 || err != nil {
@@ -135,7 +137,7 @@ func main() {
 	log.SetLogger(logr.Discard())
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, *n, chosen, *asJSON, *asDocs, *dir); err != nil {
+	if err := run(ctx, *n, chosen, *asJSON, *asDocs, with); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1) //nolint:gocritic // exitAfterDefer: the process ends here, and its signal handler with it
 	}
@@ -159,14 +161,12 @@ func choose(only string) ([]string, error) {
 	return chosen, nil
 }
 
-func run(ctx context.Context, n int, phases []string, asJSON, asDocs bool, dir string) error {
+func run(ctx context.Context, n int, phases []string, asJSON, asDocs bool, with settings) error {
 	r := report{n: n, loadBefore: load()}
 	var failed error
 	for _, together := range onStages(phases) {
-		in := dir
-		if in != "" {
-			in = filepath.Join(dir, together[0])
-		}
+		in := with.in(together[0])
+		in.fsync = together[0] == "fsync"
 		err := onStage(ctx, in, func(ctx context.Context, s *stage) error { return r.addAll(ctx, s, together, n) })
 		if failed = errors.Join(failed, err); ctx.Err() != nil {
 			break // what was measured until now is printed all the same
@@ -196,8 +196,8 @@ func onStages(phases []string) [][]string {
 }
 
 // onStage measures something on a control plane of its own.
-func onStage(ctx context.Context, dir string, measure func(context.Context, *stage) error) (err error) {
-	s, err := newStage(ctx, dir)
+func onStage(ctx context.Context, with settings, measure func(context.Context, *stage) error) (err error) {
+	s, err := newStage(ctx, current, with)
 	if err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func onStage(ctx context.Context, dir string, measure func(context.Context, *sta
 func (r *report) addAll(ctx context.Context, s *stage, phases []string, n int) error {
 	for _, phase := range phases {
 		_, _ = fmt.Fprintf(os.Stderr, "bench: %s\n", phase)
-		if err := r.add(ctx, s, phase, n); err != nil {
+		if err := s.profiled(ctx, phase, func() error { return r.add(ctx, s, phase, n) }); err != nil {
 			return fmt.Errorf("%s: %w", phase, err)
 		}
 	}
@@ -246,13 +246,21 @@ func (r *report) add(ctx context.Context, s *stage, phase string, n int) (err er
 	case "kills":
 		r.gaps, err = measureKills(ctx, s)
 	case "client":
-		r.alone, r.agents, err = measureUncontended(ctx, s, n)
+		r.alone, err = measureUncontended(ctx, s, n)
 	case "handover":
 		r.handovers, err = measureHandover(ctx, s, n)
 	case "drain":
 		measures, err = measureDrain(ctx, s, n)
 	case "hot":
 		r.hot, err = measureHot(ctx, s, n)
+	case "fsync":
+		var durable report
+		for _, phase := range []string{"client", "handover", "hot"} {
+			err = errors.Join(err, durable.add(ctx, s, phase, n))
+		}
+		r.durable = durable.comparison
+	case "gate":
+		r.gate, err = measureGate(ctx, s, n)
 	case "many":
 		measures, err = measureMany(ctx, s)
 	case "waiters":

@@ -86,7 +86,7 @@ func newHoarder(ctx context.Context, s *stage) (*hoarder, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.clients = []*lock.Client{h.mine, h.others}
+	h.clients = []locker{{close: h.mine.Close}, {close: h.others.Close}}
 	for i := range manyLocks {
 		if _, err := h.others.Acquire(ctx, numberedLock(i)); err != nil {
 			return nil, errors.Join(err, h.close(ctx))

@@ -23,7 +23,7 @@ type play struct {
 	*stage
 	namespace string
 	versions  *versions
-	floor     *bareFloor
+	floor     *leaseFloor
 	samples   samples
 	acts      []act
 }
@@ -72,7 +72,7 @@ func newPlay(ctx context.Context, s *stage, namespace string) (*play, error) {
 	if err := s.Client().Create(ctx, lock); err != nil {
 		return nil, err
 	}
-	p.floor, err = newBareFloor(ctx, s, namespace)
+	p.floor, err = newLeaseFloor(ctx, s, namespace)
 	return p, err
 }
 
@@ -215,10 +215,9 @@ func (p *play) cleanUp(ctx context.Context, jobs []*batchv1.Job, pods []*corev1.
 func (p *play) begin(k actKind) { p.acts = append(p.acts, act{k, time.Now()}) }
 
 func (p *play) sampleFloor(ctx context.Context) error {
-	p.floor.samples = floorSamples{}
+	p.floor.samples = nil
 	err := p.floor.sample(ctx)
-	p.samples.update = append(p.samples.update, p.floor.samples.update...)
-	p.samples.floor = append(p.samples.floor, p.floor.samples.event...)
+	p.samples.floor = append(p.samples.floor, p.floor.samples...)
 	return err
 }
 

@@ -158,7 +158,7 @@ func (s *stage) newRedlockTurn(ctx context.Context) (*redlockTurn, error) {
 		if err := os.MkdirAll(folder, 0o755); err != nil {
 			return nil, err
 		}
-		cmd, err := redisServer(folder, port)
+		cmd, err := redisServer(folder, port, s.fsync)
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -16,15 +15,15 @@ type report struct {
 	n                     int
 	machine               machine
 	loadBefore, loadAfter string
-	figures               []figure // of the controller
-	alone, handovers      []figure // of package lock, and of what could be used instead
-	agents                []figure // of package lock, and of the agent
+	figures               []figure   // of the controller
+	comparison                       // without fsync
+	durable               comparison // with fsync
+	newKey                []figure
 	quorum                []figure // of locks over several clusters
-	hot                   []hot
 	gaps                  []gap
 	measures              []measure
 	queued, scale         []measure // these come from runs of their own
-	newKey, keys          []measure
+	gate, keys            []measure
 	growths               []growth
 	renewals              []renewal
 	heartbeats            []heartbeats
@@ -42,19 +41,18 @@ type measure struct {
 // facts returns the hardware and software on which the figures depend.
 func (r report) facts() string {
 	m := r.machine
-	return fmt.Sprintf("%d CPUs (%s), %s, %s, Kubernetes %s; load average %s before and %s after; -n %d.\n"+
-		"Nothing waits for the disk: etcd runs with --unsafe-no-fsync, Redis with appendfsync no, ZooKeeper with forceSync=no.",
+	return fmt.Sprintf("%d CPUs (%s), %s, %s, Kubernetes %s; load average %s before and %s after; -n %d.",
 		m.CPUs, m.CPU, m.OS, m.Go, m.Kubernetes, r.loadBefore, r.loadAfter, r.n)
 }
 
 // tables returns the tables for which the run has results.
 func (r report) tables() []table {
-	all := []table{r.bounded(), r.compared(), agentTable(r.agents), quorumTable(r.quorum), hotTable(r.hot), killTable(r.gaps), r.ofController()}
+	all := []table{r.table("compared"), r.durable.table("fsync"), r.operations(), r.admission(), r.bounded(), quorumTable(r.quorum), killTable(r.gaps), r.percentiles()}
 	for _, g := range r.growths {
 		all = append(all, g.table())
 	}
 	all = append(all, renewalTable(r.renewals), heartbeatTable(r.heartbeats), measureTable("queued", r.queued), measureTable("scale", r.scale),
-		measureTable("newkey", r.newKey), measureTable("keys", r.keys), measureTable("measures", r.measures), r.ofRequests())
+		measureTable("keys", r.keys), measureTable("measures", r.measures), r.ofRequests())
 	return slices.DeleteFunc(all, func(t table) bool { return len(t.rows) == 0 })
 }
 
@@ -66,36 +64,10 @@ func measureTable(name string, all []measure) table {
 	return t
 }
 
-// compared returns a table with the floors and all ways to take turns.
-func (r report) compared() table {
-	t := table{name: "compared", head: []string{"", "alone: median ms", "p99 ms", "to a status update", "handover: median ms", "p99 ms", "to an update and its event"}}
-	for _, f := range r.alone {
-		row := append([]string{f.Label}, f.cells()...)
-		way, ok := strings.CutPrefix(f.Name, "alone-")
-		i := slices.IndexFunc(r.handovers, func(h figure) bool { return ok && h.Name == "handover-"+way })
-		if i >= 0 {
-			row = append(row, r.handovers[i].cells()...)
-		} else {
-			row = append(row, "", "", "")
-		}
-		t.rows = append(t.rows, row)
-	}
-	for _, o := range others {
-		if len(r.alone) > 0 && !slices.ContainsFunc(r.alone, func(f figure) bool { return f.Name == "alone-"+o.name }) {
-			t.rows = append(t.rows, []string{o.label, "left out", "", "", "", "", ""})
-		}
-	}
-	return t
-}
-
-func (r report) ofController() table {
-	t := table{name: "controller", head: []string{"", "n", "median ms", "p99 ms", "to the floor"}}
-	figures := r.figures
-	if len(r.alone) == 0 { // there is nothing to compare them with
-		figures = slices.Concat(figures, r.handovers)
-	}
-	for _, f := range figures {
-		t.rows = append(t.rows, append([]string{f.Label, strconv.Itoa(f.N)}, f.cells()...))
+func (r report) percentiles() table {
+	t := table{name: "percentiles", head: []string{"", "n", "median ms", "p99 ms", "Lease updates"}}
+	for _, f := range r.latencies() {
+		t.rows = append(t.rows, append([]string{f.Name, strconv.Itoa(f.N)}, f.cells()...))
 	}
 	return t
 }
@@ -123,8 +95,19 @@ func number(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
 
 // printJSON prints the results for programs. Each line has everything that it depends on.
 func (r report) printJSON(out io.Writer) error {
-	var lines []any
-	for _, f := range slices.Concat(r.figures, r.alone, r.agents, r.quorum, r.handovers) {
+	durable := report{machine: r.machine, comparison: r.durable}
+	durable.machine.EtcdFsync = true
+	encoder := json.NewEncoder(out)
+	for _, line := range append(r.lines(), durable.lines()...) {
+		if err := encoder.Encode(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r report) lines() (lines []any) {
+	for _, f := range slices.Concat(r.latencies(), r.quorum) {
 		lines = append(lines, struct {
 			Figure   string  `json:"figure"`
 			N        int     `json:"n"`
@@ -134,7 +117,7 @@ func (r report) printJSON(out io.Writer) error {
 			machine
 		}{f.Name, f.N, ms(f.Median), ms(f.P99), f.Ratio, r.machine})
 	}
-	for _, m := range slices.Concat(r.measures, r.queued, r.scale, r.newKey, r.keys) {
+	for _, m := range slices.Concat(r.measures, r.queued, r.scale, r.gate, r.keys) {
 		lines = append(lines, struct {
 			measure
 			machine
@@ -168,13 +151,7 @@ func (r report) printJSON(out io.Writer) error {
 			machine
 		}{h, r.machine})
 	}
-	encoder := json.NewEncoder(out)
-	for _, line := range lines {
-		if err := encoder.Encode(line); err != nil {
-			return err
-		}
-	}
-	return nil
+	return lines
 }
 
 // mib is a MiB in bytes.

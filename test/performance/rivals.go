@@ -137,9 +137,10 @@ type etcdTurn struct {
 	*concurrency.Mutex
 	client  *clientv3.Client
 	session *concurrency.Session
+	prefix  string
 }
 
-func newEtcdTurn(ctx context.Context, url string) (*etcdTurn, error) {
+func newEtcdTurn(ctx context.Context, url, name string) (*etcdTurn, error) {
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{url}, Context: ctx, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
@@ -149,18 +150,18 @@ func newEtcdTurn(ctx context.Context, url string) (*etcdTurn, error) {
 		_ = c.Close()
 		return nil, fmt.Errorf("a session with etcd: %w", err)
 	}
-	return &etcdTurn{Mutex: concurrency.NewMutex(session, "/bench/"+lockName), client: c, session: session}, nil
+	return &etcdTurn{Mutex: concurrency.NewMutex(session, "/bench/"+name), prefix: "/bench/" + name, client: c, session: session}, nil
 }
 
 // beside has a session of its own later, because a mutex belongs to its session.
-func (t *etcdTurn) beside() turn { return &etcdTurn{client: t.client} }
+func (t *etcdTurn) beside() turn { return &etcdTurn{client: t.client, prefix: t.prefix} }
 
 func (t *etcdTurn) acquire(ctx context.Context) (err error) {
 	if t.session == nil {
 		if t.session, err = concurrency.NewSession(t.client); err != nil {
 			return fmt.Errorf("a session with etcd: %w", err)
 		}
-		t.Mutex = concurrency.NewMutex(t.session, "/bench/"+lockName)
+		t.Mutex = concurrency.NewMutex(t.session, t.prefix)
 	}
 	return t.Lock(ctx)
 }
@@ -179,16 +180,16 @@ type redisTurn struct {
 	client *redis.Client
 }
 
-func newRedisTurn(_ context.Context, address string) (turn, error) {
+func newRedisTurn(address, name string) (turn, error) {
 	c := redis.NewClient(&redis.Options{Addr: address})
-	return redisTurnOf(c), nil
+	return redisTurnOf(c, name), nil
 }
 
-func redisTurnOf(c *redis.Client) *redisTurn {
-	return &redisTurn{redsync.New(goredis.NewPool(c)).NewMutex(lockName, redsync.WithTries(math.MaxInt)), c}
+func redisTurnOf(c *redis.Client, name string) *redisTurn {
+	return &redisTurn{redsync.New(goredis.NewPool(c)).NewMutex(name, redsync.WithTries(math.MaxInt)), c}
 }
 
-func (t *redisTurn) beside() turn { return redisTurnOf(t.client) }
+func (t *redisTurn) beside() turn { return redisTurnOf(t.client, t.Name()) }
 
 func (t *redisTurn) acquire(ctx context.Context) error { return t.LockContext(ctx) }
 
@@ -204,21 +205,22 @@ func (t *redisTurn) stop(context.Context) error { return t.client.Close() }
 type zooKeeperTurn struct {
 	*zk.Lock
 	client *zk.Conn
+	name   string
 }
 
-func newZooKeeperTurn(_ context.Context, address string) (turn, error) {
+func newZooKeeperTurn(address, name string) (turn, error) {
 	c, _, err := zk.Connect([]string{address}, 10*time.Second, zk.WithLogInfo(false))
 	if err != nil {
 		return nil, err
 	}
-	return zooKeeperTurnOf(c), nil
+	return zooKeeperTurnOf(c, name), nil
 }
 
-func zooKeeperTurnOf(c *zk.Conn) *zooKeeperTurn {
-	return &zooKeeperTurn{zk.NewLock(c, "/"+lockName, zk.WorldACL(zk.PermAll)), c}
+func zooKeeperTurnOf(c *zk.Conn, name string) *zooKeeperTurn {
+	return &zooKeeperTurn{zk.NewLock(c, "/"+name, zk.WorldACL(zk.PermAll)), c, name}
 }
 
-func (t *zooKeeperTurn) beside() turn { return zooKeeperTurnOf(t.client) }
+func (t *zooKeeperTurn) beside() turn { return zooKeeperTurnOf(t.client, t.name) }
 
 // acquire waits for its turn even if ctx ends, because Lock has no context.
 func (t *zooKeeperTurn) acquire(ctx context.Context) error {

@@ -8,18 +8,41 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 )
 
 const (
 	// roundsAlone is how many rounds are played alone at first. They show how many requests
 	// the controller makes.
-	roundsAlone = 20
+	roundsAlone = 5
 	// playsAtOnce is how many plays run at the same time after that.
 	playsAtOnce = 4
 )
 
-// measureRounds returns the results of n rounds.
+// measureRounds plays n rounds with each version. The versions run concurrently, because a round
+// mostly waits for the Job controller.
 func measureRounds(ctx context.Context, s *stage, n int) ([]figure, requestCounts, error) {
+	stages, err := s.withBaseline(ctx)
+	if err != nil {
+		return nil, requestCounts{}, err
+	}
+	figures, requests := make([][]figure, len(stages)), make([]requestCounts, len(stages))
+	var group errgroup.Group
+	for i, on := range stages {
+		group.Go(func() (err error) {
+			figures[i], requests[i], err = on.playRounds(ctx, n)
+			for j := range figures[i] {
+				figures[i][j].Name += on.suffix
+			}
+			return err
+		})
+	}
+	err = group.Wait()
+	return slices.Concat(figures...), requests[0], err
+}
+
+func (s *stage) playRounds(ctx context.Context, n int) ([]figure, requestCounts, error) {
 	first, err := newPlay(ctx, s, s.namespace)
 	if err != nil {
 		return nil, requestCounts{}, err
@@ -87,7 +110,7 @@ func (p *play) rounds(ctx context.Context, name string, n int) error {
 
 func (s samples) and(o samples) samples {
 	return samples{
-		slices.Concat(s.update, o.update), slices.Concat(s.floor, o.floor), slices.Concat(s.freeLock, o.freeLock),
+		slices.Concat(s.floor, o.floor), slices.Concat(s.freeLock, o.freeLock),
 		slices.Concat(s.nextFromComplete, o.nextFromComplete), slices.Concat(s.nextFromPod, o.nextFromPod), slices.Concat(s.complete, o.complete),
 	}
 }

@@ -19,19 +19,18 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-// other is a lock that has a server of its own. Like etcd here, each server writes to a
-// file, and doesn't wait for the disk.
+// other is a peer with its own server. Like etcd, each server logs every write to a file.
 type other struct {
 	name, label string
-	command     func(folder string, port int) (*exec.Cmd, error)
-	join        func(ctx context.Context, address string) (turn, error)
+	command     func(folder string, port int, fsync bool) (*exec.Cmd, error)
+	join        func(address, name string) (turn, error)
 }
 
 // others has the servers to compare with. They are installed, or hack/rivals.sh has
 // unpacked them.
 var others = []other{
-	{"redis", "Redis, by redsync", redisServer, newRedisTurn},
-	{"zookeeper", "ZooKeeper, by go-zookeeper", zooKeeperServer, newZooKeeperTurn},
+	{"redis", "Redis with redsync", redisServer, newRedisTurn},
+	{"zookeeper", "ZooKeeper with go-zookeeper", zooKeeperServer, newZooKeeperTurn},
 }
 
 // errNotHere means that a program is neither installed nor unpacked.
@@ -49,7 +48,7 @@ func (s *stage) startServers(ctx context.Context) error {
 		if err := os.MkdirAll(folder, 0o755); err != nil {
 			return err
 		}
-		cmd, err := o.command(folder, ports[i])
+		cmd, err := o.command(folder, ports[i], s.fsync)
 		if errors.Is(err, errNotHere) {
 			continue
 		}
@@ -100,14 +99,14 @@ func networkOf(address string) string {
 	return "tcp"
 }
 
-func redisServer(_ string, port int) (*exec.Cmd, error) {
+func redisServer(_ string, port int, fsync bool) (*exec.Cmd, error) {
 	const program, libraries = "usr/bin/redis-server", "usr/lib/*-linux-gnu"
 	root, err := rootOf(program)
 	if err != nil {
 		return nil, err
 	}
 	cmd := exec.Command(filepath.Join(root, program), //nolint:noctx // package process ends it
-		"--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--save", "", "--appendonly", "yes", "--appendfsync", "no")
+		"--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--save", "", "--appendonly", "yes", "--appendfsync", map[bool]string{true: "always", false: "no"}[fsync])
 	found, _ := filepath.Glob(filepath.Join(root, libraries))
 	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+strings.Join(found, ":"))
 	return cmd, nil
@@ -115,7 +114,7 @@ func redisServer(_ string, port int) (*exec.Cmd, error) {
 
 // zooKeeperServer returns the command of a ZooKeeper server. It needs an installed Java,
 // because Debian's doesn't run unpacked.
-func zooKeeperServer(folder string, port int) (*exec.Cmd, error) {
+func zooKeeperServer(folder string, port int, fsync bool) (*exec.Cmd, error) {
 	const jars = "usr/share/java"
 	root, err := rootOf(jars + "/zookeeper.jar")
 	if err != nil {
@@ -133,7 +132,7 @@ func zooKeeperServer(folder string, port int) (*exec.Cmd, error) {
 	}
 	config := filepath.Join(folder, "zoo.cfg")
 	text := fmt.Sprintf("dataDir=%s\nclientPortAddress=127.0.0.1\nclientPort=%d\nadmin.enableServer=false\n", filepath.Join(folder, "data"), port)
-	return exec.Command(java, "-Dzookeeper.forceSync=no", "-cp", strings.Join(classes, ":"), //nolint:noctx // package process ends it
+	return exec.Command(java, "-Dzookeeper.forceSync="+map[bool]string{true: "yes", false: "no"}[fsync], "-cp", strings.Join(classes, ":"), //nolint:noctx // package process ends it
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config), os.WriteFile(config, []byte(text), 0o644)
 }
 

@@ -24,24 +24,48 @@ const (
 	grace = 10 * time.Second
 )
 
+// settings configure a stage.
+type settings struct {
+	dir      string // for data and logs; empty for a temporary directory
+	profiles string // directory for CPU profiles; empty for none
+	peers    bool
+	fsync    bool // of every store
+}
+
+// in returns the settings with a subdirectory for data and logs.
+func (o settings) in(name string) settings {
+	if o.dir != "" {
+		o.dir = filepath.Join(o.dir, name)
+	}
+	return o
+}
+
 // stage is a control plane on which DistLock is installed and its controller runs, with a
 // namespace for the measurements.
 type stage struct {
 	*env.Env
+	*product
+	settings
+	source     string // the absolute path of the product's tree
+	baseline   *stage // nil until withBaseline starts it
 	controller *process.Process
 	namespace  string
 	servers    map[string]string // addresses of the servers to compare with; nil: not started
 	processes  []*process.Process
 }
 
-func newStage(ctx context.Context, dir string) (*stage, error) {
+func newStage(ctx context.Context, p *product, with settings) (*stage, error) {
 	folder, err := assets.Ensure(ctx, assets.Options{Log: os.Stderr})
 	if err != nil {
 		return nil, err
 	}
-	s := &stage{}
-	if s.Env, err = env.Start(ctx, func(o *cluster.Options) {
-		o.Dir, o.Assets, o.Log = dir, folder, os.Stderr
+	root, err := assets.Root()
+	if err != nil {
+		return nil, err
+	}
+	s := &stage{product: p, settings: with, source: filepath.Join(root, p.tree)}
+	if s.Env, err = env.StartFrom(ctx, s.source, func(o *cluster.Options) {
+		o.Dir, o.Assets, o.Fsync = s.dir, folder, s.fsync
 		o.APIServerArgs = append(o.APIServerArgs, requestLogArgs...)
 	}); err != nil {
 		return nil, err
@@ -56,20 +80,16 @@ func (s *stage) setUp(ctx context.Context) (err error) {
 	if s.namespace, err = s.newNamespace(ctx, "bench"); err != nil {
 		return err
 	}
-	if err := build(ctx, ".", s.controllerPath()); err != nil {
+	if err := s.build(ctx, ".", s.controllerPath()); err != nil {
 		return err
 	}
 	return s.startController(ctx)
 }
 
-// build builds a program of this repository into a file, as a release has it.
-func build(ctx context.Context, program, file string) error {
-	tree, err := assets.Root()
-	if err != nil {
-		return err
-	}
+// build compiles one of the product's programs with the flags of a release.
+func (s *stage) build(ctx context.Context, program, file string) error {
 	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", file, program)
-	build.Dir, build.Env = tree, append(os.Environ(), "CGO_ENABLED=0")
+	build.Dir, build.Env = s.source, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", program, err, out)
 	}
@@ -107,6 +127,9 @@ func (s *stage) stop() error {
 	}
 	for _, p := range s.processes {
 		p.Stop(grace)
+	}
+	if s.baseline != nil {
+		return errors.Join(s.baseline.stop(), s.Stop())
 	}
 	return s.Stop()
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -26,10 +25,7 @@ func (r report) print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	_, _ = fmt.Fprintln(w, r.facts())
 	for _, t := range r.tables() {
-		if slices.Contains(details, t.name) {
-			continue
-		}
-		_, _ = fmt.Fprintln(w)
+		_, _ = fmt.Fprintf(w, "\n[%s]\n", t.name)
 		for _, row := range append([][]string{t.head}, t.rows...) {
 			_, _ = fmt.Fprintf(w, "%-*s\t%s\t\n", labelWidth, row[0], strings.Join(row[1:], "\t"))
 		}

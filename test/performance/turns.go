@@ -29,30 +29,29 @@ type turn interface {
 
 // lockTurn takes turns with package lock.
 type lockTurn struct {
-	*lock.Client
-	options []lock.Option
-	hold    *lock.Hold
+	locker
+	hold releaser
 }
 
 func newLockTurn(config *rest.Config, namespace string, options ...lock.Option) (*lockTurn, error) {
-	c, err := lock.NewClient(config, lock.Namespace(namespace))
-	return &lockTurn{Client: c, options: options}, err
+	l, err := newLocker(config, namespace, options...)
+	return &lockTurn{locker: l}, err
 }
 
-func (t *lockTurn) beside() turn { return &lockTurn{Client: t.Client, options: t.options} }
+func (t *lockTurn) beside() turn { return &lockTurn{locker: t.locker} }
 
 func (t *lockTurn) acquire(ctx context.Context) (err error) {
-	t.hold, err = t.Acquire(ctx, lockName, t.options...)
+	t.hold, err = t.lock(ctx, lockName)
 	return err
 }
 
 func (t *lockTurn) release(ctx context.Context) error { return t.hold.Release(ctx) }
 
-func (t *lockTurn) stop(ctx context.Context) error { return t.Close(ctx) }
+func (t *lockTurn) stop(ctx context.Context) error { return t.close(ctx) }
 
 // turns has what is measured of processes that take turns.
 type turns struct {
-	floor *bareFloor
+	floor *leaseFloor
 	n     int // samples wanted
 
 	mu        sync.Mutex
@@ -60,11 +59,12 @@ type turns struct {
 	taken     chan struct{} // closed when the next one holds the lock
 	handovers int
 	samples   []time.Duration
+	releases  []time.Duration // the duration of each release call
 }
 
 var errAllTaken = errors.New("all turns were taken")
 
-// play lets processes take turns until there are n samples, and then stops them. A sample
+// play lets processes take turns until there are n samples. A sample
 // is the time from the start of a release until the next holder runs.
 func (ts *turns) play(ctx context.Context, all []turn) error {
 	playing, cancel := context.WithCancelCause(ctx)
@@ -80,14 +80,10 @@ func (ts *turns) play(ctx context.Context, all []turn) error {
 		})
 	}
 	group.Wait()
-	var errs []error
 	if why := context.Cause(playing); !errors.Is(why, errAllTaken) {
-		errs = append(errs, why)
+		return why
 	}
-	for _, t := range all {
-		errs = append(errs, t.stop(context.WithoutCancel(ctx)))
-	}
-	return errors.Join(errs...)
+	return nil
 }
 
 // take takes one turn of one process. It relies on the lock to be alone.
@@ -106,7 +102,7 @@ func (ts *turns) take(ctx context.Context, t turn) error {
 	}
 	ts.mu.Lock()
 	ts.releasing, ts.taken = time.Now(), make(chan struct{})
-	taken := ts.taken
+	began, taken := ts.releasing, ts.taken
 	ts.mu.Unlock()
 	if err := t.release(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("releasing: %w", err)
@@ -114,6 +110,9 @@ func (ts *turns) take(ctx context.Context, t turn) error {
 	if over {
 		return errAllTaken
 	}
+	ts.mu.Lock()
+	ts.releases = append(ts.releases, time.Since(began))
+	ts.mu.Unlock()
 	select { // the process doesn't ask again before another one has had its turn; if all look only now and then, it would always win
 	case <-taken:
 	case <-ctx.Done():
@@ -132,7 +131,8 @@ func (ts *turns) running(now time.Time) (over bool) {
 	case ts.releasing.IsZero():
 	case ts.handovers < warmUp:
 		ts.handovers++
-		ts.floor.samples = floorSamples{}
+		ts.floor.samples = nil
+		ts.releases = nil
 	case len(ts.samples) < ts.n:
 		ts.samples = append(ts.samples, now.Sub(ts.releasing))
 	}

@@ -9,12 +9,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/lock"
 )
 
 // granted is a hold, and the time when its waiter learned of it.
 type granted struct {
-	hold *lock.Hold
+	hold releaser
 	at   time.Time
 }
 
@@ -78,21 +77,21 @@ func (s *stage) handOverAmong(ctx context.Context, waiters, n int) (cost step, e
 // hold to the channel, and waits again.
 func (r *reservoir) queueUp(ctx context.Context, waiters int) (<-chan granted, error) {
 	for range (waiters-1)/perProcess + 1 {
-		c, err := lock.NewClient(r.wire.onWire(r.Config(), lockAgent), lock.Namespace(r.namespace))
+		c, err := r.connect(r.wire.onWire(r.Config(), lockAgent), r.namespace)
 		if err != nil {
 			return nil, err
 		}
 		r.clients = append(r.clients, c)
 	}
 	var err error
-	if r.first, err = r.clients[0].Acquire(ctx, lockName); err != nil {
+	if r.first, err = r.clients[0].lock(ctx, lockName); err != nil {
 		return nil, err
 	}
 	grants := make(chan granted, 1)
 	for i := range waiters {
 		r.group.Go(func() {
 			for {
-				h, err := r.clients[i/perProcess].Acquire(ctx, lockName)
+				h, err := r.clients[i/perProcess].lock(ctx, lockName)
 				if err != nil {
 					r.cancel(err)
 					return

@@ -2,37 +2,62 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"strconv"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// way is one way to take turns: package lock, or what could be used instead.
+// way is a lock implementation: a version of DistLock, or a peer.
 type way struct {
 	name, label string
-	seldom      int // if a handover takes seconds, there are fewer of them by this factor
+	on          *stage // has its namespace and its floor
+	seldom      int    // if a handover takes seconds, there are fewer of them by this factor
 	join        func(ctx context.Context, namespace, me string) (turn, error)
 }
 
-// ways returns the ways that work on this machine. They use the control plane, or a server
-// of their own, which the first call starts.
-func (s *stage) ways(ctx context.Context) ([]way, error) {
+// lockWay returns the stage's version of DistLock with default options.
+func (s *stage) lockWay() way {
+	return way{"lock" + s.suffix, s.label, s, 1, func(_ context.Context, namespace, _ string) (turn, error) {
+		l, err := s.connect(s.Config(), namespace)
+		return &lockTurn{locker: l}, err
+	}}
+}
+
+// ways returns the versions of DistLock, and the peers that are available. The first call starts their servers.
+func (s *stage) ways(ctx context.Context) (versions, peers []way, err error) {
+	stages, err := s.withBaseline(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, on := range stages {
+		versions = append(versions, on.lockWay())
+	}
+	if s.peers {
+		peers, err = s.peerWays(ctx)
+	}
+	return versions, peers, err
+}
+
+func (s *stage) peerWays(ctx context.Context) ([]way, error) {
 	if s.servers == nil {
 		if err := s.startServers(ctx); err != nil {
 			return nil, err
 		}
 	}
 	all := []way{
-		{"lock", "package lock", 1, func(_ context.Context, namespace, _ string) (turn, error) {
-			return newLockTurn(s.Config(), namespace)
-		}},
-		{"lease", "a Lease, polled every " + leasePolling.String(), 1, func(ctx context.Context, namespace, me string) (turn, error) {
+		{"lease", "Lease, polled every " + leasePolling.String(), s, 1, func(ctx context.Context, namespace, me string) (turn, error) {
 			return newLeaseTurn(ctx, s.Config(), namespace, me)
 		}},
-		{"election", "client-go's leader election", 10, func(_ context.Context, namespace, me string) (turn, error) {
+		{"election", "client-go leader election", s, 10, func(_ context.Context, namespace, me string) (turn, error) {
 			return newElectionTurn(s.Config(), namespace, me)
 		}},
-		{"etcd", "etcd's concurrency.Mutex", 1, func(ctx context.Context, _, _ string) (turn, error) {
-			return newEtcdTurn(ctx, s.EtcdURL())
+		{"etcd", "etcd concurrency.Mutex", s, 1, func(ctx context.Context, namespace, _ string) (turn, error) {
+			return newEtcdTurn(ctx, s.EtcdURL(), namespace)
 		}},
 	}
 	for _, o := range others {
@@ -41,9 +66,52 @@ func (s *stage) ways(ctx context.Context) ([]way, error) {
 			_, _ = fmt.Fprintf(os.Stderr, "bench: without %s\n", o.label)
 			continue
 		}
-		all = append(all, way{o.name, o.label, 1, func(ctx context.Context, _, _ string) (turn, error) {
-			return o.join(ctx, address)
+		all = append(all, way{o.name, o.label, s, 1, func(_ context.Context, namespace, _ string) (turn, error) {
+			return o.join(address, namespace)
 		}})
 	}
 	return all, nil
+}
+
+// contenders share a new lock. No lock is used for two measurements: a canceled request can leave a
+// key in etcd or Redis that blocks the lock until it expires.
+type contenders struct {
+	floor      *leaseFloor
+	processes  []turn
+	goroutines []turn
+}
+
+// contend connects processes with the given number of goroutines each. It returns
+// errors.ErrUnsupported if goroutines cannot share a connection. Call stop even after an error.
+func (w way) contend(ctx context.Context, processes, goroutines int) (c contenders, err error) {
+	namespace, err := w.on.newNamespace(ctx, "contenders")
+	if err != nil {
+		return c, err
+	}
+	if err := w.on.Client().Create(ctx, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: lockName}}); err != nil {
+		return c, err
+	}
+	for i := range processes {
+		t, err := w.join(ctx, namespace, strconv.Itoa(i))
+		if err != nil {
+			return c, fmt.Errorf("%s: %w", w.label, err)
+		}
+		c.processes, c.goroutines = append(c.processes, t), append(c.goroutines, t)
+		for range goroutines - 1 {
+			shared, ok := t.(sociable)
+			if !ok {
+				return c, errors.ErrUnsupported
+			}
+			c.goroutines = append(c.goroutines, shared.beside())
+		}
+	}
+	c.floor, err = newLeaseFloor(ctx, w.on, namespace)
+	return c, err
+}
+
+func (c contenders) stop(ctx context.Context) (err error) {
+	for _, t := range c.processes {
+		err = errors.Join(err, t.stop(context.WithoutCancel(ctx)))
+	}
+	return err
 }

@@ -94,6 +94,16 @@ func Nanoseconds(o *cluster.Options) { o.FirstRevision = cluster.Nanoseconds }
 
 // Start starts an Env for a test that needs one of its own. The test has to call Stop.
 func Start(ctx context.Context, options ...func(*cluster.Options)) (*Env, error) {
+	tree, err := assets.Root()
+	if err != nil {
+		return nil, err
+	}
+	return StartFrom(ctx, tree, options...)
+}
+
+// StartFrom is Start with the manifests of another source tree. If the gate is a webhook, it still
+// evaluates this tree's policies.
+func StartFrom(ctx context.Context, tree string, options ...func(*cluster.Options)) (*Env, error) {
 	o := cluster.Options{NoPods: true}
 	for _, change := range options {
 		change(&o)
@@ -103,18 +113,14 @@ func Start(ctx context.Context, options ...func(*cluster.Options)) (*Env, error)
 		return nil, err
 	}
 	e := &Env{Cluster: c, stopGate: func() {}}
-	if err := e.install(ctx); err != nil {
+	if err := e.install(ctx, tree); err != nil {
 		_ = e.Stop()
 		return nil, err
 	}
 	return e, nil
 }
 
-func (e *Env) install(ctx context.Context) error {
-	tree, err := assets.Root()
-	if err != nil {
-		return err
-	}
+func (e *Env) install(ctx context.Context, tree string) (err error) {
 	if err := e.Install(ctx, tree); err != nil {
 		return err
 	}

@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Runs the benchmarks with a released commit as the baseline. Its client is copied under another import path and linked into the
+# same program, so that the same code measures both versions. Arguments are passed on.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+commit=9352f44
+module=github.com/distlock-dev/distlock
+baseline=bin/_baseline # patterns such as ./... skip a directory that starts with _
+flags=()
+
+if git cat-file -e "$commit^{commit}" 2>/dev/null; then
+  rm -rf "$baseline"
+  mkdir -p "$baseline/tree"
+  git archive "$commit" | tar -x -C "$baseline/tree"
+  git archive "$commit" api internal lock | tar -x -C "$baseline" --exclude '*_test.go'
+  find "$baseline"/{api,internal,lock} -name '*.go' -exec sed -i "s|\"$module/|\"$module/$baseline/|" {} +
+  echo '{"Replace": {"linked.go": "testdata/linked.go"}}' >"$baseline/overlay.json"
+  flags=(-overlay "$PWD/$baseline/overlay.json")
+fi
+go build -C test/performance "${flags[@]}" -o "$PWD/bin/bench" .
+exec bin/bench "$@"
