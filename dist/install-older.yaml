@@ -253,6 +253,7 @@ spec:
                       enum:
                       - Revoked
                       - MaxHoldExceeded
+                      - SupersededWhileRunning
                       type: string
                   required:
                   - owner
@@ -1607,7 +1608,9 @@ spec:
   - expression: object.spec.?concurrencyPolicy.orValue('Allow') != 'Replace'
     message: 'spec.concurrencyPolicy: Replace would delete a waiting Job whenever
       the next run is due; with distlock.dev/lock, use Forbid (skip runs while a Job
-      is waiting or running) or Allow (queue every run)'
+      is waiting or running) or Allow (queue every run). To replace older runs without
+      losing their queue position, use Allow with distlock.dev/supersede: GROUP, and
+      optionally distlock.dev/supersede-running: "true"'
   - expression: variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k]
       == object.metadata.annotations[?k])
     message: 'spec.jobTemplate.metadata.annotations: must have the distlock.dev/ annotations
@@ -1787,6 +1790,30 @@ spec:
       !('distlock.dev/once' in variables.annotations) || variables.ifHeld != 'Skip' && (!('distlock.dev/mode' in variables.annotations) || variables.mode == 'Exclusive') && variables.permits == '1'
     messageExpression: |
       variables.shown[variables.keys.indexOf('once')] + ' requires an Exclusive request that waits; remove distlock.dev/if-held, distlock.dev/mode and distlock.dev/permits'
+  - expression: |
+      variables.annotations[?'distlock.dev/supersede'].optMap(group, group.matches(variables.workNamePattern)).orValue(true)
+    messageExpression: variables.shown[variables.keys.indexOf('supersede')] + ' '
+      + variables.workNameRule
+  - expression: variables.annotations[?'distlock.dev/supersede'].optMap(group, !(group.lowerAscii()
+      in variables.booleans)).orValue(true)
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('supersede')] + ' is not a switch; name the group of Jobs that replace each other, such as deploy'
+  - expression: '!(''distlock.dev/supersede'' in variables.annotations) || variables.locks.size()
+      == 1 && variables.ifHeld != ''Skip'''
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('supersede')] + (variables.locks.size() > 1 ? ' does not support multiple locks; remove it, or name one lock'
+
+        : ' cannot be combined with distlock.dev/if-held Skip, which never waits; remove one of them')
+  - expression: variables.cancels in ['true', 'false']
+    messageExpression: variables.shown[variables.keys.indexOf('supersede-running')]
+      + ' must be "true" or "false"'
+  - expression: variables.cancels != 'true' || 'distlock.dev/supersede' in variables.annotations
+      && !('distlock.dev/once' in variables.annotations)
+    messageExpression: |
+      variables.shown[variables.keys.indexOf('supersede-running')] + ('distlock.dev/once' in variables.annotations
+
+        ? ' cannot be combined with distlock.dev/once, because work that is canceled as it succeeds would run again; remove one of them'
+        : ' requires a group; set distlock.dev/supersede')
   - expression: '!(''distlock.dev/once'' in variables.annotations) || variables.job.spec.?ttlSecondsAfterFinished.orValue(300)
       >= 300'
     messageExpression: |
@@ -1843,7 +1870,7 @@ spec:
   - expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
     name: containers
   - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
     name: known
   - expression: |
       '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
@@ -1916,6 +1943,11 @@ spec:
     name: timeout
   - expression: variables.canonical.filter(c, c.key == 'distlock.dev/ahead')[?0].?value.orValue('0s')
     name: ahead
+  - expression: variables.annotations[?'distlock.dev/supersede-running'].orValue('false').trim().lowerAscii()
+    name: cancels
+  - expression: |
+      ['true', 'false', 'yes', 'no', 'on', 'off']
+    name: booleans
   - expression: variables.annotations[?'distlock.dev/permits'].orValue('1')
     name: permits
   - expression: |
@@ -2514,6 +2546,10 @@ spec:
     message: 'spec.jobTemplate.spec.template: the gate did not update its copy of
       the request, so a run triggered from a dashboard can start unlocked; apply again
       when the DistLock installation or upgrade has finished'
+  - expression: |
+      object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || !('distlock.dev/supersede' in object.spec.jobTemplate.?metadata.?annotations.orValue({}))
+    message: 'spec.concurrencyPolicy: Forbid creates no run while one is waiting,
+      so distlock.dev/supersede has no effect between scheduled runs; use Allow'
   variables:
   - expression: object.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('')
     name: lock
@@ -2757,10 +2793,10 @@ spec:
       'metadata.annotations[distlock.dev/once]: ' + strings.quote(string(variables.annotations['distlock.dev/once'])) + ' is the name of the work,' + ' not a switch, so a different Job with this value completes without running; use a unique name, such as schema-42'
   variables:
   - expression: |
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
     name: known
   - expression: |
-      '(?i)^d[ist]{2,4}[-_.]?l[ock]{2,4}s?(?:[-_.][a-z0-9]{2,3}){0,2}(?:[-_./](lock|mode|permits|ahead|wait-timeout|if-held|once)s?)?$'
+      '(?i)^d[ist]{2,4}[-_.]?l[ock]{2,4}s?(?:[-_.][a-z0-9]{2,3}){0,2}(?:[-_./](lock|mode|permits|ahead|wait-timeout|if-held|once|supersede|supersede-running)s?)?$'
     name: lookalikePattern
   - expression: |
       ['true', 'false', 'yes', 'no', 'on', 'off']

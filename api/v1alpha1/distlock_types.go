@@ -271,7 +271,7 @@ type FailingJob struct {
 	Owner string `json:"owner"`
 	// The reason of the Job's Failed condition.
 	// +required
-	// +kubebuilder:validation:Enum=Revoked;MaxHoldExceeded
+	// +kubebuilder:validation:Enum=Revoked;MaxHoldExceeded;SupersededWhileRunning
 	Reason string `json:"reason"`
 }
 

@@ -24,6 +24,11 @@ const (
 	// OnceAnnotation names run-once work, such as a migration (see DistLockSpec.Remember).
 	// CronJobs that use the same name run once per scheduled time between them.
 	OnceAnnotation = "distlock.dev/once"
+	// SupersedeAnnotation names a group of Jobs with the same namespace and lock. The newest Job
+	// of a group supersedes the waiting ones and inherits their queue position.
+	SupersedeAnnotation = "distlock.dev/supersede"
+	// SupersedeRunningAnnotation is "true" on a Job that also cancels the running Jobs of its group.
+	SupersedeRunningAnnotation = "distlock.dev/supersede-running"
 )
 
 // CronJobCopyPrefix precedes the keys of the RequestAnnotations that the gate copies to a CronJob's
@@ -55,6 +60,9 @@ const PauseAnnotation = "distlock.dev/pause-reason"
 // ReasonMaxHoldExceeded is the reason of a Job that failed because of MaxHoldFail.
 const ReasonMaxHoldExceeded = "MaxHoldExceeded"
 
+// ReasonSupersededWhileRunning is the reason of a Job that failed because of SupersedeRunningAnnotation.
+const ReasonSupersededWhileRunning = "SupersededWhileRunning"
+
 // InheritedHubAnnotation is set by the controller on a per-key lock whose spec.hub comes from its
 // parent. Its value is the name of that hub.
 const InheritedHubAnnotation = "distlock.dev/inherited-hub"
@@ -71,6 +79,8 @@ const (
 	ReasonWaitTimeout = "WaitTimeout"
 	// ReasonAlreadyDone: the request's run-once work is already recorded.
 	ReasonAlreadyDone = "AlreadyDone"
+	// ReasonSuperseded: a newer Job has the same SupersedeAnnotation.
+	ReasonSuperseded = "Superseded"
 )
 
 // StatusRules is what this version writes into status.rules.
@@ -86,7 +96,10 @@ func GatedValue(lock string) string {
 
 // RequestAnnotations lists the annotations with which a Job or CronJob requests a lock. The
 // admission policies' list is generated from it.
-var RequestAnnotations = []string{LockAnnotation, ModeAnnotation, PermitsAnnotation, AheadAnnotation, WaitTimeoutAnnotation, IfHeldAnnotation, OnceAnnotation}
+var RequestAnnotations = []string{
+	LockAnnotation, ModeAnnotation, PermitsAnnotation, AheadAnnotation, WaitTimeoutAnnotation, IfHeldAnnotation, OnceAnnotation,
+	SupersedeAnnotation, SupersedeRunningAnnotation,
+}
 
 // Labels and annotations that only the controller and the gate write.
 const (
@@ -98,9 +111,12 @@ const (
 	// SlotAnnotation is the comma-separated list of assigned slots, on the pod template and pods
 	// of a gated Job.
 	SlotAnnotation = "distlock.dev/slot"
-	// QueuedAtAnnotation is the time at which a revoked Job was requeued, in RFC 3339 with
-	// microseconds. It replaces creationTimestamp in the queue order.
+	// QueuedAtAnnotation replaces creationTimestamp in the queue order, in RFC 3339 with microseconds.
+	// It is the time at which a revoked Job was requeued, or the position of a Job that it superseded.
 	QueuedAtAnnotation = "distlock.dev/queued-at"
+	// SequenceAnnotation is a decimal number that orders the Jobs of a SupersedeAnnotation group that
+	// were created in the same second. The greatest is the newest.
+	SequenceAnnotation = "distlock.dev/sequence"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.
 	RevokedTokenAnnotation = "distlock.dev/revoked-token" //nolint:gosec // the name of an annotation
 )

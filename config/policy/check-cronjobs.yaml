@@ -26,7 +26,8 @@ spec:
   - expression: object.spec.?concurrencyPolicy.orValue('Allow') != 'Replace'
     message: >-
       spec.concurrencyPolicy: Replace would delete a waiting Job whenever the next run is due; with distlock.dev/lock, use
-      Forbid (skip runs while a Job is waiting or running) or Allow (queue every run)
+      Forbid (skip runs while a Job is waiting or running) or Allow (queue every run). To replace older runs without losing
+      their queue position, use Allow with distlock.dev/supersede: GROUP, and optionally distlock.dev/supersede-running: "true"
   # As in distlock-check-gated: something after the gate may have taken it out.
   - expression: variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k])
     message: >-

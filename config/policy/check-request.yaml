@@ -47,7 +47,7 @@ spec:
     expression: variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])
   - name: known
     expression: > # generated: request-annotations
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once']
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
   - name: durationPattern
     expression: > # generated: duration-pattern
       '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
@@ -115,6 +115,11 @@ spec:
     expression: variables.canonical.filter(c, c.key == 'distlock.dev/wait-timeout')[?0].?value.orValue('1h')
   - name: ahead
     expression: variables.canonical.filter(c, c.key == 'distlock.dev/ahead')[?0].?value.orValue('0s')
+  - name: cancels
+    expression: variables.annotations[?'distlock.dev/supersede-running'].orValue('false').trim().lowerAscii()
+  - name: booleans
+    expression: > # generated: booleans
+      ['true', 'false', 'yes', 'no', 'on', 'off']
   - name: permits
     expression: variables.annotations[?'distlock.dev/permits'].orValue('1')
   # YAML parses {distlock.dev/lock: a,b} as the lock a and an annotation b, which admission cannot tell from b: "". So a new,
@@ -223,6 +228,24 @@ spec:
     messageExpression: >
       variables.shown[variables.keys.indexOf('once')]
       + ' requires an Exclusive request that waits; remove distlock.dev/if-held, distlock.dev/mode and distlock.dev/permits'
+  - expression: >
+      variables.annotations[?'distlock.dev/supersede'].optMap(group, group.matches(variables.workNamePattern)).orValue(true)
+    messageExpression: variables.shown[variables.keys.indexOf('supersede')] + ' ' + variables.workNameRule
+  # Unrelated Jobs would end up in one group.
+  - expression: "variables.annotations[?'distlock.dev/supersede'].optMap(group, !(group.lowerAscii() in variables.booleans)).orValue(true)"
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('supersede')] + ' is not a switch; name the group of Jobs that replace each other, such as deploy'
+  - expression: "!('distlock.dev/supersede' in variables.annotations) || variables.locks.size() == 1 && variables.ifHeld != 'Skip'"
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('supersede')] + (variables.locks.size() > 1 ? ' does not support multiple locks; remove it, or name one lock'
+        : ' cannot be combined with distlock.dev/if-held Skip, which never waits; remove one of them')
+  - expression: variables.cancels in ['true', 'false']
+    messageExpression: variables.shown[variables.keys.indexOf('supersede-running')] + ' must be "true" or "false"'
+  - expression: "variables.cancels != 'true' || 'distlock.dev/supersede' in variables.annotations && !('distlock.dev/once' in variables.annotations)"
+    messageExpression: >
+      variables.shown[variables.keys.indexOf('supersede-running')] + ('distlock.dev/once' in variables.annotations
+        ? ' cannot be combined with distlock.dev/once, because work that is canceled as it succeeds would run again; remove one of them'
+        : ' requires a group; set distlock.dev/supersede')
   # The Job has to outlast a controller outage.
   - expression: "!('distlock.dev/once' in variables.annotations) || variables.job.spec.?ttlSecondsAfterFinished.orValue(300) >= 300"
     messageExpression: >

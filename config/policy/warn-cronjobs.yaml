@@ -1,4 +1,4 @@
-# Warns when runs of a CronJob are not protected by its lock.
+# Warns when runs of a CronJob are not protected by its lock, or an option has no effect on them.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -38,6 +38,11 @@ spec:
     message: >-
       spec.jobTemplate.spec.template: the gate did not update its copy of the request, so a run triggered from a dashboard
       can start unlocked; apply again when the DistLock installation or upgrade has finished
+  - expression: >
+      object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || !('distlock.dev/supersede' in object.spec.jobTemplate.?metadata.?annotations.orValue({}))
+    message: >-
+      spec.concurrencyPolicy: Forbid creates no run while one is waiting, so distlock.dev/supersede has no effect between
+      scheduled runs; use Allow
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -13,6 +13,7 @@ import (
 const (
 	EventGranted        = "LockGranted"
 	EventWaiting        = "WaitingForLock"
+	EventSuperseded     = "Superseded"
 	EventRevoked        = "LockRevoked"
 	EventUpdateRejected = "JobUpdateRefused"
 	EventHubUnavailable = "HubUnavailable"

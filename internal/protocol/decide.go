@@ -24,6 +24,9 @@ type Observed struct {
 	Holds map[string]HoldFacts
 	// MultiLocks are the multi-lock requests that can advance (see State.MultiLockCandidates).
 	MultiLocks []MultiLockFacts
+	// Groups are the groups in which a Job may supersede another. Each has its unfinished Jobs, which
+	// must also be in Requests, and all Jobs from its latest second.
+	Groups [][]GroupMember
 	// ClosedFor is for how long closedSeconds and fencingToken have not changed.
 	ClosedFor time.Duration
 	// CountedFor is for how long status.waiting has not changed.
@@ -49,7 +52,7 @@ type HoldFacts struct {
 	// MustStop: somebody else has suspended or started the Job behind the hold. It must
 	// stop, and wait again.
 	MustStop bool
-	// Idle reports whether the hold is a reservation or a pause. maxHoldSeconds and minHoldSeconds
+	// Idle reports whether the hold is a reservation, a pause or was never used. maxHoldSeconds and minHoldSeconds
 	// don't apply to those.
 	Idle bool
 	// Done is the work that has succeeded under this hold, if it is to be done only once.
@@ -86,6 +89,8 @@ type Effects struct {
 	MultiLockReady, MultiLockBlocked []Request
 	// MultiLocks are the multi-lock acquisitions and rollbacks to store.
 	MultiLocks []MultiLockPlan
+	// Supersessions are the plans for Observed.Groups.
+	Supersessions []Supersession
 	// Deferred are passed over for now, and keep their position (see Request.Deferred).
 	Deferred []Request
 	// Barred are those that are never granted the lock.
@@ -121,7 +126,9 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 		e.Abandoned = slices.DeleteFunc(slices.Clone(o.Requests), func(r Request) bool { return !abandoned(r) })
 		o.Requests = slices.DeleteFunc(slices.Clone(o.Requests), abandoned)
 	}
-	q := grantInOrder(next, next.deferDuplicates(InOrder(s.Status.Queue, o.Requests), o.Holds), now)
+	groups, ordered := supersede(next, o, now)
+	e.Supersessions, e.Revoked = groups.plans, append(e.Revoked, groups.revoked...)
+	q := grantInOrder(groups.state, next.deferDuplicates(ordered, o.Holds), now)
 	e.Granted, e.Waiting, e.NeverFit, e.GaveUp, e.Why = q.granted, q.waiting, q.neverFit, q.gaveUp, q.why
 	e.MultiLockReady, e.MultiLockBlocked, e.Barred, e.Deferred = q.free, q.multiLock, q.barred, q.deferred
 	for _, h := range e.Granted {

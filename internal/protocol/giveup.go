@@ -2,8 +2,8 @@ package protocol
 
 import "github.com/distlock-dev/distlock/api/v1alpha1"
 
-// GiveUpReasons are the results of State.GiveUpReason.
-var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone}
+// GiveUpReasons are the reasons for which a request leaves the queue without the lock.
+var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded}
 
 // MayGiveUp reports whether a request whose timeout has passed leaves without the lock. A request
 // that skips a held lock still waits for a missing or too small lock, which needs fixing.

@@ -88,7 +88,7 @@ const (
 // JudgeJob returns the facts about the hold of a Job. Unless the check is NoPodCheck, the caller
 // performs it and stores the result in Ended.
 func (s State) JudgeJob(h v1alpha1.Hold, j JobHolder) (HoldFacts, PodCheck) {
-	facts := HoldFacts{Idle: j.MultiLock && j.Suspended && !j.Resumed, Done: j.Done}
+	facts := HoldFacts{Idle: (j.MultiLock && j.Suspended || j.Finished) && !j.Resumed, Done: j.Done}
 	switch {
 	case j.Deleted && !j.Stopped:
 		return facts, EndsWithLatePods

@@ -44,13 +44,22 @@ func JobWaiter(spec v1alpha1.DistLockSpec, job metav1.Object) (v1alpha1.Waiter, 
 	return NewWaiter(spec, JobOwner(job.GetName(), job.GetUID()), mode, permits, nil, RefFor(JobRef(job.GetName(), job.GetUID()), annotations[v1alpha1.LockAnnotation], job.GetNamespace())), bad
 }
 
-// JobAhead returns how much earlier than it came a Job is served. After a revocation, this is
-// zero, because the Job goes to the end of the queue.
+// JobAhead returns how far a Job's queue position precedes JobSince: its priority, or the position that
+// it has inherited. A revoked Job loses both.
 func JobAhead(job metav1.Object) time.Duration {
-	if _, revoked := job.GetAnnotations()[v1alpha1.QueuedAtAnnotation]; revoked {
-		return 0
+	if at, set := queuedAt(job); set {
+		return JobSince(job).Sub(at)
 	}
 	return min(durationIn(job, v1alpha1.AheadAnnotation), maxAhead)
+}
+
+func queuedAt(job metav1.Object) (at time.Time, set bool) {
+	text := job.GetAnnotations()[v1alpha1.QueuedAtAnnotation]
+	if text == "" {
+		return at, false
+	}
+	at, err := time.Parse(metav1.RFC3339Micro, text)
+	return at, err == nil
 }
 
 // maxAhead bounds how much earlier than it came a request is served. So everybody is served
@@ -91,8 +100,8 @@ func JobRef(name string, uid types.UID) *v1alpha1.ObjectRef {
 // JobSince returns when a Job joined the queue: when it was created or, after a revocation,
 // when it was put back into the queue.
 func JobSince(job metav1.Object) time.Time {
-	if t, err := time.Parse(metav1.RFC3339Micro, job.GetAnnotations()[v1alpha1.QueuedAtAnnotation]); err == nil {
-		return t
+	if at, _ := queuedAt(job); at.After(job.GetCreationTimestamp().Time) {
+		return at
 	}
 	return job.GetCreationTimestamp().Time
 }

@@ -29,6 +29,9 @@ func ExceedsMaxHold(spec v1alpha1.DistLockSpec, f HoldFacts) bool {
 	return spec.MaxHoldSeconds != nil && !f.Idle && f.Held >= time.Duration(*spec.MaxHoldSeconds)*time.Second
 }
 
+// FailReasons are the reasons for FailJob.
+var FailReasons = []string{v1alpha1.ReasonRevoked, v1alpha1.ReasonMaxHoldExceeded, v1alpha1.ReasonSupersededWhileRunning}
+
 // FailJob makes the Job behind a revoked hold fail with this reason instead of queueing again. It has
 // no effect on any other hold.
 func (s State) FailJob(owner, reason string) State {

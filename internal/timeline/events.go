@@ -33,7 +33,7 @@ func (b *builder) addGrants() {
 	}
 }
 
-// addDeletedWaiters adds the Jobs that were reported as waiting, have no known hold, and are gone.
+// addDeletedWaiters adds the Jobs that were reported as waiting or superseded, have no known hold, and are gone.
 func (b *builder) addDeletedWaiters() {
 	if b.MissesJobs {
 		return
@@ -45,8 +45,18 @@ func (b *builder) addDeletedWaiters() {
 	for _, e := range b.entries {
 		lastSeen[e.Who] = laterOf(lastSeen[e.Who], e.end(b.now))
 	}
+	queued := map[types.UID]time.Time{}
+	for _, e := range b.Events {
+		if e.Reason == diagnosis.EventWaiting {
+			queued[e.InvolvedObject.UID] = LastSeen(e)
+		}
+	}
 	for _, e := range slices.Backward(b.Events) {
 		job := e.InvolvedObject
+		if e.Reason == diagnosis.EventSuperseded && !known.Has(job.UID) {
+			b.entries = append(b.entries, Entry{Who: "Job/" + job.Name, State: Superseded, WaitingSince: queued[job.UID], Until: LastSeen(e)})
+			known.Insert(job.UID)
+		}
 		if e.Reason == diagnosis.EventWaiting && !known.Has(job.UID) && lastSeen["Job/"+job.Name].Before(LastSeen(e)) {
 			b.entries = append(b.entries, Entry{Who: "Job/" + job.Name, State: Deleted, WaitingSince: LastSeen(e)})
 		}

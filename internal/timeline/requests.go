@@ -42,7 +42,7 @@ func (b *builder) addJob(j *batchv1.Job) {
 		e.WaitingSince = since
 	}
 	if e.State == Unknown && !finished.IsZero() {
-		if e.State, e.Until = Released, finished; outcome.Reason == v1alpha1.ReasonRevoked || outcome.Reason == v1alpha1.ReasonMaxHoldExceeded {
+		if e.State, e.Until = Released, finished; slices.Contains(protocol.FailReasons, outcome.Reason) {
 			e.State = Revoked
 		}
 	}

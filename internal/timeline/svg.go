@@ -133,7 +133,7 @@ func classOf(s State) string {
 		return "distlock-gap"
 	case Expired, Revoked, Unguarded:
 		return "distlock-lost"
-	case Waiting, Holding, Released, GaveUp, AlreadyDone, Deleted, SummedUp:
+	case Waiting, Holding, Released, GaveUp, AlreadyDone, Superseded, Deleted, SummedUp:
 	}
 	return "distlock-hold"
 }
@@ -153,6 +153,8 @@ func (t Timeline) lengths(e Entry) string {
 		held = "gave up"
 	case AlreadyDone:
 		held = "already done"
+	case Superseded:
+		held = "superseded"
 	case Deleted:
 		return "deleted while waiting"
 	case Unguarded:
@@ -182,7 +184,7 @@ func drawLegend(b *bytes.Buffer, top int) {
 	for _, part := range []struct {
 		class, text string
 		width       int
-	}{{"distlock-wait", "waited", 84}, {"distlock-hold", "held", 70}, {"distlock-lost", "expired, revoked or unguarded", 226}, {"distlock-gap", "not recorded", 0}} {
+	}{{"distlock-wait", "waited", 84}, {"distlock-hold", "held", 70}, {"distlock-lost", "expired, revoked or unguarded", 244}, {"distlock-gap", "not recorded", 0}} {
 		fmt.Fprintf(b, `<rect class="%s" x="%d" y="%d" width="12" height="12"/>`+"\n", part.class, x, top)
 		label(b, x+18, top+11, "distlock-faint", part.text)
 		x += part.width

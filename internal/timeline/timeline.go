@@ -58,6 +58,7 @@ const (
 	Waiting     State = "Waiting"                  // it still waits
 	GaveUp      State = "GaveUp"                   // it stopped waiting and gave up
 	AlreadyDone State = v1alpha1.ReasonAlreadyDone // its run-once work had already succeeded
+	Superseded  State = v1alpha1.ReasonSuperseded  // a newer Job replaced it while it was waiting
 	Deleted     State = "Deleted"                  // it was deleted while waiting, at an unknown time
 	Unguarded   State = "Unguarded"                // it ran without the lock, from HeldSince
 	Holding     State = v1alpha1.TurnHolding       // it still holds the lock

@@ -92,6 +92,8 @@ func (t Timeline) Sentence(e Entry) string {
 		return fmt.Sprintf("%s waited from %s to %s and gave up", e.who(), at(e.WaitingSince), at(e.Until))
 	case AlreadyDone:
 		return fmt.Sprintf("%s did not run at %s, because its work had already succeeded", e.who(), at(e.Until))
+	case Superseded:
+		return fmt.Sprintf("%s was superseded by a newer Job at %s", e.who(), at(e.Until))
 	case Deleted:
 		return fmt.Sprintf("%s was waiting at %s, and was deleted without acquiring the lock", e.who(), at(e.WaitingSince))
 	case Unguarded:

@@ -243,6 +243,7 @@ spec:
                       enum:
                       - Revoked
                       - MaxHoldExceeded
+                      - SupersededWhileRunning
                       type: string
                   required:
                   - owner

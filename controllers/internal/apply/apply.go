@@ -36,11 +36,13 @@ type Applier struct {
 // others are updated all the same. It returns how long until it has to try again what was
 // not possible yet.
 func (a *Applier) Apply(ctx context.Context, g gather.Facts, effects protocol.Effects) (time.Duration, error) {
-	var errs []error
+	withheld, errs := a.applyGroups(ctx, &g, effects.Supersessions)
 	for _, h := range g.Lock.Status.Holders {
 		switch queue.KindOf(h.Ref) {
 		case queue.Job:
-			errs = append(errs, a.applyToJob(ctx, &g, h))
+			if h.RevokeTime != nil || !withheld.Has(h.Owner) {
+				errs = append(errs, a.applyToJob(ctx, &g, effects, h))
+			}
 		case queue.Claim:
 			errs = append(errs, a.applyToClaim(ctx, &g, h))
 		case queue.Other:
@@ -88,7 +90,7 @@ func SplitChanged(errs []error) (time.Duration, error) {
 
 // applyToJob resumes the Job of a hold or, if the hold was revoked, puts the Job back into
 // the queue.
-func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, h v1alpha1.Hold) error {
+func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, e protocol.Effects, h v1alpha1.Hold) error {
 	job := g.Jobs[h.Ref.UID]
 	if job == nil {
 		return nil
@@ -108,7 +110,7 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, h v1alpha1.Ho
 		a.Tell.Granted(*g, h)
 		return nil
 	case (protocol.State{Status: g.Lock.Status}).FailReason(h) != "":
-		return a.failRevokedJob(ctx, g, job, h)
+		return a.failRevokedJob(ctx, g, job, h, e.SuccessorOf(h.Owner))
 	case h.RevokeTime != nil && f.Waits() && (!f.Suspended || !f.WasRequeuedAfter(h)):
 		return a.requeueRevokedJob(ctx, g, job, f, h)
 	}

@@ -36,10 +36,14 @@ func (a *Applier) giveUp(ctx context.Context, g *gather.Facts, r protocol.Reques
 		err = a.jobGivesUp(ctx, g, job, reason, whyJobGaveUp(g, job, r, reason))
 	}
 	if err == nil {
-		a.Contenders.NotWaiting(g.Key, r.Ref.UID) // the watch may lag
-		a.Metrics.CountGivenUp(g.Lock, reason)
+		a.noteGaveUp(g, r, reason)
 	}
 	return err
+}
+
+func (a *Applier) noteGaveUp(g *gather.Facts, r protocol.Request, reason string) {
+	a.Contenders.NotWaiting(g.Key, r.Ref.UID) // the watch may lag
+	a.Metrics.CountGivenUp(g.Lock, reason)
 }
 
 func whyClaimGaveUp(g *gather.Facts, claim *v1alpha1.LockClaim, r protocol.Request, reason string) string {
@@ -66,8 +70,9 @@ func whyJobGaveUp(g *gather.Facts, job *batchv1.Job, r protocol.Request, reason 
 // has just made it, it is deleted: with concurrencyPolicy Forbid, the CronJob would not have made
 // it either. Any other Job fails, or succeeds if its work is done already.
 func (a *Applier) jobGivesUp(ctx context.Context, g *gather.Facts, job *batchv1.Job, reason, message string) error {
+	_, holds := g.State.Hold(objects.JobOwner(job)) // only the Job can show that this hold was never used
 	switch {
-	case reason != v1alpha1.ReasonWaitTimeout && isNewTick(job):
+	case reason != v1alpha1.ReasonWaitTimeout && isNewTick(job) && !holds:
 		return a.deleteTick(ctx, g, job, message)
 	case reason == v1alpha1.ReasonAlreadyDone:
 		return a.endJob(ctx, job, batchv1.JobSuccessCriteriaMet, reason, message)

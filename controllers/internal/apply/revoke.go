@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -44,13 +45,16 @@ func (a *Applier) endOfQueue(lock types.NamespacedName) time.Time {
 
 // failRevokedJob makes the Job controller terminate a Job's pods and mark it Failed. The hold ends
 // after that, like the hold of any finished Job.
-func (a *Applier) failRevokedJob(ctx context.Context, g *gather.Facts, job *batchv1.Job, h v1alpha1.Hold) error {
+func (a *Applier) failRevokedJob(ctx context.Context, g *gather.Facts, job *batchv1.Job, h v1alpha1.Hold, successor string) error {
 	if !objects.CanStart(job) {
 		return nil
 	}
 	reason := protocol.State{Status: g.Lock.Status}.FailReason(h)
 	message := "An administrator revoked the hold on DistLock " + g.Key.Name
-	if reason == v1alpha1.ReasonMaxHoldExceeded {
+	switch reason {
+	case v1alpha1.ReasonSupersededWhileRunning:
+		message = "Superseded by Job " + cmp.Or(successor, "(deleted)") + " while holding DistLock " + g.Key.Name
+	case v1alpha1.ReasonMaxHoldExceeded:
 		message = "The Job held DistLock " + g.Key.Name + " for longer than spec.maxHoldSeconds"
 	}
 	if err := a.proveUnchanged(ctx, g); err != nil {

@@ -176,7 +176,7 @@ func (r *Engine) OnJobs() handler.EventHandler {
 		f := objects.FactsOf(now)
 		if before != nil {
 			was := objects.FactsOf(before)
-			if f == was {
+			if f == was && objects.SameAnnotations(before, now) {
 				return // a change of anything else wakes nobody
 			}
 			if was.Lock != f.Lock {

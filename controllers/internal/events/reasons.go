@@ -12,6 +12,7 @@ const (
 	BadRequest      = "BadLockRequest"
 	Skipped         = "LockSkipped"
 	AlreadyDone     = "AlreadyDone"
+	Superseded      = "Superseded"
 	Revoked         = "LockRevoked"
 	Expired         = "LeaseExpired"
 	Refused         = "JobUpdateRefused"

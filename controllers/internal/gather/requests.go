@@ -62,19 +62,23 @@ func (r *Reader) confirmRunsWithoutLock(ctx context.Context, g *Facts, job *batc
 	return live, true, nil
 }
 
+// unseen is the Seen of a request that the watch has yet to show.
+const unseen = math.MaxInt64
+
 // requestMaker makes the requests for one lock, from Jobs and claims as they are now.
 type requestMaker struct {
 	*Reader
-	g       *Facts
-	made    map[types.UID]*protocol.Request // by Job or claim; nil: it doesn't want the lock
-	counted int                             // how many of made the queue counts as waiting
+	g         *Facts
+	made      map[types.UID]*protocol.Request // by Job or claim; nil: it doesn't want the lock
+	counted   int                             // how many of made the queue counts as waiting
+	contested map[types.UID]bool              // the Jobs in Observed.Groups, which may leave the queue
 }
 
 // gatherRequests makes the requests that can matter for this decision: of the holders, of
 // the stored queue, of the first that wait, and of those that always need a check. The
 // others are only counted.
 func (r *Reader) gatherRequests(ctx context.Context, g *Facts) error {
-	rs := requestMaker{Reader: r, g: g, made: map[types.UID]*protocol.Request{}}
+	rs := requestMaker{Reader: r, g: g, made: map[types.UID]*protocol.Request{}, contested: map[types.UID]bool{}}
 	if err := rs.addHoldersAndQueue(ctx); err != nil {
 		return err
 	}
@@ -115,7 +119,7 @@ func (rs *requestMaker) addHoldersAndQueue(ctx context.Context) error {
 		}
 		a, known := rs.Contenders.Find(rs.g.Key, ref.UID)
 		if !known {
-			a = queue.Contender{Kind: kind, UID: ref.UID, Name: ref.Name, Seen: math.MaxInt64, From: protocol.NamespaceOf(ref, "")}
+			a = queue.Contender{Kind: kind, UID: ref.UID, Name: ref.Name, Seen: unseen, From: protocol.NamespaceOf(ref, "")}
 		}
 		if _, err := rs.requestOf(ctx, a); err != nil {
 			return err
@@ -130,6 +134,9 @@ func (rs *requestMaker) addHoldersAndQueue(ctx context.Context) error {
 func (rs *requestMaker) addQueueHead(ctx context.Context) error {
 	for {
 		before := len(rs.made)
+		if err := rs.addGroups(ctx); err != nil {
+			return err
+		}
 		if err := rs.addFirstWaiting(ctx); err != nil || len(rs.made) == before {
 			return err
 		}
@@ -155,7 +162,7 @@ func (rs *requestMaker) addFirstWaiting(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if request == nil || !blocks(*request) {
+			if request == nil || rs.contested[last.UID] || !blocks(*request) {
 				continue
 			}
 			wanted++

@@ -5,6 +5,7 @@ package objects
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -17,48 +18,38 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// JobFacts is all that the controller reads of a Job. Two of them can be compared: if they
-// are equal, the change of the Job wakes nobody.
+// JobFacts describes the progress of a Job.
 type JobFacts struct {
-	Lock, Mode, Permits string // as annotated
-	Ahead, WaitTimeout  string // as annotated
-	IfHeld              string // as annotated
-	Once                string // the work that it does only once
-	Token               string // of the hold that the Job was last resumed for; an annotation of the pod template
-	QueuedAt            string
-	Revoked             string // token of the last hold that the Job lost by a revocation
-	Suspended           bool   // spec.suspend
-	Stopped             bool   // suspended, and the Job controller has acknowledged it
-	Started             bool   // not suspended, and the Job controller has acknowledged it
-	HasAllPods          bool   // started, and has all the pods that it gets unless one fails
-	MostPods            int32  // how many pods it may have at a time; zero: it has not started
-	HasNoPod            bool   // neither suspended nor finished, and has no pod
-	Draining            bool   // suspended, and the Job controller still counts pods
-	Finished            bool   // Complete or Failed, or it has given up waiting
-	Ending              bool   // its outcome is decided
-	Complete            bool
-	Deleted             bool // has a deletionTimestamp
-	NeedsOnePod         bool // it is complete when one pod has succeeded
-	Succeeded           bool // the Job controller has seen one of its pods succeed
+	Lock        string // as annotated
+	Once        string // the work that it does only once
+	Token       string // of the hold that the Job was last resumed for; an annotation of the pod template
+	Revoked     string // token of the last hold that the Job lost by a revocation
+	Suspended   bool   // spec.suspend
+	Stopped     bool   // suspended, and the Job controller has acknowledged it
+	Started     bool   // not suspended, and the Job controller has acknowledged it
+	HasAllPods  bool   // started, and has all the pods that it gets unless one fails
+	MostPods    int32  // how many pods it may have at a time; zero: it has not started
+	HasNoPod    bool   // neither suspended nor finished, and has no pod
+	Draining    bool   // suspended, and the Job controller still counts pods
+	Finished    bool   // Complete or Failed, or it has given up waiting
+	Ending      bool   // its outcome is decided
+	Complete    bool
+	Deleted     bool // has a deletionTimestamp
+	NeedsOnePod bool // it is complete when one pod has succeeded
+	Succeeded   bool // the Job controller has seen one of its pods succeed
 }
 
 // FactsOf returns the facts about a Job. A Job from the cache has all that it needs.
 func FactsOf(job *batchv1.Job) JobFacts {
 	f := JobFacts{
-		Lock:        job.Annotations[v1alpha1.LockAnnotation],
-		Mode:        job.Annotations[v1alpha1.ModeAnnotation],
-		Permits:     job.Annotations[v1alpha1.PermitsAnnotation],
-		Ahead:       job.Annotations[v1alpha1.AheadAnnotation],
-		IfHeld:      job.Annotations[v1alpha1.IfHeldAnnotation],
-		Once:        protocol.JobWork(job),
-		QueuedAt:    job.Annotations[v1alpha1.QueuedAtAnnotation],
-		WaitTimeout: job.Annotations[v1alpha1.WaitTimeoutAnnotation],
-		Revoked:     job.Annotations[v1alpha1.RevokedTokenAnnotation],
-		Token:       job.Spec.Template.Annotations[v1alpha1.TokenAnnotation],
-		Suspended:   ptr.Deref(job.Spec.Suspend, false),
-		Finished:    HasCondition(job, batchv1.JobComplete) || HasCondition(job, batchv1.JobFailed),
-		Complete:    HasCondition(job, batchv1.JobComplete),
-		Deleted:     job.DeletionTimestamp != nil,
+		Lock:      job.Annotations[v1alpha1.LockAnnotation],
+		Once:      protocol.JobWork(job),
+		Revoked:   job.Annotations[v1alpha1.RevokedTokenAnnotation],
+		Token:     job.Spec.Template.Annotations[v1alpha1.TokenAnnotation],
+		Suspended: ptr.Deref(job.Spec.Suspend, false),
+		Finished:  HasCondition(job, batchv1.JobComplete) || HasCondition(job, batchv1.JobFailed),
+		Complete:  HasCondition(job, batchv1.JobComplete),
+		Deleted:   job.DeletionTimestamp != nil,
 		NeedsOnePod: ptr.Deref(job.Spec.Completions, 0) == 1 && job.Spec.SuccessPolicy == nil &&
 			ptr.Deref(job.Spec.CompletionMode, batchv1.NonIndexedCompletion) == batchv1.NonIndexedCompletion,
 		Succeeded: job.Status.Succeeded > 0 ||
@@ -80,6 +71,18 @@ func FactsOf(job *batchv1.Job) JobFacts {
 	}
 	f.HasNoPod = !f.Suspended && !f.Finished && job.Status.Active == 0
 	return f
+}
+
+// SameAnnotations reports whether two versions of a Job have the same distlock.dev/ annotations.
+func SameAnnotations(a, b *batchv1.Job) bool {
+	for _, job := range []*batchv1.Job{a, b} {
+		for key := range job.Annotations {
+			if a.Annotations[key] != b.Annotations[key] && strings.HasPrefix(key, v1alpha1.GroupVersion.Group+"/") {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // HasCondition reports whether this condition of a Job is true.

@@ -30,6 +30,9 @@ type Contender struct {
 	From string
 	// Locks is the comma-separated list of a multi-lock request, and otherwise empty.
 	Locks string
+	// Group is the protocol.JobGroup of a Job, and Created its creation time in Unix seconds.
+	Group   string
+	Created int64
 	// Leased: it is a claim with a lease. Its holder watches the lock itself.
 	Leased bool
 	// Gone: the Job is deleted. It stays here until its pods have ended.

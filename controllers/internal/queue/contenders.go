@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // Contenders has the Jobs and claims of each lock. Those that wait are kept in order, so a
@@ -26,9 +28,10 @@ type Contenders struct {
 // contendersOfLock has those of one lock. What a pointer leads to is replaced, and never changed.
 type contendersOfLock struct {
 	byUID     map[types.UID]*Contender
-	waiting   []*Contender           // those that wait, the first one first
-	multiLock []*Contender           // those that wait for several locks, the first one first
-	needCheck map[types.UID]struct{} // those that every decision has to look at
+	waiting   []*Contender                   // those that wait, the first one first
+	multiLock []*Contender                   // those that wait for several locks, the first one first
+	needCheck map[types.UID]struct{}         // those that every decision has to look at
+	groups    map[string]sets.Set[types.UID] // by Contender.Group
 }
 
 // New returns Contenders that know nobody yet.
@@ -52,8 +55,10 @@ func (s *Contenders) Update(lock types.NamespacedName, a Contender) {
 			return
 		}
 		l.stopWaiting(was)
+		l.leaveGroup(was)
 		a.Seen, a.Untold, a.Found = was.Seen, was.Untold, was.Found
 	}
+	l.joinGroup(&a)
 	l.store(a)
 }
 
@@ -178,6 +183,7 @@ func (s *Contenders) Remove(lock types.NamespacedName, uid types.UID) {
 	}
 	if a := l.byUID[uid]; a != nil {
 		l.stopWaiting(a)
+		l.leaveGroup(a)
 	}
 	delete(l.byUID, uid)
 	delete(l.needCheck, uid)

@@ -15,6 +15,7 @@ import (
 var features = []string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
+	"supersede", "cancel",
 	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }
@@ -214,6 +215,9 @@ func (g *generator) addOptions(r *request) {
 		if r.skip = unrestricted && g.use("skip", 0.2); !r.skip && g.use("timeout", 0.3) {
 			r.timeout = pick[int32](w, 1, 5, 20)
 		}
+	}
+	if r.kind == job && single && !r.skip && g.use("supersede", 0.6) {
+		r.group, r.cancels = pick(w, "deploy", "deploy", "deploy", "index"), r.once == "" && g.use("cancel", 0.4)
 	}
 }
 

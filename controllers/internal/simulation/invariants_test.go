@@ -95,6 +95,7 @@ func (w *world) begin(r *request, token int64, slots string) *run {
 	}
 	w.checkNamespace(r)
 	w.checkOrder(r)
+	w.checkGroupStart(r)
 	w.runs, r.runs = append(w.runs, next), append(r.runs, next)
 	return next
 }
@@ -106,6 +107,7 @@ func (w *world) end(r *run) {
 
 func (w *world) finish(r *request, outcome string) {
 	r.outcome = outcome
+	w.checkSuperseded(r)
 	if outcome == v1alpha1.ReasonAlreadyDone && !slices.ContainsFunc(w.runs, func(earlier *run) bool { return earlier.sameWork(r) }) {
 		w.failf("run-once: %s was skipped, but its work never ran", r.name)
 	}
@@ -170,19 +172,20 @@ func (w *world) checkNamespace(r *request) {
 	}
 }
 
+func (r *request) position() time.Duration { return r.created - time.Duration(r.ahead)*time.Second }
+
 // checkOrder checks FIFO with priorities among single-lock requests. The tolerance covers timestamps
 // in whole seconds, and the time from a grant to the start of the work.
 func (w *world) checkOrder(r *request) {
 	const tolerance = 3 * time.Second
-	position := func(r *request) time.Duration { return r.created - time.Duration(r.ahead)*time.Second }
 	if !w.strictOrder || protocol.IsMultiLock(r.locks) {
 		return
 	}
 	for _, other := range w.requests {
 		waiting := other.locks == r.locks && !other.started() && !other.ended() && other.created < w.now-tolerance
 		deleted := other.object != nil && latest(other.cluster, other.object) == nil
-		mayBePassed := deleted || other.once != "" || other.timeout > 0 || other.skip || other.permits > 1
-		if waiting && !mayBePassed && position(other) < position(r)-tolerance && (w.isExclusive(r, r.locks) || w.isExclusive(other, r.locks)) {
+		mayBePassed := deleted || other.once != "" || other.timeout > 0 || other.skip || other.permits > 1 || w.hasSuccessor(other)
+		if waiting && !mayBePassed && other.position() < w.earliestPosition(r)-tolerance && (w.isExclusive(r, r.locks) || w.isExclusive(other, r.locks)) {
 			w.failf("order: %s overtook %s", r.name, other.name)
 		}
 	}

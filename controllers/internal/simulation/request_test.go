@@ -37,6 +37,8 @@ type request struct {
 	ahead    int32 // seconds
 	timeout  int32 // seconds
 	skip     bool
+	group    string // distlock.dev/supersede
+	cancels  bool
 	duration time.Duration // of the work; defaults to one second
 	hasty    bool          // deletes its claim without waiting until the work is recorded
 
@@ -59,6 +61,9 @@ func (c *cluster) submit(r request) *request {
 	r.cluster, r.created, r.duration = c, w.now, cmp.Or(r.duration, time.Second)
 	w.requests = append(w.requests, &r)
 	w.logf("%s requests %s in %s", r.name, must(json.Marshal(r.asClaim().Spec)), c.name)
+	if r.group != "" {
+		w.logf("%s is in group %s, cancels=%t", r.name, r.group, r.cancels)
+	}
 	switch r.kind {
 	case job:
 		r.object = must(c.create(r.name, r.asJob()))
@@ -112,7 +117,8 @@ func (r *request) asJob() *batchv1.Job {
 		v1alpha1.OnceAnnotation: r.once, v1alpha1.IfHeldAnnotation: c.Spec.IfHeld,
 		v1alpha1.AheadAnnotation: fmt.Sprint(r.ahead, "s"), v1alpha1.WaitTimeoutAnnotation: fmt.Sprint(r.timeout, "s"),
 	}
-	maps.DeleteFunc(j.Annotations, func(_, value string) bool { return value == "" || value == "0" || value == "0s" })
+	j.Annotations[v1alpha1.SupersedeAnnotation], j.Annotations[v1alpha1.SupersedeRunningAnnotation] = r.group, fmt.Sprint(r.cancels)
+	maps.DeleteFunc(j.Annotations, func(_, value string) bool { return value == "" || value == "0" || value == "0s" || value == "false" })
 	if r.tick != 0 {
 		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = time.Unix(r.tick, 0).UTC().Format(time.RFC3339)
 	}

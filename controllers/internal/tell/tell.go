@@ -181,6 +181,9 @@ func (t *Teller) Granted(g gather.Facts, h v1alpha1.Hold) {
 func (t *Teller) Revoked(g gather.Facts, h v1alpha1.Hold) {
 	if queue.KindOf(h.Ref) == queue.Other || t.Told.IsNew(h.Ref.UID, events.Revoked) {
 		why := g.AtHub.WhyStopped(h.Owner)
+		if (protocol.State{Status: g.Lock.Status}).FailReason(h) == v1alpha1.ReasonSupersededWhileRunning {
+			why = "a newer Job superseded it"
+		}
 		if why != "" {
 			why = ", because " + why
 		}

@@ -54,16 +54,17 @@ func byNumber(a, b Version) int { return cmp.Compare(a.number(), b.number()) }
 
 // world is what is stored at one point of the replay.
 type world struct {
-	at     int64
-	locks  map[string]*v1alpha1.DistLock // by name
-	jobs   map[types.UID]queued
-	pods   map[types.UID]*corev1.Pod    // pods that may run
-	behind map[types.UID]string         // the lock of each gated Job, even if the Job is gone
-	tokens map[string]int64             // the greatest granted token, by the lock's name
-	strays map[types.UID]bool           // pods that were already found to run without a hold
-	ran    map[types.UID]bool           // Jobs that have had a pod
-	done   map[string]map[string]string // by lock: the work that has succeeded, and the Job
-	broken []string
+	at      int64
+	locks   map[string]*v1alpha1.DistLock // by name
+	jobs    map[types.UID]queued
+	pods    map[types.UID]*corev1.Pod    // pods that may run
+	behind  map[types.UID]string         // the lock of each gated Job, even if the Job is gone
+	tokens  map[string]int64             // the greatest granted token, by the lock's name
+	strays  map[types.UID]bool           // pods that were already found to run without a hold
+	ran     map[types.UID]bool           // Jobs that have had a pod
+	done    map[string]map[string]string // by lock: the work that has succeeded, and the Job
+	grouped map[types.UID]bool           // Jobs with distlock.dev/supersede, even if they are gone
+	broken  []string
 }
 
 // queued is a Job, the time when it joined the queue, and the version that says so.
@@ -77,14 +78,15 @@ type queued struct {
 
 func newWorld() *world {
 	return &world{
-		locks:  map[string]*v1alpha1.DistLock{},
-		jobs:   map[types.UID]queued{},
-		pods:   map[types.UID]*corev1.Pod{},
-		behind: map[types.UID]string{},
-		tokens: map[string]int64{},
-		strays: map[types.UID]bool{},
-		ran:    map[types.UID]bool{},
-		done:   map[string]map[string]string{},
+		locks:   map[string]*v1alpha1.DistLock{},
+		jobs:    map[types.UID]queued{},
+		pods:    map[types.UID]*corev1.Pod{},
+		behind:  map[types.UID]string{},
+		tokens:  map[string]int64{},
+		strays:  map[types.UID]bool{},
+		grouped: map[types.UID]bool{},
+		ran:     map[types.UID]bool{},
+		done:    map[string]map[string]string{},
 	}
 }
 
@@ -147,6 +149,9 @@ func (w *world) storeJob(j *batchv1.Job, deleted bool) {
 		q.version, q.dropped = before.version, before.dropped
 	}
 	w.jobs[j.UID] = q
+	if j.Annotations[v1alpha1.SupersedeAnnotation] != "" {
+		w.grouped[j.UID] = true
+	}
 	if j.Labels[v1alpha1.GatedLabel] != "" {
 		w.behind[j.UID] = j.Annotations[v1alpha1.LockAnnotation]
 	}

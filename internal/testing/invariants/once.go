@@ -19,7 +19,7 @@ func (w *world) once(j *batchv1.Job) {
 	if ending == nil {
 		return
 	}
-	_, revoked := j.Annotations[v1alpha1.QueuedAtAnnotation]
+	_, revoked := j.Annotations[v1alpha1.RevokedTokenAnnotation]
 	if GaveUp(ending) {
 		if w.ran[j.UID] && !revoked {
 			w.breaks("giving up", "Job %s has had a pod, and ended with %s", j.Name, ending.Reason)
@@ -64,7 +64,7 @@ func EndOf(j *batchv1.Job) *batchv1.JobCondition {
 // GaveUp reports whether a Job has ended because it did not wait any longer for its lock, or
 // because its work was done.
 func GaveUp(ending *batchv1.JobCondition) bool {
-	return slices.Contains([]string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone}, ending.Reason)
+	return slices.Contains([]string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded}, ending.Reason)
 }
 
 // WorkOf returns the work that a Job does only once, as its lock remembers it, or "".
@@ -83,5 +83,5 @@ func WorkOf(j *batchv1.Job) string {
 // mayLeave reports whether a Job may leave the queue at any time.
 func mayLeave(j *batchv1.Job, l *v1alpha1.DistLock) bool {
 	return j.Annotations[v1alpha1.IfHeldAnnotation] == v1alpha1.SkipIfHeld || j.Annotations[v1alpha1.WaitTimeoutAnnotation] != "" ||
-		slices.Contains(l.Status.Done, WorkOf(j))
+		j.Annotations[v1alpha1.SupersedeAnnotation] != "" || slices.Contains(l.Status.Done, WorkOf(j))
 }

@@ -17,7 +17,7 @@ import (
 // directly, without a claim or a Job, must come after all of them. Others may have come
 // before the queue was stored. A new hold that is already revoked is no grant.
 func (w *world) overtakes(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
-	if before == nil || h.RevokeTime != nil {
+	if before == nil || h.RevokeTime != nil || w.mayInherit(h) {
 		return
 	}
 	ahead := before.Status.Queue
@@ -48,7 +48,7 @@ func (w *world) order(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 		return
 	}
 	granted, ok := w.jobs[h.Ref.UID]
-	if !ok {
+	if !ok || w.mayInherit(h) {
 		return
 	}
 	wasStored := before != nil && placeOf(before.Status.Queue, h.Owner) >= 0
@@ -96,3 +96,6 @@ func joined(j *batchv1.Job) time.Time {
 	ahead, _ := time.ParseDuration(j.Annotations[v1alpha1.AheadAnnotation])
 	return j.CreationTimestamp.Add(-ahead)
 }
+
+// mayInherit reports whether the Job of a hold may have taken the position of another Job of its group.
+func (w *world) mayInherit(h v1alpha1.Hold) bool { return h.Ref != nil && w.grouped[h.Ref.UID] }

@@ -247,6 +247,7 @@ spec:
                       enum:
                       - Revoked
                       - MaxHoldExceeded
+                      - SupersededWhileRunning
                       type: string
                   required:
                   - owner

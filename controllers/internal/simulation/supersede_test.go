@@ -1,0 +1,214 @@
+package simulation
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+)
+
+// peers returns the other Jobs of a request's group.
+func (w *world) peers(r *request) []*request {
+	return slices.DeleteFunc(slices.Clone(w.requests), func(other *request) bool {
+		return r.group == "" || other == r || other.group != r.group || other.locks != r.locks || other.guest != r.guest || other.cluster != r.cluster
+	})
+}
+
+func (r *request) second() int64 { return r.object.GetCreationTimestamp().Unix() }
+
+// isOlderThan is the true creation order. A restarted replica can't know it within a second, and then
+// neither Job counts as older.
+func (r *request) isOlderThan(other *request) bool {
+	restarted := len(r.cluster.replicas) > 2
+	return r.second() < other.second() || !restarted && objects.VersionOf(r.object) < objects.VersionOf(other.object)
+}
+
+func (r *request) wasSuperseded() bool {
+	return strings.HasPrefix(r.outcome, v1alpha1.ReasonSuperseded)
+}
+
+func (w *world) hasSuccessor(r *request) bool { return slices.ContainsFunc(w.peers(r), r.isOlderThan) }
+
+// earliestPosition returns the best position that a request can have inherited.
+func (w *world) earliestPosition(r *request) time.Duration {
+	position := r.position()
+	for _, other := range w.peers(r) {
+		if !other.started() || other.runs[0].until > r.created {
+			position = min(position, other.position())
+		}
+	}
+	return position
+}
+
+// checkSuperseded checks that the newest Job survives, and that a superseded waiter has not run.
+func (w *world) checkSuperseded(r *request) {
+	if !r.wasSuperseded() {
+		return
+	}
+	successors := slices.DeleteFunc(w.peers(r), func(other *request) bool { return other.isOlderThan(r) })
+	switch canceled := r.outcome == v1alpha1.ReasonSupersededWhileRunning; {
+	case !slices.ContainsFunc(successors, func(other *request) bool { return !other.wasSuperseded() }):
+		w.failf("supersede: %s was superseded, and no newer Job remains", r.name)
+	case canceled && !slices.ContainsFunc(successors, func(other *request) bool { return other.cancels }):
+		w.failf("supersede: %s was canceled without the opt-in", r.name)
+	case !canceled && r.started() && latest(r.cluster, r.object).GetAnnotations()[v1alpha1.RevokedTokenAnnotation] == "":
+		w.failf("supersede: %s was superseded as a waiter, but it has run", r.name)
+	}
+}
+
+// checkGroupStart checks that a Job starts neither after its successor nor next to a Job that it cancels.
+// A deleted Job has left its group.
+func (w *world) checkGroupStart(r *request) {
+	for _, other := range w.peers(r) {
+		switch {
+		case latest(r.cluster, other.object) == nil || latest(r.cluster, r.object) == nil:
+		case r.isOlderThan(other) && w.strictOrder && other.created < w.now-time.Second:
+			w.failf("supersede: %s starts although %s has superseded it", r.name, other.name)
+		case !other.started():
+		case r.isOlderThan(other) && (other.cancels || w.isExclusive(other, r.locks)):
+			w.failf("supersede: %s starts after its successor %s", r.name, other.name)
+		case other.isOlderThan(r) && r.cancels && other.runs[len(other.runs)-1].until > w.now:
+			w.failf("supersede: %s starts while the pod of %s is running", r.name, other.name)
+		}
+	}
+}
+
+func deploy() request { return request{kind: job, locks: "a", group: "deploy"} }
+
+// expectRuns checks which requests have run, in order, once all have ended.
+func (w *world) expectRuns(want ...*request) {
+	w.settle()
+	if !slices.EqualFunc(w.runs, want, func(got *run, want *request) bool { return got.request == want }) {
+		w.failf("other requests ran than expected, or in another order")
+	}
+}
+
+func TestTheNewestJobTakesItsGroupsPosition(t *testing.T) {
+	for _, interval := range []time.Duration{10 * time.Millisecond, 2 * time.Second} {
+		scenario(t, func(w *world) {
+			w.withLocks(spec{}, "a")
+			holder := w.local.start(request{kind: claim, locks: "a", duration: 3 * time.Minute})
+			newest := w.local.submit(deploy())
+			w.runFor(interval)
+			backup := w.local.submit(request{kind: job, locks: "a"})
+			for range 3 * v1alpha1.MaxQueue {
+				w.runFor(interval)
+				newest = w.local.submit(deploy())
+			}
+			w.runFor(5 * time.Second)
+			w.local.crashControllers()
+			w.expectRuns(holder, newest, backup)
+		})
+	}
+}
+
+func TestASteadyStreamStarvesNeitherTheGroupNorOthers(t *testing.T) {
+	for _, setUp := range []func(*world){func(w *world) { w.withLocks(spec{}, "a") }, func(w *world) { w.withHubLock(spec{}) }} {
+		scenario(t, func(w *world) {
+			setUp(w)
+			runs := map[string]int{}
+			for range 30 { // others arrive faster than they finish
+				w.local.submit(request{kind: claim, locks: "a", duration: 3 * time.Second})
+				w.local.submit(deploy())
+				w.runFor(2 * time.Second)
+			}
+			for _, r := range w.runs {
+				runs[r.group]++
+			}
+			if runs["deploy"] < 3 || runs[""] < 10 {
+				w.failf("runs by group during the stream: %v", runs)
+			}
+		})
+	}
+}
+
+func TestAnInheritedPositionDoesNotShortenTheTimeout(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
+		w.local.submit(deploy())
+		w.runFor(50 * time.Second)
+		w.expectRuns(holder, w.local.submit(request{kind: job, locks: "a", group: "deploy", timeout: 20}))
+	})
+}
+
+func TestAHandoverDuringAnOutageDoesNotStartASupersededJob(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.start(request{kind: program, locks: "a", duration: 30 * time.Second})
+		w.local.submit(deploy())
+		w.runFor(2 * time.Second)
+		w.local.crashControllers()
+		newest := w.local.submit(deploy())
+		w.within(time.Minute, "the holder hands over", holder.ended)
+		w.local.editSpec("a", func(s *spec) { s.MinHoldSeconds = 20 })
+		w.startControllers()
+		w.within(5*time.Second, "the newest starts without a cooldown", newest.started)
+		w.expectRuns(holder, newest)
+	})
+}
+
+func TestARevokedJobDoesNotRunAgainAfterItsSuccessorHasFinished(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Capacity: new(int32(2))}, "a")
+		old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: time.Minute})
+		newest := w.local.start(deploy())
+		w.runFor(10 * time.Second)
+		w.local.revoke("a")
+		w.expectRuns(old, newest)
+	})
+}
+
+func TestASuccessorCancelsTheRunningJobAndWaitsForItsPod(t *testing.T) {
+	for _, s := range []spec{{}, {Capacity: new(int32(2))}} {
+		scenario(t, func(w *world) {
+			w.withLocks(s, "a")
+			old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: 10 * time.Minute})
+			w.expectRuns(old, w.local.start(request{kind: job, locks: "a", group: "deploy", cancels: true}))
+			if old.outcome != v1alpha1.ReasonSupersededWhileRunning {
+				w.failf("%s ended with %s", old.name, old.outcome)
+			}
+		})
+	}
+}
+
+func TestReplicasThatSawJobsInOppositeOrdersKeepExactlyOne(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
+		w.crash(w.local.replicas[1].process)
+		w.pause(w.local.replicas[0].process, time.Second)
+		first, second := w.local.submit(deploy()), w.local.submit(deploy())
+		w.runFor(500 * time.Millisecond)
+		edited := clone(latest(w.local, first.object))
+		edited.GetLabels()["edited"] = "true"
+		must(w.local.update("admin", edited, false))
+		w.extraDelay = func(_ *connection, written client.Object) time.Duration {
+			if _, isJob := written.(*batchv1.Job); isJob {
+				return 3 * time.Second // both replicas decide before either write is stored
+			}
+			return 0
+		}
+		w.startControllers()
+		if w.runFor(2 * time.Minute); first.started() == second.started() {
+			w.failf("want exactly one run, got %s and %s", first.outcome, second.outcome)
+		}
+	})
+}
+
+func TestAJobThatStartedBeforeARestartIsNotTakenForTheNewest(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		old := w.local.start(deploy())
+		w.local.crashControllers()
+		newest := w.local.submit(deploy()) // in the same second
+		w.runFor(5 * time.Second)
+		w.expectRuns(old, newest)
+	})
+}

@@ -1,0 +1,26 @@
+package controllers_test
+
+import (
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+func TestASupersededScheduledRunIsDeletedAndReportedOnItsCronJob(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
+	of, group := fromCronJob(t, ns, "cron"), asks(v1alpha1.SupersedeAnnotation, "index")
+	tick := jobOn(t, ns, "tick", "ledger", of, group, asks(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
+	manual := jobOn(t, ns, "manual", "ledger", of, group)
+	untilNoted(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick was superseded by Job manual")
+	untilDeleted(t, tick)
+	setPhase(t, pod, corev1.PodSucceeded)
+	setPhase(t, podOf(t, manual), corev1.PodSucceeded)
+	untilFree(t, ns, "ledger")
+}

@@ -1,0 +1,190 @@
+package protocol
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// The newest Job of a group supersedes the waiting ones (rule: newest wins). Replicas must agree on which
+// Job that is, or two Jobs could supersede each other. Creation times have whole seconds, and the order
+// in which a replica saw the Jobs differs after a restart. So ties are broken by a sequence number, which
+// is stored in each tied Job before any Job is ended, and never changes.
+
+// JobGroup returns the group of a Job among the requests for its lock, or "".
+func JobGroup(job metav1.Object) string {
+	group := job.GetAnnotations()[v1alpha1.SupersedeAnnotation]
+	if group == "" || job.GetDeletionTimestamp() != nil || IsMultiLock(job.GetAnnotations()[v1alpha1.LockAnnotation]) {
+		return ""
+	}
+	return job.GetNamespace() + "/" + group
+}
+
+// GroupMember is a Job that has a JobGroup. It may have finished.
+type GroupMember struct {
+	metav1.Object
+	// Seen is as in Request.
+	Seen int64
+	// Stopped reports whether it is suspended and gets no more pods.
+	Stopped bool
+	// WasGranted reports whether it has ever been resumed.
+	WasGranted bool
+	// Ending reports whether its outcome is decided.
+	Ending bool
+}
+
+func (m GroupMember) owner() string { return JobOwner(m.GetName(), m.GetUID()) }
+
+func (m GroupMember) created() int64 { return m.GetCreationTimestamp().Unix() }
+
+func (m GroupMember) cancelsRunning() bool {
+	return strings.EqualFold(strings.TrimSpace(m.GetAnnotations()[v1alpha1.SupersedeRunningAnnotation]), "true")
+}
+
+// sequence returns the stored sequence number, or the one to store. A Job that the controller has acted
+// on without storing one had no tie then, so it is the first of its second.
+func (m GroupMember) sequence() (n int64, stored bool) {
+	if n, err := strconv.ParseInt(m.GetAnnotations()[v1alpha1.SequenceAnnotation], 10, 64); err == nil {
+		return n, true
+	}
+	if m.WasGranted || m.Ending || m.GetAnnotations()[v1alpha1.QueuedAtAnnotation] != "" {
+		return 0, false
+	}
+	return m.Seen, false
+}
+
+func compareAge(a, b GroupMember) int {
+	x, _ := a.sequence()
+	y, _ := b.sequence()
+	return cmp.Or(cmp.Compare(a.created(), b.created()), cmp.Compare(x, y), cmp.Compare(a.owner(), b.owner()))
+}
+
+// Annotation is an annotation to store in a Job, on the condition that the Job is unchanged.
+type Annotation struct {
+	Job        metav1.Object
+	Key, Value string
+}
+
+// Supersession is the plan for one group: store Annotations, end Waiters, and only then start Newest.
+// Stop at the first failure.
+type Supersession struct {
+	Newest      metav1.Object
+	Annotations []Annotation
+	// Waiters are the superseded requests. A handover may have granted one the lock, but none is running.
+	Waiters []Request
+	// Older are the owners of all other unfinished Jobs of the group. None of them may start.
+	Older []string
+	// Blocked reports whether Newest must wait for the pods of an older Job, even if it holds the lock.
+	Blocked bool
+}
+
+// superseding is the part of a decision that groups change.
+type superseding struct {
+	state    State
+	requests map[string]Request // by owner
+	order    []v1alpha1.Waiter  // the stored queue, with successors in place of the Jobs that they supersede
+	revoked  []v1alpha1.Hold
+	plans    []Supersession
+}
+
+// supersede applies the rule to each group. It returns the remaining requests in grant order.
+func supersede(s State, o Observed, now time.Time) (superseding, []Request) {
+	if len(o.Groups) == 0 {
+		return superseding{state: s}, InOrder(s.Status.Queue, o.Requests)
+	}
+	d := superseding{state: s, requests: make(map[string]Request, len(o.Requests)), order: slices.Clone(s.Status.Queue)}
+	for _, r := range o.Requests {
+		d.requests[r.Owner] = r
+	}
+	for _, group := range o.Groups {
+		d.plans = append(d.plans, d.plan(slices.SortedFunc(slices.Values(group), compareAge), now))
+	}
+	return d, InOrder(d.order, slices.Collect(maps.Values(d.requests)))
+}
+
+// plan decides about a group that is sorted from oldest to newest.
+func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
+	newest := group[len(group)-1]
+	p := Supersession{Newest: newest, Annotations: missingSequences(group)}
+	successor, active := d.requests[newest.owner()]
+	cancels := newest.cancelsRunning() && active && !successor.Barred && !d.state.NeverFits(successor.Waiter)
+	for _, m := range group[:len(group)-1] {
+		r, unfinished := d.requests[m.owner()]
+		if !unfinished {
+			continue
+		}
+		p.Older = append(p.Older, r.Owner)
+		h, holds := d.state.Hold(r.Owner)
+		if m.Stopped && !m.Ending && !r.Running && h.RevokeTime == nil {
+			p.Waiters = append(p.Waiters, r)
+			delete(d.requests, r.Owner)
+			continue
+		}
+		p.Blocked = p.Blocked || !holds || newest.cancelsRunning()
+		// Run-once work is never canceled, because it could succeed without being recorded.
+		if cancels && holds && !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
+			d.cancel(h, now)
+		}
+	}
+	if active && newest.Stopped && len(p.Waiters) > 0 {
+		p.Annotations = append(p.Annotations, d.inherit(newest, InOrder(d.order, append(slices.Clone(p.Waiters), successor))[0])...)
+	}
+	return p
+}
+
+// missingSequences returns the sequence numbers that must be stored to determine a sorted group's newest Job.
+func missingSequences(group []GroupMember) (missing []Annotation) {
+	last := group[len(group)-1].created()
+	tied := group[slices.IndexFunc(group, func(m GroupMember) bool { return m.created() == last }):]
+	for _, m := range tied {
+		if n, stored := m.sequence(); !stored && len(tied) > 1 {
+			missing = append(missing, Annotation{m, v1alpha1.SequenceAnnotation, strconv.FormatInt(n, 10)})
+		}
+	}
+	return missing
+}
+
+// cancel revokes a hold and fails its Job.
+func (d *superseding) cancel(h v1alpha1.Hold, now time.Time) {
+	if h.RevokeTime == nil {
+		d.revoked = append(d.revoked, h)
+	}
+	revoked, _ := d.state.Revoke(h.Owner, now)
+	d.state = revoked.FailJob(h.Owner, v1alpha1.ReasonSupersededWhileRunning)
+}
+
+// inherit moves the newest Job to the position of the group's first request. The annotation keeps it
+// there afterwards, also for controller versions that don't know about groups.
+func (d *superseding) inherit(newest GroupMember, first Request) (store []Annotation) {
+	r := d.requests[newest.owner()]
+	if first.Owner == r.Owner {
+		return nil
+	}
+	if first.place() < r.place() {
+		store = []Annotation{{newest, v1alpha1.QueuedAtAnnotation, time.Unix(first.place(), 0).UTC().Format(metav1.RFC3339Micro)}}
+	}
+	r.Since, r.Ahead, r.Seen = first.Since, first.Ahead, first.Seen
+	d.requests[r.Owner] = r
+	if i := slices.IndexFunc(d.order, func(w v1alpha1.Waiter) bool { return w.Owner == first.Owner }); i >= 0 {
+		d.order = slices.DeleteFunc(d.order, func(w v1alpha1.Waiter) bool { return w.Owner == r.Owner })
+		d.order = slices.Insert(d.order, i, r.Waiter)
+	}
+	return store
+}
+
+// SuccessorOf returns the name of the newest Job in the group of an older one, or "".
+func (e Effects) SuccessorOf(owner string) string {
+	for _, p := range e.Supersessions {
+		if slices.Contains(p.Older, owner) {
+			return p.Newest.GetName()
+		}
+	}
+	return ""
+}

@@ -1,0 +1,43 @@
+package upgrade
+
+import (
+	"maps"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+func TestAReplicaThatIgnoresGroupsKeepsTheirOrderAndStartsNoSupersededJob(t *testing.T) {
+	s := newStage(t, secondRelease)
+	defer s.startController(t, "old", s.manager)()
+	must(t, s.Install(t.Context(), env.Root(t)))
+	stopNew := s.startController(t, "new", env.BuildController(t))
+	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "site"}})
+	create := func(name string, request annotations) *batchv1.Job {
+		j := s.job(name)
+		j.Annotations[v1alpha1.LockAnnotation] = "site"
+		maps.Copy(j.Annotations, request)
+		s.create(t, j)
+		return j
+	}
+	holder := create("holder", nil)
+	s.until(t, holder, func() bool { return holder.Status.Active == 1 })
+	backup := create("backup", nil)
+	old := create("old", annotations{v1alpha1.SupersedeAnnotation: "deploy", v1alpha1.AheadAnnotation: "10m"})
+	newest := create("newest", annotations{v1alpha1.SupersedeAnnotation: "deploy"})
+	s.until(t, old, func() bool { return faults.Ended(old) })
+	stopNew()
+	s.handOver(t, "holder", map[string]*batchv1.Job{"site": holder}, map[string]*batchv1.Job{"site": newest})
+	s.handOver(t, "newest", map[string]*batchv1.Job{"site": newest}, map[string]*batchv1.Job{"site": backup})
+	s.letGo(t, "backup")
+	must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(old), old))
+	if tokenOf(old) != 0 {
+		t.Errorf("the superseded Job was started with token %d", tokenOf(old))
+	}
+}

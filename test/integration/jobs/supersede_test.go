@@ -1,0 +1,68 @@
+package jobs
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
+)
+
+func endedAs(reason string) func(*batchv1.Job) bool {
+	return func(j *batchv1.Job) bool { return settled(j) && invariants.EndOf(j).Reason == reason }
+}
+
+func TestTheSupersedeRecipeRunsOnlyTheBackupAndTheFifthDeploy(t *testing.T) {
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	ns := testEnv.Namespace(t)
+	invariants.Enforce(t, admin, ns)
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "supersede.md"))
+	must(t, err)
+	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	testEnv.Shell(t, t.TempDir(), ns, blocks[0][1])
+	for i := 1; i < 5; i++ {
+		untilJob(t, ns, fmt.Sprint("deploy-", i), endedAs(v1alpha1.ReasonSuperseded))
+	}
+	until(t, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+		return e.Regarding.Name == "deploy-4" && e.Reason == "Superseded" && strings.Contains(e.Note, "Superseded by Job deploy-5 ")
+	})
+	testEnv.Shell(t, t.TempDir(), ns, blocks[1][1])
+	deploy, backup := untilJob(t, ns, "deploy-5", settled), untilJob(t, ns, "backup", settled)
+	if pods := podsIn(t, ns); len(pods) != 2 || tokenOf(t, deploy) > tokenOf(t, backup) {
+		t.Errorf("got %d pods and the tokens %d and %d, want the deploy and then the backup", len(pods), tokenOf(t, deploy), tokenOf(t, backup))
+	}
+}
+
+func TestASuccessorStartsAfterTheCanceledJobsPodsHaveTerminated(t *testing.T) {
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	ns, busy := testEnv.Namespace(t), filepath.Join(t.TempDir(), "busy")
+	invariants.Enforce(t, admin, ns)
+	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}}))
+	create := func(name, script string) {
+		j := newJob(ns, name, "sh", "-c", script, busy)
+		j.Annotations[v1alpha1.SupersedeAnnotation], j.Annotations[v1alpha1.SupersedeRunningAnnotation] = "deploy", "true"
+		j.Spec.BackoffLimit, j.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int32(0)), new(int64(60))
+		must(t, admin.Create(t.Context(), j))
+	}
+	create("old", `trap 'sleep 2; rmdir "$0"; exit 0' TERM; mkdir "$0"; while :; do sleep 0.1; done`)
+	until(t, ns, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+	create("new", `mkdir "$0"`)
+	if j := untilJob(t, ns, "new", settled); j.Status.Succeeded != 1 {
+		t.Errorf("the successor overlapped the canceled pod: %+v", j.Status)
+	}
+	if end := invariants.EndOf(untilJob(t, ns, "old", settled)); end.Reason != v1alpha1.ReasonSupersededWhileRunning || !strings.Contains(end.Message, "by Job new ") {
+		t.Errorf("the canceled Job ended with %+v", end)
+	}
+}

@@ -1,0 +1,32 @@
+package policy
+
+import (
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+func supersede(group string) edit        { return annotate(v1alpha1.SupersedeAnnotation, group) }
+func supersedeRunning(value string) edit { return annotate(v1alpha1.SupersedeRunningAnnotation, value) }
+
+func TestSupersedingRunsNeedTheConcurrencyPolicyAllow(t *testing.T) {
+	cron := newCronJob(newNamespace(t), locked, supersede("deploy"))
+	create := func(c client.Client) error { return c.Create(t.Context(), cron.DeepCopy()) }
+	cron.Spec.ConcurrencyPolicy = batchv1.AllowConcurrent
+	expectWarning(t, "", create)
+	cron.Spec.ConcurrencyPolicy = batchv1.ForbidConcurrent
+	expectWarning(t, "distlock.dev/supersede has no effect", create)
+	cron.Spec.ConcurrencyPolicy = batchv1.ReplaceConcurrent
+	expect(t, create(author), "use Allow with distlock.dev/supersede")
+}
+
+func TestACopiedJobDoesNotKeepItsSequenceNumber(t *testing.T) {
+	job := newJob("default", locked, supersede("deploy"), annotate(v1alpha1.SequenceAnnotation, "7"))
+	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	if n, kept := job.Annotations[v1alpha1.SequenceAnnotation]; kept {
+		t.Errorf("the Job has the sequence number %s", n)
+	}
+}
