@@ -27,6 +27,11 @@ func JobGroup(job metav1.Object) string {
 	return job.GetNamespace() + "/" + group
 }
 
+// CancelsRunning reports whether a Job cancels the running Jobs of its group, and waits for them.
+func CancelsRunning(job metav1.Object) bool {
+	return strings.EqualFold(strings.TrimSpace(job.GetAnnotations()[v1alpha1.SupersedeRunningAnnotation]), "true")
+}
+
 // GroupMember is a Job that has a JobGroup. It may have finished.
 type GroupMember struct {
 	metav1.Object
@@ -43,10 +48,6 @@ type GroupMember struct {
 func (m GroupMember) owner() string { return JobOwner(m.GetName(), m.GetUID()) }
 
 func (m GroupMember) created() int64 { return m.GetCreationTimestamp().Unix() }
-
-func (m GroupMember) cancelsRunning() bool {
-	return strings.EqualFold(strings.TrimSpace(m.GetAnnotations()[v1alpha1.SupersedeRunningAnnotation]), "true")
-}
 
 // sequence returns the stored sequence number, or the one to store. A Job that the controller has acted
 // on without storing one had no tie then, so it is the first of its second.
@@ -114,7 +115,7 @@ func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 	newest := group[len(group)-1]
 	p := Supersession{Newest: newest, Annotations: missingSequences(group)}
 	successor, active := d.requests[newest.owner()]
-	cancels := newest.cancelsRunning() && active && !successor.Barred && !d.state.NeverFits(successor.Waiter)
+	cancels := CancelsRunning(newest) && active && !successor.Barred && !d.state.NeverFits(successor.Waiter)
 	for _, m := range group[:len(group)-1] {
 		r, unfinished := d.requests[m.owner()]
 		if !unfinished {
@@ -127,7 +128,7 @@ func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 			delete(d.requests, r.Owner)
 			continue
 		}
-		p.Blocked = p.Blocked || !holds || newest.cancelsRunning()
+		p.Blocked = p.Blocked || !holds || CancelsRunning(newest)
 		// Run-once work is never canceled, because it could succeed without being recorded.
 		if cancels && holds && !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
 			d.cancel(h, now)
