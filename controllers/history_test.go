@@ -79,6 +79,22 @@ func TestTheTurnsOfALockAreRecordedAndGoWithIt(t *testing.T) {
 	}))
 }
 
+func TestALateReleaseRecordsWhenTheJobFinished(t *testing.T) {
+	t.Parallel()
+	ns, c := namespace(t), &jumpingClock{}
+	i := startController(t, ns, func(s *settings) { s.clock = c })
+	await(t, i.mgr.Elected(), "the election")
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{Remember: 1})
+	pod := podOf(t, jobOn(t, ns, "a", "nightly", asks(v1alpha1.OnceAnnotation, "w"))) // holds the lock until it is Complete
+	untilHistory(t, ns, "nightly", "Job/a Holding")
+	c.seconds.Add(600)
+	setPhase(t, pod, corev1.PodSucceeded)
+	i.stopAfter(t, ns, "nightly", 1)
+	if turn := historyOf(t, ns, "nightly").Turns[0]; turn.FinishedAt == nil || turn.Until.Sub(turn.FinishedAt.Time) < 9*time.Minute {
+		t.Errorf("recorded: %+v", turn)
+	}
+}
+
 // While no controller is there, programs pass the lock on.
 func TestAControllerThatWasAwayRecordsAGapAndInventsNothing(t *testing.T) {
 	t.Parallel()

@@ -53,7 +53,7 @@ func Ahead(d time.Duration) Option {
 }
 
 // Once names work that must succeed only once on this lock, which needs spec.remember. The name
-// has at most 100 letters, digits, hyphens, underscores and dots.
+// has at most 100 letters, digits, hyphens, underscores, plus signs and dots.
 //
 // If the work has already succeeded, Do returns nil without calling its function, and Acquire
 // returns [ErrAlreadyDone]. Do records success itself; after Acquire, call [Hold.Complete]. If

@@ -81,6 +81,22 @@ func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes_Slow(t *test
 	p.Shows(t, "Not up to date", "kubectl distlock ui is not responding")
 }
 
+func TestThePageCanFailAHungJob_Slow(t *testing.T) {
+	ns := ledger(t)
+	jobOn(t, ns, "hung", "ledger", forever, 1)
+	untilRuns(t, ns, "hung")
+	p, _ := openUI(t, ns)
+	p.Shows(t, "Job/hung")
+	p.Eval(t, "document.querySelector('.locks a').click()")
+	p.Shows(t, "Held for", "; pods: hung-")
+	for _, button := range []string{"Revoke the hold of Job/hung", "Revoke and fail the Job"} {
+		tabTo(t, p, button)
+		p.Press(t, input.Enter)
+	}
+	p.Shows(t, "Revoked the hold of Job/hung")
+	untilJob(t, ns, "hung", "failed", jobHasEnded)
+}
+
 func TestThePageSaysHowLongAJobThatHasEndedHadWaited_Slow(t *testing.T) {
 	ns := ledger(t)
 	p, _ := openUI(t, ns)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // worthExplaining is for how long a lock has to be free, while somebody waits, so that people are told.
@@ -60,7 +61,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	if late.Waited(t.To) < time.Second {
 		part.Answer += "It did not have to wait for the lock."
 	} else {
-		part.Answer += whileItWaited(holders, unheld)
+		part.Answer += whileItWaited(holders, unheld) + t.pausesBetween(from, until)
 	}
 	if called > 1 {
 		part.Answer += fmt.Sprintf(" It waited the longest of %d matches.", called)
@@ -93,6 +94,20 @@ func whileItWaited(holders []string, unheld time.Duration) string {
 		answer += fmt.Sprintf(". No holder is recorded for the other %s", length(unheld))
 	}
 	return answer + "."
+}
+
+// pausesBetween names the pauses in a period. A pause blocks waiters even before it holds the lock.
+func (t Timeline) pausesBetween(from, until time.Time) string {
+	var times []string
+	for _, e := range t.Entries {
+		if strings.HasPrefix(e.Who, "LockClaim/"+protocol.PausePrefix) && e.State != SummedUp && !e.began().IsZero() && e.began().Before(until) && e.end(t.To).After(from) {
+			times = append(times, t.clockTime(e.began()))
+		}
+	}
+	if len(times) == 0 {
+		return ""
+	}
+	return " The lock was paused at " + strings.Join(times, " and ") + "."
 }
 
 func laterOf(a, b time.Time) time.Time {

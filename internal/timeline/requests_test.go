@@ -51,3 +51,31 @@ func TestAJobThatWasFailedShowsAsRevokedBeforeItIsRecorded(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestASupersededJobIsShownOnceEvenAfterItsDeletion(t *testing.T) {
+	failed := job("old", 0, 5, 0, 6)
+	failed.Status.Conditions[0].Type, failed.Status.Conditions[0].Reason = batchv1.JobFailed, v1alpha1.ReasonSuperseded
+	about := corev1.ObjectReference{Kind: "Job", Name: "old", UID: failed.UID}
+	events := []corev1.Event{
+		{Reason: diagnosis.EventWaiting, LastTimestamp: at(5), InvolvedObject: about}, {Reason: diagnosis.EventSuperseded, LastTimestamp: at(6), InvolvedObject: about},
+	}
+	for _, jobs := range [][]batchv1.Job{{failed}, nil} {
+		got := build(inputs{Lock: lock(0), Jobs: jobs, Events: events}, start, at(100).Time).Entries
+		if want := (Entry{Who: "Job/old", State: Superseded, WaitingSince: at(5).Time, Until: at(6).Time}); len(got) != 1 || got[0] != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
+
+func TestAnExplanationNamesAPauseThatWasWaitingForHolders(t *testing.T) {
+	all := Timeline{From: start, To: at(100).Time, Entries: []Entry{
+		{Who: "Job/early", State: Holding, WaitingSince: at(1).Time, HeldSince: at(2).Time},
+		{Who: "LockClaim/" + protocol.PausePrefix + "ledger", State: Waiting, WaitingSince: at(10).Time},
+		{Who: "Job/late", State: Waiting, WaitingSince: at(20).Time},
+	}}
+	for name, want := range map[string]bool{"early": false, "late": true} {
+		if part, _ := all.Explain(name); strings.Contains(part.Answer, "The lock was paused at") != want {
+			t.Errorf("%s: %s", name, part.Answer)
+		}
+	}
+}
