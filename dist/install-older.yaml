@@ -2109,10 +2109,10 @@ spec:
   - expression: |
       (oldObject.metadata.?annotations['distlock.dev/if-held'].orValue('') == 'Skip'
 
-        || 'distlock.dev/once' in oldObject.metadata.?annotations.orValue({}))
+        || ['distlock.dev/once', 'distlock.dev/supersede'].exists(k, k in oldObject.metadata.?annotations.orValue({})))
       && oldObject.spec.?suspend.orValue(false) && !has(oldObject.status.startTime) && !('distlock.dev/fencing-token' in oldObject.spec.template.?metadata.?annotations.orValue({}))
-    message: DistLock deletes only Jobs that have distlock.dev/if-held Skip or distlock.dev/once
-      and have never held their lock
+    message: DistLock deletes only Jobs that have distlock.dev/if-held Skip, once
+      or supersede, and have never held their lock
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -66,15 +66,17 @@ func whyJobGaveUp(g *gather.Facts, job *batchv1.Job, r protocol.Request, reason 
 	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], objects.LockAnnotation(job), tell.WhyNotGranted(*g, r))
 }
 
-// jobGivesUp ends a Job. The Job has no pod, and gets none. If a CronJob
-// has just made it, it is deleted: with concurrencyPolicy Forbid, the CronJob would not have made
-// it either. Any other Job fails, or succeeds if its work is done already.
+// jobGivesUp ends a Job that has no pod and gets none. A scheduled run is deleted, as if its CronJob had
+// skipped it. Any other Job fails, or succeeds if its work is already done. So does a scheduled run whose
+// deletion a policy rejects.
 func (a *Applier) jobGivesUp(ctx context.Context, g *gather.Facts, job *batchv1.Job, reason, message string) error {
 	_, holds := g.State.Hold(objects.JobOwner(job)) // only the Job can show that this hold was never used
-	switch {
-	case reason != v1alpha1.ReasonWaitTimeout && isNewTick(job) && !holds:
-		return a.deleteTick(ctx, g, job, message)
-	case reason == v1alpha1.ReasonAlreadyDone:
+	if reason != v1alpha1.ReasonWaitTimeout && isNewTick(job) && !holds {
+		if err := a.deleteTick(ctx, g, job, message); !isRejection(err) {
+			return err
+		}
+	}
+	if reason == v1alpha1.ReasonAlreadyDone {
 		return a.endJob(ctx, job, batchv1.JobSuccessCriteriaMet, reason, message)
 	}
 	return a.endJob(ctx, job, batchv1.JobFailureTarget, reason, message)
@@ -113,7 +115,6 @@ func (a *Applier) deleteTick(ctx context.Context, g *gather.Facts, job *batchv1.
 		return gather.ErrChanged
 	}
 	if err != nil {
-		a.tellRefused(job, err)
 		return fmt.Errorf("deleting Job %s/%s: %w", job.Namespace, job.Name, err)
 	}
 	owner := metav1.GetControllerOfNoCopy(job)

@@ -72,7 +72,7 @@ func comesTooEarly(job *batchv1.Job, err error) bool {
 // tellRefused counts, and tells in an event, that somebody's policy or webhook refuses to
 // change a Job.
 func (a *Applier) tellRefused(job *batchv1.Job, err error) {
-	if !apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) {
+	if !isRejection(err) {
 		return
 	}
 	a.Metrics.CountRefusal()
@@ -80,3 +80,6 @@ func (a *Applier) tellRefused(job *batchv1.Job, err error) {
 		a.Events.Eventf(job, nil, corev1.EventTypeWarning, events.Refused, "Update", "Cannot be started or suspended: %s", err.Error())
 	}
 }
+
+// isRejection reports whether a policy or webhook has denied a request.
+func isRejection(err error) bool { return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) }

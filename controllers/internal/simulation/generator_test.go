@@ -218,6 +218,7 @@ func (g *generator) addOptions(r *request) {
 	}
 	if r.kind == job && single && !r.skip && g.use("supersede", 0.6) {
 		r.group, r.cancels = pick(w, "deploy", "deploy", "deploy", "index"), r.once == "" && g.use("cancel", 0.4)
+		r.scheduled = r.once == "" && w.chance(0.3)
 	}
 }
 

@@ -27,7 +27,11 @@ func (r *request) runJobController() {
 		w.sleep(w.upTo(200 * time.Millisecond))
 		if snapshot == nil {
 			r.terminate(pod)
-			w.finish(r, aborted)
+			if r.scheduled && !r.deleted {
+				w.finish(r, v1alpha1.ReasonSuperseded)
+			} else {
+				w.finish(r, aborted)
+			}
 			return
 		}
 		next := clone(snapshot)

@@ -124,6 +124,9 @@ func (c *connection) Patch(ctx context.Context, o client.Object, p client.Patch,
 }
 
 func (c *connection) Delete(ctx context.Context, o client.Object, opts ...client.DeleteOption) error {
+	if c.cluster.world.denyDeletions {
+		return invalid(errors.New("denied by a policy"))
+	}
 	sent := clone(o)
 	return c.call(ctx, sent, func() error { _, err := c.cluster.delete(c.process.name, sent, opts...); return err })
 }

@@ -42,6 +42,9 @@ type request struct {
 	duration time.Duration // of the work; defaults to one second
 	hasty    bool          // deletes its claim without waiting until the work is recorded
 
+	scheduled bool // owned by a CronJob, so the controller deletes it if it is superseded
+	deleted   bool // by an administrator
+
 	*process
 	cluster *cluster
 	created time.Duration
@@ -119,7 +122,10 @@ func (r *request) asJob() *batchv1.Job {
 	}
 	j.Annotations[v1alpha1.SupersedeAnnotation], j.Annotations[v1alpha1.SupersedeRunningAnnotation] = r.group, fmt.Sprint(r.cancels)
 	maps.DeleteFunc(j.Annotations, func(_, value string) bool { return value == "" || value == "0" || value == "0s" || value == "false" })
-	if r.tick != 0 {
+	if r.scheduled {
+		j.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: "cron", Controller: new(true)}}
+	}
+	if r.tick != 0 || r.scheduled {
 		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = time.Unix(r.tick, 0).UTC().Format(time.RFC3339)
 	}
 	return j

@@ -52,12 +52,13 @@ func (w *world) checkSuperseded(r *request) {
 		return
 	}
 	successors := slices.DeleteFunc(w.peers(r), func(other *request) bool { return other.isOlderThan(r) })
+	stored := latest(r.cluster, r.object)
 	switch canceled := r.outcome == v1alpha1.ReasonSupersededWhileRunning; {
 	case !slices.ContainsFunc(successors, func(other *request) bool { return !other.wasSuperseded() }):
 		w.failf("supersede: %s was superseded, and no newer Job remains", r.name)
 	case canceled && !slices.ContainsFunc(successors, func(other *request) bool { return other.cancels }):
 		w.failf("supersede: %s was canceled without the opt-in", r.name)
-	case !canceled && r.started() && latest(r.cluster, r.object).GetAnnotations()[v1alpha1.RevokedTokenAnnotation] == "":
+	case !canceled && r.started() && (stored == nil || stored.GetAnnotations()[v1alpha1.RevokedTokenAnnotation] == ""):
 		w.failf("supersede: %s was superseded as a waiter, but it has run", r.name)
 	}
 }
@@ -210,5 +211,15 @@ func TestAJobThatStartedBeforeARestartIsNotTakenForTheNewest(t *testing.T) {
 		newest := w.local.submit(deploy()) // in the same second
 		w.runFor(5 * time.Second)
 		w.expectRuns(old, newest)
+	})
+}
+
+func TestAScheduledRunThatCannotBeDeletedDoesNotBlockItsSuccessor(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.denyDeletions = true
+		holder := w.local.start(request{kind: job, locks: "a", duration: 10 * time.Second})
+		w.local.submit(request{kind: job, locks: "a", group: "deploy", scheduled: true})
+		w.expectRuns(holder, w.local.submit(deploy()))
 	})
 }

@@ -44,6 +44,7 @@ type world struct {
 
 	guestBarredSince map[string]time.Duration // by lock name
 	allowInvalid     bool                     // a rejected status is not a failure
+	denyDeletions    bool                     // a policy rejects the controller's deletions
 	strictOrder      bool                     // no fault in this simulation can reorder waiters
 
 	partitionedUntil    time.Duration // between the local cluster and the hub
