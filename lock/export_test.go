@@ -47,6 +47,13 @@ func (c *Clock) Stop() {
 	c.stopped = &now
 }
 
+// Resume undoes Stop.
+func (c *Clock) Resume() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = nil
+}
+
 // ClaimIsDue decides when a waiting request reads its claim.
 var ClaimIsDue = acquire.ClaimCheckDue
 

@@ -68,6 +68,7 @@ type single struct {
 	*target
 	onQueued    func()
 	creation    *creation // non-nil from when a per-key lock is found missing until it has a holder
+	skipResync  bool      // the first resync needs no read, because an earlier waiter of this client polls
 	polls       int
 	pollAt      time.Duration
 	disruptions int64 // the client's count when the claim was last known to exist
@@ -79,6 +80,11 @@ func newSingle(b *backend.Backend, name string, o Options, p *Progress) *single 
 
 func (s *single) obtain(ctx context.Context) error {
 	r := s.request
+	s.awaitRefill(ctx)
+	if s.skipResync = s.followsLocalWaiter(ctx); s.skipResync {
+		r.progress.Queued()
+		return s.wait(ctx)
+	}
 	outcome := s.trackCreation(ctx, s.try(ctx))
 	if !r.keepsWaiting(outcome) {
 		return outcome
@@ -113,7 +119,8 @@ func (s *single) subscribe(ctx context.Context) (*watches.Subscription, error) {
 func (s *single) resync(ctx context.Context) error {
 	defer s.onQueued()
 	outcome := errPending
-	if s.creation == nil || s.pollAt != 0 { // a key that was just requested does not exist yet
+	skip := s.skipResync && s.request.sub.Complete() || s.creation != nil // a key that was just requested does not exist yet
+	if !skip || s.pollAt != 0 {
 		outcome = s.trackCreation(ctx, s.tryLive(ctx, s.now()))
 	}
 	s.schedule(wait.Jitter(s.interval(), 0.3))

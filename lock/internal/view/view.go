@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -23,6 +24,8 @@ import (
 type View struct {
 	// Name is the lock's name.
 	Name string
+	// Unattended is set when no controller has refilled the stored queue in time. Observing a queue clears it.
+	Unattended atomic.Bool
 
 	conn     *transport.Conn
 	now      func() clock.Instant
@@ -32,6 +35,7 @@ type View struct {
 	mu       sync.Mutex
 	lock     *v1alpha1.DistLock
 	version  int64
+	observed clock.Instant // when version was first observed
 	holds    map[string]protocol.HoldSeen[clock.Instant]
 	cooldown protocol.ClosingSeen[clock.Instant]
 }
@@ -51,6 +55,16 @@ func New(conn *transport.Conn, name string, now func() clock.Instant) *View {
 func (v *View) Latest() *v1alpha1.DistLock {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	return v.lock
+}
+
+// Recent returns the newest version if it was first observed within maxAge, or else nil.
+func (v *View) Recent(maxAge time.Duration) *v1alpha1.DistLock {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.now().Elapsed(v.observed) > maxAge {
+		return nil
+	}
 	return v.lock
 }
 
@@ -86,8 +100,11 @@ func (v *View) Observe(l *v1alpha1.DistLock) {
 	for _, h := range l.Status.Holders {
 		holds[h.Owner] = v.holds[h.Owner].See(h, now)
 	}
+	if len(l.Status.Queue) > 0 {
+		v.Unattended.Store(false)
+	}
 	v.cooldown = v.cooldown.See(l.Status, now)
-	v.lock, v.version, v.holds = l, version, holds
+	v.lock, v.version, v.holds, v.observed = l, version, holds, now
 }
 
 // ObserveMissing records that the lock does not exist. known is the Version from before the request

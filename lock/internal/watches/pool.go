@@ -45,6 +45,7 @@ type Subscription struct {
 	owner    string // empty to receive every change
 	versions chan *v1alpha1.DistLock
 	closed   bool
+	complete bool
 }
 
 // NewPool returns a Pool for the client named in status.lastClient. spawn starts its goroutines.
@@ -63,6 +64,20 @@ func (p *Pool) Full() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.streams) >= transport.MaxWatches
+}
+
+// HasWaiter reports whether an Exclusive request that does not hold this version of a lock is watching it.
+func (p *Pool) HasWaiter(lock *v1alpha1.DistLock) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s := p.streams[topic{lock.Name, v1alpha1.Exclusive}]; s != nil {
+		for sub := range s.subscribers {
+			if !sub.closed && view.HoldOf(lock, sub.owner) == nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Subscribe returns once a watch for the waiter is established. The caller must close the result.
@@ -105,6 +120,7 @@ func (p *Pool) join(t topic, sub *Subscription) {
 	}
 	s.subscribers.Insert(sub)
 	sub.stream = s
+	sub.complete = sub.owner != "" && t.lock != "" && (s.newest == nil || s.newest.Status.LastGranted != sub.owner)
 }
 
 // Pause suspends the Exclusive watch of a lock while the client releases it to another client, which
@@ -142,6 +158,10 @@ func (sub *Subscription) Versions() <-chan *v1alpha1.DistLock {
 	}
 	return sub.versions
 }
+
+// Complete reports whether the subscription delivers the waiter's grant even if that was stored before
+// Subscribe. Otherwise, the waiter must read the lock once.
+func (sub *Subscription) Complete() bool { return sub != nil && sub.complete }
 
 // Close ends the subscription, and the watch if it has no other subscribers. It is idempotent.
 func (sub *Subscription) Close() {

@@ -5,6 +5,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/watch"
 
@@ -23,6 +24,7 @@ type stream struct {
 	// Guarded by pool.mu.
 	subscribers sets.Set[*Subscription]
 	pause       context.CancelFunc // nil while paused
+	newest      *v1alpha1.DistLock // of the delivered versions
 }
 
 func (s *stream) run(ctx context.Context) {
@@ -98,6 +100,11 @@ func (s *stream) awaitResume(ctx context.Context) string {
 func (s *stream) deliver(lock *v1alpha1.DistLock, gone bool) {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
+	if s.newest == nil {
+		s.newest = lock
+	} else if order, _ := resourceversion.CompareResourceVersion(lock.ResourceVersion, s.newest.ResourceVersion); order > 0 {
+		s.newest = lock // a paused watch can still deliver older versions
+	}
 	for sub := range s.subscribers {
 		if sub.closed || sub.lock != lock.Name || (sub.owner != "" && sub.owner != lock.Status.LastGranted) {
 			continue
