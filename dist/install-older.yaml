@@ -530,55 +530,44 @@ spec:
         x-kubernetes-validations:
         - message: 'status.fencingToken must not decrease: write back the status as
             it was read'
-          rule: '(has(self.status) && has(self.status.fencingToken) ? self.status.fencingToken
-            : 0) >= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken
-            : 0)'
+          rule: self.?status.?fencingToken.orValue(0) >= oldSelf.?status.?fencingToken.orValue(0)
         - message: 'status.holders: a new hold must carry status.fencingToken, which
             must increase in the same write'
-          rule: '!has(self.status) || !has(self.status.holders) || (self.status.holders.all(h,
-            h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken)
-            ? oldSelf.status.fencingToken : 0) || h.fencingToken == (has(self.status.fencingToken)
-            ? self.status.fencingToken : 0)) && (has(oldSelf.status) && has(oldSelf.status.holders)
+          rule: '!self.?status.?holders.hasValue() || [self.?status.?fencingToken.orValue(0)].all(token,
+            [oldSelf.?status.?fencingToken.orValue(0)].all(last, token > last && self.status.holders.all(h,
+            h.fencingToken == token) || self.status.holders.all(h, h.fencingToken
+            <= last || h.fencingToken == token) && (oldSelf.?status.?holders.hasValue()
             ? sets.contains(oldSelf.status.holders.map(o, [string(o.fencingToken),
-            o.owner]), self.status.holders.map(h, h.fencingToken <= (has(oldSelf.status)
-            && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0),
-            [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken
-            > (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken
-            : 0))))'
+            o.owner]), self.status.holders.map(h, h.fencingToken <= last, [string(h.fencingToken),
+            h.owner])) : self.status.holders.all(h, h.fencingToken > last))))'
         - message: 'status.holders: an Exclusive hold must be the only hold'
-          rule: '!has(self.status) || !has(self.status.holders) || self.status.holders.size()
-            <= 1 || self.status.holders.all(h, h.mode == ''Shared'')'
+          rule: self.?status.?holders.orValue([]).size() <= 1 || self.status.holders.all(h,
+            h.mode == 'Shared')
         - message: 'status.holders: a grant must not raise the total permits above
             spec.capacity'
-          rule: '!has(self.status) || !has(self.status.holders) || !has(self.spec)
-            || !has(self.spec.capacity) || self.status.holders.all(h, h.mode == ''Exclusive''
-            || h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken)
-            ? oldSelf.status.fencingToken : 0)) || self.status.holders.map(h, h.permits).sum()
-            <= self.spec.capacity'
+          rule: '!has(self.spec.capacity) || !self.?status.?holders.hasValue() ||
+            [oldSelf.?status.?fencingToken.orValue(0)].all(last, self.status.holders.all(h,
+            h.fencingToken <= last || h.mode == ''Exclusive'')) || self.status.holders.map(h,
+            h.permits).sum() <= self.spec.capacity'
         - message: 'spec.remember and spec.slots can be set or removed only while
             the lock is free; if they are unchanged, this client is too old for the
             lock: upgrade it'
-          rule: '((has(self.spec) && (has(self.spec.remember) || has(self.spec.slots)
-            || has(self.spec.minFencingToken) || has(self.spec.hub))) ? (has(self.status)
-            && has(self.status.rules)) || (!(has(self.status) && has(self.status.holders)
-            && self.status.holders.size() > 0) && !(has(oldSelf.status) && has(oldSelf.status.rules)))
-            : !((has(oldSelf.spec) && (has(oldSelf.spec.remember) || has(oldSelf.spec.slots)
-            || has(oldSelf.spec.minFencingToken) || has(oldSelf.spec.hub))) && (has(oldSelf.status)
-            && has(oldSelf.status.holders) && oldSelf.status.holders.size() > 0)))
-            && ((has(self.spec) && has(self.spec.slots)) == (has(oldSelf.spec) &&
-            has(oldSelf.spec.slots)) || !(has(oldSelf.status) && has(oldSelf.status.holders)
-            && oldSelf.status.holders.size() > 0))'
+          rule: (![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
+            || has(s.hub)) || self.?status.?rules.hasValue() || self.?status.?holders.orValue([]).size()
+            == 0 && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec
+            || oldSelf.?status.?holders.orValue([]).size() == 0 || has(self.spec.slots)
+            == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) ||
+            has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s,
+            has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))
         - message: spec.hub can be set, changed or removed only while the lock is
             free
-          rule: '(has(self.spec) && has(self.spec.hub) ? [self.spec.hub] : []) ==
-            (has(oldSelf.spec) && has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : [])
-            || !has(oldSelf.status) || !has(oldSelf.status.holders) || oldSelf.status.holders.size()
+          rule: 'self.spec == oldSelf.spec || (has(self.spec.hub) ? [self.spec.hub]
+            : []) == (has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : []) || oldSelf.?status.?holders.orValue([]).size()
             == 0'
         - message: 'status.slots: each Shared hold must have one slot per permit'
-          rule: '!has(self.spec) || !has(self.spec.slots) || !has(self.status) ||
-            !has(self.status.holders) || self.status.holders.exists(h, h.mode == ''Exclusive'')
-            || self.status.holders.map(h, h.permits).sum() == (has(self.status.slots)
-            ? self.status.slots.size() : 0)'
+          rule: '!has(self.spec.slots) || !self.?status.?holders.hasValue() || self.status.holders.exists(h,
+            h.mode == ''Exclusive'') || self.status.holders.map(h, h.permits).sum()
+            == (has(self.status.slots) ? self.status.slots.size() : 0)'
     selectableFields:
     - jsonPath: .status.lastGranted
     - jsonPath: .status.lastClient
@@ -749,8 +738,8 @@ spec:
               rule: '!self.lockName.contains(''/'') || (!self.lockName.contains('','')
                 && !has(self.leaseDurationSeconds))'
             - message: spec.lockName must name each lock once
-              rule: self.lockName.split(',', 8).all(l, self.lockName.split(',', 8).exists_one(m,
-                m == l))
+              rule: '!self.lockName.contains('','') || self.lockName.split('','',
+                8).all(l, self.lockName.split('','', 8).exists_one(m, m == l))'
             - message: 'spec.lockName: each lock name must have at most 253 characters'
               rule: self.lockName.split(',', 8).all(l, l.size() <= 253)
             - message: 'spec.ifHeld and spec.waitTimeoutSeconds cannot be combined
@@ -1976,6 +1965,9 @@ metadata:
   name: distlock-guard-bindings
 spec:
   failurePolicy: Fail
+  matchConditions:
+  - expression: has(object.metadata.annotations) || has(object.metadata.labels)
+    name: has-metadata
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -2301,17 +2293,17 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
+      (request.?subResource.orValue('') != 'status'
+
+        || object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
+      && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
 
        object.spec.template.?metadata.?annotations, object.spec.template.?metadata.?labels,
        oldObject.spec.template.?metadata.?annotations, oldObject.spec.template.?metadata.?labels]
       .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/')))
-    name: marked
+    name: marked-and-unfinished
   - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
-  - expression: |
-      !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
-    name: unfinished
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -2452,6 +2444,11 @@ spec:
   matchConditions:
   - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
+  - expression: |
+      oldObject == null ? !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false)) : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
+
+        || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
+    name: may-be-rejected
   matchConstraints:
     objectSelector:
       matchExpressions:
@@ -2469,8 +2466,7 @@ spec:
       - pods
       - pods/status
   validations:
-  - expression: |
-      oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false))
+  - expression: oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
     message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
       a gated Job''s pod and would run without the lock; restore or recreate the Job
       instead, which creates new pods when it acquires the lock'
@@ -2719,7 +2715,8 @@ spec:
   - expression: |
       !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']) && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
 
-        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')))
+        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
+          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job') || k == 'gate.distlock.dev/replaced-lock'))
     name: may-refer-to-distlock
   matchConstraints:
     resourceRules:
@@ -3200,11 +3197,10 @@ webhooks:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({})
-    name: annotated
-  - expression: '!(request.options.?fieldManager.orValue('''') in [''kubectl-patch'',
-      ''kubectl-edit''])'
-    name: not-by-hand
+      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
+        || object.metadata.?managedFields.orValue([]).exists(m,
+          dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
+    name: may-need-a-patch
   name: keep-jobs.distlock.dev
   reinvocationPolicy: IfNeeded
   rules:

@@ -34,7 +34,7 @@ type LockClaim struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.mode) || self.mode == 'Shared' || !has(self.permits) || self.permits == 1",message="spec.permits requires mode Shared: remove it, or set spec.mode to Shared"
 // +kubebuilder:validation:XValidation:rule="!has(self.permits) || !self.lockName.contains(',')",message="spec.permits is not supported with multiple locks: remove it, or name one lock in spec.lockName"
 // +kubebuilder:validation:XValidation:rule="!self.lockName.contains('/') || (!self.lockName.contains(',') && !has(self.leaseDurationSeconds))",message="spec.lockName: a lock in another namespace cannot be combined with other locks or spec.leaseDurationSeconds"
-// +kubebuilder:validation:XValidation:rule="self.lockName.split(',', 8).all(l, self.lockName.split(',', 8).exists_one(m, m == l))",message="spec.lockName must name each lock once"
+// +kubebuilder:validation:XValidation:rule="!self.lockName.contains(',') || self.lockName.split(',', 8).all(l, self.lockName.split(',', 8).exists_one(m, m == l))",message="spec.lockName must name each lock once"
 // +kubebuilder:validation:XValidation:rule="self.lockName.split(',', 8).all(l, l.size() <= 253)",message="spec.lockName: each lock name must have at most 253 characters"
 // +kubebuilder:validation:XValidation:rule="!has(self.leaseDurationSeconds) || (!has(self.ifHeld) && !has(self.waitTimeoutSeconds))",message="spec.ifHeld and spec.waitTimeoutSeconds cannot be combined with spec.leaseDurationSeconds: delete a leased claim to stop waiting"
 // +kubebuilder:validation:XValidation:rule="!has(self.waitTimeoutSeconds) || !has(self.ifHeld) || self.ifHeld != 'Skip'",message="spec.waitTimeoutSeconds cannot be combined with spec.ifHeld Skip: remove one of them"

@@ -11,6 +11,9 @@ spec:
       apiVersions: [v1]
       operations: [CREATE]
       resources: [bindings, pods/binding]
+  matchConditions:
+  - name: has-metadata
+    expression: has(object.metadata.annotations) || has(object.metadata.labels)
   variables:
   - name: refused
     expression: >

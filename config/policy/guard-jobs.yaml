@@ -15,17 +15,18 @@ spec:
       operations: [UPDATE]
       resources: [jobs, jobs/status]
   matchConditions:
-  - name: marked
+  # A status write cannot change the spec, and rarely changes metadata.
+  - name: marked-and-unfinished
     expression: >
-      [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
+      (request.?subResource.orValue('') != 'status'
+        || object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
+      && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+      && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
        object.spec.template.?metadata.?annotations, object.spec.template.?metadata.?labels,
        oldObject.spec.template.?metadata.?annotations, oldObject.spec.template.?metadata.?labels]
       .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/')))
   - name: not-the-controller
     expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
-  - name: unfinished
-    expression: >
-      !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
   variables:
   - name: gated
     expression: "'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({})"

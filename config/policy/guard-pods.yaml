@@ -20,6 +20,12 @@ spec:
   matchConditions:
   - name: not-the-controller
     expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  # Admits new pods that a Job owns, and skips routine updates.
+  - name: may-be-rejected
+    expression: >
+      oldObject == null ? !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false))
+      : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
+        || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
   variables:
   - name: maps
     expression: >
@@ -42,9 +48,7 @@ spec:
           && object.status.?conditions.orValue([]).exists(c,
             c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
   validations:
-  - expression: >
-      oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
-      || object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false))
+  - expression: oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
     message: >-
       metadata.annotations[distlock.dev/fencing-token]: this is a copy of a gated Job's pod and would run without the lock;
       restore or recreate the Job instead, which creates new pods when it acquires the lock

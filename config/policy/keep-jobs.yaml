@@ -18,11 +18,14 @@ spec:
       operations: [CREATE, UPDATE]
       resources: [jobs]
   matchConditions:
-  - name: annotated
+  # Even an empty patch reencodes the Job. A creation or a write by the controller needs one only to fix managedFields.
+  - name: may-need-a-patch
     expression: >
       'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({})
-  - name: not-by-hand
-    expression: "!(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit'])"
+      && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit'])
+      && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
+        || object.metadata.?managedFields.orValue([]).exists(m,
+          dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
   variables:
   # What is not as it was, by others than the controller.
   - name: changed

@@ -29,12 +29,14 @@ spec:
       operations: [CREATE]
       resources: [rollouts, workflows, cronworkflows, taskruns, pipelineruns]
   matchConditions:
-  # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log.
+  # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log. A Job
+  # that only names a lock needs no warning.
   - name: may-refer-to-distlock
     expression: >
       !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet'])
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
-        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')))
+        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
+          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job') || k == 'gate.distlock.dev/replaced-lock'))
   variables:
   - name: known
     expression: > # generated: request-annotations

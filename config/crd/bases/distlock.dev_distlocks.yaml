@@ -520,55 +520,44 @@ spec:
         x-kubernetes-validations:
         - message: 'status.fencingToken must not decrease: write back the status as
             it was read'
-          rule: '(has(self.status) && has(self.status.fencingToken) ? self.status.fencingToken
-            : 0) >= (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken
-            : 0)'
+          rule: self.?status.?fencingToken.orValue(0) >= oldSelf.?status.?fencingToken.orValue(0)
         - message: 'status.holders: a new hold must carry status.fencingToken, which
             must increase in the same write'
-          rule: '!has(self.status) || !has(self.status.holders) || (self.status.holders.all(h,
-            h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken)
-            ? oldSelf.status.fencingToken : 0) || h.fencingToken == (has(self.status.fencingToken)
-            ? self.status.fencingToken : 0)) && (has(oldSelf.status) && has(oldSelf.status.holders)
+          rule: '!self.?status.?holders.hasValue() || [self.?status.?fencingToken.orValue(0)].all(token,
+            [oldSelf.?status.?fencingToken.orValue(0)].all(last, token > last && self.status.holders.all(h,
+            h.fencingToken == token) || self.status.holders.all(h, h.fencingToken
+            <= last || h.fencingToken == token) && (oldSelf.?status.?holders.hasValue()
             ? sets.contains(oldSelf.status.holders.map(o, [string(o.fencingToken),
-            o.owner]), self.status.holders.map(h, h.fencingToken <= (has(oldSelf.status)
-            && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken : 0),
-            [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken
-            > (has(oldSelf.status) && has(oldSelf.status.fencingToken) ? oldSelf.status.fencingToken
-            : 0))))'
+            o.owner]), self.status.holders.map(h, h.fencingToken <= last, [string(h.fencingToken),
+            h.owner])) : self.status.holders.all(h, h.fencingToken > last))))'
         - message: 'status.holders: an Exclusive hold must be the only hold'
-          rule: '!has(self.status) || !has(self.status.holders) || self.status.holders.size()
-            <= 1 || self.status.holders.all(h, h.mode == ''Shared'')'
+          rule: self.?status.?holders.orValue([]).size() <= 1 || self.status.holders.all(h,
+            h.mode == 'Shared')
         - message: 'status.holders: a grant must not raise the total permits above
             spec.capacity'
-          rule: '!has(self.status) || !has(self.status.holders) || !has(self.spec)
-            || !has(self.spec.capacity) || self.status.holders.all(h, h.mode == ''Exclusive''
-            || h.fencingToken <= (has(oldSelf.status) && has(oldSelf.status.fencingToken)
-            ? oldSelf.status.fencingToken : 0)) || self.status.holders.map(h, h.permits).sum()
-            <= self.spec.capacity'
+          rule: '!has(self.spec.capacity) || !self.?status.?holders.hasValue() ||
+            [oldSelf.?status.?fencingToken.orValue(0)].all(last, self.status.holders.all(h,
+            h.fencingToken <= last || h.mode == ''Exclusive'')) || self.status.holders.map(h,
+            h.permits).sum() <= self.spec.capacity'
         - message: 'spec.remember and spec.slots can be set or removed only while
             the lock is free; if they are unchanged, this client is too old for the
             lock: upgrade it'
-          rule: '((has(self.spec) && (has(self.spec.remember) || has(self.spec.slots)
-            || has(self.spec.minFencingToken) || has(self.spec.hub))) ? (has(self.status)
-            && has(self.status.rules)) || (!(has(self.status) && has(self.status.holders)
-            && self.status.holders.size() > 0) && !(has(oldSelf.status) && has(oldSelf.status.rules)))
-            : !((has(oldSelf.spec) && (has(oldSelf.spec.remember) || has(oldSelf.spec.slots)
-            || has(oldSelf.spec.minFencingToken) || has(oldSelf.spec.hub))) && (has(oldSelf.status)
-            && has(oldSelf.status.holders) && oldSelf.status.holders.size() > 0)))
-            && ((has(self.spec) && has(self.spec.slots)) == (has(oldSelf.spec) &&
-            has(oldSelf.spec.slots)) || !(has(oldSelf.status) && has(oldSelf.status.holders)
-            && oldSelf.status.holders.size() > 0))'
+          rule: (![self.spec].exists(s, has(s.remember) || has(s.slots) || has(s.minFencingToken)
+            || has(s.hub)) || self.?status.?rules.hasValue() || self.?status.?holders.orValue([]).size()
+            == 0 && !oldSelf.?status.?rules.hasValue()) && (self.spec == oldSelf.spec
+            || oldSelf.?status.?holders.orValue([]).size() == 0 || has(self.spec.slots)
+            == has(oldSelf.spec.slots) && ([self.spec].exists(s, has(s.remember) ||
+            has(s.slots) || has(s.minFencingToken) || has(s.hub)) || ![oldSelf.spec].exists(s,
+            has(s.remember) || has(s.slots) || has(s.minFencingToken) || has(s.hub))))
         - message: spec.hub can be set, changed or removed only while the lock is
             free
-          rule: '(has(self.spec) && has(self.spec.hub) ? [self.spec.hub] : []) ==
-            (has(oldSelf.spec) && has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : [])
-            || !has(oldSelf.status) || !has(oldSelf.status.holders) || oldSelf.status.holders.size()
+          rule: 'self.spec == oldSelf.spec || (has(self.spec.hub) ? [self.spec.hub]
+            : []) == (has(oldSelf.spec.hub) ? [oldSelf.spec.hub] : []) || oldSelf.?status.?holders.orValue([]).size()
             == 0'
         - message: 'status.slots: each Shared hold must have one slot per permit'
-          rule: '!has(self.spec) || !has(self.spec.slots) || !has(self.status) ||
-            !has(self.status.holders) || self.status.holders.exists(h, h.mode == ''Exclusive'')
-            || self.status.holders.map(h, h.permits).sum() == (has(self.status.slots)
-            ? self.status.slots.size() : 0)'
+          rule: '!has(self.spec.slots) || !self.?status.?holders.hasValue() || self.status.holders.exists(h,
+            h.mode == ''Exclusive'') || self.status.holders.map(h, h.permits).sum()
+            == (has(self.status.slots) ? self.status.slots.size() : 0)'
     selectableFields:
     - jsonPath: .status.lastGranted
     - jsonPath: .status.lastClient

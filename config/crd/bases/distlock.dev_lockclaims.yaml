@@ -159,8 +159,8 @@ spec:
               rule: '!self.lockName.contains(''/'') || (!self.lockName.contains('','')
                 && !has(self.leaseDurationSeconds))'
             - message: spec.lockName must name each lock once
-              rule: self.lockName.split(',', 8).all(l, self.lockName.split(',', 8).exists_one(m,
-                m == l))
+              rule: '!self.lockName.contains('','') || self.lockName.split('','',
+                8).all(l, self.lockName.split('','', 8).exists_one(m, m == l))'
             - message: 'spec.lockName: each lock name must have at most 253 characters'
               rule: self.lockName.split(',', 8).all(l, l.size() <= 253)
             - message: 'spec.ifHeld and spec.waitTimeoutSeconds cannot be combined

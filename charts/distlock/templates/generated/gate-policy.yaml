@@ -313,11 +313,11 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({})
-    name: annotated
-  - expression: '!(request.options.?fieldManager.orValue('''') in [''kubectl-patch'',
-      ''kubectl-edit''])'
-    name: not-by-hand
+      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
+
+        || object.metadata.?managedFields.orValue([]).exists(m,
+          dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
+    name: may-need-a-patch
   matchConstraints:
     resourceRules:
     - apiGroups:

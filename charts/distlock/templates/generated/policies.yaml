@@ -397,6 +397,9 @@ metadata:
   name: distlock-guard-bindings
 spec:
   failurePolicy: Fail
+  matchConditions:
+  - expression: has(object.metadata.annotations) || has(object.metadata.labels)
+    name: has-metadata
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -722,17 +725,17 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
+      (request.?subResource.orValue('') != 'status'
+
+        || object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
+      && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
 
        object.spec.template.?metadata.?annotations, object.spec.template.?metadata.?labels,
        oldObject.spec.template.?metadata.?annotations, oldObject.spec.template.?metadata.?labels]
       .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/')))
-    name: marked
+    name: marked-and-unfinished
   - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
-  - expression: |
-      !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
-    name: unfinished
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -873,6 +876,11 @@ spec:
   matchConditions:
   - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
+  - expression: |
+      oldObject == null ? !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false)) : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
+
+        || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
+    name: may-be-rejected
   matchConstraints:
     objectSelector:
       matchExpressions:
@@ -890,8 +898,7 @@ spec:
       - pods
       - pods/status
   validations:
-  - expression: |
-      oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false))
+  - expression: oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
     message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
       a gated Job''s pod and would run without the lock; restore or recreate the Job
       instead, which creates new pods when it acquires the lock'
@@ -1140,7 +1147,8 @@ spec:
   - expression: |
       !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']) && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
 
-        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')))
+        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
+          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job') || k == 'gate.distlock.dev/replaced-lock'))
     name: may-refer-to-distlock
   matchConstraints:
     resourceRules:
