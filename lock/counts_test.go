@@ -127,22 +127,15 @@ func (c countEvents) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// A program that was granted the lock ends its watch until others hold it. On a busy machine that
-// may take longer than a hold here, so one drain of three has to go as it should.
+// A client pauses its watch while it hands the lock over, so it sees only its own grants. All waiters
+// fit into the stored queue, so no refill races with the handovers.
 func TestEachWaiterGetsOneEventOfTheLock_Slow(t *testing.T) {
-	const programs, each, refills = 5, 4, 2
-	startControllerProgram(t) // the queue must not run empty before it is refilled
-	for range 3 {
-		events := eventsOfADrain(t, programs, each)
-		// A holder sees that the queue is refilled. Nobody needs to see that others got the lock.
-		if !slices.ContainsFunc(events, func(kinds []string) bool {
-			return len(kinds) < each || len(kinds) > each+refills || slices.Contains(kinds, "DELETED")
-		}) {
-			return
+	const programs, each = 4, v1alpha1.MaxQueue / 4
+	for _, kinds := range eventsOfADrain(t, programs, each) {
+		if len(kinds) != each || slices.Contains(kinds, "DELETED") {
+			t.Errorf("a client with %d waiters got %q", each, kinds)
 		}
-		t.Logf("programs with %d waiters each got %q", each, events)
 	}
-	t.Error("each time some got more events than their own, or less")
 }
 
 // eventsOfADrain are the events of a lock that each of some programs gets while the lock goes once
@@ -150,7 +143,7 @@ func TestEachWaiterGetsOneEventOfTheLock_Slow(t *testing.T) {
 func eventsOfADrain(t *testing.T, programs, each int) [][]string {
 	t.Helper()
 	ns := namespace(t)
-	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
 	must(t, err)
 	var mu sync.Mutex
@@ -174,9 +167,9 @@ func eventsOfADrain(t *testing.T, programs, each int) [][]string {
 	}
 	for _, p := range waiting {
 		p.awaitRequest(t, "WATCH distlocks")
-		eventually(t, "waiting", func() bool { return p.settled("GET distlocks") })
+		eventually(t, "waiting", func() bool { return p.settled("POST lockclaims") && p.settled("GET distlocks") })
 	}
-	until(t, l, "queued", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) > 0 }) // and it is refilled
+	enqueue(t, l)
 	must(t, h.Release(t.Context()))
 	eachHolds(t, all)
 	mu.Lock()
