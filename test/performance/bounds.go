@@ -12,17 +12,24 @@ type bound struct {
 	within []string // names of the figures
 }
 
+// noSlower allows for the variation between runs.
+const noSlower = 1.1
+
 var bounds = []bound{
-	{"Acquire and Release, to a status update", 1.15, 0, []string{"acquire", "release"}},
+	{"goal: acquire a free lock, in Lease updates", 1.4, 0, []string{"acquire"}},
+	{"goal: handover write with 100 contenders, in Lease updates", 1.7, 0, []string{"write"}},
+	{"goal: sections per second on a hot lock, to the baseline", 0, 2, []string{"hot-lock-to-baseline"}},
+	{"goal: CPU time that admission adds to a gated Job, to the baseline", 0.5, 0, []string{"gate-job-to-baseline"}},
+	{"goal: CPU time that admission adds to unrelated Jobs and pods, %", 5, 0, []string{"gate-percent-other-job", "gate-percent-other-pod"}},
+	{"acquire and release, to the baseline", noSlower, 0, []string{"acquire-to-baseline", "release-to-baseline"}},
+	{"handover and its write, to the baseline", noSlower, 0, []string{"handover-lock-to-baseline", "write-to-baseline"}},
+	{"Job start, handover from Complete and from the pod, to the baseline", noSlower, 0, []string{"free-lock-to-baseline", "next-from-complete-to-baseline", "next-from-pod-to-baseline"}},
+	{"first use of a key, to the baseline", noSlower, 0, []string{"key-first-to-baseline"}},
 	{"first use of a key, to an existing key", 3, 0, []string{"key-first-to-existing"}},
-	{"controller's peak memory with keys used once each, MiB", 200, 0, []string{"keys-peak-memory"}},
-	{"handover with 10 waiting, to an update and its event", 1.4, 0, []string{"handover-lock"}},
-	{"100 drained, of bare updates", 0, 0.4, []string{"drain-100"}},
+	{"hot and drain rates, to the baseline", 0, 0.9, []string{"hot-lock-to-baseline", "drain-100-to-baseline"}},
 	{"1000 drained to 100", 0, 0.9, []string{"drain-many-to-few"}},
+	{"controller's peak memory with keys used once each, MiB", 200, 0, []string{"keys-peak-memory"}},
 	{"connections of a process that holds 100 locks and waits for 100", 2, 0, []string{"many-connections"}},
-	{"Job on a free lock, to an update and its event", 4, 0, []string{"free-lock"}},
-	{"next Job from Complete", 3.5, 0, []string{"next-from-complete"}},
-	{"next Job from the end of the last pod", 4.5, 0, []string{"next-from-pod"}},
 	{"next Job with 5000 waiting to 50, from Complete and from the pod", 1.5, 0, []string{"next-from-complete-many-to-few", "next-from-pod-many-to-few"}},
 	{
 		"controller's peak memory with 1000 locks and 5000 Jobs, MiB: as they come, after a start; with 20000 others", 100, 0,

@@ -1,94 +1,31 @@
 // Command bench measures DistLock on local control planes, and prints the results.
 //
-// These phases are about the controller. Each has a control plane of its own.
+// Latencies are also reported in Lease updates, measured on the same API server between the samples.
+// The controller runs as a process with its service account, a real kube-controller-manager
+// creates pods, and this program acts as the kubelet. A "process" is a client with its own connections.
 //
-// rounds: Jobs take turns on one lock, and at most one other waits. They wait for the Job
-// controller most of the time, so four namespaces do this at once. It measures:
+// These phases also measure the baseline release, on a second control plane (see hack/bench.sh):
 //
-//   - the floor: one status update of a DistLock, and its event at a watcher. No change of
-//     hands can cost less.
-//   - a Job on a free lock: from the return of its creation to the event in which spec.suspend
-//     is false.
-//   - the next Job: to the same event. If only the holder's Complete condition can end the hold
-//     (an Indexed Job), this counts from the event in which that is True. If the holder's pod
-//     decides, it counts from the return of the write that ends the last pod.
-//   - what the controller asks of the API server for each of these.
+//   - client: uncontended acquire and release, also with the peers and through the agent.
+//   - handover: from the start of a release to the next holder, also with the peers.
+//   - hot: sections per second with 500 goroutines in ten processes, also with the peers.
+//   - fsync: the three phases above, with every store syncing its disk.
+//   - newkey: the first use of a per-key lock.
+//   - drain: the rate, requests and CPU time with which 100 or 1,000 queued waiters are served.
+//   - rounds: the start and the handover of Jobs, and the controller's requests for each.
+//   - gate: the API server CPU time that admission adds to gated Jobs, other Jobs and other pods.
 //
-// waiting: the same handovers, while 1 to 5,000 Jobs wait for the lock. If the floor grows,
-// too, that is the API server's own share.
+// These phases measure how the current version scales:
 //
-// size: the peak of the controller's memory with 1,000 locks and 5,000 gated Jobs, and with
-// 20,000 Jobs and 20,000 pods in addition that are not DistLock's.
-//
-// idle: what the controller does when nothing happens, here and at the end of the phase
-// before.
-//
-// kills: one of two replicas is killed 50 times, when a lock is about to change hands. This
-// measures how long it takes from the end of a Job's pod to the start of the next Job.
-//
-// These phases are about package lock, on one control plane, while the controller runs.
-//
-// client: Acquire and Release of a lock that nobody else wants. The floor is one status
-// update of a DistLock by a typed client, in JSON, over a connection of its own. Beside it
-// are a write to etcd, and what could be used instead of DistLock: a Lease that is polled,
-// client-go's leader election with its defaults, a mutex in the API server's etcd, and
-// Redis and ZooKeeper if they are installed or hack/rivals.sh has unpacked them. In the same rounds,
-// it takes a lock through kubectl distlock agent: from the request to the first line of the answer, and
-// then until the agent has answered that the lock is released. Package lock is the floor of that.
-//
-// newkey: the first use of a per-key lock, compared with a key that exists.
-//
-// handover: ten processes wait while one holds the lock for 50 ms. This measures the time
-// from the start of Release until the next holder runs, in each of these ways. Leader
-// election takes long, so there are ten times fewer samples. The floor is a status update
-// and its event at a watcher in another process. It is measured within each hold.
-//
-// drain: 100 wait, and then 1,000, ten in each process. Each releases the lock at once.
-// They are there, with their claims, before the clock starts. The result is their rate, as
-// a part of the rate of single status updates right before and after. It also counts the
-// traffic for each waiter until the claims are gone, too. The writes are for this:
-//
-//   - clients PUT distlocks/status: the handover, one for each. With (409), somebody else wrote
-//     first, so the client reads (GET distlocks) and decides again.
-//   - clients DELETE lockclaims: the waiter leaves the queue after the handover.
-//   - controller PUT distlocks/status: it refills the stored queue. With (409), the lock was
-//     handed over first.
-//
-// A program sees the lock when one of its waiters is granted it, and what the controller
-// writes while that one holds it. This is little more than one event for each waiter.
-//
-// hot: ten processes, each with 50 goroutines, want one lock all the time, with an empty section
-// and with one of a millisecond. This measures the sections in a second, and the longest wait.
-// It compares package lock, with and without LocalTurns, with etcd, Redis and ZooKeeper.
-//
-// many: the connections, goroutines and memory of a process that holds 100 locks and waits
-// for 100 more.
-//
-// These phases show how writes to the API server, processor time, the controller's memory
-// and latency grow. Each has a control plane of its own.
-//
-//   - waiters: 1 to 1,000 wait in package lock while a lock is handed over.
-//   - locks: 100 processes hold 1 to 10,000 locks while another one is taken and released. Then
-//     it measures what it costs to renew them all.
-//   - holders: 1 to 1,000 locks are held, and renewed.
-//   - sessions: ten processes hold 10,000 locks, and each renews one hold for all of its own. Beside
-//     it, they renew each of 1,000 holds. Then all of them die, while somebody waits for a lock of
-//     each.
-//   - keys: 250 keys per round are used once each, while the controller's metrics are scraped.
-//   - queued: 1,000 Jobs wait for one lock, and run one after the other.
-//   - scale: 10,000 locks, of which programs hold 1,000, and 20,000 Jobs, of which 1,000 run. This
-//     measures the controller's memory, and the time from its start to its first grant.
-//
-// quorum: Acquire and Release of a lock in one cluster, and in a majority of three. Beside them is redsync over three Redis
-// servers. All clusters are on this machine, so no network is in between.
-//
-// Read the ratios to the floor, and not the milliseconds. The floor is measured right
-// before each of the others. So the ratio doesn't depend on the machine, or on what else it
-// does.
-//
-// The controller is the program that users run, in a process of its own and with its
-// service account. A real kube-controller-manager creates the pods of Jobs. This program
-// does the work of the kubelet.
+//   - waiters, waiting: handovers with up to 1,000 waiting clients, or 5,000 waiting Jobs.
+//   - queued: the rate at which 1,000 queued Jobs run.
+//   - locks, holders, sessions: the cost of holding and renewing up to 10,000 locks.
+//   - many: the connections and memory of a process that holds 100 locks and waits for 100.
+//   - keys: 250 keys per round, each used once, while the controller is scraped.
+//   - size, scale: the controller's memory with 5,000 or 20,000 Jobs.
+//   - idle: the controller's requests when nothing happens.
+//   - kills: Job handovers while one of two replicas is killed.
+//   - quorum: a lock in a majority of three clusters, and redsync with three servers.
 package main
 
 import (

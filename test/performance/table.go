@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -45,8 +46,8 @@ func (t table) markdown() string {
 	return b.String()
 }
 
-// details are the tables that are printed but not documented.
-var details = []string{"renewals", "controller", "measures", "requests"}
+// documented names the tables that the docs include. The others are only printed.
+var documented = []string{"compared", "fsync", "operations", "gate", "keys"}
 
 // document writes the tables into their places in the docs, and the plots beside them.
 func (r report) document() error {
@@ -59,6 +60,9 @@ func (r report) document() error {
 		return err
 	}
 	for _, t := range r.tables() {
+		if !slices.Contains(documented, t.name) {
+			continue
+		}
 		if err := putInto(filepath.Join(docs, "performance.md"), t.name, t.markdown()); err != nil {
 			return err
 		}

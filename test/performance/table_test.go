@@ -29,25 +29,24 @@ func TestThePageHasAPlaceForEachTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"machine", "bounds", "compared", "hot", "waiters", "locks", "holders", "jobs", "sessions", "queued", "scale", "agent", "quorum", "kills"} {
+	for _, name := range append([]string{"machine"}, documented...) {
 		if _, err := put(string(page), name, ""); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-func TestWhatCouldBeUsedInsteadIsBesideItsHandover(t *testing.T) {
-	r := report{
-		alone: []figure{{Name: "bare-update", Label: "update", Ratio: 1}, {Name: "alone-redis", Label: "Redis", Ratio: 2}},
-		handovers: []figure{
-			{Name: "handover-redis", Median: 3 * time.Millisecond, Ratio: 4}, {Name: "handover-redis-floor", Ratio: 1},
-		},
+func TestEachLockHasOneRowWithTheResultsOfAllPhases(t *testing.T) {
+	c := comparison{
+		alone:     []figure{{Name: "acquire", Label: "Acquire"}, {Name: "alone-redis", Label: "Redis", Ratio: 2}},
+		handovers: []figure{{Name: "handover-redis", Label: "Redis", Median: 3 * time.Millisecond, Ratio: 4}},
+		hot:       []hot{{Label: "Redis", Rate: 100, LeaseRate: 50}, {Label: "batched", Section: 1, Rate: 700, Longest: 1500}},
 	}
 	var rows []string
-	for _, row := range r.compared().rows {
+	for _, row := range c.table("").rows {
 		rows = append(rows, strings.Join(row, ","))
 	}
-	want := "update,0.00,0.00,1.00,,, Redis,0.00,0.00,2.00,3.00,0.00,4.00 ZooKeeper, by go-zookeeper,left out,,,,,"
+	want := "Redis,0.0 (2.00),3.0 (4.00),100 (0.50),, batched,,,,700,1.5"
 	if got := strings.Join(rows, " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
