@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -25,7 +24,6 @@ import (
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
-	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -118,20 +116,6 @@ func startController(t *testing.T, ns string, configure ...func(*controllers.Rec
 			t.Errorf("the controller: %v", err)
 		}
 	})
-}
-
-// startControllerProgram runs the controller in a process of its own, as users do, without
-// the race detector, which slows startController down. It serves all namespaces, so it is
-// not for parallel tests.
-func startControllerProgram(t *testing.T) {
-	t.Helper()
-	kubeconfig, err := controlPlane.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
-	cmd := exec.Command(env.BuildController(t), "--metrics-bind-address=0", "--health-probe-bind-address=0")
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
-	p, err := process.Start(cmd)
-	must(t, err)
-	t.Cleanup(func() { p.Stop(10 * time.Second) })
 }
 
 // program is a client and the network between it and the API server.
