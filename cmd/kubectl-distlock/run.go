@@ -98,8 +98,8 @@ DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 
 Signals are forwarded to the command's process group. If the hold is lost or revoked, the group
 receives SIGTERM, then SIGKILL before the lease ends. Background processes are stopped before the
-lock is released, except for daemons with their own session. A paused run cannot stop the command,
-so validate the fencing token in the protected resource.
+lock is released, except for daemons with their own session. If this process is frozen, it cannot
+stop the command, so validate the fencing token in the protected resource.
 
 If an enclosing run or Job holds the same lock, waiting would deadlock, so run fails immediately
 unless --reentrant is set.

@@ -38,3 +38,10 @@ func TestASuccessorThatIsWaitingForCanceledPodsIsNotAProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobThatHasGivenUpIsNotInTheQueue(t *testing.T) {
+	j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, Status: batchv1.JobStatus{Conditions: []batchv1.JobCondition{{Type: batchv1.JobFailureTarget, Status: "True"}}}}
+	if queue, _ := (&Usage{Jobs: []*batchv1.Job{j}, Lock: &v1alpha1.DistLock{}}).Queue(); len(queue) > 0 {
+		t.Errorf("got %+v", queue)
+	}
+}

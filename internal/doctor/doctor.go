@@ -33,6 +33,8 @@ type Report struct {
 	// Problems is the total number of problems.
 	Problems int      `json:"problems"`
 	Checks   []*Check `json:"checks"`
+
+	narrowed bool // all namespaces were requested, but are forbidden
 }
 
 // Check is the result of one check.
@@ -81,10 +83,11 @@ type doctor struct {
 // Run runs all checks. A failed request becomes a finding.
 func Run(ctx context.Context, c client.Client, o Options) *Report {
 	d := &doctor{Client: c, Options: o}
-	if !o.AllNamespaces {
+	narrowed := o.AllNamespaces && apierrors.IsForbidden(c.List(ctx, &v1alpha1.DistLockList{}, client.Limit(1)))
+	if d.AllNamespaces = o.AllNamespaces && !narrowed; !d.AllNamespaces {
 		d.scope = client.InNamespace(o.Namespace)
 	}
-	report := &Report{Namespace: string(d.scope)}
+	report := &Report{Namespace: string(d.scope), narrowed: narrowed}
 	for _, step := range []struct {
 		name string
 		run  func(context.Context, *Check)
@@ -121,7 +124,10 @@ func (r *Report) String() string {
 	incomplete := 0
 	for _, c := range r.Checks {
 		fmt.Fprintf(&b, "%-12s %s\n", c.Name, c.status())
-		for _, p := range slices.Concat(c.Problems, c.Warnings) {
+		for i, p := range slices.Concat(c.Problems, c.Warnings) {
+			if i >= len(c.Problems) {
+				p.Reason += " (warning)"
+			}
 			fmt.Fprintf(&b, "  %s: %s\n    %s\n", p.Reason, printable.Line(p.Message), printable.Line(p.Remedy))
 		}
 		for _, why := range c.Unchecked {
@@ -130,7 +136,9 @@ func (r *Report) String() string {
 		incomplete += min(len(c.Unchecked), 1)
 	}
 	scope := "all namespaces"
-	if r.Namespace != "" {
+	if r.narrowed {
+		scope = "namespace " + r.Namespace + " (no permission for all)"
+	} else if r.Namespace != "" {
 		scope = "namespace " + r.Namespace + " (use -A for all)"
 	}
 	return fmt.Sprintf("%s\nProblems: %d. Incomplete checks: %d. Scope: %s.", &b, r.Problems, incomplete, scope)

@@ -16,6 +16,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -68,7 +69,7 @@ func (p patient) shows(texts ...string) {
 		config.WarningHandler = rest.NoWarnings{}
 		c, err := client.New(config, client.Options{Scheme: env.Scheme()})
 		p.must(err)
-		report = Run(ctx, c, Options{Namespace: p.namespace, Version: "v1.2.0"}).String()
+		report = Run(ctx, c, Options{Namespace: p.namespace, AllNamespaces: p.config.Impersonate.UserName != "", Version: "v1.2.0"}).String()
 		return !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(report, s) }), nil
 	}); err != nil {
 		p.Fatalf("want %q in:\n%s", texts, report)
@@ -100,6 +101,11 @@ func (p patient) breakController() {
 	p.shows("ControllerDown: No replica is renewing", "RolloutIncomplete")
 	lease.Spec.RenewTime.Time = time.Now()
 	p.must(p.Update(ctx, lease))
+	p.shows("ControllerForbidden", "update distlocks/status", "Problems: 1.")
+	p.must(p.Create(ctx, &rbacv1.ClusterRoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Name: p.namespace}, RoleRef: rbacv1.RoleRef{Kind: "ClusterRole", Name: "distlock-manager-role"},
+		Subjects: []rbacv1.Subject{{Kind: "ServiceAccount", Namespace: p.namespace, Name: "default"}},
+	}))
 	p.shows("ControllerDegraded", "Problems: 0. Incomplete checks: 0.")
 }
 
@@ -109,7 +115,7 @@ func (p patient) breakAccess() {
 	unknown.shows("NamespaceNotFound")
 	p.config = rest.CopyConfig(p.config)
 	p.config.Impersonate.UserName = "nobody"
-	p.shows("no permission to read the controller's Deployment", "Problems: 0. Incomplete checks: 7.")
+	p.shows("no permission to read the controller's Deployment", "Problems: 0. Incomplete checks: 7. Scope: namespace "+p.namespace+" (no permission for all)")
 	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
 	defer broken.Close()
 	p.config = &rest.Config{Host: broken.URL}
@@ -131,16 +137,19 @@ func (p patient) breakWorkloads() {
 	} {
 		p.must(client.IgnoreAlreadyExists(p.Create(p.Context(), o.DeepCopyObject().(client.Object))))
 	}
-	p.shows("MemberLost", "LockPaused", "AnnotationMisplaced: Pod", "AnnotationMisspelled: Job", "RequestRejected: Job/once")
+	p.shows("MemberLost", "LockPaused (warning)", "The pause began", "AnnotationMisplaced: Pod", "AnnotationMisspelled: Job", "RequestRejected: Job/once")
 }
 
 func (p patient) breakGate() {
 	ctx := p.Context()
+	denial := &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "distlock-check-gated"}}
+	p.must(p.Patch(ctx, denial, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"validations": [{"expression": "false"}]}}`))))
+	p.shows("GateRejects")
 	if err := p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingAdmissionPolicyBinding{}); !meta.IsNoMatchError(err) {
 		p.must(err)
 	}
 	p.must(p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingWebhookConfiguration{}))
-	p.shows("GateRejects")
+	p.shows("GateMissing")
 	p.must(p.DeleteAllOf(ctx, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}))
 	p.shows("GateOpen", "PoliciesMissing")
 	p.must(p.Create(ctx, &batchv1.Job{ObjectMeta: p.named("rogue", v1alpha1.LockAnnotation, "ledger"), Spec: probeJob("").Spec}))
@@ -154,4 +163,22 @@ func (p patient) breakCRDs() {
 	p.shows("CRDOutdated", "lacks status.failing")
 	p.must(p.Delete(p.Context(), crd))
 	p.shows("CRDMissing")
+}
+
+func TestOnlyAnOldClaimThatNothingReleasesIsReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		held  time.Duration
+		renew *int32
+		want  int
+	}{"old": {2 * time.Hour, nil, 1}, "recent": {time.Minute, nil, 0}, "renewed": {2 * time.Hour, new(int32(60)), 0}} {
+		hold := v1alpha1.Hold{Owner: protocol.ClaimOwner(""), AcquireTime: metav1.NewMicroTime(time.Now().Add(-c.held))}
+		check := &Check{}
+		checkClaims(check, &diagnosis.Usage{
+			Lock:   &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{hold}}},
+			Claims: []*v1alpha1.LockClaim{{Spec: v1alpha1.LockClaimSpec{RenewSeconds: c.renew}}},
+		})
+		if len(check.Warnings) != c.want {
+			t.Errorf("%s: got %v", name, check.Warnings)
+		}
+	}
 }

@@ -12,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -29,9 +31,26 @@ func (d *doctor) checkGate(ctx context.Context, c *Check) {
 		c.problemf("NamespaceNotFound", "Select another with -n.", "Namespace %q does not exist", d.Namespace)
 	case d.Create(ctx, probeJob(d.Namespace), client.DryRunAll) != nil:
 		c.skipf("a dry run of a Job is rejected even without a lock: %v", err)
+	case d.gateIsMissing(ctx):
+		c.problemf("GateMissing", reinstall, "Annotated Jobs are rejected, because neither MutatingWebhookConfiguration %s nor MutatingAdmissionPolicy %s with its binding is installed", gateWebhook, gatePolicy)
 	default:
-		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, check MutatingAdmissionPolicy distlock-gate-jobs and its binding.", "A dry run of an annotated Job was rejected: %v", err)
+		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, restore the policy that the message names.", "A dry run of an annotated Job was rejected: %v", err)
 	}
+}
+
+const (
+	gateWebhook = "distlock-gate"
+	gatePolicy  = "distlock-gate-jobs"
+)
+
+// gateIsMissing reports whether both variants of the gate are known to be absent.
+func (d *doctor) gateIsMissing(ctx context.Context) bool {
+	missing := func(name string, o client.Object) bool {
+		err := d.Get(ctx, client.ObjectKey{Name: name}, o)
+		return apierrors.IsNotFound(err) || meta.IsNoMatchError(err)
+	}
+	return missing(gateWebhook, &admissionregistrationv1.MutatingWebhookConfiguration{}) &&
+		(missing(gatePolicy, &admissionregistrationv1.MutatingAdmissionPolicy{}) || missing(gatePolicy, &admissionregistrationv1.MutatingAdmissionPolicyBinding{}))
 }
 
 func probeJob(namespace string) *batchv1.Job {

@@ -1,13 +1,16 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
+	"path"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -86,6 +89,32 @@ func (d *doctor) checkController(ctx context.Context, c *Check) {
 		c.problemf("ControllerMissing", reinstall+" A controller outside the cluster is detected only if it runs with --leader-elect.", "The controller has neither a Deployment nor a leader election Lease")
 	case ready < wanted:
 		c.warnf("ControllerDegraded", diagnosis.ControllerRemedy, "Deployment %s has %d of %d replicas ready", client.ObjectKeyFromObject(d.deployment), ready, wanted)
+	}
+	if d.deployment != nil {
+		d.checkPermissions(ctx, c, d.deployment.Namespace, cmp.Or(d.deployment.Spec.Template.Spec.ServiceAccountName, "default"))
+	} else if len(leases.Items) > 0 && leases.Items[0].Namespace == v1alpha1.ControllerNamespace {
+		d.checkPermissions(ctx, c, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	}
+}
+
+// checkPermissions checks the writes without which the controller's service account grants nothing.
+func (d *doctor) checkPermissions(ctx context.Context, c *Check, namespace, account string) {
+	for _, needed := range []authorizationv1.ResourceAttributes{
+		{Verb: "update", Group: v1alpha1.GroupVersion.Group, Resource: "distlocks", Subresource: "status"},
+		{Verb: "update", Group: v1alpha1.GroupVersion.Group, Resource: "lockclaims", Subresource: "status"},
+		{Verb: "patch", Group: "batch", Resource: "jobs"},
+	} {
+		review := &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{
+			ResourceAttributes: &needed, User: "system:serviceaccount:" + namespace + ":" + account,
+			Groups: []string{"system:authenticated", "system:serviceaccounts", "system:serviceaccounts:" + namespace},
+		}}
+		if !c.read("the controller's permissions", d.Create(ctx, review)) {
+			return
+		}
+		if !review.Status.Allowed {
+			c.problemf("ControllerForbidden", reinstall, "RBAC does not allow ServiceAccount %s/%s to %s %s", namespace, account, needed.Verb, path.Join(needed.Resource, needed.Subresource))
+			return
+		}
 	}
 }
 

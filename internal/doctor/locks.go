@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -30,8 +31,29 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 			continue
 		}
 		c.Problems = append(c.Problems, inspector.Diagnose(ctx, u).Problems...)
-		if u.Pause() != nil {
-			c.warnf("LockPaused", fmt.Sprintf("To end the pause: kubectl distlock resume -n %s %s", u.Key.Namespace, u.Key.Name), "DistLock %s is %s", u.Key, inspect.State(u))
+		if u.Lock != nil {
+			checkClaims(c, u)
+		}
+	}
+}
+
+// longClaim is how long a claim can hold a lock before it is suspected to be forgotten.
+const longClaim = time.Hour
+
+// checkClaims warns about claims that block a lock until a user deletes them.
+func checkClaims(c *Check, u *diagnosis.Usage) {
+	if pause := u.Pause(); pause != nil {
+		queue, unqueued := u.Queue()
+		waiters := slices.DeleteFunc(slices.Concat(queue, unqueued), func(w diagnosis.Waiter) bool { return w.Owner == protocol.ClaimOwner(pause.UID) })
+		c.warnf("LockPaused", fmt.Sprintf("To end the pause: kubectl distlock resume -n %s %s", u.Key.Namespace, u.Key.Name),
+			"DistLock %s is %s. The pause began %s; %d waiting", u.Key, inspect.State(u), inspect.Relative(pause.CreationTimestamp.Time), len(waiters))
+	}
+	for _, claim := range u.Claims {
+		h, holds := protocol.State{Status: u.Lock.Status}.Hold(protocol.ClaimOwner(claim.UID))
+		managed := claim.Spec.LeaseDurationSeconds != nil || claim.Spec.RenewSeconds != nil || len(claim.OwnerReferences) > 0 || protocol.IsFromMember(claim)
+		if holds && !managed && !protocol.IsPause(claim) && time.Since(h.AcquireTime.Time) > longClaim {
+			c.warnf("ClaimNeverExpires", fmt.Sprintf("If its work has stopped: kubectl delete -n %s lockclaim %s", claim.Namespace, claim.Name),
+				"LockClaim %s acquired DistLock %s %s, and holds it until it is deleted", claim.Name, u.Key, inspect.Relative(h.AcquireTime.Time))
 		}
 	}
 }

@@ -54,7 +54,7 @@ func Unavailable(err error) error {
 // NoLock returns ErrNoLock with its remedy.
 func NoLock(namespace, name string) error {
 	if parent := protocol.ParentOf(name); parent != "" {
-		return fmt.Errorf("%w: DistLock %s in namespace %s; create it or, if it is a key, check that DistLock %s exists and has spec.perKey", ErrNoLock, name, namespace, parent)
+		return fmt.Errorf("%w: DistLock %s in namespace %s; for a per-key lock, check that DistLock %s exists and has spec.perKey; otherwise check the name, or create it", ErrNoLock, name, namespace, parent)
 	}
 	return fmt.Errorf("%w: DistLock %s in namespace %s; create it with kubectl distlock create", ErrNoLock, name, namespace)
 }

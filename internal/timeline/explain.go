@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -25,7 +26,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 		return t, false
 	}
 	late := t.Entries[found]
-	if late.began().IsZero() || late.State == Deleted || late.State == Unguarded {
+	if late.began().IsZero() || late.State == Deleted || late.State == Unguarded || late.State == Superseded && late.Waited(t.To) < worthExplaining {
 		part = t
 		part.Answer = t.Sentence(late) + "."
 		return part, true
@@ -57,16 +58,23 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	}
 	unheld += max(0, until.Sub(seen))
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
-	part.Answer = t.Sentence(late) + ". "
-	if late.Waited(t.To) < time.Second {
-		part.Answer += "It did not have to wait for the lock."
-	} else {
-		part.Answer += whileItWaited(holders, unheld) + t.pausesBetween(from, until)
-	}
+	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, whileItWaited(holders, unheld)+t.pausesBetween(from, until))
 	if called > 1 {
 		part.Answer += fmt.Sprintf(" It waited the longest of %d matches.", called)
 	}
 	return part, true
+}
+
+// explainDelay accounts for the time before a request's work began. queued describes its time in the queue.
+func (e Entry) explainDelay(now time.Time, queued string) string {
+	var causes []string
+	if e.Waited(now) >= time.Second {
+		causes = append(causes, queued)
+	}
+	if !e.StartedAt.IsZero() {
+		causes = append(causes, fmt.Sprintf("It stayed suspended for %s after the grant, waiting for the controller or for a Job that it superseded.", length(e.StartedAt.Sub(e.HeldSince))))
+	}
+	return cmp.Or(strings.Join(causes, " "), "It did not have to wait for the lock.")
 }
 
 // find returns the entry that Explain is about, or -1, and how many are called so.

@@ -46,6 +46,9 @@ func (b *builder) addJob(j *batchv1.Job) {
 			e.State = Revoked
 		}
 	}
+	if started := timeOf(j.Status.StartTime); started.Sub(e.HeldSince) >= worthExplaining {
+		e.StartedAt = started
+	}
 	e.FinishedAt = timeOf(diagnosis.FinishedLongBefore(j, e.end(b.now)))
 }
 

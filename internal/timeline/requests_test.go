@@ -79,3 +79,10 @@ func TestAnExplanationNamesAPauseThatWasWaitingForHolders(t *testing.T) {
 		}
 	}
 }
+
+func TestALateStartAfterTheGrantCountsAsADelay(t *testing.T) {
+	in := inputs{Lock: lock(8, holdOf("b", 8, 40)), Jobs: []batchv1.Job{job("b", 8, 40, 42, 0)}}
+	if part, _ := build(in, start, at(100).Time).Explain("b"); !strings.Contains(part.Answer, "suspended for 2m after the grant") || strings.Contains(part.Answer, "did not have to wait") {
+		t.Error(part.Answer)
+	}
+}

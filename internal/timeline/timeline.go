@@ -42,6 +42,8 @@ type Entry struct {
 	Until time.Time     `json:"until,omitzero"`
 	Token int64         `json:"fencingToken,omitempty"`
 	Mode  v1alpha1.Mode `json:"mode,omitempty"`
+	// StartedAt is when its Job was resumed, if that was long after the grant.
+	StartedAt time.Time `json:"startedAt,omitzero"`
 	// FinishedAt is when its Job finished, if the hold lasted much longer.
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
 	// Turns is how many turns this is, if several are summed up.
