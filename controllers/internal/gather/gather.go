@@ -106,6 +106,7 @@ type Facts struct {
 	Pause          *v1alpha1.LockClaim // the claim that pauses the lock, if any
 	AtHub          AtHub
 	elsewhere      map[types.UID]string // by Job: its namespace, if it is not that of the lock
+	succeeded      []types.UID          // Jobs whose hold ends now because their only pod has succeeded
 	reserver       types.UID            // the multi-lock request that may reserve locks, if any
 	podsOfSessions map[types.UID]*v1alpha1.ObjectRef
 	Make           *v1alpha1.DistLock // the lock to make, because somebody wants it and it is for a key; nil: none

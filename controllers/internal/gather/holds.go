@@ -30,6 +30,7 @@ func (r *Reader) jobHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (protoc
 	}
 	if facts.Ended && holder.EndsEarly() {
 		r.Contenders.Note(g.Key, h.Ref.UID, queue.Done)
+		g.succeeded = append(g.succeeded, h.Ref.UID)
 	}
 	return facts, err
 }

@@ -223,7 +223,8 @@ func (rs *requestMaker) requestOfJob(ctx context.Context, a queue.Contender) (*p
 	if !f.Waits() || !slices.Contains(objects.LocksOf(job), rs.g.Key) {
 		return nil, nil
 	}
-	if now, _ := rs.Contenders.Find(rs.g.Key, a.UID); now.Found == queue.Done {
+	// A suspension clears the finding. It may be newer than job, which would then keep its old position.
+	if now, _ := rs.Contenders.Find(rs.g.Key, a.UID); now.Found == queue.Done || slices.Contains(rs.g.succeeded, a.UID) {
 		return nil, nil // its only pod has succeeded, so the Job controller will soon say that it is complete
 	}
 	running := false

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
@@ -32,5 +34,31 @@ func TestAJobThatIsAlreadyBeingRequeuedCanStillBeFailed(t *testing.T) {
 		w.local.failJobs("a")
 		w.startControllers()
 		w.within(time.Minute, "the Job fails", func() bool { return hung.outcome == v1alpha1.ReasonRevoked })
+	})
+}
+
+func TestAJobThatSucceedsWhileItIsRequeuedIsNotGrantedAgain(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.followerDelay = 0
+		w.withLocks(spec{}, "a")
+		leader, follower := w.local.replicas[0], w.local.replicas[1]
+		first := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second})
+		success := w.now + first.duration
+		w.runFor(2 * time.Second)
+		second := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(2 * time.Second)
+		w.pause(follower.process, success-w.now+8*time.Millisecond)
+		w.extraDelay = func(c *connection, written client.Object) time.Duration {
+			if c.process == leader.process && written != nil { // the suspension is stored while the follower lists pods
+				w.crash(leader.process)
+				return success - w.now + 15*time.Millisecond
+			}
+			return 30 * time.Millisecond
+		}
+		w.local.revoke("a")
+		w.within(time.Minute, "the next grant", func() bool { return w.local.lock("a").Status.FencingToken > first.runs[0].token })
+		if got := w.local.lock("a").Status.Holders[0].Ref.Name; got != second.name {
+			w.failf("%s was granted the lock before %s", got, second.name)
+		}
 	})
 }

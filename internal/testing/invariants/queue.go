@@ -67,7 +67,10 @@ func waits(j *batchv1.Job, l *v1alpha1.DistLock) bool {
 	if j.Annotations[v1alpha1.LockAnnotation] != l.Name || j.DeletionTimestamp != nil || !ptr.Deref(j.Spec.Suspend, false) {
 		return false
 	}
-	if EndOf(j) != nil || mayLeave(j, l) {
+	ending := slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool {
+		return c.Type == batchv1.JobSuccessCriteriaMet || c.Type == batchv1.JobFailureTarget
+	})
+	if ending || EndOf(j) != nil || mayLeave(j, l) {
 		return false
 	}
 	return !exceedsCapacity(j, l) && !holdsFor(l, j.UID)
