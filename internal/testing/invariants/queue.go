@@ -44,7 +44,7 @@ func placeOf(queue []v1alpha1.Waiter, owner string) int {
 // it stores the Job. So a Job that was stored later doesn't count, because nobody could
 // have seen it first.
 func (w *world) order(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
-	if h.Ref == nil {
+	if h.Ref == nil || h.RevokeTime != nil { // a Job that may be running without the lock goes first, but is not started
 		return
 	}
 	granted, ok := w.jobs[h.Ref.UID]
