@@ -60,25 +60,6 @@ func TestAJobGetsSeveralLocksOrNone(t *testing.T) {
 	setPhase(t, podOf(t, late), corev1.PodSucceeded)
 }
 
-func TestTwoThatWantTheSameLocksInAnotherOrderTakeTurns(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	for _, name := range []string{"a", "b", "c"} {
-		lockIn(t, ns, name, v1alpha1.DistLockSpec{})
-	}
-	jobs := []string{"a,b", "b,a", "c,a,b", "b,c"}
-	for _, asked := range jobs {
-		jobOn(t, ns, "wants-"+strings.ReplaceAll(asked, ",", "-"), asked)
-	}
-	for range jobs {
-		workWith(t, ns, "b") // all want this one
-	}
-	for _, name := range []string{"a", "b", "c"} {
-		untilFree(t, ns, name)
-	}
-}
-
 // workWith lets the next Job that gets a lock do its work.
 func workWith(t *testing.T, ns, lock string) {
 	t.Helper()

@@ -15,7 +15,7 @@ import (
 var features = []string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
-	"supersede", "cancel",
+	"supersede", "cancel", "minToken", "lease", "renew",
 	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }
@@ -29,7 +29,7 @@ var races = []string{"multi-lock", "raise", "late-write", "rival"}
 
 // unknownToHistoryCheck lists the features that package invariants, which also checks the real-time
 // tests, does not model.
-var unknownToHistoryCheck = []string{"hub", "raise", "guest", "tick", "ahead"}
+var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick", "ahead"}
 
 type generator struct {
 	*world
@@ -154,6 +154,9 @@ func (g *generator) randomSpec(name string) spec {
 			s.MaxHoldPolicy = v1alpha1.MaxHoldFail
 		}
 	}
+	if name != "a" && g.use("minToken", 0.2) {
+		s.MinFencingToken = 500_000
+	}
 	if g.use("lockDelay", 0.5) {
 		s.LockDelaySeconds = 5
 	}
@@ -189,6 +192,12 @@ func (g *generator) submitRequest() {
 	}
 	// Work is recorded after its claim's deletion only if every replica's watch is current.
 	r.hasty = w.strictOrder && w.chance(0.5)
+	if r.kind == program && g.use("lease", 0.5) {
+		r.leaseSeconds = pick[int32](w, 3, 30)
+	}
+	if r.kind == claim && g.use("renew", 0.3) {
+		r.renewSeconds = 30
+	}
 	g.addOptions(&r)
 	c.submit(r)
 }

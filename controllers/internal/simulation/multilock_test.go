@@ -125,3 +125,13 @@ func TestAMultiLockRequestDoesNotOvertakeAWaiterThatIsNotYetStored(t *testing.T)
 		}
 	})
 }
+
+func TestRequestsThatNameLocksInOppositeOrdersDoNotDeadlock(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "a", "b", "c")
+		for _, locks := range []string{"a,b", "b,a", "c,a,b", "b,c"} {
+			w.local.submit(request{kind: kind, locks: locks})
+		}
+		w.within(time.Minute, "all have run", func() bool { return len(w.runs) == len(w.requests) })
+	})
+}

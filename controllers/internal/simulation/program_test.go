@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -12,11 +13,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-const (
-	leaseSeconds = 15
-	lease        = leaseSeconds * time.Second
-	pollInterval = time.Second
-)
+const pollInterval = time.Second
+
+func (r *request) lease() time.Duration {
+	return time.Duration(cmp.Or(r.leaseSeconds, v1alpha1.DefaultLeaseSeconds)) * time.Second
+}
 
 // attempt is a program's attempt to acquire its locks. It follows the steps of package lock, but
 // polls instead of watching, and leaves the expiry of other holds to the controller.
@@ -34,7 +35,7 @@ func (r *request) runProgram() {
 	w := r.cluster.world
 	for n := 0; !r.ended(); n++ {
 		a := &attempt{request: r, api: &connection{cluster: r.cluster, process: r.process}, claim: r.asClaim(), owner: fmt.Sprintf("%s-%d", r.name, n)}
-		a.claim.Name, a.claim.Spec.Client, a.claim.Spec.LeaseDurationSeconds = a.owner, r.name, new(int32(leaseSeconds))
+		a.claim.Name, a.claim.Spec.Client, a.claim.Spec.LeaseDurationSeconds = a.owner, r.name, new(int32(r.lease()/time.Second))
 		if r.once != "" {
 			a.claim.Spec.Once, a.claim.Spec.Mode = "", new(v1alpha1.Exclusive)
 		}
@@ -118,7 +119,7 @@ func (a *attempt) renew() time.Duration {
 		}
 		a.slots = append(a.slots, protocol.SlotsOf(s.Status, a.owner))
 	}
-	return sent + lease - protocol.Margin(lease)
+	return sent + a.lease() - protocol.Margin(a.lease())
 }
 
 // work returns the outcome, or "" if the hold ended before the work began.
@@ -130,7 +131,7 @@ func (a *attempt) work() string {
 	work := w.begin(a.request, a.token, strings.Join(a.slots, ","))
 	for finish := w.now + a.duration; w.now < min(work.until, validUntil); validUntil = a.renew() {
 		work.until = validUntil
-		w.sleep(min(finish-w.now, lease/3))
+		w.sleep(min(finish-w.now, a.lease()/3))
 		if w.now >= finish && w.now < work.until {
 			w.end(work)
 			return succeeded

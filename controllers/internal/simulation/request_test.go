@@ -42,8 +42,10 @@ type request struct {
 	duration time.Duration // of the work; defaults to one second
 	hasty    bool          // deletes its claim without waiting until the work is recorded
 
-	scheduled bool // owned by a CronJob, so the controller deletes it if it is superseded
-	deleted   bool // by an administrator
+	leaseSeconds int32 // of a program
+	renewSeconds int32 // of a claim
+	scheduled    bool  // owned by a CronJob, so the controller deletes it if it is superseded
+	deleted      bool  // by an administrator
 
 	*process
 	cluster *cluster
@@ -74,6 +76,7 @@ func (c *cluster) submit(r request) *request {
 	case claim:
 		r.object = must(c.create(r.name, r.asClaim()))
 		w.spawn(r.process, r.runScript)
+		r.keepRenewing()
 	case program:
 		w.spawn(r.process, r.runProgram)
 	}
@@ -97,7 +100,7 @@ func (r *request) asClaim() *v1alpha1.LockClaim {
 		ObjectMeta: metav1.ObjectMeta{Namespace: lockNamespace, Name: r.name},
 		Spec: v1alpha1.LockClaimSpec{
 			LockName: r.locks, Mode: nonZero(r.mode), Permits: nonZero(r.permits), Once: r.once,
-			AheadSeconds: nonZero(r.ahead), WaitTimeoutSeconds: nonZero(r.timeout),
+			AheadSeconds: nonZero(r.ahead), WaitTimeoutSeconds: nonZero(r.timeout), RenewSeconds: nonZero(r.renewSeconds),
 		},
 	}
 	if r.guest {
@@ -157,4 +160,20 @@ func (r *request) runScript() {
 	}
 	must(c.delete(r.name, r.object))
 	w.finish(r, outcome)
+}
+
+// keepRenewing renews a claim with spec.renewSeconds in time, so it must never expire.
+func (r *request) keepRenewing() {
+	if r.renewSeconds == 0 {
+		return
+	}
+	c, w := r.cluster, r.cluster.world
+	w.after(time.Duration(r.renewSeconds)*time.Second/2, nil, func() {
+		if current := latest(c, r.object.(*v1alpha1.LockClaim)); current != nil {
+			renewed := clone(current)
+			metav1.SetMetaDataAnnotation(&renewed.ObjectMeta, v1alpha1.RenewedAnnotation, w.now.String())
+			must(c.update(r.name, renewed, false))
+			r.keepRenewing()
+		}
+	})
 }
