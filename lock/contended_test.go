@@ -23,7 +23,7 @@ func withLocalWaiter(t *testing.T, ns string) (*v1alpha1.DistLock, *lock.Hold, *
 	t.Cleanup(clock.Resume)
 	acquire(t, p, "ledger")
 	p.awaitRequests(t, "GET distlocks", 2)
-	time.Sleep(time.Second)
+	time.Sleep(time.Second) //nolint:forbidigo // virtual time
 	p.taken()
 	return l, h, p, clock
 }
@@ -35,7 +35,7 @@ func TestOnlyARecentObservationLetsARequestQueueWithoutReading(t *testing.T) {
 		for _, want := range [][]string{{"POST lockclaims"}, {"GET distlocks", "POST lockclaims", "GET distlocks"}} {
 			acquire(t, p, "ledger")
 			p.awaitRequests(t, "POST lockclaims", 1)
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) //nolint:forbidigo // virtual time
 			if got := p.taken(); !slices.Equal(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
@@ -62,7 +62,7 @@ func TestAGrantThatPrecedesTheClaimsResponseIsFoundWithoutPolling(t *testing.T) 
 		enqueue(t, l)
 		edit(t, l, func(s *v1alpha1.DistLockStatus) { *s = protocol.State{Status: *s}.Leave(earlier).Status })
 		must(t, h.Release(t.Context()))
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) //nolint:forbidigo // virtual time
 		began := time.Now()
 		close(respond)
 		urgent.hold(t)
@@ -91,7 +91,7 @@ func TestAReturningClientDoesNotOvertakeWaitersBeyondTheStoredQueue(t *testing.T
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l, p, waiter := releasedBeforeARefill(t, ns)
 		acquire(t, p, "ledger")
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) //nolint:forbidigo // virtual time
 		if holders := read(t, l).Status.Holders; len(holders) > 0 {
 			t.Fatalf("%s overtook the waiter", holders[0].Owner)
 		}

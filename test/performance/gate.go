@@ -25,12 +25,12 @@ const gateBatch = 20
 // gateWorkloads each take one object from creation to deletion.
 var gateWorkloads = []struct {
 	name, label string
-	repeat      int // cheap workloads need more samples
+	repeat      int // objects per round
 	run         func(*gatePlay, context.Context, string) error
 }{
-	{"job", "Gated Job", 1, (*gatePlay).gatedJob},
-	{"other-job", "Unrelated Job", 1, (*gatePlay).unrelatedJob},
-	{"other-pod", "Unrelated pod", 3, (*gatePlay).unrelatedPod},
+	{"job", "Gated Job", 2, (*gatePlay).gatedJob},
+	{"other-job", "Unrelated Job", 2, (*gatePlay).unrelatedJob},
+	{"other-pod", "Unrelated pod", 6, (*gatePlay).unrelatedPod},
 }
 
 // gatePlay acts as the controller, so that control planes with and without policies get the same requests.

@@ -41,5 +41,6 @@ func (w way) takeTurns(ctx context.Context, n, processes, goroutines int) (_ *tu
 		return nil, err
 	}
 	ts := &turns{floor: c.floor, n: n}
-	return ts, ts.play(ctx, c.goroutines)
+	err = ts.play(ctx, c.goroutines)
+	return ts, err
 }

@@ -194,7 +194,7 @@ func (c *contest) count(began time.Time, section bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.longest = max(c.longest, min(now.Sub(began), now.Sub(c.from)))
+	c.longest = max(c.longest, now.Sub(began))
 	if section {
 		c.sections++
 	}

@@ -32,7 +32,8 @@ func (s *single) awaitRefill(ctx context.Context) {
 	defer cancel()
 	for delay := refillTimeout / 32; s.view.Latest() == lock; delay *= 2 {
 		began := s.now()
-		if retry.Sleep(ctx, delay); ctx.Err() != nil {
+		retry.Sleep(ctx, delay)
+		if ctx.Err() != nil {
 			s.view.Unattended.Store(true)
 			return
 		}

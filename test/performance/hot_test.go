@@ -1,0 +1,30 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// blockedTurn waits for a lock that is never released, and is slow to cancel.
+type blockedTurn struct{ turn }
+
+func (blockedTurn) acquire(ctx context.Context) error {
+	<-ctx.Done()
+	time.Sleep(time.Minute) //nolint:forbidigo // virtual time
+	return ctx.Err()
+}
+
+func TestABlockedLockFailsTheRunInsteadOfScoringZero(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := contest{from: time.Now(), until: time.Now().Add(time.Second)}
+		if err := c.run(t.Context(), []turn{blockedTurn{}}); !errors.Is(err, errBlocked) {
+			t.Errorf("got %v, want %v", err, errBlocked)
+		}
+		if c.longest != time.Second {
+			t.Errorf("the longest wait is %s, want 1s without the cancellation", c.longest)
+		}
+	})
+}
