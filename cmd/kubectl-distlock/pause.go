@@ -146,3 +146,16 @@ func resume(ctx context.Context, c *cluster, args []string) error {
 	}
 	return c.print("distlock.distlock.dev/%s resumed", l.Name)
 }
+
+// withPauseReason adds the reason to a waiter's standing if a pause holds the lock.
+func (c *cluster) withPauseReason(ctx context.Context, s standing, name string) standing {
+	if !strings.HasPrefix(s.holder, "LockClaim/"+protocol.PausePrefix) {
+		return s
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the waiter can't accept a grant meanwhile
+	defer cancel()
+	if pauses, _ := c.pausesOf(ctx, name); len(pauses) > 0 {
+		s.note = diagnosis.PauseText(pauses[0])
+	}
+	return s
+}

@@ -23,6 +23,7 @@ func TestAPauseLetsHoldersFinishAndStartsNothing(t *testing.T) {
 	distlock(t, ns, "describe", "ledger", "--show-events=false").ends(t, 0, `"upgrade"`)
 	distlock(t, ns, "list").ends(t, 0, "(paused)")
 	distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, exitHeld, `"upgrade"`)
+	untilTold(t, ns, []string{"run", "ledger", "--", "true"}, "waiting for ledger", `"upgrade"`)
 	distlock(t, ns, "resume", "ledger").ends(t, 0, "resumed")
 	untilJob(t, ns, "next", "complete", jobHasEnded)
 	distlock(t, ns, "resume", "ledger").ends(t, 0, "is not paused")

@@ -105,7 +105,7 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cluster, locks *lock.Cli
 	if notCreated {
 		w.tell(standing{what: name, note: "the controller has not created the lock yet"})
 	}
-	report := lock.OnWait(func(now lock.Waiting) { w.tell(standingOf(name, now)) })
+	report := lock.OnWait(func(now lock.Waiting) { w.tell(c.withPauseReason(ctx, standingOf(name, now), name)) })
 	h, waitErr := locks.Acquire(ctx, name, append(o.lockOptions(), report)...)
 	if errors.Is(waitErr, lockerr.ErrNoResponse) && o.wait > 0 && o.wait < preflightTime { // too short to observe the lock again
 		return nil, err
