@@ -80,8 +80,6 @@ func (h Holder) Blocker(now time.Time) Blocker {
 		b.Reason = ForPause
 	case h.isReservation():
 		b.Detail = "it has reserved this lock and is waiting for its other locks"
-	case awaitsPredecessor(h.Hold, h.Job):
-		b.Detail = "it starts when the Jobs that it supersedes have terminated"
 	case IsJob(h.Hold):
 		b = h.jobBlocker(now)
 	case h.Ref != nil && h.RevokeTime != nil && h.LeaseDurationSeconds == nil:
@@ -99,11 +97,6 @@ func (h Holder) isReservation() bool {
 		return false
 	}
 	return h.Claim != nil && protocol.ClaimWaits(h.Claim) || h.Job != nil && IsWaiting(h.Job)
-}
-
-// awaitsPredecessor reports whether a Job, which may be nil, can share the lock with a Job that it must not overlap.
-func awaitsPredecessor(h v1alpha1.Hold, j *batchv1.Job) bool {
-	return j != nil && h.Mode == v1alpha1.Shared && h.RevokeTime == nil && IsWaiting(j) && protocol.CancelsRunning(j)
 }
 
 func (h Holder) jobBlocker(now time.Time) Blocker {

@@ -157,11 +157,11 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 		return "has finished but still holds the lock"
 	case h.RevokeTime != nil && late(h.RevokeTime.Time) && IsActive(j) && !IsWaiting(j) && !isFinishing(j):
 		return "was revoked but has not been stopped"
-	case !IsWaiting(j) || r.MultiLock || awaitsPredecessor(h, j):
+	case !IsWaiting(j) || r.MultiLock:
 		return ""
 	case holds && h.RevokeTime == nil && late(h.AcquireTime.Time) && s.Spec.Hub == nil:
 		return "was granted the lock but has not been started"
-	case !holds && late(r.Since) && u.belongsInStoredQueue(r):
+	case !holds && late(r.Since) && u.belongsInStoredQueue(r) && (!protocol.CancelsRunning(j) || len(s.Status.Holders) == 0):
 		return "has not been queued"
 	}
 	return ""

@@ -29,11 +29,11 @@ func TestACronJobThatCanNeverRunIsReportedBeforeItsFirstJob(t *testing.T) {
 
 func TestASuccessorThatIsWaitingForCanceledPodsIsNotAProblem(t *testing.T) {
 	j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, ObjectMeta: metav1.ObjectMeta{Name: "new", Annotations: map[string]string{}}}
-	h := v1alpha1.Hold{Owner: "job/new/", Mode: v1alpha1.Shared, Ref: &v1alpha1.ObjectRef{Kind: "Job", Name: "new"}}
+	h := v1alpha1.Hold{Owner: "job/old/", Mode: v1alpha1.Shared}
 	u := &Usage{Jobs: []*batchv1.Job{j}, Lock: &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{h}}}}
-	for cancels, want := range map[string]int{"true": 0, "false": 2} {
+	for cancels, want := range map[string]int{"true": 0, "false": 1} {
 		j.Annotations[v1alpha1.SupersedeRunningAnnotation] = cancels
-		if got := append(u.Problems(time.Now()), u.Stuck(Holder{Hold: h, Job: j, Held: time.Minute}.Blocker(time.Now()))...); len(got) != want {
+		if got := u.Problems(time.Now()); len(got) != want {
 			t.Errorf("supersede-running %s: got %v, want %d problems", cancels, got, want)
 		}
 	}

@@ -129,6 +129,9 @@ func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 			continue
 		}
 		p.Blocked = p.Blocked || !holds || CancelsRunning(newest)
+		if holds && h.Mode == v1alpha1.Shared && CancelsRunning(newest) {
+			d.deferUntilStopped(newest, m)
+		}
 		// Run-once work is never canceled, because it could succeed without being recorded.
 		if cancels && holds && !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
 			d.cancel(h, now)
@@ -150,6 +153,15 @@ func missingSequences(group []GroupMember) (missing []Annotation) {
 		}
 	}
 	return missing
+}
+
+// deferUntilStopped keeps a successor from sharing the lock with a Job that it must not overlap. It
+// couldn't start, but its hold would use a permit and count toward maxHoldSeconds.
+func (d *superseding) deferUntilStopped(newest, older GroupMember) {
+	if r, active := d.requests[newest.owner()]; active && (r.Mode == v1alpha1.Shared || r.modeDependsOnHub()) {
+		r.Deferred = "Job " + older.GetName() + ", which it supersedes, has yet to terminate"
+		d.requests[r.Owner] = r
+	}
 }
 
 // cancel revokes a hold and fails its Job.

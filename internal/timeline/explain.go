@@ -72,7 +72,7 @@ func (e Entry) explainDelay(now time.Time, queued string) string {
 		causes = append(causes, queued)
 	}
 	if !e.StartedAt.IsZero() {
-		causes = append(causes, fmt.Sprintf("It stayed suspended for %s after the grant, waiting for the controller or for a Job that it superseded.", length(e.StartedAt.Sub(e.HeldSince))))
+		causes = append(causes, fmt.Sprintf("It stayed suspended for %s after the grant, until the controller resumed it.", length(e.StartedAt.Sub(e.HeldSince))))
 	}
 	return cmp.Or(strings.Join(causes, " "), "It did not have to wait for the lock.")
 }

@@ -57,9 +57,9 @@ func (r *Reader) FindBlocker(ctx context.Context, g *Facts, e protocol.Effects) 
 }
 
 func (r *Reader) diagnose(ctx context.Context, g *Facts, e protocol.Effects) diagnosis.Blocker {
-	contended := len(e.Waiting) > 0
+	contended := len(e.Waiting)+len(e.Deferred) > 0
 	switch {
-	case !contended, errors.Is(e.Why, protocol.ErrHeld):
+	case len(e.Waiting) == 0, errors.Is(e.Why, protocol.ErrHeld):
 	case errors.Is(e.Why, protocol.ErrClosed):
 		return diagnosis.Blocker{Reason: diagnosis.ForCooldown}
 	case errors.Is(e.Why, protocol.ErrTokenBehind), errors.Is(e.Why, protocol.ErrAtHub) && g.AtHub.needsAttention(g.Key, e.Waiting[0], r.Clock.Now()):

@@ -223,3 +223,15 @@ func TestAScheduledRunThatCannotBeDeletedDoesNotBlockItsSuccessor(t *testing.T) 
 		w.expectRuns(holder, w.local.submit(deploy()))
 	})
 }
+
+func TestASuccessorsHoldTimeExcludesWaitingForItsPredecessor(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Capacity: new(int32(2))}, "a")
+		old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: time.Minute})
+		newest := w.local.submit(request{kind: job, locks: "a", group: "deploy", cancels: true})
+		w.within(time.Minute, "the next grant", func() bool { return w.local.lock("a").Status.FencingToken > old.runs[0].token })
+		if !old.ended() {
+			w.failf("%s holds the lock while it can't start", newest.name)
+		}
+	})
+}

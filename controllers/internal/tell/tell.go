@@ -44,7 +44,7 @@ func (t *Teller) Tell(ctx context.Context, g gather.Facts, e protocol.Effects) e
 		t.tellLockAndJob(g, h.Ref, events.Expired, "Expire", "The lease of %s with fencing token %d was not renewed", h.Owner, h.FencingToken)
 	}
 	t.tellBlocker(g, e)
-	if len(g.Jobs) == 0 || len(e.Waiting)+len(e.MultiLockBlocked)+len(e.Barred)+len(e.NeverFit)+len(g.BadRequests) == 0 {
+	if len(g.Jobs) == 0 || len(e.Waiting)+len(e.Deferred)+len(e.MultiLockBlocked)+len(e.Barred)+len(e.NeverFit)+len(g.BadRequests) == 0 {
 		return nil
 	}
 	if err := t.Told.ReadEarlier(ctx, t.Live, g.Key.Namespace); err != nil {
@@ -52,6 +52,7 @@ func (t *Teller) Tell(ctx context.Context, g gather.Facts, e protocol.Effects) e
 	}
 	t.tellWaiting(g, e)
 	t.tellMultiLock(g, e)
+	t.tellDeferred(g, e)
 	t.tellPause(g, e)
 	for _, w := range e.Barred {
 		if !g.IsElsewhere(w) {
@@ -116,6 +117,15 @@ func (t *Teller) tellWaiting(g gather.Facts, e protocol.Effects) {
 				"Next in the queue of DistLock %s, which is in cooldown for up to %d seconds (minHoldSeconds, lockDelaySeconds)", g.Key.Name, g.Lock.Status.ClosedSeconds)
 		}
 		t.Contenders.NoteTold(g.Key, job.UID, true)
+	}
+}
+
+// tellDeferred reports why Jobs are passed over for now.
+func (t *Teller) tellDeferred(g gather.Facts, e protocol.Effects) {
+	for _, w := range e.Deferred {
+		if job := jobOf(g, w.Ref); job != nil && t.Told.IsNew(job.UID, events.Waiting) {
+			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", objects.LockAnnotation(job), w.Deferred)
+		}
 	}
 }
 
