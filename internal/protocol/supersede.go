@@ -114,8 +114,6 @@ func supersede(s State, o Observed, now time.Time) (superseding, []Request) {
 func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 	newest := group[len(group)-1]
 	p := Supersession{Newest: newest, Annotations: missingSequences(group)}
-	successor, active := d.requests[newest.owner()]
-	cancels := CancelsRunning(newest) && active && !successor.Barred && !d.state.NeverFits(successor.Waiter)
 	for _, m := range group[:len(group)-1] {
 		r, unfinished := d.requests[m.owner()]
 		if !unfinished {
@@ -129,15 +127,15 @@ func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 			continue
 		}
 		p.Blocked = p.Blocked || !holds || CancelsRunning(newest)
-		if holds && h.Mode == v1alpha1.Shared && CancelsRunning(newest) {
-			d.deferUntilStopped(newest, m)
-		}
-		// Run-once work is never canceled, because it could succeed without being recorded.
-		if cancels && holds && !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
-			d.cancel(h, now)
+		if holds && CancelsRunning(newest) {
+			d.deferUntilStopped(newest, h)
+			// Run-once work is never canceled, because it could succeed without being recorded.
+			if !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
+				d.cancelFor(newest, h, now)
+			}
 		}
 	}
-	if active && newest.Stopped && len(p.Waiters) > 0 {
+	if successor, active := d.requests[newest.owner()]; active && newest.Stopped && len(p.Waiters) > 0 {
 		p.Annotations = append(p.Annotations, d.inherit(newest, InOrder(d.order, append(slices.Clone(p.Waiters), successor))[0])...)
 	}
 	return p
@@ -157,15 +155,18 @@ func missingSequences(group []GroupMember) (missing []Annotation) {
 
 // deferUntilStopped keeps a successor from sharing the lock with a Job that it must not overlap. It
 // couldn't start, but its hold would use a permit and count toward maxHoldSeconds.
-func (d *superseding) deferUntilStopped(newest, older GroupMember) {
-	if r, active := d.requests[newest.owner()]; active && (r.Mode == v1alpha1.Shared || r.modeDependsOnHub()) {
-		r.Deferred = "Job " + older.GetName() + ", which it supersedes, has yet to terminate"
+func (d *superseding) deferUntilStopped(newest GroupMember, older v1alpha1.Hold) {
+	if r, active := d.requests[newest.owner()]; active && older.Mode == v1alpha1.Shared && (r.Mode == v1alpha1.Shared || r.modeDependsOnHub()) {
+		r.Deferred = NameOf(older.Owner, older.Ref) + ", which it supersedes, has yet to terminate"
 		d.requests[r.Owner] = r
 	}
 }
 
-// cancel revokes a hold and fails its Job.
-func (d *superseding) cancel(h v1alpha1.Hold, now time.Time) {
+// cancelFor revokes a hold and fails its Job, unless the successor can't take its place.
+func (d *superseding) cancelFor(newest GroupMember, h v1alpha1.Hold, now time.Time) {
+	if r, active := d.requests[newest.owner()]; !active || r.Barred || d.state.NeverFits(r.Waiter) {
+		return
+	}
 	if h.RevokeTime == nil {
 		d.revoked = append(d.revoked, h)
 	}

@@ -120,7 +120,8 @@ func TestAMultiLockRequestDoesNotOvertakeAWaiterThatIsNotYetStored(t *testing.T)
 			return 0
 		}
 		w.startControllers()
-		if w.within(time.Minute, "the multi-lock request starts", both.started); !first.started() {
+		w.within(time.Minute, "the multi-lock request starts", both.started)
+		if !first.started() {
 			w.failf("%s overtook %s", both.name, first.name)
 		}
 	})

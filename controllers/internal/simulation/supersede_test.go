@@ -197,7 +197,8 @@ func TestReplicasThatSawJobsInOppositeOrdersKeepExactlyOne(t *testing.T) {
 			return 0
 		}
 		w.startControllers()
-		if w.runFor(2 * time.Minute); first.started() == second.started() {
+		w.runFor(2 * time.Minute)
+		if first.started() == second.started() {
 			w.failf("want exactly one run, got %s and %s", first.outcome, second.outcome)
 		}
 	})
