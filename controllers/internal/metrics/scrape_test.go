@@ -78,8 +78,8 @@ func TestALockHasABoundedNumberOfSeries(t *testing.T) {
 		}
 		return n
 	}
-	if got := count(1001) - count(1); got != 1000*15 {
-		t.Errorf("1,000 locks more have %d series more, want 15 for each", got)
+	if got := count(1001) - count(1); got != 1000*16 {
+		t.Errorf("1,000 locks more have %d series more, want 16 for each", got)
 	}
 }
 

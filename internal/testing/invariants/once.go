@@ -19,7 +19,10 @@ func (w *world) once(j *batchv1.Job) {
 	if ending == nil {
 		return
 	}
-	_, revoked := j.Annotations[v1alpha1.RevokedTokenAnnotation]
+	_, revoked := j.Annotations[v1alpha1.QueuedAtAnnotation]
+	if w.grouped[j.UID] { // its position may be inherited
+		_, revoked = j.Annotations[v1alpha1.RevokedTokenAnnotation]
+	}
 	if GaveUp(ending) {
 		if w.ran[j.UID] && !revoked {
 			w.breaks("giving up", "Job %s has had a pod, and ended with %s", j.Name, ending.Reason)
