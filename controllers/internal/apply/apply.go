@@ -238,7 +238,11 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 	answer(effects.Barred, v1alpha1.ReasonLockNotFound, tell.MissingToOthers)
 	answer(effects.NeverFit, v1alpha1.ReasonTooManyPermits, "requests more permits than the capacity of DistLock "+g.Key.Name)
 	for _, c := range queue.ByUID(g.Claims) {
-		lost := objects.ClaimIsLost(c, g.Lock) || g.State.Missing && c.Status.FencingToken != 0
+		lost := objects.ClaimIsLost(c, g.Lock)
+		if g.State.Missing && c.Status.FencingToken != 0 { // the lock may have been created and granted since it was read
+			err := a.proveUnchanged(ctx, g)
+			lost, errs = err == nil, append(errs, err)
+		}
 		if lost && c.Spec.LeaseDurationSeconds != nil && protocol.IsMultiLock(c.Spec.LockName) {
 			errs = append(errs, a.deleteClaim(ctx, c.Namespace, protocol.ClaimRef(c.Name, c.UID)))
 		} else if lost {

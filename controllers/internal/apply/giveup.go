@@ -85,7 +85,7 @@ func (a *Applier) jobGivesUp(ctx context.Context, g *gather.Facts, job *batchv1.
 // proveUnchanged makes sure that the lock is still as it was when the decision was made, unless
 // the decision was written: the cache may show a hold that has just ended.
 func (a *Applier) proveUnchanged(ctx context.Context, g *gather.Facts) error {
-	if g.Written || g.State.Missing {
+	if g.Written {
 		return nil
 	}
 	lock := &v1alpha1.DistLock{}

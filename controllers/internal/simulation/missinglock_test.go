@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 func TestWaitersForAMissingLockAreCountedUntilTheyLeave(t *testing.T) {
@@ -25,5 +27,25 @@ func TestWaitersForAMissingLockAreCountedUntilTheyLeave(t *testing.T) {
 				w.failf("the metric is %v, want %v", got, want)
 			}
 		}
+	})
+}
+
+func TestAClaimIsNotReportedLostByAReplicaThatSawItsLockMissing(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{})
+		leader, reads := w.local.replicas[0], 0
+		w.extraDelay = func(c *connection, written client.Object) time.Duration {
+			if c.process != leader.process || written != nil {
+				return 0
+			}
+			reads++
+			if reads != 2 { // the first has found no lock
+				return 0
+			}
+			w.local.createLock("a", spec{})
+			return 2 * time.Second
+		}
+		holder := w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		w.within(time.Minute, "the claim keeps its hold", func() bool { return holder.outcome == succeeded })
 	})
 }
