@@ -7,6 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
 func TestWaitersForAMissingLockAreCountedUntilTheyLeave(t *testing.T) {
@@ -46,6 +49,10 @@ func TestAClaimIsNotReportedLostByAReplicaThatSawItsLockMissing(t *testing.T) {
 			return 2 * time.Second
 		}
 		holder := w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
-		w.within(time.Minute, "the claim keeps its hold", func() bool { return holder.outcome == succeeded })
+		if w.runUntil(5*time.Second, func() bool {
+			return objects.ClaimReason(latest(w.local, holder.object.(*v1alpha1.LockClaim))) != v1alpha1.ReasonGranted
+		}) {
+			w.failf("%s was reported as lost while it held the lock", holder.name)
+		}
 	})
 }
