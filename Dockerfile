@@ -1,13 +1,13 @@
 # syntax=docker/dockerfile:1
-# The controller, and the plugin for sidecars (docs/tasks/agent.md): static, not root, for every platform: docker buildx build
-# --platform linux/amd64,linux/arm64 .
+# A non-root image with the static controller, and the plugin for sidecars (docs/tasks/agent.md). For several platforms:
+# docker buildx build --platform linux/amd64,linux/arm64 .
 FROM gcr.io/distroless/static:nonroot AS base
 LABEL org.opencontainers.image.source=https://github.com/distlock-dev/distlock \
       org.opencontainers.image.licenses=Apache-2.0
 USER 65532:65532
 ENTRYPOINT ["/manager"]
 
-# A release has the programs that .goreleaser.yaml builds.
+# A release uses the binaries that .goreleaser.yaml builds.
 FROM base AS release
 ARG TARGETPLATFORM
 COPY $TARGETPLATFORM/manager /manager

@@ -33,7 +33,7 @@ func TestOfAThousandCouponsNeverOneTooManyIsSold(t *testing.T) {
 	must(t, still.Start())
 	t.Cleanup(func() { _ = still.Process.Kill() })
 	lines := bufio.NewScanner(said)
-	if !lines.Scan() || lines.Text() != "stands still" {
+	if !lines.Scan() || lines.Text() != "paused" {
 		t.Fatalf("it said %q: %v", lines.Text(), lines.Err())
 	}
 	var sellers sync.WaitGroup
@@ -63,7 +63,7 @@ func TestOfAThousandCouponsNeverOneTooManyIsSold(t *testing.T) {
 	for lines.Scan() {
 		late = append(late, lines.Text())
 	}
-	if said := strings.Join(late, "\n"); !strings.HasPrefix(said, "was too late:") || !strings.Contains(said, "stale fencing token") {
+	if said := strings.Join(late, "\n"); !strings.HasPrefix(said, "lost the lock:") || !strings.Contains(said, "stale fencing token") {
 		t.Errorf("the one that stood still said %q", said)
 	}
 	must(t, still.Wait())

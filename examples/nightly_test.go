@@ -31,7 +31,7 @@ func TestTheNightlyBatchRunsOnce(t *testing.T) {
 		switch {
 		case strings.HasPrefix(s, "reporting with fencing token"):
 			ran++
-		case !strings.HasPrefix(s, "the other one does it:"):
+		case !strings.HasPrefix(s, "skipped:"):
 			t.Errorf("said %q", s)
 		}
 	}

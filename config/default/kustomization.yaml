@@ -1,5 +1,5 @@
-# Everything: kubectl apply --server-side -k config/default. Names and namespaces are written out in full in the
-# parts, so no prefix and no namespace is set here.
+# Install with: kubectl apply --server-side -k config/default. The resources have their full names and namespaces, so this
+# file sets no prefix or namespace.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

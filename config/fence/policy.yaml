@@ -28,8 +28,8 @@ spec:
     expression: variables.new[?variables.key].orValue('')
   - name: mark
     expression: variables.old[?variables.key].orValue('')
-  # Which of the two are fencing tokens: decimals without leading zeros, up to the greatest one. They are judged alike:
-  # a mark that could be written and not be read would let every token pass.
+  # A valid token is a decimal number without leading zeros, up to the maximum. Old and new values share this check, because
+  # a value that could be written but not read would admit every token.
   - name: tokens
     expression: >
       [variables.token, variables.mark].filter(t, t.matches('^[1-9][0-9]{0,18}$')
@@ -44,7 +44,7 @@ spec:
       'metadata.annotations[' + variables.key + ']: this object is fenced and was written with token ' + variables.mark
       + '; set the annotation to the fencing token of your hold'
     reason: Forbidden
-  # One that was no token before the policy came stays until it is mended, and stops nobody's writes that leave it.
+  # An invalid value that predates the policy does not block writes that leave it unchanged.
   - expression: "!(variables.key in variables.new) || variables.isToken || variables.new[?variables.key] == variables.old[?variables.key]"
     messageExpression: >
       'metadata.annotations[' + variables.key + ']: "' + variables.token + '" is not a fencing token: must be from 1 to 9223372036854774784'

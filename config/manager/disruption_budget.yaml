@@ -1,4 +1,4 @@
-# When nodes are drained, one replica stays. Replicas that are not ready protect nobody, so they hold up no drain.
+# Keeps one replica running during node drains. Unready replicas do not block a drain.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

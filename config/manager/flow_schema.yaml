@@ -1,5 +1,5 @@
-# The replicas renew their election in the API server's own level for that. Otherwise these requests wait in one line with
-# all else that the controller asks for, and thousands of Jobs that come at once cost it the lead.
+# Puts leader election requests in their own priority level. Otherwise they queue behind the controller's other requests,
+# and a burst of thousands of Jobs makes it lose leadership.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: FlowSchema
 metadata:

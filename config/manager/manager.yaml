@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: distlock
     app.kubernetes.io/component: controller-manager
 spec:
-  # The second watches too, so that its own observation of each lease has begun when it takes over.
+  # Both replicas track every lease, so failover does not delay expiry.
   replicas: 2
   selector:
     matchLabels:
@@ -47,23 +47,23 @@ spec:
           containerPort: 8443
         - name: health
           containerPort: 8081
-        # Alive is a process that answers: one that lost the API server does, and a restart would not help it. On a
-        # node that is busy both replicas answer late, and must not be killed at a time.
+        # Liveness ignores the API server, because a restart does not fix an outage. The generous timeout keeps a busy
+        # node from restarting both replicas at once.
         livenessProbe:
           httpGet:
             path: /healthz
             port: health
           periodSeconds: 20
           timeoutSeconds: 20
-        # Ready is one that has seen the whole cluster and finds the policies in effect.
+        # A replica is ready when its caches have synced and the policies are in effect.
         readinessProbe:
           httpGet:
             path: /readyz
             port: health
           periodSeconds: 5
           timeoutSeconds: 5
-        # It uses a hundredth of a CPU, but asks for its share of a busy node, and has no limit: a controller without
-        # CPU is late at its deadlines. docs/reference/performance.md says how much memory large clusters need.
+        # The controller idles at about 10m. The request reserves CPU on a busy node, and a limit would make it miss
+        # deadlines. See docs/reference/performance.md for memory use in large clusters.
         resources:
           requests:
             cpu: 100m
@@ -71,7 +71,7 @@ spec:
           limits:
             memory: 512Mi
         env:
-        - name: GOMEMLIMIT # it collects garbage before it would be killed
+        - name: GOMEMLIMIT # collect garbage before reaching the memory limit
           valueFrom:
             resourceFieldRef:
               resource: limits.memory
@@ -86,7 +86,7 @@ spec:
           mountPath: /etc/distlock/hubs
           readOnly: true
       volumes:
-      - name: hubs # kubeconfigs of the clusters in which locks live that several clusters share
+      - name: hubs # one kubeconfig per hub cluster
         secret:
           secretName: distlock-hubs
           optional: true

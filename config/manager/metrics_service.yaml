@@ -10,7 +10,7 @@ spec:
   selector:
     app.kubernetes.io/name: distlock
     app.kubernetes.io/component: controller-manager
-  publishNotReadyAddresses: true # what is wrong then, the metrics say too
+  publishNotReadyAddresses: true # the metrics show why a replica is unready
   ports:
   - name: https
     port: 8443

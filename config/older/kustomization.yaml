@@ -1,5 +1,5 @@
-# Everything, for Kubernetes 1.32 to 1.35: kubectl apply --server-side -k config/older. It is config/default, except that
-# the controller serves the gate as a webhook.
+# For Kubernetes 1.32 to 1.35: kubectl apply --server-side -k config/older. Unlike in config/default, the controller
+# serves the gate as a webhook.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

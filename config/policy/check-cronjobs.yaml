@@ -22,13 +22,13 @@ spec:
   - name: copied
     expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
   validations:
-  # Replace deletes the Job that waits each time another one is due, so none might ever get its turn.
+  # Replace deletes the waiting Job at each scheduled time, so the CronJob could starve.
   - expression: object.spec.?concurrencyPolicy.orValue('Allow') != 'Replace'
     message: >-
       spec.concurrencyPolicy: Replace would delete a waiting Job whenever the next run is due; with distlock.dev/lock, use
       Forbid (skip runs while a Job is waiting or running) or Allow (queue every run). To replace older runs without losing
       their queue position, use Allow with distlock.dev/supersede: GROUP, and optionally distlock.dev/supersede-running: "true"
-  # As in distlock-check-gated: something after the gate may have taken it out.
+  # A later mutation can undo the gate's copy.
   - expression: variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k])
     message: >-
       spec.jobTemplate.metadata.annotations: must have the distlock.dev/ annotations of metadata.annotations, which the gate

@@ -35,7 +35,7 @@ spec:
     messageExpression: >
       'spec.client: in this namespace, it must begin with ' + variables.pod + ', the UID of the pod, or be omitted'
     reason: Forbidden
-  # Nobody could renew its hold, and it would be lost while somebody works.
+  # Outside a pod, the caller could not renew the hold and would lose it while working.
   - expression: variables.pod != '' || oldObject != null || !has(object.spec.leaseDurationSeconds)
     message: >-
       spec.leaseDurationSeconds: in this namespace, only a pod can renew a hold; omit the field, as kubectl distlock acquire

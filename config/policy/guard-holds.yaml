@@ -42,7 +42,7 @@ spec:
     expression: variables.old.?holders.orValue([])
   - name: queue
     expression: variables.old.?queue.orValue([])
-  # Owners of the caller's own holds and places in the queue.
+  # Owners of the caller's own holds and queue entries.
   - name: mine
     expression: >
       (variables.holders + variables.queue).filter(h, variables.pod != '' && (
@@ -89,7 +89,7 @@ spec:
     message: >-
       status.holders: the ref of a hold is immutable; write it back as it was read
     reason: Forbidden
-  # Nobody takes the name of a Job or a claim: their holds come from the queue, which the controller writes.
+  # A pod cannot impersonate a Job or claim. Their holds must come from the queue, which the controller writes.
   - expression: >
       variables.granted.all(h,
         variables.pod != '' && !h.owner.startsWith('claim/') && !h.owner.startsWith('job/')
@@ -121,7 +121,7 @@ spec:
   - expression: variables.old.?queuedWithCapacity.orValue(false) || !variables.new.?queuedWithCapacity.orValue(false)
     message: "status.queuedWithCapacity: only the controller sets it to true; write it back as it was read"
     reason: Forbidden
-  # As in nextToken of internal/protocol/grant.go. So no write uses up more tokens than there are writes.
+  # Mirrors nextToken in internal/protocol/grant.go, so that a pod cannot exhaust the tokens.
   - expression: >
       variables.new.?fencingToken.orValue(0) <= [variables.token + 1, int(oldObject.metadata.resourceVersion),
         int(variables.spec.?minFencingToken.orValue(0))].max()
@@ -160,7 +160,7 @@ spec:
     message: >-
       status.slots: other holders' slots must not change, and each new hold must get one of spec.slots per permit
     reason: Forbidden
-  # When a client dies, the controller removes its places in the queue. This says which client that is.
+  # If the hold expires, the controller removes all queue entries of lastClient.
   - expression: >
       variables.new.?lastGranted == variables.old.?lastGranted && variables.new.?lastClient == variables.old.?lastClient
       || variables.new.?lastGranted.orValue('') in variables.grantedTo

@@ -1,6 +1,5 @@
-// Package policy holds the admission policies of this folder, as they are
-// installed: the controller compares them with what the cluster has, and serves the
-// mutating ones itself where Kubernetes has no such policies.
+// Package policy embeds the admission policies. The controller compares them with the installed
+// ones, and serves the mutating policies as a webhook before Kubernetes 1.36.
 package policy
 
 import (
@@ -26,8 +25,8 @@ import (
 //go:embed *.yaml
 var Manifests embed.FS
 
-// All returns the policies and bindings, in no order. The controller runs in the given
-// namespace: they know it by its service account.
+// All returns the policies and bindings, in no particular order, for a controller that
+// runs in the given namespace.
 func All(namespace string) ([]runtime.Object, error) {
 	files, err := fs.Glob(Manifests, "*.yaml")
 	if err != nil {
@@ -64,7 +63,7 @@ func Mutating(namespace string) ([]*admissionregistrationv1.MutatingAdmissionPol
 
 var user = regexp.MustCompile("system:serviceaccount:[a-z0-9-]+:" + v1alpha1.ControllerServiceAccount)
 
-// Controller returns the user that a policy takes for the controller, or "" if it names none.
+// Controller returns the username by which a policy identifies the controller, or "" if it names none.
 func Controller(p *admissionregistrationv1.ValidatingAdmissionPolicy) string {
 	for _, c := range p.Spec.MatchConditions {
 		if found := user.FindString(c.Expression); found != "" {

@@ -1,5 +1,5 @@
-# Needs the CRDs of the Prometheus operator, and is therefore no part of config/default unless you say so there. The
-# service account of Prometheus must be bound to the ClusterRole distlock-metrics-reader.
+# Requires the Prometheus operator's CRDs, so config/default does not include it. Bind the service account of Prometheus
+# to the ClusterRole distlock-metrics-reader.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# How the Prometheus operator scrapes the controller: every replica, as its own service account, over HTTPS.
+# Scrapes every replica over HTTPS, with the service account of Prometheus.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -16,9 +16,9 @@ spec:
   - port: https
     path: /metrics
     scheme: https
-    # The label `namespace` of a lock's series is the lock's, not the controller's.
+    # Keep the lock's namespace in the `namespace` label.
     honorLabels: true
     bearerTokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token
     tlsConfig:
-      # The controller makes itself a certificate at every start, which nobody could verify.
+      # The controller generates a self-signed certificate at each start.
       insecureSkipVerify: true

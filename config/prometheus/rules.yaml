@@ -1,5 +1,5 @@
-# Alerts for the Prometheus operator. `spec` is a Prometheus rules file as it is; test/integration/monitoring runs promtool on it. The
-# thresholds are for batch work that runs daily or oftener: change them to fit yours.
+# Alerts for the Prometheus operator. `spec` is also a valid Prometheus rules file. The thresholds suit batch work that runs
+# at least daily; adjust them to your workloads.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

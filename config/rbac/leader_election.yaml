@@ -1,4 +1,4 @@
-# The lease by which the replicas agree on a leader, and the events that say who leads.
+# Permissions for the leader election Lease and its events.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

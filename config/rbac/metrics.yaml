@@ -1,4 +1,4 @@
-# The metrics endpoint asks the API server who calls, and whether they may get /metrics.
+# Lets the metrics endpoint authenticate and authorize its callers through the API server.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -24,7 +24,7 @@ subjects:
   name: distlock-controller-manager
   namespace: distlock-system
 ---
-# For the service account of whatever collects the metrics; bound by whoever installs that.
+# Bind this role to the service account of your metrics collector.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

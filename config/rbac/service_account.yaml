@@ -1,4 +1,4 @@
-# The policies know the controller by this account: system:serviceaccount:distlock-system:distlock-controller-manager.
+# The policies identify the controller by this account: system:serviceaccount:distlock-system:distlock-controller-manager.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,6 +1,6 @@
-# What people and programs of a namespace may do. The first two are part of the cluster's own view, edit and admin.
-# Writing distlocks/status is taking and giving back a lock, so edit can do it (kubectl distlock run); the account
-# of a program that imports the lock package is bound to distlock-holder-role, which cannot change a lock's spec.
+# Roles for users and applications. The first two are aggregated into the built-in view, edit and admin roles.
+# Writing distlocks/status acquires and releases locks, so edit can use kubectl distlock run. Bind an application's
+# service account to distlock-holder-role, which cannot change a lock's spec.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -32,8 +32,8 @@ rules:
   resources: [distlocks/status]
   verbs: [update, patch]
 ---
-# In a namespace where only the holder ends its hold (config/policy/guard-holds.yaml), whoever has this right too may end and
-# revoke the holds of others.
+# In a namespace that enforces hold ownership (config/policy/guard-holds.yaml), this role also allows releasing and
+# revoking other holders' holds.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -60,8 +60,8 @@ rules:
   resources: [lockclaims]
   verbs: [get, list, watch, create, delete]
 ---
-# For the service account of another cluster, whose Jobs take locks of this one (docs/tasks/multi-cluster.md). Bound in a namespace that
-# stands for that cluster, it can see and end nothing but what that cluster has asked for.
+# For the service account of a member cluster (docs/tasks/multi-cluster.md). When bound in that member's namespace, it
+# grants access only to the member's own claims.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

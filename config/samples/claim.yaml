@@ -1,4 +1,4 @@
-# A place in the queue for anything that is no Job: create it, wait with
+# A lock request for a script or another workload that is not a Job. Create it, wait with
 #   kubectl wait --for=condition=Granted lockclaim/migration
 # and delete it when the work is done.
 apiVersion: distlock.dev/v1alpha1

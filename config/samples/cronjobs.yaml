@@ -1,4 +1,4 @@
-# Two CronJobs that never overlap, neither with each other nor with their own last run.
+# Two CronJobs whose runs never overlap.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

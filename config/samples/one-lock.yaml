@@ -1,6 +1,6 @@
-# A program that takes exactly one lock, reports: it may write the status of that one, and get in its queue. For more
-# than one, list their names; for every lock of the namespace bind the ClusterRole distlock-holder-role instead.
-# docs/operations/rbac.md says what resourceNames cannot keep it from.
+# Permissions for an application that acquires only the lock reports. For more locks, list their names. For every lock in
+# the namespace, bind the ClusterRole distlock-holder-role instead. See docs/operations/rbac.md for the limits of
+# resourceNames.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,4 +1,4 @@
-# At most four downloads at a time; a big one counts as two.
+# A semaphore for up to four concurrent downloads. A large download takes two permits.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata:

@@ -1,4 +1,4 @@
-# A program in any language, and kubectl-distlock beside it. From the top of this repository:
+# Wraps an application in any language with kubectl-distlock. From the repository root:
 # docker build -f examples/container/Dockerfile -t reports .
 FROM golang:1.26 AS build
 WORKDIR /src

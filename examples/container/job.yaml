@@ -1,5 +1,5 @@
-# Three pods at a time that may not work at a time: each container waits for its turn. The Job itself is not gated. Its
-# service account, and what that may do, are in config/samples/one-lock.yaml; the lock is in lock.yaml.
+# Three parallel pods that acquire the lock one at a time. The Job itself is not gated. Its service account and
+# permissions are in config/samples/one-lock.yaml, and the lock is in lock.yaml.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -14,7 +14,7 @@ spec:
       containers:
       - name: report
         image: reports
-        # As the image's entry point; written out, so that whoever reads this sees it.
+        # The same as the image's entry point.
         command: [kubectl-distlock, run, reports, --, report.sh]
         env:
         - name: REPORTS

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The program: two of it at a time would mix their lines. It knows nothing of the lock but the token.
+# Concurrent runs would interleave their lines. The script receives only the fencing token.
 set -eu
 echo "begin $DISTLOCK_FENCING_TOKEN" >> "$REPORTS"
 sleep 1

@@ -1,6 +1,6 @@
-// Command coupons sells coupons from a stock that several of its processes share, each
-// of which reads how many are sold, thinks, and writes. The lock has them take turns;
-// the fencing token keeps out the one that stood still while it thought.
+// Command coupons sells coupons from a stock that several processes share. Each sale is a
+// read-modify-write. The lock serializes the sales, and the fencing token rejects the write of a
+// process that was paused after its read.
 package main
 
 import (
@@ -25,29 +25,29 @@ const schema = `
 CREATE TABLE IF NOT EXISTS stock (id INTEGER PRIMARY KEY, coupons INTEGER NOT NULL, sold INTEGER NOT NULL);
 CREATE TABLE IF NOT EXISTS sales (coupon INTEGER NOT NULL, seller TEXT NOT NULL, token INTEGER NOT NULL);`
 
-// batch is how many one seller sells in one turn.
+// batch is the number of coupons sold per hold.
 const batch = 10
 
 var errSoldOut = errors.New("sold out")
 
 type seller struct {
-	name  string
-	db    *sql.DB
-	locks *lock.Client
-	think func() // between reading and writing
+	name      string
+	db        *sql.DB
+	locks     *lock.Client
+	afterRead func()
 }
 
 func main() {
 	file := flag.String("db", "coupons.db", "SQLite database of the stock")
-	name := flag.String("name", "seller", "who sells")
-	stop := flag.Bool("stop", false, "stand still, as by SIGSTOP, in the middle of the first sale")
+	name := flag.String("name", "seller", "name of this seller")
+	stop := flag.Bool("stop", false, "pause with SIGSTOP during the first sale")
 	flag.Parse()
-	s := seller{name: *name, think: func() {}}
+	s := seller{name: *name, afterRead: func() {}}
 	if *stop {
-		s.think = func() {
-			s.think = func() {}
-			fmt.Println("stands still")
-			standStill()
+		s.afterRead = func() {
+			s.afterRead = func() {}
+			fmt.Println("paused")
+			pause()
 		}
 	}
 	ctx, end := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -57,14 +57,14 @@ func main() {
 	}
 }
 
-// standStill returns when the process has stood still. The signal stops one thread
-// after the other: without waiting for what ends it, this one could still write.
-func standStill() {
-	goesOn := make(chan os.Signal, 1)
-	signal.Notify(goesOn, syscall.SIGCONT)
+// pause stops the process and returns after SIGCONT. SIGSTOP reaches the threads one at a time,
+// so this goroutine could otherwise still write.
+func pause() {
+	resumed := make(chan os.Signal, 1)
+	signal.Notify(resumed, syscall.SIGCONT)
 	_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
-	<-goesOn
-	signal.Stop(goesOn)
+	<-resumed
+	signal.Stop(resumed)
 }
 
 func open(file string) (*sql.DB, error) {
@@ -91,14 +91,14 @@ func (s *seller) run(ctx context.Context, file string) (err error) {
 		case errors.Is(err, errSoldOut):
 			return nil
 		case errors.Is(err, fence.ErrStaleToken), errors.Is(err, lock.ErrLost):
-			fmt.Println("was too late:", err) // nothing was written; it gets in line again
+			fmt.Println("lost the lock:", err) // nothing was written; queue again
 		case err != nil:
 			return err
 		}
 	}
 }
 
-// prepare makes the tables, and a stock of 1,000, if they are not there.
+// prepare creates the tables and a stock of 1,000 if they do not exist.
 func (s *seller) prepare(ctx context.Context) error {
 	if err := fence.SQLite.CreateTable(ctx, s.db); err != nil {
 		return err
@@ -110,24 +110,23 @@ func (s *seller) prepare(ctx context.Context) error {
 	return err
 }
 
-// sell is one turn.
+// sell sells one batch under the lock.
 func (s *seller) sell(ctx context.Context, token int64) error {
-	coupons, sold, err := s.look(ctx, token)
+	coupons, sold, err := s.read(ctx, token)
 	if err != nil {
 		return err
 	}
 	if sold == coupons {
 		return errSoldOut
 	}
-	s.think()
-	// Not with ctx: it may have ended while the process stood still, and that is not
-	// what this shows. The database says no.
+	s.afterRead()
+	// Ignore the cancellation of ctx, to show that the database rejects a late write on its own.
 	return s.write(context.WithoutCancel(ctx), token, sold, min(sold+batch, coupons))
 }
 
-// look reads the stock. The fence comes first here, too: whoever had the lock before
-// writes nothing more from then on, so the stock stays as it is read.
-func (s *seller) look(ctx context.Context, token int64) (coupons, sold int, err error) {
+// read advances the fence before it reads the stock, so that no earlier holder can change it
+// afterwards.
+func (s *seller) read(ctx context.Context, token int64) (coupons, sold int, err error) {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
 		return 0, 0, err
@@ -142,8 +141,7 @@ func (s *seller) look(ctx context.Context, token int64) (coupons, sold int, err 
 	return coupons, sold, tx.Commit()
 }
 
-// write books the coupons from one number to another, unless somebody with a greater
-// token has looked at the stock since.
+// write books a range of coupons, unless a holder with a greater token has read the stock since.
 func (s *seller) write(ctx context.Context, token int64, from, to int) error {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {

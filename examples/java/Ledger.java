@@ -10,17 +10,17 @@ import java.net.http.HttpResponse.BodyHandlers;
 import java.util.regex.Pattern;
 
 /**
- * Books entries while it holds the DistLock ledger, with the agent (docs/tasks/agent.md) and Java's own library.
+ * Books entries while holding the DistLock ledger, using the agent (docs/tasks/agent.md) and Java's standard library.
  *
- * <p>java Ledger.java ENTRY... writes each entry to $STORE, which refuses a token that is lower than one it has seen.
+ * <p>java Ledger.java ENTRY... writes each entry to $STORE, which must reject stale fencing tokens.
  */
 public class Ledger {
   static final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 
-  /** Waits for a lock, and holds it until it is closed. When lost() is true, stop. */
+  /** Acquires a lock and holds it until closed. Stop working when lost() returns true. */
   static class Hold implements AutoCloseable {
     final String token;
-    private final InputStream answer;
+    private final InputStream body;
     private final BufferedReader lines;
     private volatile long validUntil;
 
@@ -31,33 +31,33 @@ public class Ledger {
           .header("Authorization", "Bearer " + secret)
           .POST(BodyPublishers.ofString(options))
           .build();
-      var response = http.send(request, BodyHandlers.ofInputStream()); // comes when it is our turn
-      answer = response.body();
-      lines = new BufferedReader(new InputStreamReader(answer));
+      var response = http.send(request, BodyHandlers.ofInputStream()); // blocks until the lock is acquired
+      body = response.body();
+      lines = new BufferedReader(new InputStreamReader(body));
       String first = lines.readLine();
       if (response.statusCode() != 200) throw new IOException(first);
       token = field(first, "\"token\":\"(\\d+)\"");
-      heard(first);
+      extend(first);
       var listener = new Thread(this::listen);
       listener.setDaemon(true);
       listener.start();
     }
 
-    /** Also true if the agent stands still: then no line comes any more. */
+    /** Also true if the agent stops sending heartbeats. */
     boolean lost() {
       return System.nanoTime() - validUntil >= 0;
     }
 
     private void listen() {
       try {
-        for (String line; (line = lines.readLine()) != null && !line.contains("\"lost\":"); ) heard(line);
+        for (String line; (line = lines.readLine()) != null && !line.contains("\"lost\":"); ) extend(line);
       } catch (IOException e) {
-        // the agent has ended
+        // the agent has exited
       }
       validUntil = System.nanoTime();
     }
 
-    private void heard(String line) {
+    private void extend(String line) {
       validUntil = System.nanoTime() + (long) (1e9 * Double.parseDouble(field(line, "\"validForSeconds\":([\\d.e-]+)")));
     }
 
@@ -67,18 +67,18 @@ public class Ledger {
 
     @Override
     public void close() throws IOException {
-      answer.close(); // this releases the lock
+      body.close(); // this releases the lock
     }
   }
 
-  /** Every write has the token, so that a late one is refused. docs/tasks/fencing.md has this for databases. */
+  /** Sends the token so that the store can reject a late write. For databases, see docs/tasks/fencing.md. */
   static void book(String entry, String token) throws IOException, InterruptedException {
     var request = HttpRequest.newBuilder(URI.create(System.getenv("STORE")))
         .header("Fencing-Token", token)
         .PUT(BodyPublishers.ofString(entry))
         .build();
-    var answer = http.send(request, BodyHandlers.ofString());
-    if (answer.statusCode() >= 300) throw new IOException(answer.body());
+    var response = http.send(request, BodyHandlers.ofString());
+    if (response.statusCode() >= 300) throw new IOException(response.body());
   }
 
   public static void main(String[] entries) throws Exception {

@@ -1,4 +1,4 @@
-# Once granted it stays closed for ten minutes: a server whose clock is behind by less finds it so.
+# The ten-minute cooldown makes a server whose clock is behind by less than that skip the run.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata: {name: nightly}

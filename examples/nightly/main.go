@@ -1,4 +1,4 @@
-// Command nightly is started by cron on two servers, and does its work on one.
+// Command nightly is started by cron on two servers and runs on only one.
 package main
 
 import (
@@ -30,7 +30,7 @@ func run(ctx context.Context) error {
 
 	h, err := locks.TryAcquire(ctx, "nightly")
 	if errors.Is(err, lock.ErrHeld) {
-		fmt.Println("the other one does it:", err)
+		fmt.Println("skipped:", err)
 		return nil
 	}
 	if err != nil {
@@ -39,8 +39,8 @@ func run(ctx context.Context) error {
 	return errors.Join(report(h.Context(), h.Token()), h.Release(ctx))
 }
 
-// report is the work. Its context ends when the lock is lost; the token goes to
-// whatever it writes to.
+// report does the work. Its context is canceled if the lock is lost. Pass the token to the
+// protected resource.
 func report(ctx context.Context, token int64) error {
 	fmt.Println("reporting with fencing token", token)
 	return ctx.Err()

@@ -1,31 +1,31 @@
 #!/usr/bin/env node
-// Books entries while it holds the DistLock ledger, with the agent (docs/tasks/agent.md) and Node's own library.
+// Books entries while holding the DistLock ledger, using the agent (docs/tasks/agent.md) and Node's standard library.
 //
-// ledger.mjs ENTRY...    writes each entry to $STORE, which refuses a token that is lower than one it has seen
+// ledger.mjs ENTRY...    writes each entry to $STORE, which must reject stale fencing tokens
 import http from "node:http";
 import readline from "node:readline";
 
 const agent = process.env.DISTLOCK_AGENT ?? "127.0.0.1:7717";
 const secret = process.env.DISTLOCK_AGENT_SECRET ?? "";
 
-// hold waits for a lock, and holds it until release is called. When the signal `lost` is aborted, stop.
+// hold acquires a lock and holds it until release is called. Stop working when the signal `lost` is aborted.
 function hold(lock, options = {}) {
   return new Promise((resolve, reject) => {
     const request = http.request(`http://${agent}/v1/locks/${lock}`, {
-      agent: false, // the usual one gives up after five seconds
+      agent: false, // the default agent times out after five seconds
       method: "POST",
       headers: { Authorization: `Bearer ${secret}` },
     });
     const lost = new AbortController();
     request.on("error", reject);
-    request.on("timeout", () => request.destroy()); // the agent stands still
-    request.on("response", (answer) => { // when it is our turn
-      answer.on("close", () => lost.abort());
-      const lines = readline.createInterface({ input: answer });
-      lines.on("error", () => {}); // the connection is closed, see above
+    request.on("timeout", () => request.destroy()); // the agent has stopped sending heartbeats
+    request.on("response", (response) => { // the lock is acquired, or the request failed
+      response.on("close", () => lost.abort());
+      const lines = readline.createInterface({ input: response });
+      lines.on("error", () => {}); // handled by the close event
       lines.on("line", (text) => {
         const line = JSON.parse(text);
-        if (answer.statusCode !== 200) return reject(new Error(line.error));
+        if (response.statusCode !== 200) return reject(new Error(line.error));
         if (line.lost) lost.abort();
         request.setTimeout(line.validForSeconds * 1000);
         resolve({ token: line.token, lost: lost.signal, release: () => request.destroy() });
@@ -35,10 +35,10 @@ function hold(lock, options = {}) {
   });
 }
 
-// Every write has the token, so that a late one is refused. docs/tasks/fencing.md has this for databases.
+// Sends the token so that the store can reject a late write. For databases, see docs/tasks/fencing.md.
 async function book(entry, token) {
-  const answer = await fetch(process.env.STORE, { method: "PUT", headers: { "Fencing-Token": token }, body: entry });
-  if (!answer.ok) throw new Error(await answer.text());
+  const response = await fetch(process.env.STORE, { method: "PUT", headers: { "Fencing-Token": token }, body: entry });
+  if (!response.ok) throw new Error(await response.text());
 }
 
 const held = await hold("ledger", { waitSeconds: 600 });

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Books entries while it holds the DistLock ledger, with the agent (docs/tasks/agent.md) and Python's own library.
+"""Books entries while holding the DistLock ledger, using the agent (docs/tasks/agent.md) and Python's standard library.
 
-ledger.py ENTRY...    writes each entry to $STORE, which refuses a token that is lower than one it has seen
+ledger.py ENTRY...    writes each entry to $STORE, which must reject stale fencing tokens
 """
 import contextlib
 import http.client
@@ -14,17 +14,17 @@ import urllib.request
 
 
 class Hold:
-    """Waits for a lock, and holds it until the with block ends. When `lost` is set, stop."""
+    """Acquires a lock and holds it until the with block ends. Stop working when `lost` is set."""
 
     def __init__(self, lock, **options):
         self.lost = threading.Event()
         self._connection = http.client.HTTPConnection(os.environ.get("DISTLOCK_AGENT", "127.0.0.1:7717"))
         secret = os.environ.get("DISTLOCK_AGENT_SECRET", "")
         self._connection.request("POST", "/v1/locks/" + lock, json.dumps(options), {"Authorization": "Bearer " + secret})
-        self._answer = self._connection.getresponse()  # comes when it is our turn
-        if self._answer.status != 200:
-            raise RuntimeError(self._answer.read().decode())
-        first = json.loads(self._answer.readline())
+        self._response = self._connection.getresponse()  # blocks until the lock is acquired
+        if self._response.status != 200:
+            raise RuntimeError(self._response.read().decode())
+        first = json.loads(self._response.readline())
         self.token = first["token"]
         threading.Thread(target=self._listen, args=[first], daemon=True).start()
 
@@ -32,21 +32,21 @@ class Hold:
         try:
             while "lost" not in line:
                 self._connection.sock.settimeout(line["validForSeconds"])
-                line = json.loads(self._answer.readline())
+                line = json.loads(self._response.readline())
         except (OSError, ValueError):
-            pass  # the agent stands still, or has ended
+            pass  # the agent has exited or stopped sending heartbeats
         self.lost.set()
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        with contextlib.suppress(OSError):  # the agent may have ended
+        with contextlib.suppress(OSError):  # the agent may have exited
             self._connection.sock.shutdown(socket.SHUT_RDWR)  # this releases the lock
 
 
 def book(entry, token):
-    """Every write has the token, so that a late one is refused. docs/tasks/fencing.md has this for databases."""
+    """Sends the token so that the store can reject a late write. For databases, see docs/tasks/fencing.md."""
     request = urllib.request.Request(os.environ["STORE"], entry.encode(), {"Fencing-Token": token}, method="PUT")
     urllib.request.urlopen(request).close()
 

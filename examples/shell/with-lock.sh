@@ -1,14 +1,13 @@
 #!/bin/sh
-# with-lock.sh LOCK COMMAND...: runs a command while it holds a lock, with kubectl and nothing else. The command finds
-# DISTLOCK_NAME and DISTLOCK_FENCING_TOKEN in its environment. DISTLOCK_WAIT is how long to wait, such as 10m.
+# with-lock.sh LOCK COMMAND...: runs a command under a lock, using only kubectl. The command receives DISTLOCK_NAME and
+# DISTLOCK_FENCING_TOKEN. DISTLOCK_WAIT is the timeout for acquiring the lock, such as 10m.
 #
-# A claim needs no renewal: the lock stays held until the claim is deleted, also when this machine dies. Then somebody
-# has to delete it. `kubectl distlock run` holds a lease instead, which ends by itself, and stops the command when the
-# hold is lost or revoked.
+# The claim holds the lock until it is deleted, so you must delete it manually if this machine crashes.
+# `kubectl distlock run` uses a lease instead, and stops the command if the hold is lost or revoked.
 set -eu
 lock=$1
 shift
-# A name of our own choosing is known also when a reply is lost. With the uid of its pod, a pod may use it everywhere.
+# Choose the name here, so that cleanup works even if the response is lost. Hold ownership requires the pod's UID in it.
 claim="$(printf %s "$lock" | tr ,/ --)-$(hostname | tr -cd a-z0-9)-$$-$(date +%s)${POD_UID:+-$POD_UID}"
 
 trap 'kubectl delete lockclaim "$claim" --ignore-not-found >/dev/null' EXIT

@@ -114,7 +114,7 @@ func (d *demo) cheat(ctx context.Context) error {
 	} {
 		err := d.kubectl(ctx, args...)
 		if !isRefusal(err) {
-			return fmt.Errorf("kubectl %s was not refused by a policy: %w", strings.Join(args, " "), err)
+			return fmt.Errorf("kubectl %s was not rejected by a policy: %w", strings.Join(args, " "), err)
 		}
 		note("%s", indent(dim(answer(err))))
 	}

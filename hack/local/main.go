@@ -15,12 +15,12 @@ import (
 
 const usage = `usage: local [-dir DIR] up|down|status
 
-  up      start a control plane in the background, wait until it is ready and print
-          how to use it; one that runs already is left alone
-  down    stop it and remove DIR, also when it was killed
-  status  say whether it runs; the exit code is 0 if it does
+  up      start a control plane in the background, unless it is running, wait until
+          it is ready, and print how to use it
+  down    stop it and remove DIR, even if it was killed
+  status  report whether it is running, and exit with code 0 if so
 
-Two run side by side in two folders.
+To run several control planes, give each its own -dir.
 `
 
 // commands has the commands by their names. up starts the last one in the background.
@@ -30,7 +30,7 @@ var commands = map[string]func(context.Context, place) error{
 
 func main() {
 	flag.Usage = func() { _, _ = fmt.Fprint(flag.CommandLine.Output(), usage); flag.PrintDefaults() }
-	dir := flag.String("dir", filepath.Join("bin", "local"), "folder of the control plane's data, keys and logs")
+	dir := flag.String("dir", filepath.Join("bin", "local"), "directory for the control plane's data, keys and logs")
 	flag.Parse()
 	command, known := commands[flag.Arg(0)]
 	if !known || flag.NArg() != 1 {

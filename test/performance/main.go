@@ -56,10 +56,10 @@ var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"
 var lockPhases = []string{"many", "client", "newkey", "handover", "drain", "hot"}
 
 func main() {
-	n := flag.Int("n", 200, "rounds, each of which gives one sample of every figure and four of the floor; and as many handovers with few and with many waiting, and of each kind in package lock's phases")
+	n := flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
 	only := flag.String("only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; by default all")
-	asJSON := flag.Bool("json", false, "print one JSON object per figure, each on a line of its own, and no table")
-	asDocs := flag.Bool("docs", false, "also write the tables into docs/reference/performance.md, and the plots beside it")
+	asJSON := flag.Bool("json", false, "print one line of JSON per figure instead of tables")
+	asDocs := flag.Bool("docs", false, "also update the tables and plots of docs/reference/performance.md")
 	var with settings
 	flag.StringVar(&with.dir, "dir", "", "directory in which to keep the control planes' data and logs; by default a temporary one")
 	flag.StringVar(&with.profiles, "profiles", "", "directory for CPU profiles of the API server in each phase; profiling slows it down")
@@ -67,7 +67,7 @@ func main() {
 	flag.Parse()
 	chosen, err := choose(*only)
 	if flag.NArg() > 0 || *n < 1 || err != nil {
-		fmt.Fprintln(os.Stderr, "bench: wants a positive -n, known phases and no other arguments; see -help")
+		fmt.Fprintln(os.Stderr, "bench: -n must be positive, -only must name known phases, and no arguments are accepted; see -help")
 		os.Exit(2)
 	}
 	klog.SetLogger(logr.Discard()) // each leader election logs a lot
@@ -93,7 +93,7 @@ func choose(only string) ([]string, error) {
 		}
 	}
 	if len(chosen) != len(named) {
-		return nil, fmt.Errorf("%q names a phase that there is not", only)
+		return nil, fmt.Errorf("%q names an unknown phase", only)
 	}
 	return chosen, nil
 }

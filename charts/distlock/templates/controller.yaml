@@ -136,7 +136,7 @@ spec:
           mountPath: /etc/distlock/hubs
           readOnly: true
       volumes:
-      - name: hubs # kubeconfigs of the clusters in which locks live that several clusters share
+      - name: hubs # one kubeconfig per hub cluster
         secret:
           secretName: distlock-hubs
           optional: true

@@ -1,4 +1,4 @@
-# The webhook's certificates and their keys, which the controller makes and renews, and the right to do so.
+# The Secret with the webhook's certificates, and the controller's permissions to issue and renew them.
 apiVersion: v1
 kind: Secret
 metadata:

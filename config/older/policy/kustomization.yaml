@@ -1,4 +1,4 @@
-# config/policy with the webhook in place of the policies that Kubernetes has only from 1.36 on.
+# config/policy, with a webhook instead of the mutating policies, which require Kubernetes 1.36.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# Where the API servers reach the webhook. They ask the nodes for the target port: a firewall between them must let it through.
+# The webhook's Service. Firewalls must allow the API servers to reach the target port on the nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,4 +11,4 @@ spec:
   ports:
   - name: https
     port: 443
-    targetPort: 9443 # as --webhook-bind-address says
+    targetPort: 9443 # must match --webhook-bind-address

@@ -33,7 +33,7 @@ func TestFault13TheDatabaseRefusesTheProgramThatStoodStill(t *testing.T) {
 		return p
 	}
 	still := sell("still", "-stop")
-	s.untilSaid(still, "stands still")
+	s.untilSaid(still, "paused")
 	sellers := []*corev1.Pod{still}
 	for i := range 3 {
 		sellers = append(sellers, sell(fmt.Sprint("seller-", i)))
@@ -48,7 +48,7 @@ func TestFault13TheDatabaseRefusesTheProgramThatStoodStill(t *testing.T) {
 	for _, p := range sellers {
 		untilObject(s, p, &corev1.PodList{}, "done", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodSucceeded })
 	}
-	if said := s.said(still); !strings.Contains(said, "was too late:") || !strings.Contains(said, "stale fencing token") {
+	if said := s.said(still); !strings.Contains(said, "lost the lock:") || !strings.Contains(said, "stale fencing token") {
 		t.Errorf("the one that stood still said %q", said)
 	}
 

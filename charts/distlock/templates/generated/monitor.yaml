@@ -18,7 +18,7 @@ spec:
   - port: https
     path: /metrics
     scheme: https
-    # The label `namespace` of a lock's series is the lock's, not the controller's.
+    # Keep the lock's namespace in the `namespace` label.
     honorLabels: true
     {{- if .Values.serviceMonitor.tokenSecret }}
     authorization:
@@ -27,6 +27,6 @@ spec:
     bearerTokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token
     {{- end }}
     tlsConfig:
-      # The controller makes itself a certificate at every start, which nobody could verify.
+      # The controller generates a self-signed certificate at each start.
       insecureSkipVerify: true
 {{- end }}
