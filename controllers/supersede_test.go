@@ -1,6 +1,7 @@
 package controllers_test
 
 import (
+	"strings"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -23,4 +24,19 @@ func TestASupersededScheduledRunIsDeletedAndReportedOnItsCronJob(t *testing.T) {
 	setPhase(t, pod, corev1.PodSucceeded)
 	setPhase(t, podOf(t, manual), corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")
+}
+
+// Within a second, only the stored queue has the inherited position.
+func TestASuccessorsEventShowsTheInheritedPosition(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	podOf(t, jobOn(t, ns, "holder", "ledger"))
+	group := asks(v1alpha1.SupersedeAnnotation, "deploy")
+	jobOn(t, ns, "old", "ledger", group)
+	jobOn(t, ns, "backup", "ledger")
+	if got := untilToldOf(t, jobOn(t, ns, "new", "ledger", group), "WaitingForLock", "").Note; !strings.Contains(got, "position 1 of 2") {
+		t.Errorf("got %q, want position 1 of 2", got)
+	}
 }

@@ -102,7 +102,7 @@ func (t *Teller) tellWaiting(g gather.Facts, e protocol.Effects) {
 			continue // the hub has yet to say why
 		}
 		if t.Told.IsNew(job.UID, events.Waiting) {
-			place, of := t.placeOf(g.Lock, w)
+			place, of := t.positionOf(g.Lock, w)
 			note := WhyWaiting(g, e.WhyWaiting(w))
 			switch {
 			case g.IsElsewhere(w):
@@ -158,9 +158,9 @@ func (t *Teller) tellMultiLock(g gather.Facts, e protocol.Effects) {
 	}
 }
 
-// placeOf returns the place of a request among those that wait for a lock, and how many
-// wait.
-func (t *Teller) placeOf(lock *v1alpha1.DistLock, w protocol.Request) (place, of int) {
+// positionOf returns a request's queue position and the number of waiters. The stored queue takes
+// precedence over the watch, which doesn't show a position that was inherited within one second.
+func (t *Teller) positionOf(lock *v1alpha1.DistLock, w protocol.Request) (place, of int) {
 	key := client.ObjectKeyFromObject(lock)
 	place, of = t.Contenders.Position(key, w.Ref.UID)
 	for _, h := range lock.Status.Holders {
@@ -174,7 +174,10 @@ func (t *Teller) placeOf(lock *v1alpha1.DistLock, w protocol.Request) (place, of
 			}
 		}
 	}
-	return place, of
+	if stored, _ := protocol.PlaceIn(lock.Status, w.Owner); place > 0 && stored > 0 {
+		place = stored
+	}
+	return place, max(of, place)
 }
 
 // Granted tells a Job that it holds the lock: when the controller grants it, or when it starts a Job to which
