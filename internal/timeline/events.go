@@ -75,7 +75,7 @@ func (b *builder) addRevocations() {
 		}
 		token := diagnosis.HoldOf(&event).Token
 		for i, e := range b.entries {
-			if e.Token == token && e.State == Unknown && slices.ContainsFunc(b.entries, func(next Entry) bool {
+			if e.Token == token && e.State == Unknown && !e.Until.IsZero() && slices.ContainsFunc(b.entries, func(next Entry) bool {
 				return next.HeldSince.Equal(e.Until) && !next.WaitingSince.IsZero() && !next.WaitingSince.After(LastSeen(event))
 			}) {
 				b.entries[i].State = Revoked
