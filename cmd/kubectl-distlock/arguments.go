@@ -47,9 +47,14 @@ func nameOfKind(kind, argument, given string) (string, error) {
 		return "", usageError("%s: %q is not the name of a %s; use -n to select a namespace", argument, given, kind)
 	}
 	for one := range strings.SplitSeq(name, ",") { // several locks, perhaps
-		if bad := validation.IsDNS1123Subdomain(strings.TrimSpace(one)); len(bad) > 0 {
-			return "", usageError("%s: %q cannot be the name of a %s: %s", argument, one, kind, bad[0])
+		bad := validation.IsDNS1123Subdomain(strings.TrimSpace(one))
+		if len(bad) == 0 {
+			continue
 		}
+		if kind == "DistLock" && strings.Contains(one, ".") {
+			bad[0] = "use up to 253 lowercase letters, digits, - and dots; for the name of a per-key lock, run kubectl distlock key PARENT KEY"
+		}
+		return "", usageError("%s: %q cannot be the name of a %s: %s", argument, one, kind, bad[0])
 	}
 	return grammar.CanonicalList(name), nil
 }

@@ -31,6 +31,7 @@ func TestWhatCannotBeIsNamedAndShown(t *testing.T) {
 	for line, want := range map[string]string{
 		"timeline Ledger":                        `NAME: "Ledger" cannot be the name of a DistLock`,
 		"run disk,Ledger -- true":                `NAME: "Ledger" cannot be the name of a DistLock`,
+		"describe orders.pi_3MtwBw":              "run kubectl distlock key PARENT KEY",
 		"acquire ledger --claim Bad_Name":        `"Bad_Name" for "--claim" flag: must be lowercase letters`,
 		"run ledger --wait 5m --no-wait -- true": "--no-wait and --wait: mutually exclusive",
 		"run ledger --wait soon -- true":         `"soon" for "--wait" flag: must be a duration such as 30s`,

@@ -61,6 +61,7 @@ type Old struct {
 type Lock struct {
 	Namespace string     `json:"namespace"`
 	Name      string     `json:"name"`
+	Key       string     `json:"key"`    // the quoted key that Name encodes, if any
 	Holder    string     `json:"holder"` // empty: nobody
 	Since     *time.Time `json:"since"`  // when the first hold was granted
 	Token     string     `json:"token"`  // JavaScript would round a number

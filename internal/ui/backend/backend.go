@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/ui"
 )
@@ -78,7 +79,9 @@ func (b *Backend) View(q ui.Query) ui.View {
 	search := strings.ToLower(timeline.ShownName(strings.TrimSpace(q.Search)))
 	snapshot := b.snapshot()
 	usages := snapshot.Usages()
-	found := choose(snapshot.Locks, func(l *v1alpha1.DistLock) bool { return strings.Contains(l.Namespace+"/"+l.Name, search) })
+	found := choose(snapshot.Locks, func(l *v1alpha1.DistLock) bool {
+		return strings.Contains(l.Namespace+"/"+l.Name, search) || matchesKey(l, q.Search)
+	})
 	held := choose(found, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) > 0 })
 	waited := choose(found, func(l *v1alpha1.DistLock) bool { return l.Status.Waiting > 0 || len(l.Status.Queue) > 0 })
 	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
@@ -103,6 +106,14 @@ func (b *Backend) View(q ui.Query) ui.View {
 		v.Requests = append(v.Requests, requests[:min(len(requests), ui.PageSize)]...)
 	}
 	return v
+}
+
+// matchesKey reports whether a search is part of a per-key lock's original key, or all of a hashed one.
+func matchesKey(l *v1alpha1.DistLock, search string) bool {
+	if key, encoded := protocol.OriginalKey(l.Name); encoded {
+		return strings.Contains(strings.ToLower(key), strings.ToLower(search))
+	}
+	return protocol.KeyName(protocol.ParentOf(l.Name), search) == l.Name
 }
 
 // trouble returns what keeps the view from being complete and current.
@@ -171,6 +182,9 @@ func lockRow(u *diagnosis.Usage) ui.Lock {
 	row := ui.Lock{
 		Namespace: l.Namespace, Name: l.Name, Token: strconv.FormatInt(l.Status.FencingToken, 10),
 		Waiting: max(l.Status.Waiting, int32(len(l.Status.Queue))), //nolint:gosec // at most 32
+	}
+	if key, encoded := protocol.OriginalKey(l.Name); encoded {
+		row.Key = strconv.Quote(key)
 	}
 	if len(l.Status.Holders) > 0 {
 		row.Holder, row.Since = inspect.Holders(u), &l.Status.Holders[0].AcquireTime.Time

@@ -124,3 +124,16 @@ func TestThePageFlagsAMisspelledLockAndAnUnguardedJob(t *testing.T) {
 		}
 	}
 }
+
+func TestAPerKeyLockIsFoundByItsKey(t *testing.T) {
+	t.Parallel()
+	b, hashed := storedBoard(), strings.Repeat("Long:", 30)
+	for _, key := range []string{"pi_3MtwBw", "user:42", hashed} {
+		must(t, b.locks.Add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: protocol.KeyName("orders", key)}}))
+	}
+	for search, key := range map[string]string{"user:42": "user:42", "3mtw": "pi_3MtwBw", hashed: hashed} {
+		if found := b.View(ui.Query{Search: search}).Locks; len(found) != 1 || found[0].Name != protocol.KeyName("orders", key) {
+			t.Errorf("searching for %q found %+v", search, found)
+		}
+	}
+}

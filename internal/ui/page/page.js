@@ -23,7 +23,7 @@ let following = { path: "", stop: new AbortController() };
 
 function draw() {
   const many = view.namespace === "";
-  byId("where").textContent = plain(`${many ? "All namespaces" : `Namespace ${view.namespace}`} of ${view.server}`);
+  byId("where").textContent = plain(`${many ? "All namespaces" : `Namespace ${view.namespace}`} · ${view.server}`);
   for (const count of ["all", "held", "waited"]) byId(count).textContent = view[count].toLocaleString();
   const now = shown();
   byId("found").textContent = plain(summary(now.search));
@@ -65,7 +65,8 @@ function drawLocks(many, now) {
     return el("tr", { "data-key": `${l.namespace}/${l.name}`, class: chosen && "chosen" },
       el("th", { scope: "row" },
         many ? [el("span", { class: "faint" }, `${l.namespace}/`), el("wbr", {})] : undefined,
-        el("a", { href: linkTo({ namespace: l.namespace, lock: l.name, owner: "" }), "aria-current": chosen && "true" }, l.name)),
+        el("a", { href: linkTo({ namespace: l.namespace, lock: l.name, owner: "" }), "aria-current": chosen && "true" }, l.name),
+        l.key ? el("span", { class: "faint" }, ` key ${l.key}`) : undefined),
       el("td", {}, l.holder || el("span", { class: "faint" }, "free")),
       el("td", { class: "time" }, known(l.since)),
       el("td", { class: "number" }, l.waiting > 0 ? el("strong", {}, l.waiting.toLocaleString()) : ""),
