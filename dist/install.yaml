@@ -3080,7 +3080,10 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']) && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
+      (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations)
+
+        : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
+      && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
 
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job') || k == 'gate.distlock.dev/replaced-lock'))
@@ -3139,11 +3142,21 @@ spec:
       - cronworkflows
       - taskruns
       - pipelineruns
+    - apiGroups:
+      - distlock.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      resources:
+      - lockclaims
   validations:
   - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token'
       in variables.annotations
     messageExpression: |
-      'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind + ', which runs without a lock;' + ' use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND'
+      'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind + (request.kind.kind == 'LockClaim' ? '; for its options, run: kubectl explain lockclaim.spec'
+
+        : ', which runs without a lock; use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND')
   - expression: '!variables.lockable || variables.misspelled.size() == 0'
     messageExpression: |
       'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean ' + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?$'))[?0].orValue('distlock.dev/lock') + '?'

@@ -28,12 +28,17 @@ spec:
       apiVersions: ["*"]
       operations: [CREATE]
       resources: [rollouts, workflows, cronworkflows, taskruns, pipelineruns]
+    - apiGroups: [distlock.dev]
+      apiVersions: ["*"]
+      operations: [CREATE]
+      resources: [lockclaims]
   matchConditions:
   # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log. A Job
   # that only names a lock needs no warning.
   - name: may-refer-to-distlock
     expression: >
-      !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet'])
+      (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations)
+        : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job') || k == 'gate.distlock.dev/replaced-lock'))
@@ -67,8 +72,9 @@ spec:
   # A pod with a fencing token is the orphaned pod of a gated Job.
   - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token' in variables.annotations
     messageExpression: >
-      'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind + ', which runs without a lock;'
-      + ' use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND'
+      'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind
+      + (request.kind.kind == 'LockClaim' ? '; for its options, run: kubectl explain lockclaim.spec'
+        : ', which runs without a lock; use a Job or CronJob, or wrap the command in: kubectl distlock run LOCK -- COMMAND')
   - expression: "!variables.lockable || variables.misspelled.size() == 0"
     messageExpression: >
       'annotation ' + string(variables.misspelled[0]) + ' is ignored; did you mean '

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -28,5 +29,16 @@ func TestACopiedJobDoesNotKeepItsSequenceNumber(t *testing.T) {
 	must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if n, kept := job.Annotations[v1alpha1.SequenceAnnotation]; kept {
 		t.Errorf("the Job has the sequence number %s", n)
+	}
+}
+
+func TestAJobsAnnotationOnALockClaimCausesAWarning(t *testing.T) {
+	for key, want := range map[string]string{
+		v1alpha1.SupersedeAnnotation: "has no effect on a LockClaim", v1alpha1.WaitTimeoutAnnotation: "kubectl explain lockclaim.spec", v1alpha1.RenewedAnnotation: "",
+	} {
+		claim := &v1alpha1.LockClaim{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "annotated", Annotations: map[string]string{key: "10m"}}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"},
+		}
+		expectWarning(t, want, func(c client.Client) error { return c.Create(t.Context(), claim, client.DryRunAll) })
 	}
 }
