@@ -74,7 +74,7 @@ func (o options) validate(args []string) error {
 
 func main() {
 	var o options
-	flag.BoolVar(&o.leaderElect, "leader-elect", false, "Elect a leader among the replicas. Followers also serve locks, after a short delay.")
+	flag.BoolVar(&o.leaderElect, "leader-elect", false, "Enable leader election. For fast failover, followers also reconcile locks after a short delay.")
 	flag.StringVar(&o.metricsAddr, "metrics-bind-address", "0", "Address to serve metrics on, such as :8443; 0 disables it.")
 	flag.BoolVar(&o.metricsSecure, "metrics-secure", true, "Serve metrics over HTTPS, to authenticated and authorized clients only.")
 	flag.StringVar(&o.probeAddr, "health-probe-bind-address", ":8081", "Address to serve /healthz and /readyz on; 0 disables it.")
@@ -86,6 +86,7 @@ func main() {
 	showVersion := flag.Bool("version", false, "Print the version and exit.")
 	o.zap.StacktraceLevel = zapcore.PanicLevel // --zap-stacktrace-level enables stack traces for errors
 	o.zap.BindFlags(flag.CommandLine)
+	flag.Lookup("zap-time-encoding").Usage = "Log time format: epoch, millis, nanos, iso8601, rfc3339 (the default) or rfc3339nano." // controller-runtime names the wrong default
 	flag.Parse()
 	if *showVersion || flag.Arg(0) == "version" {
 		fmt.Println(versionString())

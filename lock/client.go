@@ -42,7 +42,7 @@ func Namespace(name string) ClientOption { return func(c *Client) { c.config.Nam
 // locks. name is a DistLock with spec.perKey, under which the Client gets a session lock. All
 // holds in a session are lost together.
 //
-// An Exclusive hold joins at its first renewal if its lease duration matches the session's.
+// An Exclusive hold joins the session at its first renewal if its lease duration matches the session's.
 // Holds renew individually if the parent lock is missing or has spec.maxHoldSeconds, the controller
 // is unavailable, or the namespace enforces hold ownership. The [Logger] reports why.
 func Sessions(name string) ClientOption { return func(c *Client) { c.sessionParent = name } }

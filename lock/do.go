@@ -16,7 +16,7 @@ import (
 //
 // Do returns f's error joined with any [ErrLost], [ErrRevoked] or [ErrClosed]. After a loss, another
 // holder might have overlapped f. A failed release is not an error, because the lease expires, unless
-// it leaves [Once] work unrecorded.
+// it leaves [Once] work unrecorded. During an outage, the release waits as described for [Hold.Release].
 func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
 	h, err := c.Acquire(ctx, name, opts...)
 	if errors.Is(err, ErrAlreadyDone) {

@@ -30,12 +30,12 @@
 // Acquiring a free lock takes one write. Otherwise the client queues with a LockClaim, in FIFO order
 // with Jobs and other clients. An existing lock can also be acquired while the controller is
 // unavailable, but more slowly and out of order. A crashed process's claims are deleted with its pod,
-// or when the first lease granted to them expires.
+// or after one of them is granted and its lease expires.
 //
 // # Errors and deadlines
 //
-// [ErrHeld] means that the client observed the lock to be taken. [ErrUnavailable] means that it could
-// not find out, so it is possible that no other process is doing the work.
+// [ErrHeld] means that the client observed the lock to be held. [ErrUnavailable] means that the lock's
+// state is unknown, so do not assume that another process is doing the work.
 //
 // Every call returns within about half a second of its context's deadline. It uses that time to leave
 // the queue or release the lock, and continues in the background if the API server is unavailable.

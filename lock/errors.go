@@ -24,8 +24,8 @@ var (
 	// ErrLost means that the hold has ended or could not be renewed. Another client might hold
 	// the lock.
 	ErrLost = lockerr.ErrLost
-	// ErrRevoked means that an administrator or spec.maxHoldSeconds has revoked the hold. It
-	// stays valid until its lease expires.
+	// ErrRevoked means that an administrator or spec.maxHoldSeconds has revoked the hold. No other
+	// client can acquire the lock until the hold is released or its lease expires.
 	ErrRevoked = lockerr.ErrRevoked
 	// ErrNotHeld means that the hold was already released or lost.
 	ErrNotHeld = lockerr.ErrNotHeld

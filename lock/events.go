@@ -14,8 +14,8 @@ import (
 // EventKind identifies an [Event]. Its values are suitable as metric labels.
 type EventKind string
 
-// A valid acquisition reports EventAcquired or EventAcquireFailed. A hold then reports exactly one of
-// EventReleased and EventLost.
+// Every acquisition with valid arguments reports EventAcquired or EventAcquireFailed. A hold then
+// reports exactly one of EventReleased and EventLost.
 const (
 	EventWaiting       EventKind = "waiting" // the lock is held, and the request starts waiting
 	EventAcquired      EventKind = "acquired"

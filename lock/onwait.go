@@ -10,7 +10,7 @@ import (
 
 // Waiting describes a queued request.
 type Waiting struct {
-	// Place is the queue position, starting at 1. It is 0 if unknown, as it is beyond position 16.
+	// Place is the queue position, starting at 1. It is 0 if unknown, for example beyond position 16.
 	Place int
 	// Waiting is the approximate number of waiters.
 	Waiting int

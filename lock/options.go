@@ -123,7 +123,7 @@ func LocalTurns(atMost time.Duration) Option {
 // A hold encloses a request whose context derives from the callback's or from [Hold.Context], so
 // goroutines that share such a context do not exclude each other. The hold of the Job or kubectl
 // distlock run that started the process encloses all its requests. The Client then only polls that
-// hold, and relies on its owner to stop the process in time.
+// hold, and relies on the Job or command to stop the process in time.
 func Reentrant() Option {
 	return func(o *options) error {
 		o.Reentrant = true

@@ -27,7 +27,7 @@ func (p *plugin) doctorCommand() *cobra.Command {
 		Long: `Check the CRDs, versions, controller, gate, hubs, locks and annotations. Each finding comes with a
 remedy. Nothing is changed: the gate is tested with a server-side dry run.
 
-A check that you have no permission for is reported as incomplete.
+Checks that lack the required permissions are reported as incomplete.
 
 Exit codes: 1 if a problem was found, 0 otherwise.`,
 		Example: examples(`

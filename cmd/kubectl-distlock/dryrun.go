@@ -15,7 +15,7 @@ const (
 
 func (p *plugin) addDryRun(cmd *cobra.Command) {
 	values := []string{dryRunNone, dryRunClient, dryRunServer}
-	cmd.Flags().StringVar(&p.dryRun, "dry-run", dryRunNone, "Print the result without changing anything. With server, the API server also validates the request.")
+	cmd.Flags().StringVar(&p.dryRun, "dry-run", dryRunNone, "Print the result without changing anything: none, client, or server to also have the API server validate the request.")
 	cmd.Flag("dry-run").NoOptDefVal = dryRunClient
 	restrict(cmd, "dry-run", "must be none, client or server", func() bool { return slices.Contains(values, p.dryRun) })
 	_ = cmd.RegisterFlagCompletionFunc("dry-run", cobra.FixedCompletions(values, noFiles))

@@ -48,7 +48,7 @@ To remove a member, stop its Jobs and then delete the namespace, which ends all 
 		RunE: p.verb(func(ctx context.Context, c *cluster, args []string) error { return c.join(ctx, args[0], hub) }),
 	}
 	cmd.Flags().StringVar(&hub.address, "address", "", "URL at which the member reaches the hub's API server. Defaults to the URL in your kubeconfig.")
-	cmd.Flags().BoolVar(&hub.keepTLS, "keep-tls", false, "Use your kubeconfig's TLS settings for --address. By default, the API server's CA is added.")
+	cmd.Flags().BoolVar(&hub.keepTLS, "keep-tls", false, "Use your kubeconfig's TLS settings for --address. By default, the printed kubeconfig also trusts the API server's CA.")
 	restrict(cmd, "address", "must be a URL such as https://10.0.0.1:6443", func() bool {
 		u, err := url.Parse(hub.address)
 		return err == nil && u.Scheme == "https" && u.Host != ""

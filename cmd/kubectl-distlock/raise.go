@@ -30,9 +30,9 @@ all earlier ones. Run this before starting the controller or any client. See
 docs/operations/backup.md.
 
 By default, the token becomes the current Unix time in milliseconds, so this machine's clock must be
-correct. If existing tokens are larger, a finer unit is used. If the old cluster used nanosecond
-resourceVersions and all locks were recreated, pass --nanoseconds. Older clients cannot acquire
-locks with tokens above %d.
+correct. If existing tokens are larger, microseconds or nanoseconds are used. If the old cluster used
+nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. Clients built from commit
+258756c cannot acquire locks with tokens above %d.
 
 Current holders keep their tokens. The maximum token is %d.
 
@@ -47,7 +47,7 @@ Exit codes: 1 token already at or above the target, %d lock not found.`, int64(p
 		ValidArgsFunction: p.completeLocks(-1),
 		RunE:              p.verb(o.run),
 	}
-	cmd.Flags().Int64Var(&o.to, "to", 0, "The greatest token that might have been issued. Defaults to the time in milliseconds.")
+	cmd.Flags().Int64Var(&o.to, "to", 0, "Raise the token to this value, which must cover every token issued so far. Defaults to the time in milliseconds.")
 	restrict(cmd, "to", fmt.Sprintf("must be from 1 to %d", int64(v1alpha1.MaxToken)), func() bool { return o.to >= 0 && o.to <= v1alpha1.MaxToken })
 	cmd.Flags().BoolVar(&o.nanoseconds, "nanoseconds", false, "Use the time in nanoseconds.")
 	cmd.MarkFlagsMutuallyExclusive("to", "nanoseconds")

@@ -28,11 +28,11 @@ func (p *plugin) revokeCommand() *cobra.Command {
 		Use:        "revoke NAME [OWNER]",
 		SuggestFor: []string{"force-unlock", "break", "steal", "kill", "cancel"},
 		Short:      "Revoke a hold",
-		Long: `Ask a holder to stop. The hold can no longer be renewed, and ends when the holder has stopped:
+		Long: `Revoke a hold. It can no longer be renewed, and ends when the holder has stopped:
 
   Job          It is requeued, or fails with --fail. The hold ends when its pods have terminated.
   LockClaim    Its Granted condition becomes False. The hold ends when the claim is deleted.
-  Application  It is notified by its next renewal. The hold ends on release or lease expiry.
+  Application  It is notified at its next renewal. The hold ends on release or lease expiry.
 
 OWNER is the Holder or Owner column of describe, such as Job/nightly. It is optional
 if there is one holder.
@@ -44,7 +44,7 @@ docs/operations/troubleshooting.md.`,
 			kubectl distlock revoke ledger
 			# Revoke one of several Shared holds
 			kubectl distlock revoke builders Job/build-1234
-			# Stop a hung Job for good
+			# Fail a hung Job instead of requeueing it
 			kubectl distlock revoke ledger --fail
 
 			# Shorten a long grace period
