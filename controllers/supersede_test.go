@@ -26,7 +26,6 @@ func TestASupersededScheduledRunIsDeletedAndReportedOnItsCronJob(t *testing.T) {
 	untilFree(t, ns, "ledger")
 }
 
-// Within a second, only the stored queue has the inherited position.
 func TestASuccessorsEventShowsTheInheritedPosition(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

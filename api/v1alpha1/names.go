@@ -114,6 +114,9 @@ const (
 	// QueuedAtAnnotation replaces creationTimestamp in the queue order, in RFC 3339 with microseconds.
 	// It is the time at which a revoked Job was requeued, or the position of a Job that it superseded.
 	QueuedAtAnnotation = "distlock.dev/queued-at"
+	// QueueOrderAnnotation is a decimal number that orders a Job among the requests of its QueuedAtAnnotation's
+	// second. A Job inherits it from a Job that it superseded.
+	QueueOrderAnnotation = "distlock.dev/queue-order"
 	// SequenceAnnotation is a decimal number that orders the Jobs of a SupersedeAnnotation group that
 	// were created in the same second. The greatest is the newest.
 	SequenceAnnotation = "distlock.dev/sequence"

@@ -58,6 +58,8 @@ func (g *grants) grant(r Request, now time.Time) (State, error) {
 		return g.grantFromHub(r, now)
 	case g.why != nil:
 		return g.state, g.why
+	case r.awaitsPredecessor:
+		return g.state, ErrHeld
 	}
 	s := g.state
 	s.leastToken = min(r.RevokedToken+1, v1alpha1.MaxToken) // matters only if the lock was recreated with lower tokens

@@ -25,6 +25,8 @@ type Request struct {
 	Ahead time.Duration
 	// Seen says in which order this observer first saw the requests.
 	Seen int64
+	// InheritedOrder, unless zero, replaces Seen in the queue order (see JobInheritedOrder).
+	InheritedOrder int64
 	// Running: its pods may run although it doesn't hold the lock. It comes first, because
 	// nobody else may start beside it. When it is granted the lock, its hold is revoked at
 	// once.
@@ -45,6 +47,8 @@ type Request struct {
 	// Deferred is why the request is passed over for now, or empty. A deferred request blocks no one
 	// and stays out of the stored queue, so a handover can't grant it the lock either.
 	Deferred string
+	// awaitsPredecessor: it keeps its position, but can't be granted until a Job that it cancels has terminated.
+	awaitsPredecessor bool
 	// Skips: it doesn't wait for a held lock at all.
 	Skips bool
 	// GivesUp: it doesn't wait any longer. If it isn't granted the lock now, it leaves.
@@ -61,6 +65,9 @@ type Request struct {
 // place returns the second that decides the place in the queue.
 func (r Request) place() int64 { return r.Since.Add(-r.Ahead).Unix() }
 
+// order breaks ties between requests with the same place.
+func (r Request) order() int64 { return cmp.Or(r.InheritedOrder, r.Seen) }
+
 // InOrder sorts requests: first come, first served (rule: order). Those that run without
 // the lock come first. The others are sorted by the second in which they joined, then by
 // their place in the stored queue, then by who was seen first, then by owner.
@@ -75,7 +82,7 @@ func InOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
 			cmp.Compare(boolToInt(b.Running), boolToInt(a.Running)),
 			cmp.Compare(a.place(), b.place()),
 			cmp.Compare(place[a.Owner], place[b.Owner]),
-			cmp.Compare(a.Seen, b.Seen),
+			cmp.Compare(a.order(), b.order()),
 			cmp.Compare(a.Owner, b.Owner),
 		)
 	})

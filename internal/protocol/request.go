@@ -12,6 +12,7 @@ func JobRequest(spec v1alpha1.DistLockSpec, job metav1.Object) Request {
 	return Request{
 		Waiter: w, Invalid: invalid, Since: JobSince(job), Ahead: JobAhead(job), Once: JobWork(job),
 		MultiLock: IsMultiLock(job.GetAnnotations()[v1alpha1.LockAnnotation]), Skips: JobTimeout(job) == 0, RevokedToken: JobRevokedToken(job),
+		InheritedOrder: JobInheritedOrder(job),
 	}
 }
 

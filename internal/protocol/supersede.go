@@ -49,13 +49,15 @@ func (m GroupMember) owner() string { return JobOwner(m.GetName(), m.GetUID()) }
 
 func (m GroupMember) created() int64 { return m.GetCreationTimestamp().Unix() }
 
-// sequence returns the stored sequence number, or the one to store. A Job that the controller has acted
-// on without storing one had no tie then, so it is the first of its second.
+// sequence returns the stored sequence number, or the one to store. A Job that started, ended or
+// inherited a position without one had no tie then, so it is the first of its second. A revocation
+// proves nothing, because it doesn't wait for the sequence number.
 func (m GroupMember) sequence() (n int64, stored bool) {
 	if n, err := strconv.ParseInt(m.GetAnnotations()[v1alpha1.SequenceAnnotation], 10, 64); err == nil {
 		return n, true
 	}
-	if m.WasGranted || m.Ending || m.GetAnnotations()[v1alpha1.QueuedAtAnnotation] != "" {
+	inherited := JobInheritedOrder(m) != 0 || m.GetAnnotations()[v1alpha1.QueuedAtAnnotation] != "" && JobRevokedToken(m) == 0
+	if m.WasGranted || m.Ending || inherited {
 		return 0, false
 	}
 	return m.Seen, false
@@ -128,15 +130,15 @@ func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 		}
 		p.Blocked = p.Blocked || !holds || CancelsRunning(newest)
 		if holds && CancelsRunning(newest) {
-			d.deferUntilStopped(newest, h)
+			d.awaitPredecessor(newest, h)
 			// Run-once work is never canceled, because it could succeed without being recorded.
 			if !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
 				d.cancelFor(newest, h, now)
 			}
 		}
 	}
-	if successor, active := d.requests[newest.owner()]; active && newest.Stopped && len(p.Waiters) > 0 {
-		p.Annotations = append(p.Annotations, d.inherit(newest, InOrder(d.order, append(slices.Clone(p.Waiters), successor))[0])...)
+	if _, active := d.requests[newest.owner()]; active && newest.Stopped && len(p.Waiters) > 0 {
+		p.Annotations = append(p.Annotations, d.inherit(newest, p.Waiters)...)
 	}
 	return p
 }
@@ -153,13 +155,19 @@ func missingSequences(group []GroupMember) (missing []Annotation) {
 	return missing
 }
 
-// deferUntilStopped keeps a successor from sharing the lock with a Job that it must not overlap. It
-// couldn't start, but its hold would use a permit and count toward maxHoldSeconds.
-func (d *superseding) deferUntilStopped(newest GroupMember, older v1alpha1.Hold) {
-	if r, active := d.requests[newest.owner()]; active && older.Mode == v1alpha1.Shared && (r.Mode == v1alpha1.Shared || r.modeDependsOnHub()) {
-		r.Deferred = NameOf(older.Owner, older.Ref) + ", which it supersedes, has yet to terminate"
-		d.requests[r.Owner] = r
+// awaitPredecessor keeps a successor from sharing the lock with a Job that it must not overlap. It
+// couldn't start, but its hold would use a permit and count toward maxHoldSeconds. A hub would grant any
+// queued request that fits, so the successor joins the hub's queue only afterwards.
+func (d *superseding) awaitPredecessor(newest GroupMember, older v1alpha1.Hold) {
+	r, active := d.requests[newest.owner()]
+	if !active || r.Running || older.Mode != v1alpha1.Shared || r.Mode != v1alpha1.Shared && !r.modeDependsOnHub() {
+		return
 	}
+	r.awaitsPredecessor = true
+	if d.state.Spec.Hub != nil {
+		r.Deferred = NameOf(older.Owner, older.Ref) + ", which it supersedes, has yet to terminate"
+	}
+	d.requests[r.Owner] = r
 }
 
 // cancelFor revokes a hold and fails its Job, unless the successor can't take its place.
@@ -174,23 +182,37 @@ func (d *superseding) cancelFor(newest GroupMember, h v1alpha1.Hold, now time.Ti
 	d.state = revoked.FailJob(h.Owner, v1alpha1.ReasonSupersededWhileRunning)
 }
 
-// inherit moves the newest Job to the position of the group's first request. The annotation keeps it
-// there afterwards, also for controller versions that don't know about groups.
-func (d *superseding) inherit(newest GroupMember, first Request) (store []Annotation) {
+// inherit moves the newest Job to the earliest position in its group. The annotations keep it there
+// afterwards. Controller versions that don't know about groups honor the position to the second.
+func (d *superseding) inherit(newest GroupMember, superseded []Request) (store []Annotation) {
 	r := d.requests[newest.owner()]
-	if first.Owner == r.Owner {
-		return nil
-	}
+	group := append(slices.Clone(superseded), r)
+	first := InOrder(nil, group)[0]
 	if first.place() < r.place() {
-		store = []Annotation{{newest, v1alpha1.QueuedAtAnnotation, time.Unix(first.place(), 0).UTC().Format(metav1.RFC3339Micro)}}
+		store = append(store, Annotation{newest, v1alpha1.QueuedAtAnnotation, time.Unix(first.place(), 0).UTC().Format(metav1.RFC3339Micro)})
 	}
-	r.Since, r.Ahead, r.Seen = first.Since, first.Ahead, first.Seen
+	if first.order() < r.order() {
+		store = append(store, Annotation{newest, v1alpha1.QueueOrderAnnotation, strconv.FormatInt(first.order(), 10)})
+	}
+	r.Since, r.Ahead, r.InheritedOrder = first.Since, first.Ahead, first.order()
 	d.requests[r.Owner] = r
-	if i := slices.IndexFunc(d.order, func(w v1alpha1.Waiter) bool { return w.Owner == first.Owner }); i >= 0 {
-		d.order = slices.DeleteFunc(d.order, func(w v1alpha1.Waiter) bool { return w.Owner == r.Owner })
-		d.order = slices.Insert(d.order, i, r.Waiter)
+	inGroup := func(w v1alpha1.Waiter) bool {
+		return slices.ContainsFunc(group, func(m Request) bool { return m.Owner == w.Owner })
+	}
+	if i := slices.IndexFunc(d.order, inGroup); i >= 0 {
+		d.order = slices.Insert(slices.DeleteFunc(d.order, inGroup), i, r.Waiter)
 	}
 	return store
+}
+
+// JobInheritedOrder returns the Seen of the request whose position a Job has inherited, or zero.
+func JobInheritedOrder(job metav1.Object) int64 {
+	text := job.GetAnnotations()[v1alpha1.QueueOrderAnnotation]
+	if text == "" {
+		return 0
+	}
+	order, _ := strconv.ParseInt(text, 10, 64)
+	return order
 }
 
 // SuccessorOf returns the name of the newest Job in the group of an older one, or "".

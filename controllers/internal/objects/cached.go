@@ -161,7 +161,7 @@ func ContenderOfJob(job *batchv1.Job) queue.Contender {
 	return queue.Contender{
 		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: FactsOf(job).phase(),
 		Locks: multiLockNames(LockAnnotation(job)), From: from(job.Namespace, LockAnnotation(job)),
-		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(),
+		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: protocol.JobInheritedOrder(job),
 		Since:     protocol.JobSince(job).Add(-protocol.JobAhead(job)),
 		GivesUpAt: givesUpAt(protocol.JobSince(job), protocol.JobTimeout(job)),
 	}

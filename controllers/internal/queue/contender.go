@@ -24,6 +24,8 @@ type Contender struct {
 	Seen    int64
 	Version int64 // the resourceVersion that the watch last showed
 	Phase   Phase
+	// InheritedOrder is as in protocol.Request.
+	InheritedOrder int64
 	// GivesUpAt is when it stops waiting, by the API server's clock; zero: never.
 	GivesUpAt time.Time
 	// From is its namespace, if the lock is in another one.
@@ -141,7 +143,7 @@ func (a Contender) Ref() *v1alpha1.ObjectRef {
 func (a *Contender) before(b *Contender) int {
 	return cmp.Or(
 		cmp.Compare(a.Since.Unix(), b.Since.Unix()),
-		cmp.Compare(a.Seen, b.Seen),
+		cmp.Compare(cmp.Or(a.InheritedOrder, a.Seen), cmp.Or(b.InheritedOrder, b.Seen)),
 		cmp.Compare(a.UID, b.UID),
 	)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -234,5 +235,49 @@ func TestASuccessorsHoldTimeExcludesWaitingForItsPredecessor(t *testing.T) {
 		if !old.ended() {
 			w.failf("%s holds the lock while it can't start", newest.name)
 		}
+	})
+}
+
+func TestASuccessorStaysAheadOfAWaiterFromItsPredecessorsSecond(t *testing.T) {
+	for _, earlier := range []int{0, v1alpha1.MaxQueue} {
+		for _, interval := range []time.Duration{time.Millisecond, 5 * time.Millisecond, 3 * time.Second} {
+			scenario(t, func(w *world) {
+				w.withLocks(spec{}, "a")
+				want := []*request{w.local.start(request{kind: claim, locks: "a", duration: time.Minute})}
+				for range earlier {
+					want = append(want, w.local.submit(request{kind: job, locks: "a"}))
+				}
+				newest, backup := w.local.submit(deploy()), w.local.submit(request{kind: job, locks: "a"})
+				for range 8 {
+					w.runFor(interval)
+					newest = w.local.submit(deploy())
+				}
+				w.expectRuns(append(want, newest, backup)...)
+			})
+		}
+	}
+}
+
+func TestLaterRequestsDoNotOvertakeASuccessorWhileItsPredecessorTerminates(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Capacity: new(int32(2))}, "a")
+		old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: time.Minute})
+		newest := w.local.submit(request{kind: job, locks: "a", group: "deploy", cancels: true, permits: 2})
+		w.expectRuns(old, newest, w.local.submit(request{kind: job, locks: "a"}))
+	})
+}
+
+func TestARevocationBeforeATieIsStoredDoesNotMakeTheNewestJobTheOldest(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.crashControllers()
+		w.local.submit(deploy())
+		newest := w.local.submit(deploy())
+		w.runFor(time.Second)
+		requeued := clone(latest(w.local, newest.object)) // by a replica whose watch had yet to show the group
+		requeued.GetAnnotations()[v1alpha1.QueuedAtAnnotation] = time.Now().UTC().Format(metav1.RFC3339Micro)
+		requeued.GetAnnotations()[v1alpha1.RevokedTokenAnnotation] = "1"
+		must(w.local.update("replica", requeued, false))
+		w.expectRuns(newest)
 	})
 }

@@ -159,7 +159,7 @@ func (t *Teller) tellMultiLock(g gather.Facts, e protocol.Effects) {
 }
 
 // positionOf returns a request's queue position and the number of waiters. The stored queue takes
-// precedence over the watch, which doesn't show a position that was inherited within one second.
+// precedence over the watch, which may not show an inherited position yet.
 func (t *Teller) positionOf(lock *v1alpha1.DistLock, w protocol.Request) (place, of int) {
 	key := client.ObjectKeyFromObject(lock)
 	place, of = t.Contenders.Position(key, w.Ref.UID)
