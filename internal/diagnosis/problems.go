@@ -29,6 +29,7 @@ func (p Problem) String() string { return p.Message + ". " + p.Remedy }
 // Reasons of the problems with a lock.
 const (
 	LockNotFound      = "LockNotFound"
+	KeyNotCreated     = "KeyNotCreated"
 	UnguardedJob      = "UnguardedJob"
 	RequestRejected   = "RequestRejected"
 	ControllerStalled = "ControllerStalled"
@@ -75,7 +76,7 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 		})
 	}
 	if u.Lock == nil {
-		return append(found, u.missingLock()...)
+		return append(found, u.missingLock(now)...)
 	}
 	_, unqueued := u.Queue()
 	rejected := map[string][]string{}
@@ -98,7 +99,10 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 	return found
 }
 
-func (u *Usage) missingLock() []Problem {
+func (u *Usage) missingLock(now time.Time) []Problem {
+	if u.OnDemand {
+		return u.missingKey(now)
+	}
 	var users []string
 	for _, c := range u.CronJobs {
 		users = append(users, u.ObjectName("CronJob", c))
@@ -110,6 +114,23 @@ func (u *Usage) missingLock() []Problem {
 		return nil
 	}
 	return []Problem{{LockNotFound, fmt.Sprintf("DistLock %s does not exist, but is requested by %s", u.Key, Summarize(users)), u.Missing + "."}}
+}
+
+// missingKey reports a per-key lock that the controller should have created long ago.
+func (u *Usage) missingKey(now time.Time) []Problem {
+	var overdue []string
+	for _, r := range u.requests() {
+		if now.Sub(r.Since) > ResponseTime {
+			overdue = append(overdue, u.Name(r.Owner, r.Ref))
+		}
+	}
+	if len(overdue) == 0 {
+		return nil
+	}
+	return []Problem{{
+		KeyNotCreated, fmt.Sprintf("The controller has not created per-key DistLock %s, which is requested by %s", u.Key, Summarize(overdue)),
+		"The controller is down, has reached --max-keys, or is blocked by a quota or policy. To see which, run kubectl describe on the request.",
+	}}
 }
 
 // Stuck returns the problem with a holder whose blocker has persisted and needs an intervention.
@@ -170,7 +191,7 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 // belongsInStoredQueue reports whether a request should be in status.queue, but is not.
 func (u *Usage) belongsInStoredQueue(j *batchv1.Job, r protocol.Request) bool {
 	s := u.state()
-	if protocol.CancelsRunning(j) && len(s.Status.Holders) > 0 {
+	if s.Spec.Hub != nil && protocol.CancelsRunning(j) && len(s.Status.Holders) > 0 {
 		return false // it may be deferred until a holder has terminated
 	}
 	position, _ := protocol.PlaceIn(s.Status, r.Owner)

@@ -7,8 +7,10 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 func TestACronJobThatCanNeverRunIsReportedBeforeItsFirstJob(t *testing.T) {
@@ -27,10 +29,10 @@ func TestACronJobThatCanNeverRunIsReportedBeforeItsFirstJob(t *testing.T) {
 	}
 }
 
-func TestASuccessorThatIsWaitingForCanceledPodsIsNotAProblem(t *testing.T) {
+func TestASuccessorThatIsWaitingForCanceledPodsOnAHubLockIsNotAProblem(t *testing.T) {
 	j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, ObjectMeta: metav1.ObjectMeta{Name: "new", Annotations: map[string]string{}}}
 	h := v1alpha1.Hold{Owner: "job/old/", Mode: v1alpha1.Shared}
-	u := &Usage{Jobs: []*batchv1.Job{j}, Lock: &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{h}}}}
+	u := &Usage{Jobs: []*batchv1.Job{j}, Lock: &v1alpha1.DistLock{Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{}}, Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{h}}}}
 	for cancels, want := range map[string]int{"true": 0, "false": 1} {
 		j.Annotations[v1alpha1.SupersedeRunningAnnotation] = cancels
 		if got := u.Problems(time.Now()); len(got) != want {
@@ -43,5 +45,37 @@ func TestAJobThatHasGivenUpIsNotInTheQueue(t *testing.T) {
 	j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, Status: batchv1.JobStatus{Conditions: []batchv1.JobCondition{{Type: batchv1.JobFailureTarget, Status: "True"}}}}
 	if queue, _ := (&Usage{Jobs: []*batchv1.Job{j}, Lock: &v1alpha1.DistLock{}}).Queue(); len(queue) > 0 {
 		t.Errorf("got %+v", queue)
+	}
+}
+
+func TestAPerKeyLockThatIsNotCreatedInTimeIsAProblem(t *testing.T) {
+	parent := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "orders", ResourceVersion: "7"}, Spec: v1alpha1.DistLockSpec{PerKey: true}}
+	j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, ObjectMeta: metav1.ObjectMeta{
+		Name: "charge", CreationTimestamp: metav1.Now(), Labels: map[string]string{v1alpha1.GatedLabel: "true"}, Annotations: map[string]string{v1alpha1.LockAnnotation: "orders.42"},
+	}}
+	usages := (&Snapshot{Locks: []*v1alpha1.DistLock{parent}, Jobs: []*batchv1.Job{j}, HasAllLocks: true}).Usages()
+	if got := usages.Problems(j.CreationTimestamp.Time); len(got) != 0 {
+		t.Errorf("a new request causes %v", got)
+	}
+	if got := usages.Problems(j.CreationTimestamp.Add(time.Minute)); len(got) != 1 || !strings.Contains(got[0].String(), "--max-keys") {
+		t.Errorf("got %v, want the key limit", got)
+	}
+}
+
+func TestAPauseCountsOnlyOnceItIsStoredInTheLock(t *testing.T) {
+	pause := protocol.PauseClaim(types.NamespacedName{Name: "ledger"}, "upgrade", 0)
+	owner := protocol.ClaimOwner(pause.UID)
+	for _, c := range []struct {
+		status v1alpha1.DistLockStatus
+		paused bool
+	}{
+		{v1alpha1.DistLockStatus{}, false},
+		{v1alpha1.DistLockStatus{Queue: []v1alpha1.Waiter{{Owner: owner}}}, true},
+		{v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{{Owner: owner}}}, true},
+	} {
+		u := &Usage{Lock: &v1alpha1.DistLock{Status: c.status}, Claims: []*v1alpha1.LockClaim{pause}}
+		if got := u.Pause() != nil; got != c.paused {
+			t.Errorf("status %+v: paused is %t", c.status, got)
+		}
 	}
 }

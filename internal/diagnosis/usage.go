@@ -175,10 +175,15 @@ func anyIn[T metav1.Object](objects []T, namespace string) bool {
 	return slices.ContainsFunc(objects, func(o T) bool { return o.GetNamespace() == namespace })
 }
 
-// Pause returns the claim that pauses the lock, or nil.
+// Pause returns the claim that pauses the lock, or nil. Clients respect a pause only once the
+// controller has stored it in the lock.
 func (u *Usage) Pause() *v1alpha1.LockClaim {
 	for _, c := range u.Claims {
-		if u.Lock != nil && Pauses(c, u.Lock) {
+		if u.Lock == nil || !Pauses(c, u.Lock) {
+			continue
+		}
+		_, holds := u.state().Hold(protocol.ClaimOwner(c.UID))
+		if position, _ := protocol.PlaceIn(u.Lock.Status, protocol.ClaimOwner(c.UID)); holds || position > 0 {
 			return c
 		}
 	}

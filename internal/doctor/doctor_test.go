@@ -137,14 +137,21 @@ func (p patient) breakWorkloads() {
 	} {
 		p.must(client.IgnoreAlreadyExists(p.Create(p.Context(), o.DeepCopyObject().(client.Object))))
 	}
+	ledger := &v1alpha1.DistLock{ObjectMeta: p.named("ledger")}
+	p.must(errors.Join(p.Get(p.Context(), client.ObjectKeyFromObject(pause), pause), p.Get(p.Context(), client.ObjectKeyFromObject(ledger), ledger)))
+	ledger.Status.Queue = []v1alpha1.Waiter{protocol.ClaimWaiter(ledger.Spec, pause)} // as the controller would
+	p.must(p.Status().Update(p.Context(), ledger))
 	p.shows("MemberLost", "LockPaused (warning)", "The pause began", "AnnotationMisplaced: Pod", "AnnotationMisspelled: Job", "RequestRejected: Job/once")
 }
 
 func (p patient) breakGate() {
 	ctx := p.Context()
+	audited := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: "distlock-guard-jobs"}}
+	p.must(p.Patch(ctx, audited, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"validationActions": ["Audit"]}}`))))
+	p.shows("BindingModified", "distlock-guard-jobs (spec.validationActions)")
 	denial := &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "distlock-check-gated"}}
 	p.must(p.Patch(ctx, denial, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"validations": [{"expression": "false"}]}}`))))
-	p.shows("GateRejects")
+	p.shows("GateRejects", "PolicyModified", "distlock-check-gated (spec.validations)")
 	if err := p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingAdmissionPolicyBinding{}); !meta.IsNoMatchError(err) {
 		p.must(err)
 	}

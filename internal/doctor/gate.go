@@ -1,21 +1,17 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
@@ -57,30 +53,4 @@ func probeJob(namespace string) *batchv1.Job {
 	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, GenerateName: "distlock-doctor-"}}
 	job.Spec.Template.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "probe", Image: "registry.k8s.io/pause:3.10"}}}
 	return job
-}
-
-// checkPolicies finds missing validating policies, which a successful dry run would not reveal.
-func (d *doctor) checkPolicies(ctx context.Context, c *Check) {
-	var policies admissionregistrationv1.ValidatingAdmissionPolicyList
-	var bindings admissionregistrationv1.ValidatingAdmissionPolicyBindingList
-	shipped, err := policy.All(v1alpha1.ControllerNamespace)
-	if !c.read("the admission policies", cmp.Or(err, d.List(ctx, &policies), d.List(ctx, &bindings))) {
-		return
-	}
-	installed, bound := sets.New[string](), sets.New[string]()
-	for i := range policies.Items {
-		installed.Insert(policies.Items[i].Name)
-	}
-	for i := range bindings.Items {
-		bound.Insert(bindings.Items[i].Spec.PolicyName)
-	}
-	var missing []string
-	for _, o := range shipped {
-		if p, ok := o.(*admissionregistrationv1.ValidatingAdmissionPolicy); ok && (!installed.Has(p.Name) || !bound.Has(p.Name)) {
-			missing = append(missing, p.Name)
-		}
-	}
-	if len(missing) > 0 {
-		c.problemf("PoliciesMissing", reinstall, "Admission policies are missing or unbound: %s", diagnosis.Summarize(missing))
-	}
 }

@@ -20,6 +20,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
+const cannotCreate = "The controller can't create it: "
+
 // createKey creates a requested per-key lock and gathers its facts. If the key limit or the API server,
 // for example through a quota, rejects the lock, it stays missing and is retried soon.
 func (r *Engine) createKey(ctx context.Context, g gather.Facts) (gather.Facts, error) {
@@ -27,7 +29,7 @@ func (r *Engine) createKey(ctx context.Context, g gather.Facts) (gather.Facts, e
 		return g, nil
 	}
 	if full := r.Keys.Admit(g.Key); full != nil {
-		g.Remedy = full.Error()
+		g.Remedy = cannotCreate + full.Error()
 		if err := r.rejectClients(ctx, g); err != nil {
 			return g, err
 		}
@@ -44,7 +46,7 @@ func (r *Engine) createKey(ctx context.Context, g gather.Facts) (gather.Facts, e
 		return g, gather.ErrChanged
 	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err):
 		log.FromContext(ctx).Error(err, "can't create a per-key lock; retrying soon", "lock", g.Key.String())
-		g.Remedy = "the controller can't create it: " + err.Error()
+		g.Remedy = cannotCreate + err.Error()
 		return r.leaveMissing(ctx, g)
 	default:
 		return g, fmt.Errorf("creating DistLock %s: %w", g.Key, err)

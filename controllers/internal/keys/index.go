@@ -144,7 +144,7 @@ func (x *Index) Admit(key types.NamespacedName) error {
 	if len(x.keys) < x.maxKeys() || x.perParent[parentOf(key)] < x.maxKeys()/reservedShare {
 		return nil
 	}
-	return fmt.Errorf("the controller's limit of %d per-key locks is reached: retry later, delete keys whose run-once records are obsolete, or raise --max-keys", x.maxKeys())
+	return fmt.Errorf("its limit of %d per-key locks is reached; retry later, delete keys whose run-once records are obsolete, or raise --max-keys", x.maxKeys())
 }
 
 // Usage returns the number of keys and the limit.

@@ -3,14 +3,11 @@ package policies
 import (
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
-	"slices"
 	"strings"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -105,7 +102,7 @@ func findFaults(ctx context.Context, cluster client.Reader, shipped []client.Obj
 			return nil, "", fmt.Errorf("reading %s: %w", name, err)
 		}
 		fmt.Fprintf(&fingerprints, "%s/%d ", have.GetUID(), have.GetGeneration())
-		differ, err := differences(want, have)
+		differ, err := policy.Differences(want, have)
 		if err != nil {
 			return nil, "", fmt.Errorf("comparing %s: %w", name, err)
 		}
@@ -129,91 +126,4 @@ func typeWarnings(o client.Object) []admissionregistrationv1.ExpressionWarning {
 		return nil
 	}
 	return p.Status.TypeChecking.ExpressionWarnings
-}
-
-// differences returns the fields of spec in which two policies, or two bindings, differ.
-// Labels and annotations don't count: they belong to whoever installs DistLock.
-func differences(want, have client.Object) ([]string, error) {
-	a, err := specOf(want)
-	if err != nil {
-		return nil, err
-	}
-	b, err := specOf(have)
-	if err != nil {
-		return nil, err
-	}
-	var differ []string
-	for _, field := range slices.Sorted(maps.Keys(a)) {
-		if !sameField(field, singleSpaced(a[field]), singleSpaced(b[field])) {
-			differ = append(differ, "spec."+field)
-		}
-		delete(b, field)
-	}
-	for _, field := range slices.Sorted(maps.Keys(b)) {
-		differ = append(differ, "spec."+field)
-	}
-	return differ, nil
-}
-
-// sameField reports whether a field of spec is as it must be. Somebody may have added
-// validationActions of their own. They do no harm, and stay when DistLock's policies are
-// applied again.
-func sameField(field string, want, have any) bool {
-	actions, isList := want.([]any)
-	others, _ := have.([]any)
-	if field == "validationActions" && isList {
-		return !slices.ContainsFunc(actions, func(a any) bool { return !slices.Contains(others, a) })
-	}
-	return reflect.DeepEqual(want, have)
-}
-
-// singleSpaced replaces all white space in texts by single spaces. kustomize adds empty
-// lines to folded YAML, which make no difference to CEL.
-func singleSpaced(v any) any {
-	switch v := v.(type) {
-	case string:
-		return strings.Join(strings.Fields(v), " ")
-	case []any:
-		list := make([]any, 0, len(v))
-		for _, e := range v {
-			list = append(list, singleSpaced(e))
-		}
-		return list
-	case map[string]any:
-		m := make(map[string]any, len(v))
-		for k, e := range v {
-			m[k] = singleSpaced(e)
-		}
-		return m
-	}
-	return v
-}
-
-// specOf returns the spec with the defaults that the API server adds.
-func specOf(o client.Object) (map[string]any, error) {
-	all, err := runtime.DefaultUnstructuredConverter.ToUnstructured(o)
-	if err != nil {
-		return nil, err
-	}
-	spec, _ := all["spec"].(map[string]any)
-	match, ok := spec["matchConstraints"].(map[string]any)
-	if !ok {
-		return spec, nil
-	}
-	setDefault(match, "matchPolicy", string(admissionregistrationv1.Equivalent))
-	setDefault(match, "namespaceSelector", map[string]any{})
-	setDefault(match, "objectSelector", map[string]any{})
-	rules, _ := match["resourceRules"].([]any)
-	for _, rule := range rules {
-		if rule, ok := rule.(map[string]any); ok {
-			setDefault(rule, "scope", string(admissionregistrationv1.AllScopes))
-		}
-	}
-	return spec, nil
-}
-
-func setDefault(m map[string]any, key string, value any) {
-	if _, ok := m[key]; !ok {
-		m[key] = value
-	}
 }

@@ -15,6 +15,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/gate"
+
+	"github.com/distlock-dev/distlock/config/policy"
 )
 
 // webhookFaults does the same as findFaults, for the webhook that is the gate before
@@ -66,5 +68,5 @@ func sameWebhook(want, have admissionregistrationv1.MutatingWebhook) (bool, erro
 		return false, err
 	}
 	b, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&have)
-	return reflect.DeepEqual(singleSpaced(a), singleSpaced(b)), err
+	return reflect.DeepEqual(policy.SingleSpaced(a), policy.SingleSpaced(b)), err
 }
