@@ -6,8 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/signal"
-	"syscall"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -87,10 +87,8 @@ func (o *acquireOptions) run(ctx context.Context, c *cluster, args []string) err
 	if err != nil {
 		return err
 	}
-	caught := catchSignals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	ctx, stop := interruptible(ctx, caught)
+	ctx, stop := cancelOnSignal(ctx)
 	defer stop()
-	context.AfterFunc(ctx, func() { signal.Stop(caught) }) // a second signal ends the program
 	names, err := o.lockName(args[0])
 	if err == nil {
 		names, err = o.findLocks(ctx, c, names)
@@ -159,6 +157,7 @@ func (o *acquireOptions) waitForGrant(ctx context.Context, c *cluster, claim *v1
 		default:
 			late.Stop()
 			waits = true
+			c.warnIfNested(inTime, name)
 			c.tellOfLocks(w, name, protocol.ClaimOwner(claim.UID))
 			return false
 		}
@@ -171,6 +170,21 @@ func (o *acquireOptions) waitForGrant(ctx context.Context, c *cluster, claim *v1
 		err = fmt.Errorf("%w: %s", err, c.stateNow(ctx, name))
 	}
 	return claim, cmp.Or(refusal, err)
+}
+
+// warnIfNested warns about a wait for a hold that encloses this process. That is not an error, because
+// a background process of the script can release an earlier claim.
+func (c *cluster) warnIfNested(ctx context.Context, names string) {
+	outer := enclosing.FromEnv()
+	for _, name := range protocol.LockNames(names) {
+		if len(outer[name]) == 0 {
+			continue
+		}
+		l, err := c.lock(ctx, name)
+		if err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return slices.Contains(outer[name], h.FencingToken) }) {
+			c.say("warning: this process is running under a hold of DistLock %q, so it might wait forever; to share that hold, use run --reentrant", name)
+		}
+	}
 }
 
 // withTimeout ends a context when --wait is over. With --no-wait it ends when the controller

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -99,7 +100,11 @@ func TestAClaimIsRemovedWhenAcquireIsInterrupted(t *testing.T) {
 			cmd.Stdout = &out
 			must(t, cmd.Start())
 			untilLock(t, ns, "ledger", "waited for", waiting(1))
+			began := time.Now()
 			must(t, cmd.Process.Signal(signal))
+			for time.Since(began) < 20*time.Millisecond { // timeout(1) and run each send duplicates
+				_ = cmd.Process.Signal(signal)
+			}
 			err := cmd.Wait()
 			var exit *exec.ExitError
 			if !errors.As(err, &exit) || exit.ExitCode() != exitSignal+int(signal) {

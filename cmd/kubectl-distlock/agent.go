@@ -6,9 +6,7 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/signal"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -60,10 +58,8 @@ func (o *agentOptions) run(ctx context.Context, c *cluster, _ []string) error {
 	if o.check {
 		return o.checkReady(ctx)
 	}
-	caught := catchSignals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	ctx, stop := interruptible(ctx, caught)
+	ctx, stop := cancelOnSignal(ctx)
 	defer stop()
-	context.AfterFunc(ctx, func() { signal.Stop(caught) }) // a second signal terminates the process
 	listener, secret, err := o.listen(ctx)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/go-logr/logr"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/distlock-dev/distlock/internal/supervisor"
@@ -29,7 +30,7 @@ func execute(ctx context.Context, args []string, streams genericiooptions.IOStre
 	p := newPlugin(streams)
 	root := p.command() //nolint:contextcheck // completions get the command's context
 	root.SetArgs(args)
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := root.ExecuteContextC(logr.NewContext(ctx, logr.Discard())) // client-go logs errors that it also returns
 	if err == nil {
 		return 0
 	}

@@ -25,6 +25,15 @@ func TestANestedRunFailsImmediatelyOrReenters(t *testing.T) {
 	freeAgain(t, ns)
 }
 
+func TestAcquireWarnsWhenItWaitsForTheEnclosingHold(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	acquire := "'" + strings.Join(process(t, ns, "acquire", "ledger", "--wait=1s").Args, "' '") + "' 2>&1"
+	if out := startRun(t, ns, acquire).exits(t, exitTimedOut); !strings.Contains(out, "is running under a hold") {
+		t.Errorf("acquire printed %q", out)
+	}
+}
+
 func TestAllSubcommandsMapAKeyToTheSameLock(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)

@@ -6,6 +6,7 @@ import (
 	"os/signal"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // catchSignals catches signals from now on. Those that were ignored when the program was
@@ -20,6 +21,19 @@ func catchSignals(all ...os.Signal) chan os.Signal {
 		}
 	}
 	return caught
+}
+
+// duplicateWindow is how long repeated signals count as one. timeout(1) signals both its child and the
+// process group, and run forwards both.
+const duplicateWindow = time.Second
+
+// cancelOnSignal cancels a context on the first signal, so that the caller can clean up. A later signal
+// terminates the process.
+func cancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
+	caught := catchSignals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop = interruptible(ctx, caught)
+	context.AfterFunc(ctx, func() { time.AfterFunc(duplicateWindow, func() { signal.Stop(caught) }) })
+	return ctx, stop
 }
 
 // interruptible ends a context with the first caught signal that ends a program. The cause

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -47,10 +45,8 @@ it. Press Ctrl-C to stop.`,
 }
 
 func (o *uiOptions) run(ctx context.Context, c *cluster, _ []string) error {
-	caught := catchSignals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	ctx, stop := interruptible(ctx, caught)
+	ctx, stop := cancelOnSignal(ctx)
 	defer stop()
-	context.AfterFunc(ctx, func() { signal.Stop(caught) }) // a second signal ends the program
 	listener, err := loopback.Listen(ctx, o.port)
 	if err != nil {
 		return err
