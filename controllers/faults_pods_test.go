@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
 func TestFault03TheNextJobWaitsUntilARevokedOnesPodHasEnded(t *testing.T) {
@@ -42,6 +43,32 @@ func TestFault03TheNextJobWaitsUntilARevokedOnesPodHasEnded(t *testing.T) {
 	setPhase(t, pod, corev1.PodFailed)
 	setPhase(t, podOf(t, b), corev1.PodSucceeded)
 	untilLock(t, ns, "nightly", "held by a again", heldBy(a))
+}
+
+// Since Kubernetes 1.36, suspending a Job clears the start time that it needs to finish.
+func TestARevokedJobThatFailsWhileSuspendedReleasesItsLock(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) {
+		j.Spec.BackoffLimit, j.Spec.Parallelism, j.Spec.Completions = new(int32(0)), new(int32(2)), new(int32(2))
+	})
+	untilJob(t, ns, "a", "running", func(j *batchv1.Job) bool { return j.Status.Active == 2 })
+	pods := podsOf(t, a)
+	evicted, slow := &pods[0], &pods[1]
+	run(t, evicted, node)
+	run(t, slow, node)
+	must(t, admin.Delete(t.Context(), evicted.DeepCopy())) // unlike the suspension, this counts toward backoffLimit
+	untilJob(t, ns, "a", "losing a pod", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Terminating, 0) == 1 })
+	revoke(t, ns, "nightly", ownerOf(a))
+	untilJob(t, ns, "a", "known to be suspended", isStopped)
+	setPhase(t, evicted, corev1.PodFailed)
+	untilJob(t, ns, "a", "failing", func(j *batchv1.Job) bool { return j.Status.Failed > 0 })
+	look(t, ns, "nightly")
+	setPhase(t, slow, corev1.PodFailed)
+	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return diagnosis.Outcome(j) != nil })
+	untilFree(t, ns, "nightly")
 }
 
 // The holder is a process that ignores SIGTERM. While it runs, there is a file called

@@ -109,6 +109,8 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, e protocol.Ef
 		}
 		a.Tell.Granted(*g, h)
 		return nil
+	case f.Waits() && f.Ending && f.Suspended && job.Status.StartTime == nil:
+		return a.letFinish(ctx, job)
 	case (protocol.State{Status: g.Lock.Status}).FailReason(h) != "":
 		return a.failRevokedJob(ctx, g, job, h, e.SuccessorOf(h.Owner))
 	case h.RevokeTime != nil && f.Waits() && (!f.Suspended || !f.WasRequeuedAfter(h)):

@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -30,6 +31,14 @@ func (a *Applier) requeueRevokedJob(ctx context.Context, g *gather.Facts, job *b
 		a.Tell.Revoked(*g, h)
 	}
 	return err
+}
+
+// letFinish restores the start time of a Job whose outcome was decided while it was suspended. Since
+// Kubernetes 1.36, a suspension clears that time, and the API server rejects a finished Job without
+// one. The hold would then never end.
+func (a *Applier) letFinish(ctx context.Context, job *batchv1.Job) error {
+	decided := diagnosis.Condition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet).LastTransitionTime
+	return a.patchJobStatus(ctx, job, append(objects.Unchanged(job, true), objects.TestConditions(job), objects.Set("/status/startTime", decided)))
 }
 
 // endOfQueue returns the time to write down for a Job that now joins the end of the queue.
