@@ -65,6 +65,9 @@ type Request struct {
 // place returns the second that decides the place in the queue.
 func (r Request) place() int64 { return r.Since.Add(-r.Ahead).Unix() }
 
+// JoinedBefore reports whether a request's place is in an earlier second than another's.
+func (r Request) JoinedBefore(other Request) bool { return r.place() < other.place() }
+
 // order breaks ties between requests with the same place.
 func (r Request) order() int64 { return cmp.Or(r.InheritedOrder, r.Seen) }
 

@@ -82,6 +82,9 @@ func (r *Reader) gatherRequests(ctx context.Context, g *Facts) error {
 	if err := rs.addHoldersAndQueue(ctx); err != nil {
 		return err
 	}
+	if err := rs.confirmStoredOrder(ctx); err != nil {
+		return err
+	}
 	for _, a := range r.Contenders.NeedingCheck(g.Key) {
 		if _, err := rs.requestOf(ctx, a); err != nil {
 			return err

@@ -62,3 +62,22 @@ func TestAJobThatSucceedsWhileItIsRequeuedIsNotGrantedAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestALaggingReplicaDoesNotRestoreARevokedJobsPosition(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
+		var jobs []*request
+		for range 3 {
+			jobs = append(jobs, w.local.submit(request{kind: job, locks: "a", duration: 30 * time.Second}))
+			w.runFor(2 * time.Second)
+		}
+		w.local.replicas[1].informers["Job"].busyUntil = w.now + time.Minute
+		w.within(time.Minute, "the first Job starts", jobs[0].started)
+		w.local.revoke("a")
+		w.within(time.Minute, "the second Job starts", jobs[1].started)
+		if w.runUntil(10*time.Second, func() bool { return w.local.lock("a").Status.Queue[0].Ref.Name != jobs[2].name }) {
+			w.failf("%s is ahead of %s again", jobs[0].name, jobs[2].name)
+		}
+	})
+}

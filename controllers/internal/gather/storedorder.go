@@ -1,0 +1,42 @@
+package gather
+
+import (
+	"context"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// confirmStoredOrder rereads the positions of Jobs that contradict the stored queue. A lagging cache can
+// still show a Job's position from before its revocation, and must not reorder the queue (rule: order).
+func (rs *requestMaker) confirmStoredOrder(ctx context.Context) error {
+	var previous *protocol.Request
+	for _, w := range rs.g.Lock.Status.Queue {
+		if w.Ref == nil || rs.made[w.Ref.UID] == nil || rs.made[w.Ref.UID].Running {
+			continue
+		}
+		request := rs.made[w.Ref.UID]
+		if previous != nil && request.JoinedBefore(*previous) {
+			if err := rs.rereadPositions(ctx, previous, request); err != nil {
+				return err
+			}
+		}
+		previous = request
+	}
+	return nil
+}
+
+func (rs *requestMaker) rereadPositions(ctx context.Context, requests ...*protocol.Request) error {
+	for _, r := range requests {
+		if rs.g.Jobs[r.Ref.UID] == nil { // a claim's position is immutable
+			continue
+		}
+		job, err := rs.LiveJob(ctx, r.Ref, rs.g.Key.Namespace)
+		if err != nil {
+			return err
+		}
+		if job != nil {
+			r.Since, r.Ahead = protocol.JobSince(job), protocol.JobAhead(job)
+		}
+	}
+	return nil
+}
