@@ -25,11 +25,11 @@ func TestNoCouponIsSoldTwiceHoweverLateTheFirstSellerWakesUp(t *testing.T) {
 		}
 	}
 	stoodStill, goOn, ended := make(chan struct{}), make(chan struct{}), make(chan error)
-	first.think = func() { close(stoodStill); <-goOn }
+	first.afterRead = func() { close(stoodStill); <-goOn }
 	go func() { ended <- first.sell(t.Context(), 7) }()
 	<-stoodStill
 	var late error
-	next.think = func() { close(goOn); late = <-ended }
+	next.afterRead = func() { close(goOn); late = <-ended }
 	if err := next.sell(t.Context(), 8); err != nil {
 		t.Fatal(err)
 	}
