@@ -148,7 +148,7 @@ func Example_inCluster() { //nolint:testableexamples // it needs a cluster
 		}
 		defer locks.Close(ctx) //nolint:errcheck // a failed release ends with its lease
 		return locks.Do(ctx, "ledger", func(ctx context.Context, h *lock.Hold) error {
-			return book(ctx, h.Token()) // ctx ends when the hold is lost; the token is for the database
+			return book(ctx, h.Token()) // ctx is canceled if the lock is lost
 		}, lock.Wait(time.Minute))
 	}
 	fmt.Println(run(context.Background()))
