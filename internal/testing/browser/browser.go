@@ -45,7 +45,9 @@ func Start(t *testing.T) *Browser {
 		flags = append(flags, "--no-sandbox") // Chromium refuses to start as root with one
 	}
 	cmd := exec.CommandContext(t.Context(), program, flags...)
-	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+libraries)
+	// Chromium sets FC_FONTATIONS after it has started its threads. If the variable is new, glibc
+	// reallocates the environment, and a concurrent getenv crashes the browser.
+	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+libraries, "FC_FONTATIONS=1")
 	said, err := os.Create(filepath.Join(t.TempDir(), "errors")) // much that does no harm
 	fail(t, err)
 	cmd.Stderr = said
