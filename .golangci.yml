@@ -135,6 +135,8 @@ linters:
       forbid:
       - pattern: ^time\.Sleep$
         msg: "nothing sleeps: wait for what you wait for (a watch, a channel, k8s.io/apimachinery/pkg/util/wait)"
+      - pattern: ^synctest\.Test$
+        msg: "use virtualtime.Run, which works with the race detector"
       - pattern: ^print(ln)?$
     funlen:
       lines: 60

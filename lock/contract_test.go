@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -56,7 +56,7 @@ func TestTheInMemoryClusterAndARealOneKeepTheSameContract(t *testing.T) {
 			c.Apply("a", v1alpha1.DistLockSpec{PerKey: true, Remember: 5})
 			test(t, c)
 		}
-		t.Run(name+"/memory", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { run(t, locktest.New(t)) }) })
+		t.Run(name+"/memory", func(t *testing.T) { virtualtime.Run(t, func(t *testing.T) { run(t, locktest.New(t)) }) })
 		t.Run(name+"/real", func(t *testing.T) {
 			t.Parallel()
 			ns := namespace(t)

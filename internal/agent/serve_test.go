@@ -14,6 +14,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -40,7 +41,7 @@ func (s *served) Accept() (net.Conn, error) {
 
 func serve(t *testing.T, test func(*served)) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
 		s := &served{locktest.New(t, "a", "b"), t, make(chan net.Conn, 2*maxConnections), make(chan struct{})}
 		ended := make(chan error)
 		go func() { ended <- (&Agent{Locks: s.Client(), Logf: t.Logf}).Serve(t.Context(), s) }()

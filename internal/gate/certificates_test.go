@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"crypto/x509"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
 // Whoever learned an hour ago, or later, whom to trust can check what is served, while the
 // certificates are renewed five times.
 func TestWhatIsServedHasBeenTrustedForAnHour(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
 		terms := Terms{Valid: 100 * time.Hour, Renew: 25 * time.Hour, Trusted: time.Hour}
 		var cs certificates
 		var bundles [][]byte // of each half hour
@@ -40,7 +41,7 @@ func TestWhatIsServedHasBeenTrustedForAnHour(t *testing.T) {
 }
 
 func TestWhatIsNoCertificateInTheSecretIsReplaced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
 		ended := made(t).data()
 		<-time.After(2 * usual.Valid)
 		good, now := made(t), time.Now()

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -18,7 +18,7 @@ func simulate(t *testing.T, name string, test func(*testing.T, *locktest.Server)
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
-		synctest.Test(t, func(t *testing.T) { test(t, locktest.New(t, "a", "b", "sessions")) })
+		virtualtime.Run(t, func(t *testing.T) { test(t, locktest.New(t, "a", "b", "sessions")) })
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -54,7 +55,7 @@ func TestANestedRequestWaitsIfItCanBeGranted(t *testing.T) {
 func TestTheEnvironmentEnclosesAProcessOnlyWhileItsHoldLasts(t *testing.T) {
 	t.Setenv(v1alpha1.LockNameEnv, "b,default/a")
 	t.Setenv(v1alpha1.TokenEnv, "1")
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
 		s := locktest.New(t, "a")
 		job, c := s.Hold("a"), s.Client()
 		wantIs(t, c.Do(t.Context(), "a", nothing, lock.Wait(time.Hour)), lock.ErrNested)

@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
 // blockedTurn waits for a lock that is never released, and is slow to cancel.
@@ -18,7 +19,7 @@ func (blockedTurn) acquire(ctx context.Context) error {
 }
 
 func TestABlockedLockFailsTheRunInsteadOfScoringZero(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
 		c := contest{from: time.Now(), until: time.Now().Add(time.Second)}
 		if err := c.run(t.Context(), []turn{blockedTurn{}}); !errors.Is(err, errBlocked) {
 			t.Errorf("got %v, want %v", err, errBlocked)

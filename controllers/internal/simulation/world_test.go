@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -21,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
 var traceLines = flag.Int("trace-lines", 40, "number of trace lines to print for a failure")
@@ -70,7 +70,7 @@ func simulate(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
 	t.Helper()
 	limits := protocol.Limits
 	defer func() { protocol.Limits = limits }()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
 		w = &world{ctx: log.IntoContext(t.Context(), logr.Discard()), specs: map[string][]specVersion{}, followerDelay: 300 * time.Millisecond}
 		w.rand = rand.New(rand.NewPCG(seed, 0))
 		w.guestBarredSince = map[string]time.Duration{}

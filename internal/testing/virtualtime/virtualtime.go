@@ -14,7 +14,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"k8s.io/client-go/rest"
 )
@@ -35,7 +34,7 @@ func Test(t *testing.T, config *rest.Config, namespace string, f func(*testing.T
 	defer close(b.requests)
 	bubbles.Store(namespace, b)
 	defer bubbles.Delete(namespace)
-	synctest.Test(t, f)
+	Run(t, f)
 }
 
 // Wrap is for rest.Config.Wrap. It diverts requests for a namespace that is on virtual time.
