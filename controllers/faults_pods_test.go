@@ -71,6 +71,22 @@ func TestARevokedJobThatFailsWhileSuspendedReleasesItsLock(t *testing.T) {
 	untilFree(t, ns, "nightly")
 }
 
+func TestARevokedJobThatFailsWhileItWaitsAgainDoesNotNeedTheLockToFinish(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = new(int32(2)), new(int32(2)) })
+	untilJob(t, ns, "a", "running", func(j *batchv1.Job) bool { return j.Status.Active == 2 })
+	setPhase(t, &podsOf(t, a)[0], corev1.PodFailed)
+	untilJob(t, ns, "a", "losing a pod", func(j *batchv1.Job) bool { return j.Status.Failed == 1 })
+	b := jobOn(t, ns, "b", "nightly")
+	revoke(t, ns, "nightly", ownerOf(a))
+	untilLock(t, ns, "nightly", "held by b", heldBy(b))
+	must(t, admin.Patch(t.Context(), a.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"backoffLimit": 0}}`))))
+	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return diagnosis.Outcome(j) != nil })
+}
+
 // The holder is a process that ignores SIGTERM. While it runs, there is a file called
 // alive, and the next holder checks that this file is gone.
 func TestFault03ARealProcessIgnoresSIGTERM(t *testing.T) {

@@ -48,6 +48,7 @@ func (a *Applier) Apply(ctx context.Context, g gather.Facts, effects protocol.Ef
 		case queue.Other:
 		}
 	}
+	errs = append(errs, a.letFinish(ctx, &g)...)
 	errs = append(errs, a.suspendThoseWithoutLock(ctx, &g, effects.Waiting)...)
 	errs = append(errs, a.tellClaimsWhy(ctx, &g, effects))
 	for _, r := range effects.MultiLockReady {
@@ -97,6 +98,8 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, e protocol.Ef
 	}
 	f := objects.FactsOf(job)
 	switch {
+	case f.CantFinish:
+		return nil // see letFinish
 	case f.CanResume(h) && protocol.IsMultiLock(f.Lock):
 		return nil // see StartMultiLock
 	case f.CanResume(h):
@@ -109,8 +112,6 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, e protocol.Ef
 		}
 		a.Tell.Granted(*g, h)
 		return nil
-	case f.Waits() && f.Ending && f.Suspended && job.Status.StartTime == nil:
-		return a.letFinish(ctx, job)
 	case (protocol.State{Status: g.Lock.Status}).FailReason(h) != "":
 		return a.failRevokedJob(ctx, g, job, h, e.SuccessorOf(h.Owner))
 	case h.RevokeTime != nil && f.Waits() && (!f.Suspended || !f.WasRequeuedAfter(h)):

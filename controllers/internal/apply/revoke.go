@@ -3,6 +3,8 @@ package apply
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -33,12 +35,18 @@ func (a *Applier) requeueRevokedJob(ctx context.Context, g *gather.Facts, job *b
 	return err
 }
 
-// letFinish restores the start time of a Job whose outcome was decided while it was suspended. Since
-// Kubernetes 1.36, a suspension clears that time, and the API server rejects a finished Job without
-// one. The hold would then never end.
-func (a *Applier) letFinish(ctx context.Context, job *batchv1.Job) error {
-	decided := diagnosis.Condition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet).LastTransitionTime
-	return a.patchJobStatus(ctx, job, append(objects.Unchanged(job, true), objects.TestConditions(job), objects.Set("/status/startTime", decided)))
+// letFinish restores the start time of the Jobs whose outcome was decided while they were suspended,
+// whether they still hold the lock or wait again. Since Kubernetes 1.36, a suspension clears that time,
+// and the API server rejects a finished Job without one.
+func (a *Applier) letFinish(ctx context.Context, g *gather.Facts) (errs []error) {
+	for _, uid := range slices.Sorted(maps.Keys(g.Jobs)) {
+		if job := g.Jobs[uid]; job != nil && objects.FactsOf(job).CantFinish {
+			decided := diagnosis.Condition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet).LastTransitionTime
+			patch := append(objects.Unchanged(job, true), objects.TestConditions(job), objects.Set("/status/startTime", decided))
+			errs = append(errs, a.patchJobStatus(ctx, job, patch))
+		}
+	}
+	return errs
 }
 
 // endOfQueue returns the time to write down for a Job that now joins the end of the queue.

@@ -33,6 +33,7 @@ type JobFacts struct {
 	Draining    bool   // suspended, and the Job controller still counts pods
 	Finished    bool   // Complete or Failed, or it has given up waiting
 	Ending      bool   // its outcome is decided
+	CantFinish  bool   // its outcome is decided, but its suspension has cleared the start time that it needs to finish
 	Complete    bool
 	Deleted     bool // has a deletionTimestamp
 	NeedsOnePod bool // it is complete when one pod has succeeded
@@ -59,6 +60,7 @@ func FactsOf(job *batchv1.Job) JobFacts {
 		// A Job that gave up gets no pod, although it has a start time.
 		f.Ending, f.Finished = true, f.Finished || f.Suspended && slices.Contains(protocol.GiveUpReasons, ending.Reason)
 	}
+	f.CantFinish = f.Waits() && f.Ending && f.Suspended && job.Status.StartTime == nil
 	suspendedTrue := HasCondition(job, batchv1.JobSuspended)
 	f.Stopped = f.Suspended && (suspendedTrue || job.Status.StartTime == nil)
 	f.Draining = f.Suspended && (job.Status.Active > 0 || ptr.Deref(job.Status.Terminating, 0) > 0)
@@ -126,7 +128,7 @@ func (f JobFacts) phase() queue.Phase {
 		return queue.Running
 	case !f.Stopped:
 		return queue.Stopping
-	case f.Draining:
+	case f.Draining || f.CantFinish:
 		return queue.Draining
 	}
 	return queue.Waiting

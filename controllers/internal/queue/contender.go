@@ -53,8 +53,8 @@ const (
 	// Waiting means that it wants the lock, or holds it and doesn't know yet. A Job in this
 	// phase is suspended.
 	Waiting
-	// Draining is a suspended Job that gets no more pods, but whose last ones still have to
-	// end.
+	// Draining is a suspended Job that gets no more pods, but whose last ones are still terminating, or
+	// that needs a start time to finish.
 	Draining
 	// Stopping is a suspended Job that may still get pods, because the Job controller
 	// hasn't acknowledged the suspension.

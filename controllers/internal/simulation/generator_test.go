@@ -15,7 +15,7 @@ import (
 var features = []string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
-	"supersede", "cancel", "minToken", "lease", "renew",
+	"supersede", "cancel", "minToken", "lease", "renew", "eviction", "before-1.36",
 	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
 }
@@ -82,6 +82,7 @@ func randomSchedule(w *world) sets.Set[string] {
 	if g.use("small-limits", 1) {
 		protocol.Limits.Holders, protocol.Limits.StoredQueue, protocol.Limits.MultiLock = pick(w, 2, 3), pick(w, 2, 4), pick(w, 1, 2)
 	}
+	w.keepsStartTime = g.use("before-1.36", 0.6)
 	g.createLocks()
 	w.monitorProgress()
 	g.degradeNetwork()
@@ -198,6 +199,7 @@ func (g *generator) submitRequest() {
 	if r.kind == claim && g.use("renew", 0.3) {
 		r.renewSeconds = 30
 	}
+	r.evicted = r.kind == job && g.use("eviction", 0.4)
 	g.addOptions(&r)
 	c.submit(r)
 }

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
 // runJobController models the Job controller and the garbage collector for a single-pod Job. It
@@ -20,6 +21,9 @@ func (r *request) runJobController() {
 	c, w := r.cluster, r.cluster.world
 	var pod *corev1.Pod
 	for {
+		if r.lostPod {
+			w.sleep(time.Second) // the Job controller batches pod events
+		}
 		snapshot := latest(c, r.object.(*batchv1.Job))
 		if pod != nil {
 			pod = latest(c, pod)
@@ -59,6 +63,12 @@ func (r *request) syncJob(j *batchv1.Job, pod *corev1.Pod) (*corev1.Pod, string)
 				j.Status.Terminating = new(int32(1))
 				return pod, ""
 			}
+			if j.Status.StartTime == nil && !*j.Spec.Suspend {
+				j.Status.StartTime = new(metav1.Now().Rfc3339Copy())
+			}
+			if j.Status.StartTime == nil { // the API server rejects a finished Job without one
+				return pod, ""
+			}
 			c.Type = final
 			j.Status.Conditions = append(j.Status.Conditions, c)
 			return pod, c.Reason
@@ -68,12 +78,20 @@ func (r *request) syncJob(j *batchv1.Job, pod *corev1.Pod) (*corev1.Pod, string)
 	case j.Status.Succeeded == 1:
 		setCondition(j, batchv1.JobComplete, true)
 		return pod, succeeded
+	case pod == nil && r.lostPod:
+		j.Status.Conditions = append(j.Status.Conditions, batchv1.JobCondition{
+			Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, Reason: batchv1.JobReasonBackoffLimitExceeded, LastTransitionTime: metav1.Now().Rfc3339Copy(),
+		})
+		return pod, ""
 	case pod != nil && pod.Status.Phase == corev1.PodSucceeded && pod.DeletionTimestamp == nil:
 		j.Status.Succeeded = 1 // Complete follows in another write
 	case *j.Spec.Suspend:
 		r.terminate(pod)
 		if pod != nil {
 			j.Status.Terminating = new(int32(1))
+		}
+		if !r.cluster.world.keepsStartTime && !objects.HasCondition(j, batchv1.JobSuspended) {
+			j.Status.StartTime = nil
 		}
 	default:
 		if pod == nil {
@@ -101,7 +119,12 @@ func (r *request) startPod(j *batchv1.Job) *corev1.Pod {
 	}})).(*corev1.Pod)
 	work := w.begin(r, must(strconv.ParseInt(pod.Annotations[v1alpha1.TokenAnnotation], 10, 64)), pod.Annotations[v1alpha1.SlotAnnotation])
 	w.after(r.duration, nil, func() {
-		if latest(c, pod) == pod { // not terminating
+		switch {
+		case latest(c, pod) != pod: // terminating
+		case r.evicted:
+			r.lostPod = true
+			r.terminate(pod)
+		default:
 			done := clone(pod)
 			done.Status.Phase = corev1.PodSucceeded
 			w.end(work)
@@ -117,7 +140,10 @@ func (r *request) terminate(pod *corev1.Pod) {
 		return
 	}
 	c, w, work := r.cluster, r.cluster.world, r.runs[len(r.runs)-1]
-	pod = clone(latest(c, pod)) // if it has just succeeded, it is not counted
+	if pod = latest(c, pod); pod == nil || pod.DeletionTimestamp != nil { // evicted meanwhile
+		return
+	}
+	pod = clone(pod) // if it has just succeeded, it is not counted
 	pod.DeletionTimestamp = new(metav1.Now())
 	must(c.update("kube", pod, false))
 	w.after(w.upTo(8*time.Second), nil, func() {

@@ -46,6 +46,8 @@ type request struct {
 	renewSeconds int32 // of a claim
 	scheduled    bool  // owned by a CronJob, so the controller deletes it if it is superseded
 	deleted      bool  // by an administrator
+	evicted      bool  // its pod is evicted instead of succeeding, and backoffLimit is 0
+	lostPod      bool  // the eviction has begun
 
 	*process
 	cluster *cluster

@@ -81,3 +81,39 @@ func TestALaggingReplicaDoesNotRestoreARevokedJobsPosition(t *testing.T) {
 		}
 	})
 }
+
+// The Job controller can count a failed pod after the revoked hold has ended, when the Job is waiting again.
+func TestARevokedJobWhosePodWasEvictedFails(t *testing.T) {
+	for name, r := range map[string]request{
+		"alone":      {locks: "a"},
+		"multi-lock": {locks: "a,b"},
+		"run-once":   {locks: "a", once: "w"},
+		"timeout":    {locks: "a", timeout: 20},
+		"superseded": {locks: "a", group: "deploy"},
+		"hub":        {locks: "a"},
+		"long queue": {locks: "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				if name == "hub" {
+					w.withHubLock(spec{})
+				} else {
+					w.withLocks(spec{Remember: 1}, "a", "b")
+				}
+				r.kind, r.evicted, r.duration = job, true, 5*time.Second
+				evicted := w.local.start(r)
+				other := w.local.submit(request{kind: job, locks: "a", duration: 10 * time.Minute})
+				for i := 0; name == "long queue" && i < 40; i++ {
+					w.local.submit(request{kind: claim, locks: "a"})
+				}
+				w.within(time.Minute, "the eviction begins", func() bool { return evicted.lostPod })
+				w.local.revoke("a")
+				w.within(time.Minute, "the other Job starts", other.started)
+				w.runFor(3 * time.Second)
+				last := w.local.submit(request{kind: job, locks: "a", group: r.group})
+				w.within(time.Minute, "the Job fails without waiting for the lock", evicted.ended)
+				w.within(time.Hour, "the last Job starts", last.started)
+			})
+		})
+	}
+}

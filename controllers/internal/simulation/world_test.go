@@ -46,6 +46,7 @@ type world struct {
 	allowInvalid     bool                     // a rejected status is not a failure
 	denyDeletions    bool                     // a policy rejects the controller's deletions
 	strictOrder      bool                     // no fault in this simulation can reorder waiters
+	keepsStartTime   bool                     // suspending a Job keeps its startTime, as before Kubernetes 1.36
 
 	partitionedUntil    time.Duration // between the local cluster and the hub
 	delayRate, lossRate float64
