@@ -47,8 +47,8 @@ func Namespace(name string) ClientOption { return func(c *Client) { c.config.Nam
 // is unavailable, or the namespace enforces hold ownership. The [Logger] reports why.
 func Sessions(name string) ClientOption { return func(c *Client) { c.sessionParent = name } }
 
-// NewClient returns a Client without contacting the API server. A nil config selects the pod's
-// service account or the kubeconfig. The caller must call [Client.Close].
+// NewClient returns a Client without contacting the API server. A nil config selects the kubeconfig or, if
+// there is none, the pod's service account. The caller must call [Client.Close].
 func NewClient(config *rest.Config, opts ...ClientOption) (*Client, error) {
 	c := &Client{config: backend.Config{REST: config, Identity: identity.Detect(), Now: clock.Now}}
 	for _, o := range opts {

@@ -29,14 +29,15 @@
 //
 // Acquiring a free lock takes one write. Otherwise the client queues with a LockClaim, in FIFO order
 // with Jobs and other clients. An existing lock can also be acquired while the controller is
-// unavailable, but more slowly and out of order. A crashed process's claims are deleted with its pod,
-// or after one of them is granted and its lease expires.
+// unavailable, but more slowly and out of order. If a process crashes, its claims are deleted when its pod
+// is deleted, or when one of them has been granted and that lease has expired.
 //
 // # Errors and deadlines
 //
 // [ErrHeld] means that the client observed the lock to be held. [ErrUnavailable] means that the lock's
 // state is unknown, so do not assume that another process is doing the work.
 //
-// Every call returns within about half a second of its context's deadline. It uses that time to leave
-// the queue or release the lock, and continues in the background if the API server is unavailable.
+// Every call returns within about half a second of its context's deadline, except that Do and Lead wait for
+// their callback. The call uses that time to leave the queue or release the lock. If the API server is
+// unavailable, this cleanup continues in the background.
 package lock

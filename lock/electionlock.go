@@ -73,7 +73,8 @@ func (l *ElectionLock) Create(context.Context, resourcelock.LeaderElectionRecord
 }
 
 // Update implements resourcelock.Interface: it acquires, renews or releases the lock. After a failed
-// renewal it lets the lease expire, because the elector releases before it stops the leader.
+// renewal, it ignores the release and lets the lease expire, because client-go requests the release before
+// it stops the leader's work.
 func (l *ElectionLock) Update(ctx context.Context, record resourcelock.LeaderElectionRecord) error {
 	if record.HolderIdentity == "" {
 		return l.candidate.Resign(ctx)

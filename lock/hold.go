@@ -20,7 +20,8 @@ func (h *Hold) Name() string { return h.hold.Name }
 // Owner returns the unique name of this acquisition in the lock's status.
 func (h *Hold) Owner() string { return h.hold.Owner }
 
-// Token returns the fencing token, which exceeds every earlier token for this lock name.
+// Token returns the fencing token, which exceeds that of every earlier grant of this lock. Shared holds
+// granted in one write share a token, as do [LocalTurns] and [Reentrant] holds.
 // Validate it in the protected resource; see package fence.
 func (h *Hold) Token() int64 { return h.hold.Token }
 

@@ -15,7 +15,7 @@ type Option func(*options) error
 type options acquire.Options
 
 // Wait sets a timeout for Acquire, Do and Lead, after which they return a [*HeldError] or
-// [ErrUnavailable]. By default, they wait until the context ends.
+// [ErrUnavailable]. d must be positive. By default, they wait until the context ends.
 func Wait(d time.Duration) Option {
 	return func(o *options) error {
 		if d <= 0 {
@@ -53,7 +53,8 @@ func Ahead(d time.Duration) Option {
 }
 
 // Once names work that must succeed only once on this lock, which needs spec.remember. The name
-// has at most 100 letters, digits, hyphens, underscores, plus signs and dots.
+// has at most 100 letters, digits, hyphens, underscores, plus signs and dots, and begins and ends with a
+// letter or digit.
 //
 // If the work has already succeeded, Do returns nil without calling its function, and Acquire
 // returns [ErrAlreadyDone]. Do records success itself; after Acquire, call [Hold.Complete]. If
@@ -122,8 +123,8 @@ func LocalTurns(atMost time.Duration) Option {
 //
 // A hold encloses a request whose context derives from the callback's or from [Hold.Context], so
 // goroutines that share such a context do not exclude each other. The hold of the Job or kubectl
-// distlock run that started the process encloses all its requests. The Client then only polls that
-// hold, and relies on the Job or command to stop the process in time.
+// distlock run that started the process encloses all its requests. The Client polls such a hold but does
+// not renew it, and relies on the Job or kubectl distlock run to stop the process in time.
 func Reentrant() Option {
 	return func(o *options) error {
 		o.Reentrant = true

@@ -53,7 +53,7 @@ DISTLOCK_NAME, DISTLOCK_FENCING_TOKEN and DISTLOCK_SLOT.
 
 The claim holds the lock until it is released, even if the script crashes. Release it in a trap, or
 use run instead. On a timeout or interruption, acquire deletes the claim. On failure, it prints
-(exit N), so that eval fails with the same exit code.
+the shell command "(exit N)", so that eval fails with the same exit code.
 
 Exit codes: %d lock not found, %d lock held (--no-wait), %d timed out (--wait), %d claim revoked or
 deleted while waiting, %d+N interrupted by signal N.`, exitNoLock, exitHeld, exitTimedOut, exitLost, exitSignal),

@@ -25,8 +25,8 @@ func (p *plugin) releaseCommand() *cobra.Command {
 CLAIM defaults to $DISTLOCK_CLAIM. That value includes the claim's UID, so releasing it twice is
 safe. CLAIM can also be the name of a claim that acquire created.
 
-Exit codes: %d if the claim still exists but has lost its hold. Code 0 does not prove that the lock
-was held throughout: a revoked or deleted claim also returns 0.`, exitLost),
+Exit codes: %d if the claim had already lost its hold; the claim is still deleted. Code 0 does not
+prove that the lock was held throughout: a revoked or deleted claim also returns 0.`, exitLost),
 		Example: examples(`
 			kubectl distlock release "$DISTLOCK_CLAIM"
 			# Release a claim left by a crashed script

@@ -101,8 +101,8 @@ receives SIGTERM, then SIGKILL before the lease ends. Background processes are s
 lock is released, except for daemons with their own session. If this process is frozen, it cannot
 stop the command, so validate the fencing token in the protected resource.
 
-If an enclosing run or Job holds the same lock, waiting would deadlock, so run fails immediately
-unless --reentrant is set.
+If the hold of an enclosing run or Job blocks the request, waiting would deadlock, so run fails
+immediately. With --reentrant, run shares that hold if it covers the requested mode and permits.
 
 run can be a container's entry point, and reaps orphans as PID 1.
 
