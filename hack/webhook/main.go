@@ -9,11 +9,11 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/gate"
+	"github.com/distlock-dev/distlock/config/policy"
 )
 
 func main() {
-	configuration, err := gate.Configuration(v1alpha1.ControllerNamespace)
+	configuration, err := policy.Webhooks(v1alpha1.ControllerNamespace)
 	if err == nil {
 		var text []byte
 		if text, err = yaml.Marshal(configuration); err == nil {

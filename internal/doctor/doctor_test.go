@@ -26,6 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/env"
@@ -81,6 +82,7 @@ func TestEachFaultIsNamed(t *testing.T) {
 	p.breakController()
 	p.breakAccess()
 	p.breakWorkloads()
+	p.breakMutations()
 	p.breakGate()
 	p.breakCRDs()
 }
@@ -142,6 +144,27 @@ func (p patient) breakWorkloads() {
 	ledger.Status.Queue = []v1alpha1.Waiter{protocol.ClaimWaiter(ledger.Spec, pause)} // as the controller would
 	p.must(p.Status().Update(p.Context(), ledger))
 	p.shows("MemberLost", "LockPaused (warning)", "The pause began", "AnnotationMisplaced: Pod", "AnnotationMisspelled: Job", "RequestRejected: Job/once")
+}
+
+// breakMutations damages parts of the gate that a dry run of a Job does not use.
+func (p patient) breakMutations() {
+	ctx := p.Context()
+	webhook, err := cluster.NeedsWebhook()
+	p.must(err)
+	if webhook {
+		var c admissionregistrationv1.MutatingWebhookConfiguration
+		c.Name = policy.WebhookName
+		p.must(p.Patch(ctx, &c, client.RawPatch(types.StrategicMergePatchType, []byte(`{"webhooks": [
+			{"name": "gate-claims.distlock.dev", "$patch": "delete"}, {"name": "gate-pod-status.distlock.dev", "objectSelector": {"matchLabels": {"a": "b"}}}]}`))))
+		p.shows("PoliciesMissing", "gate-claims.distlock.dev", "PolicyModified", "gate-pod-status.distlock.dev")
+		return
+	}
+	binding := func(name string) client.Object {
+		return &admissionregistrationv1.MutatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	}
+	p.must(p.Delete(ctx, binding("distlock-gate-claims")))
+	p.must(p.Patch(ctx, binding("distlock-gate-pod-status"), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"matchResources": {"objectSelector": {"matchLabels": {"a": "b"}}}}}`))))
+	p.shows("PoliciesMissing", "distlock-gate-claims", "BindingModified", "distlock-gate-pod-status (spec.matchResources)")
 }
 
 func (p patient) breakGate() {

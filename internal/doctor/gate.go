@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
@@ -28,16 +29,13 @@ func (d *doctor) checkGate(ctx context.Context, c *Check) {
 	case d.Create(ctx, probeJob(d.Namespace), client.DryRunAll) != nil:
 		c.skipf("a dry run of a Job is rejected even without a lock: %v", err)
 	case d.gateIsMissing(ctx):
-		c.problemf("GateMissing", reinstall, "Annotated Jobs are rejected, because neither MutatingWebhookConfiguration %s nor MutatingAdmissionPolicy %s with its binding is installed", gateWebhook, gatePolicy)
+		c.problemf("GateMissing", reinstall, "Annotated Jobs are rejected, because neither MutatingWebhookConfiguration %s nor MutatingAdmissionPolicy %s with its binding is installed", policy.WebhookName, gatePolicy)
 	default:
 		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, restore the policy that the message names.", "A dry run of an annotated Job was rejected: %v", err)
 	}
 }
 
-const (
-	gateWebhook = "distlock-gate"
-	gatePolicy  = "distlock-gate-jobs"
-)
+const gatePolicy = "distlock-gate-jobs"
 
 // gateIsMissing reports whether both variants of the gate are known to be absent.
 func (d *doctor) gateIsMissing(ctx context.Context) bool {
@@ -45,7 +43,7 @@ func (d *doctor) gateIsMissing(ctx context.Context) bool {
 		err := d.Get(ctx, client.ObjectKey{Name: name}, o)
 		return apierrors.IsNotFound(err) || meta.IsNoMatchError(err)
 	}
-	return missing(gateWebhook, &admissionregistrationv1.MutatingWebhookConfiguration{}) &&
+	return missing(policy.WebhookName, &admissionregistrationv1.MutatingWebhookConfiguration{}) &&
 		(missing(gatePolicy, &admissionregistrationv1.MutatingAdmissionPolicy{}) || missing(gatePolicy, &admissionregistrationv1.MutatingAdmissionPolicyBinding{}))
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -15,27 +17,22 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
-// checkPolicies finds missing or modified validating policies, which a successful dry run would not reveal.
+// checkPolicies finds missing or modified policies and webhooks, which a successful dry run would not reveal.
 func (d *doctor) checkPolicies(ctx context.Context, c *Check) {
 	var policies admissionregistrationv1.ValidatingAdmissionPolicyList
 	var bindings admissionregistrationv1.ValidatingAdmissionPolicyBindingList
 	if !c.read("the admission policies", cmp.Or(d.List(ctx, &policies), d.List(ctx, &bindings))) {
 		return
 	}
-	shipped, err := policy.All(controllerNamespace(policies.Items))
+	namespace := controllerNamespace(policies.Items)
+	shipped, err := policy.All(namespace)
 	if !c.read("the plugin's policies", err) {
 		return
 	}
-	var forPolicies, forBindings comparison
-	for _, o := range shipped {
-		switch want := o.(type) {
-		case *admissionregistrationv1.ValidatingAdmissionPolicy:
-			err = cmp.Or(err, compare(&forPolicies, want, diagnosis.Pointers(policies.Items)))
-		case *admissionregistrationv1.ValidatingAdmissionPolicyBinding:
-			err = cmp.Or(err, compare(&forBindings, want, diagnosis.Pointers(bindings.Items)))
-		}
-	}
-	c.read("the admission policies", err)
+	forPolicies, forBindings, err := d.compareGate(ctx, shipped, namespace)
+	c.read("the gate", err)
+	c.read("the admission policies", cmp.Or(
+		compare(&forPolicies, shipped, diagnosis.Pointers(policies.Items)), compare(&forBindings, shipped, diagnosis.Pointers(bindings.Items))))
 	if missing := slices.Compact(slices.Sorted(slices.Values(append(forPolicies.missing, forBindings.missing...)))); len(missing) > 0 {
 		c.problemf("PoliciesMissing", reinstall, "Admission policies are missing or unbound: %s", diagnosis.Summarize(missing))
 	}
@@ -46,6 +43,40 @@ func (d *doctor) checkPolicies(ctx context.Context, c *Check) {
 		c.warnf("PolicyModified", "If this plugin has the installed version, apply the manifests or the Helm chart again.",
 			"Admission policies were modified, or belong to another version than this plugin: %s", diagnosis.Summarize(forPolicies.modified))
 	}
+}
+
+// compareGate compares the variant of the gate that is in use. One intact variant is enough, because
+// both are installed during a migration.
+func (d *doctor) compareGate(ctx context.Context, shipped []runtime.Object, namespace string) (forPolicies, forBindings comparison, err error) {
+	forWebhooks, configured, err := d.compareWebhooks(ctx, namespace)
+	if err != nil || configured && forWebhooks.intact() {
+		return forPolicies, forBindings, err
+	}
+	var policies admissionregistrationv1.MutatingAdmissionPolicyList
+	var bindings admissionregistrationv1.MutatingAdmissionPolicyBindingList
+	switch err := cmp.Or(d.List(ctx, &policies), d.List(ctx, &bindings)); {
+	case meta.IsNoMatchError(err): // before Kubernetes 1.36
+		return forWebhooks, forBindings, nil
+	case err != nil:
+		return forWebhooks, forBindings, err
+	}
+	err = cmp.Or(compare(&forPolicies, shipped, diagnosis.Pointers(policies.Items)), compare(&forBindings, shipped, diagnosis.Pointers(bindings.Items)))
+	if configured && (!forPolicies.intact() || !forBindings.intact()) {
+		return forWebhooks, comparison{}, err
+	}
+	return forPolicies, forBindings, err
+}
+
+func (d *doctor) compareWebhooks(ctx context.Context, namespace string) (result comparison, configured bool, err error) {
+	var have admissionregistrationv1.MutatingWebhookConfiguration
+	if err := d.Get(ctx, client.ObjectKey{Name: policy.WebhookName}, &have); err != nil {
+		return result, false, client.IgnoreNotFound(err)
+	}
+	want, err := policy.Webhooks(namespace)
+	if err == nil {
+		result.missing, result.modified, err = policy.CompareWebhooks(want, &have)
+	}
+	return result, true, err
 }
 
 // controllerNamespace returns the namespace that the installed policies expect the controller in.
@@ -61,16 +92,27 @@ func controllerNamespace(installed []admissionregistrationv1.ValidatingAdmission
 
 type comparison struct{ missing, modified []string }
 
-// compare records whether a shipped object is missing from the installed ones, or differs.
-func compare[T client.Object](into *comparison, want T, installed []T) error {
-	i := slices.IndexFunc(installed, func(have T) bool { return have.GetName() == want.GetName() })
-	if i < 0 {
-		into.missing = append(into.missing, want.GetName())
-		return nil
+func (c comparison) intact() bool { return len(c.missing)+len(c.modified) == 0 }
+
+// compare records which shipped objects of type T are missing from the installed ones, or differ.
+func compare[T client.Object](into *comparison, shipped []runtime.Object, installed []T) error {
+	for _, o := range shipped {
+		want, isT := o.(T)
+		if !isT {
+			continue
+		}
+		i := slices.IndexFunc(installed, func(have T) bool { return have.GetName() == want.GetName() })
+		if i < 0 {
+			into.missing = append(into.missing, want.GetName())
+			continue
+		}
+		fields, err := policy.Differences(want, installed[i])
+		if err != nil {
+			return err
+		}
+		if len(fields) > 0 {
+			into.modified = append(into.modified, fmt.Sprintf("%s (%s)", want.GetName(), strings.Join(fields, ", ")))
+		}
 	}
-	fields, err := policy.Differences(want, installed[i])
-	if len(fields) > 0 {
-		into.modified = append(into.modified, fmt.Sprintf("%s (%s)", want.GetName(), strings.Join(fields, ", ")))
-	}
-	return err
+	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	certutil "k8s.io/client-go/util/cert"
+
+	"github.com/distlock-dev/distlock/config/policy"
 )
 
 // Terms are how long the certificates of a webhook are good for.
@@ -48,7 +50,7 @@ type certificate struct {
 // controller runs beside the API server.
 func newCertificate(terms Terms, namespace string) (*certificate, error) {
 	cert, key, err := certutil.GenerateSelfSignedCertKeyWithOptions(certutil.SelfSignedCertKeyOptions{
-		Host:         Name + "." + namespace + ".svc",
+		Host:         policy.WebhookName + "." + namespace + ".svc",
 		AlternateDNS: []string{"localhost"},
 		AlternateIPs: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
 		MaxAge:       skew + terms.Valid,

@@ -15,6 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/config/policy"
 )
 
 // certify renews the certificates when that is due, and has the API servers trust them. It
@@ -23,7 +25,7 @@ import (
 func (s *Server) certify(ctx context.Context) (served *tls.Certificate, address string, err error) {
 	err = retry.RetryOnConflict(retry.DefaultBackoff, func() error { // another replica does the same
 		configurations := s.Client.AdmissionregistrationV1().MutatingWebhookConfigurations()
-		stored, err := configurations.Get(ctx, Name, metav1.GetOptions{})
+		stored, err := configurations.Get(ctx, policy.WebhookName, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			served = nil // the configuration has just been deleted
 			return nil
@@ -63,7 +65,7 @@ func addressIn(configuration *admissionregistrationv1.MutatingWebhookConfigurati
 // renew returns the certificates of the Secret, which it stores when they change.
 func (s *Server) renew(ctx context.Context) (certificates, error) {
 	secrets := s.Client.CoreV1().Secrets(s.Namespace)
-	secret, err := secrets.Get(ctx, Name, metav1.GetOptions{})
+	secret, err := secrets.Get(ctx, policy.WebhookName, metav1.GetOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("reading the webhook's certificates: %w", err)
 	}

@@ -77,11 +77,11 @@ func AddTo(ctx context.Context, mgr ctrl.Manager, namespace, address string) (*S
 		return nil, fmt.Errorf("watching the webhook's configuration: %w", err)
 	}
 	s.configured = func(ctx context.Context) (bool, error) {
-		err := mgr.GetCache().Get(ctx, client.ObjectKey{Name: Name}, &admissionregistrationv1.MutatingWebhookConfiguration{})
+		err := mgr.GetCache().Get(ctx, client.ObjectKey{Name: policy.WebhookName}, &admissionregistrationv1.MutatingWebhookConfiguration{})
 		return err == nil, client.IgnoreNotFound(err)
 	}
 	changed := func(o any) {
-		if c, ok := o.(*admissionregistrationv1.MutatingWebhookConfiguration); ok && c.Name == Name {
+		if c, ok := o.(*admissionregistrationv1.MutatingWebhookConfiguration); ok && c.Name == policy.WebhookName {
 			select {
 			case s.changed <- struct{}{}:
 			default: // it will look anyway
@@ -163,8 +163,8 @@ func (s *Server) listen(ctx context.Context, address string) error {
 	}
 	s.listening = &http.Server{
 		Handler:           handler,
-		ReadHeaderTimeout: timeoutSeconds * time.Second,
-		ReadTimeout:       timeoutSeconds * time.Second,
+		ReadHeaderTimeout: policy.WebhookTimeoutSeconds * time.Second,
+		ReadTimeout:       policy.WebhookTimeoutSeconds * time.Second,
 		IdleTimeout:       90 * time.Second,
 		TLSConfig: &tls.Config{
 			MinVersion:     tls.VersionTLS12,
@@ -181,7 +181,7 @@ func (s *Server) stop(ctx context.Context) error {
 		return nil
 	}
 	<-time.After(servedAfterStop)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeoutSeconds*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), policy.WebhookTimeoutSeconds*time.Second)
 	defer cancel()
 	return s.listening.Shutdown(ctx)
 }
@@ -199,11 +199,11 @@ func newHandler(namespace string) (http.Handler, error) {
 			return nil, err
 		}
 		webhook, err := admission.StandaloneWebhook(&admission.Webhook{Handler: admission.HandlerFunc(e.handle)},
-			admission.StandaloneOptions{MetricsPath: pathOf(p.Name)})
+			admission.StandaloneOptions{MetricsPath: policy.WebhookPath(p.Name)})
 		if err != nil {
 			return nil, err
 		}
-		mux.Handle(pathOf(p.Name), webhook)
+		mux.Handle(policy.WebhookPath(p.Name), webhook)
 	}
 	return mux, nil
 }

@@ -22,8 +22,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
-	"github.com/distlock-dev/distlock/internal/gate"
 )
 
 // lookAgainAfter is the pause after a look at the policies that failed.
@@ -186,7 +186,7 @@ func (p *Watch) gateIsServed(ctx context.Context) (bool, error) {
 
 // tell tells people if the faults have changed since the last look.
 func (p *Watch) tell(ctx context.Context, faults []string) {
-	webhook := p.cluster.Get(ctx, client.ObjectKey{Name: gate.Name}, &admissionregistrationv1.MutatingWebhookConfiguration{}) == nil
+	webhook := p.cluster.Get(ctx, client.ObjectKey{Name: policy.WebhookName}, &admissionregistrationv1.MutatingWebhookConfiguration{}) == nil
 	p.mu.Lock()
 	p.webhook = webhook
 	before, first := p.faults, !p.looked

@@ -23,7 +23,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/gate"
+	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
@@ -147,7 +147,7 @@ func TestWhoInstalledTheWrongFolderIsToldWhichToTake_Slow(t *testing.T) {
 	}
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
-	_, err = testEnv.Kubectl(t.Context(), "delete", "mutatingwebhookconfiguration", gate.Name)
+	_, err = testEnv.Kubectl(t.Context(), "delete", "mutatingwebhookconfiguration", policy.WebhookName)
 	must(t, err)
 	until(t, v1alpha1.ControllerNamespace, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
 		return strings.Contains(e.Note, "apply config/older instead of config/default")

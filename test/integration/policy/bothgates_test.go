@@ -51,7 +51,7 @@ func TestTheGateMovesBetweenWebhookAndPoliciesWithoutAGap(t *testing.T) {
 	untilRenewed(t, 3)
 
 	must(t, controlPlane.InstallFrom(t.Context(), filepath.Join(config, "default")))
-	configuration, err := gate.Configuration(v1alpha1.ControllerNamespace)
+	configuration, err := policy.Webhooks(v1alpha1.ControllerNamespace)
 	must(t, err)
 	must(t, admin.Delete(t.Context(), configuration))
 	wantSameJob(t, "by the policies again", gatedJob(t), want)
@@ -63,7 +63,7 @@ func untilRenewed(t *testing.T, times int) {
 	configurations := &admissionregistrationv1.MutatingWebhookConfigurationList{}
 	var last []byte
 	must(t, eventually(t.Context(), func(ctx context.Context) error {
-		if err := admin.List(ctx, configurations, client.MatchingFields{"metadata.name": gate.Name}); err != nil {
+		if err := admin.List(ctx, configurations, client.MatchingFields{"metadata.name": policy.WebhookName}); err != nil {
 			return err
 		}
 		if now := configurations.Items[0].Webhooks[0].ClientConfig.CABundle; !bytes.Equal(now, last) {
