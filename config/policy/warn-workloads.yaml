@@ -88,6 +88,12 @@ spec:
     messageExpression: >
       'metadata.annotations[distlock.dev/once]: ' + strings.quote(string(variables.annotations['distlock.dev/once'])) + ' is the name of the work,'
       + ' not a switch, so a different Job with this value completes without running; use a unique name, such as schema-42'
+  - expression: >
+      !variables.lockable || !('distlock.dev/once' in variables.annotations)
+      || has(variables.workload.spec.completions) || variables.workload.spec.?parallelism.orValue(1) <= 1
+    message: >-
+      spec.completions: is not set, so the Job succeeds as soon as one pod has, and distlock.dev/once records the work even if
+      the other pods are interrupted; set spec.completions to the number of pods that must succeed
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

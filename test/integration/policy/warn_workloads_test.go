@@ -76,6 +76,16 @@ func TestOnceAsASwitchWarns(t *testing.T) {
 	}
 }
 
+func TestOnceWarnsOnAJobThatSucceedsWithItsFirstPod(t *testing.T) {
+	once := annotate(v1alpha1.OnceAnnotation, "schema-42")
+	workQueue := spec(func(s *batchv1.JobSpec) { s.Parallelism = new(int32(2)) })
+	counted := spec(func(s *batchv1.JobSpec) { s.Parallelism, s.Completions = new(int32(2)), new(int32(2)) })
+	single := spec(func(s *batchv1.JobSpec) { s.Parallelism = new(int32(1)) })
+	expectWarningOnCreate(t, "spec.completions", newJob("default", locked, once, workQueue), newCronJob("default", locked, once, workQueue))
+	expectWarningOnCreate(t, "", newJob("default", locked, once, counted), newJob("default", locked, once, single),
+		newJob("default", locked, annotate(v1alpha1.ModeAnnotation, "Shared"), workQueue))
+}
+
 func TestAnIgnoredDoneValueWarns(t *testing.T) {
 	for value, want := range map[string]string{"yes": `set it to "true"`, "True": "", "false": ""} {
 		claim := newClaim("default", "once", nil)
