@@ -56,11 +56,7 @@ func FactsOf(job *batchv1.Job) JobFacts {
 		Succeeded: job.Status.Succeeded > 0 ||
 			(job.Status.UncountedTerminatedPods != nil && len(job.Status.UncountedTerminatedPods.Succeeded) > 0),
 	}
-	if ending := diagnosis.Condition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet); ending != nil {
-		// A Job that gave up gets no pod, although it has a start time.
-		f.Ending, f.Finished = true, f.Finished || f.Suspended && slices.Contains(protocol.GiveUpReasons, ending.Reason)
-	}
-	f.CantFinish = f.Waits() && f.Ending && f.Suspended && job.Status.StartTime == nil
+	f.noteOutcome(job)
 	suspendedTrue := HasCondition(job, batchv1.JobSuspended)
 	f.Stopped = f.Suspended && (suspendedTrue || job.Status.StartTime == nil)
 	f.Draining = f.Suspended && (job.Status.Active > 0 || ptr.Deref(job.Status.Terminating, 0) > 0)
@@ -73,6 +69,17 @@ func FactsOf(job *batchv1.Job) JobFacts {
 	}
 	f.HasNoPod = !f.Suspended && !f.Finished && job.Status.Active == 0
 	return f
+}
+
+// noteOutcome sets the facts about a Job whose outcome is decided.
+func (f *JobFacts) noteOutcome(job *batchv1.Job) {
+	ending := diagnosis.Condition(job, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet)
+	if ending == nil {
+		return
+	}
+	// A Job that gave up gets no pod, although it has a start time.
+	f.Ending, f.Finished = true, f.Finished || f.Suspended && slices.Contains(protocol.GiveUpReasons, ending.Reason)
+	f.CantFinish = f.Waits() && f.Suspended && job.Status.StartTime == nil
 }
 
 // SameAnnotations reports whether two versions of a Job have the same distlock.dev/ annotations.

@@ -36,13 +36,15 @@ var oneCPU struct {
 func useOneCPU() (restore func()) {
 	oneCPU.Lock()
 	defer oneCPU.Unlock()
-	if oneCPU.callers++; oneCPU.callers == 1 {
+	oneCPU.callers++
+	if oneCPU.callers == 1 {
 		oneCPU.before = runtime.GOMAXPROCS(1)
 	}
 	return func() {
 		oneCPU.Lock()
 		defer oneCPU.Unlock()
-		if oneCPU.callers--; oneCPU.callers == 0 {
+		oneCPU.callers--
+		if oneCPU.callers == 0 {
 			runtime.GOMAXPROCS(oneCPU.before)
 		}
 	}
