@@ -1,7 +1,5 @@
-// Package gate serves DistLock's gate as a mutating webhook, where Kubernetes has no
-// MutatingAdmissionPolicy (before 1.36). What the gate does stands in the policies of
-// config/policy and nowhere else: this package evaluates them with the API server's own
-// library, and derives the webhook's configuration from them.
+// Package gate serves the mutating policies of config/policy as a webhook before Kubernetes 1.36,
+// which has no MutatingAdmissionPolicy. It evaluates them with the API server's own library.
 package gate
 
 import (

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -88,7 +89,7 @@ func TestARevokedJobWhosePodWasEvictedFails(t *testing.T) {
 		"alone":      {locks: "a"},
 		"multi-lock": {locks: "a,b"},
 		"run-once":   {locks: "a", once: "w"},
-		"timeout":    {locks: "a", timeout: 20},
+		"timeout":    {locks: "a", timeout: 300},
 		"superseded": {locks: "a", group: "deploy"},
 		"hub":        {locks: "a"},
 		"long queue": {locks: "a"},
@@ -112,6 +113,9 @@ func TestARevokedJobWhosePodWasEvictedFails(t *testing.T) {
 				w.runFor(3 * time.Second)
 				last := w.local.submit(request{kind: job, locks: "a", group: r.group})
 				w.within(time.Minute, "the Job fails without waiting for the lock", evicted.ended)
+				if evicted.outcome != batchv1.JobReasonBackoffLimitExceeded {
+					w.failf("the Job ended with %s", evicted.outcome)
+				}
 				w.within(time.Hour, "the last Job starts", last.started)
 			})
 		})
