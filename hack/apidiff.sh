@@ -6,10 +6,11 @@ cd "$(dirname "$0")/.."
 
 apidiff=$PWD/bin/apidiff module=$(go list -m) work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-for commit in 258756c 9352f44; do
+for commit in 258756c 9352f44 66168af; do
   git cat-file -e "$commit^{commit}" || { echo "apidiff: commit $commit is missing: run git fetch --unshallow" >&2; exit 1; }
   git archive --prefix="$commit/" "$commit" | tar -x -C "$work"
-  for package in api/v1alpha1 lock fence controllers; do
+  for package in api/v1alpha1 lock lock/locktest fence controllers; do
+    [[ -d $work/$commit/$package ]] || continue # not in this release yet
     (cd "$work/$commit" && "$apidiff" -w "$work/old" "$module/$package")
     "$apidiff" -incompatible "$work/old" "$module/$package" | sed "s|^- |$commit $package: |"
   done

@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=9352f44
+commit=66168af
 module=github.com/distlock-dev/distlock
 baseline=bin/_baseline # patterns such as ./... skip a directory that starts with _
 flags=()

@@ -12,7 +12,7 @@ import (
 
 const (
 	// baselineCommit is the release that hack/bench.sh checks out.
-	baselineCommit = "9352f44"
+	baselineCommit = "66168af"
 	// baselineSuffix ends the name of each figure that was measured with baselineCommit.
 	baselineSuffix = "-baseline"
 )

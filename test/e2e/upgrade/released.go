@@ -17,6 +17,7 @@ import (
 const (
 	firstRelease  = "258756c"
 	secondRelease = "9352f44"
+	thirdRelease  = "66168af"
 )
 
 // errNoHistory means that a released commit is missing, as in a shallow clone.

@@ -34,7 +34,9 @@ import (
 const patience = 2 * time.Minute
 
 // releases builds each released commit once for all tests.
-var releases = map[string]func() (*release, error){firstRelease: buildOnce(firstRelease), secondRelease: buildOnce(secondRelease)}
+var releases = map[string]func() (*release, error){
+	firstRelease: buildOnce(firstRelease), secondRelease: buildOnce(secondRelease), thirdRelease: buildOnce(thirdRelease),
+}
 
 func buildOnce(commit string) func() (*release, error) {
 	return sync.OnceValues(func() (*release, error) {
