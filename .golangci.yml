@@ -74,8 +74,9 @@ linters:
           - k8s.io/apimachinery/pkg/types
           - github.com/distlock-dev/distlock/api
           - github.com/distlock-dev/distlock/internal/grammar
+          - github.com/distlock-dev/distlock/internal/request$
         protocol-is-pure:
-          files: ["${config-path}/internal/protocol/**", "!$test"]
+          files: ["${config-path}/internal/protocol/**", "${config-path}/internal/request/**", "!$test"]
           deny:
           - {pkg: context, desc: "values in, values out"}
           - {pkg: io, desc: "the protocol does no IO"}

@@ -120,6 +120,12 @@ const (
 	// SequenceAnnotation is a decimal number that orders the Jobs of a SupersedeAnnotation group that
 	// were created in the same second. The greatest is the newest.
 	SequenceAnnotation = "distlock.dev/sequence"
+	// RejectedAnnotation is why the controller never starts a Job that was created while the gate was
+	// inactive, and that the gate would have rejected.
+	RejectedAnnotation = "distlock.dev/rejected"
+	// RetryInterruptedAnnotation is on the pod template and pods of a Job whose interrupted pods count as
+	// failed, whatever their exit code. It is Always for run-once work, and otherwise BestEffort.
+	RetryInterruptedAnnotation = "gate.distlock.dev/retry-interrupted"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.
 	RevokedTokenAnnotation = "distlock.dev/revoked-token" //nolint:gosec // the name of an annotation
 )

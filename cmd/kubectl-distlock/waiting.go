@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 type waitingOptions struct {
@@ -148,7 +149,7 @@ func waitingTable(jobs []batchv1.Job, places map[string]place) *metav1.Table {
 	for i := range jobs {
 		j := &jobs[i]
 		p := places[protocol.JobOwner(j.Name, j.UID)]
-		t.Rows = append(t.Rows, row(j, j.Name, j.Annotations[v1alpha1.LockAnnotation], orNone(p.place), inspect.Age(protocol.JobSince(j)),
+		t.Rows = append(t.Rows, row(j, j.Name, request.LockOf(j), orNone(p.place), inspect.Age(request.FromJob(j).Since),
 			orNone(p.holder), inspect.Age(j.CreationTimestamp.Time)))
 	}
 	return t

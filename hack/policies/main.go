@@ -41,7 +41,7 @@ func expressions() map[string]string {
 		"request-annotations": "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]",
 		"canonical":           strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
 		"interrupted":         strings.TrimSpace(interrupted),
-		"booleans":            "['true', 'false', 'yes', 'no', 'on', 'off']",
+		"booleans":            "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
 		"duration-pattern":    quote(grammar.DurationPattern),
 		"work-name-pattern":   quote(grammar.WorkNamePattern),
 		"work-name-rule":      quote(grammar.WorkNameRule),

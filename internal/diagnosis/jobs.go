@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Condition returns the first true condition of a Job that has one of the given types, or nil.
@@ -37,7 +38,7 @@ func IsWaiting(j *batchv1.Job) bool { return IsActive(j) && ptr.Deref(j.Spec.Sus
 
 // IsUnguarded reports whether a Job names a lock but was admitted without the gate.
 func IsUnguarded(j *batchv1.Job) bool {
-	return j.Annotations[v1alpha1.LockAnnotation] != "" && j.Labels[v1alpha1.GatedLabel] == ""
+	return request.LockOf(j) != "" && j.Labels[v1alpha1.GatedLabel] == ""
 }
 
 // isFinishing reports whether a Job needs no more pods. Its final condition can follow seconds later.

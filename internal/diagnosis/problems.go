@@ -182,16 +182,16 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 		return ""
 	case holds && h.RevokeTime == nil && late(h.AcquireTime.Time) && s.Spec.Hub == nil:
 		return "was granted the lock but has not been started"
-	case !holds && late(r.Since) && u.belongsInStoredQueue(j, r):
+	case !holds && late(r.Since) && u.belongsInStoredQueue(r):
 		return "has not been queued"
 	}
 	return ""
 }
 
 // belongsInStoredQueue reports whether a request should be in status.queue, but is not.
-func (u *Usage) belongsInStoredQueue(j *batchv1.Job, r protocol.Request) bool {
+func (u *Usage) belongsInStoredQueue(r protocol.Request) bool {
 	s := u.state()
-	if s.Spec.Hub != nil && protocol.CancelsRunning(j) && len(s.Status.Holders) > 0 {
+	if s.Spec.Hub != nil && r.CancelsRunning && len(s.Status.Holders) > 0 {
 		return false // it may be deferred until a holder has terminated
 	}
 	position, _ := protocol.PlaceIn(s.Status, r.Owner)

@@ -43,10 +43,7 @@ func TestTheQueueGoesOnBehindTheStoredQueue(t *testing.T) {
 	}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2)), AllowedNamespaces: []string{"reports"}}}
 	l.Status.Holders = []v1alpha1.Hold{{Owner: protocol.JobOwner(jobs[2].Name, jobs[2].UID), Mode: v1alpha1.Shared, Permits: 2}}
-	stored, err := protocol.JobWaiter(l.Spec, &jobs[1])
-	if err != nil {
-		t.Fatal(err)
-	}
+	stored := protocol.JobRequest(l.Spec, &jobs[1]).Waiter
 	l.Status.Queue = []v1alpha1.Waiter{stored}
 
 	queue, impossible := (&Snapshot{Jobs: Pointers(jobs), Claims: Pointers(claims)}).Usages().Of(l).Queue()

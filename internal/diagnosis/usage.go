@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Snapshot is what was read from the cluster. Any part can be incomplete.
@@ -67,9 +68,9 @@ func (all Usages) Of(l *v1alpha1.DistLock) *Usage {
 
 // LockNamedBy returns the lock annotation of a Job or CronJob, or "".
 func LockNamedBy(o metav1.Object) string {
-	named := o.GetAnnotations()[v1alpha1.LockAnnotation]
+	named := request.LockOf(o)
 	if cron, ok := o.(*batchv1.CronJob); ok {
-		return cmp.Or(cron.Spec.JobTemplate.Annotations[v1alpha1.LockAnnotation], named)
+		return cmp.Or(request.LockOf(&cron.Spec.JobTemplate), named)
 	}
 	return named
 }

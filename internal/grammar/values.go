@@ -34,6 +34,9 @@ var (
 	withDays = regexp.MustCompile(`^(` + dayCount + `)d([0-9].*)?$`) //nolint:gocritic // dayCount is also a CEL string, which would need escapes
 )
 
+// Booleans are the words that suggest a switch where a name is expected.
+var Booleans = []string{"true", "false", "yes", "no", "on", "off"}
+
 // IsWorkName reports whether name is valid for run-once work.
 func IsWorkName(name string) bool { return workName.MatchString(name) }
 

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // BacksHold reports whether a hub claim, which may be nil, justifies a local hold with this token for
@@ -43,7 +44,7 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 	if r.modeDependsOnHub() {
 		c.Annotations[v1alpha1.SlotCountAnnotation] = strconv.Itoa(int(r.OnSemaphore.Permits))
 	}
-	if ahead := int32(min(max(waited, 0)+r.Ahead, maxAhead) / time.Second); ahead > 0 { //nolint:gosec // at most an hour
+	if ahead := int32(min(max(waited, 0)+r.Ahead, request.MaxAhead) / time.Second); ahead > 0 { //nolint:gosec // at most an hour
 		c.Spec.AheadSeconds = &ahead
 	}
 	if skips {
@@ -73,7 +74,7 @@ func FitsAtHub(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec) bool {
 }
 
 // IsFromMember reports whether a member cluster created a claim, with ClaimAtHub.
-func IsFromMember(c *v1alpha1.LockClaim) bool { return c.Annotations[v1alpha1.ForAnnotation] != "" }
+func IsFromMember(c *v1alpha1.LockClaim) bool { return request.FromClaim(c).FromMember }
 
 // HoldsAtHub reports whether a claim at the hub has a hold that was not revoked.
 func HoldsAtHub(c *v1alpha1.LockClaim) bool {

@@ -7,14 +7,15 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // MaxLocks is how many locks a Job or LockClaim can name.
-const MaxLocks = 8
+const MaxLocks = request.MaxLocks
 
 // CheckLocks returns what is wrong with the names of several locks, or nil.
 func CheckLocks(names []string) error {
-	if len(names) > MaxLocks || len(slices.Compact(slices.Sorted(slices.Values(names)))) < len(names) {
+	if !request.IsLockSet(names) {
 		return fmt.Errorf("%q: must name at most %d locks, each once", strings.Join(names, ","), MaxLocks)
 	}
 	return nil

@@ -2,11 +2,7 @@ package protocol
 
 import (
 	"slices"
-	"strconv"
 	"strings"
-	"time"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/grammar"
@@ -52,32 +48,8 @@ func (s State) Remember(work string) State {
 	return next
 }
 
-// isTick reports whether work is one scheduled run of a CronJob (see JobWork).
+// isTick reports whether work is one scheduled run of a CronJob (see request.FromJob).
 func isTick(work string) bool { return strings.Contains(work, "@") }
-
-// scheduledAt is the annotation that says for which time a CronJob has made a Job.
-const scheduledAt = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-
-// instantiate is the annotation that kubectl create job --from sets to "manual".
-const instantiate = "cronjob.kubernetes.io/instantiate"
-
-// JobWork returns the name of a Job's run-once work, or "". A CronJob's Job does the work of its
-// scheduled time, and a manual run always runs. Annotations identify both, because an orphaned or
-// restored Job has no owner.
-func JobWork(job metav1.Object) string {
-	annotations := job.GetAnnotations()
-	name := annotations[v1alpha1.OnceAnnotation]
-	if name == "" {
-		return ""
-	}
-	if at, err := time.Parse(time.RFC3339, annotations[scheduledAt]); err == nil { // in the time zone of its CronJob
-		return name + "@" + strconv.FormatInt(at.Unix(), 10)
-	}
-	if owner := metav1.GetControllerOfNoCopy(job); owner != nil && owner.Kind == "CronJob" || annotations[instantiate] == "manual" {
-		return ""
-	}
-	return name
-}
 
 // sharesWork reports whether the lock's mode alone would let a request's run-once work run twice.
 func (r Request) sharesWork() bool { return r.Once != "" && r.Mode == v1alpha1.Shared }

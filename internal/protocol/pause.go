@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // A pause is an Exclusive claim that precedes every waiter. Clients and controllers that don't know
@@ -28,7 +29,7 @@ func IsPauseHold(h v1alpha1.Hold) bool {
 func PauseClaim(lock types.NamespacedName, reason string, d time.Duration) *v1alpha1.LockClaim {
 	c := &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: lock.Namespace, Annotations: map[string]string{v1alpha1.PauseAnnotation: reason}},
-		Spec:       v1alpha1.LockClaimSpec{LockName: lock.Name, Mode: new(v1alpha1.Exclusive), AheadSeconds: new(int32(maxAhead / time.Second))},
+		Spec:       v1alpha1.LockClaimSpec{LockName: lock.Name, Mode: new(v1alpha1.Exclusive), AheadSeconds: new(int32(request.MaxAhead / time.Second))},
 	}
 	if d > 0 {
 		c.Spec.RenewSeconds = new(int32(d / time.Second)) //nolint:gosec // the caller limits it to 30 days
@@ -36,11 +37,8 @@ func PauseClaim(lock types.NamespacedName, reason string, d time.Duration) *v1al
 	return c
 }
 
-// IsPause reports whether a claim, which may be nil, pauses its lock. Other namespaces can't pause a lock.
-func IsPause(c *v1alpha1.LockClaim) bool {
-	return c != nil && c.Annotations[v1alpha1.PauseAnnotation] != "" && !strings.ContainsAny(c.Spec.LockName, ",/") &&
-		c.Spec.LeaseDurationSeconds == nil && c.Spec.Mode != nil && *c.Spec.Mode == v1alpha1.Exclusive
-}
+// IsPause reports whether a claim, which may be nil, pauses its lock.
+func IsPause(c *v1alpha1.LockClaim) bool { return c != nil && request.FromClaim(c).Pause }
 
 // PauseEnd returns when a pause ends by the API server's clock, or zero if it has no duration.
 func PauseEnd(c *v1alpha1.LockClaim) time.Time {

@@ -25,7 +25,7 @@ type Request struct {
 	Ahead time.Duration
 	// Seen says in which order this observer first saw the requests.
 	Seen int64
-	// InheritedOrder, unless zero, replaces Seen in the queue order (see JobInheritedOrder).
+	// InheritedOrder, unless zero, replaces Seen in the queue order (see request.Request).
 	InheritedOrder int64
 	// Running: its pods may run although it doesn't hold the lock. It comes first, because
 	// nobody else may start beside it. When it is granted the lock, its hold is revoked at
@@ -34,6 +34,9 @@ type Request struct {
 	// Once is the work that it does. If the lock remembers it, the request leaves. Empty: it
 	// may be done again.
 	Once string
+	// Group is the supersede group of a Job, or empty. CancelsRunning applies to that group.
+	Group          string
+	CancelsRunning bool
 	// MultiLock: it acquires other locks together with this one (see GrantAll). It has no queue
 	// position and blocks no one.
 	MultiLock bool

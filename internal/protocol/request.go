@@ -1,26 +1,50 @@
 package protocol
 
 import (
+	"time"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // JobRequest returns what a Job requests of a lock with this spec.
 func JobRequest(spec v1alpha1.DistLockSpec, job metav1.Object) Request {
-	w, invalid := JobWaiter(spec, job)
-	return Request{
-		Waiter: w, Invalid: invalid, Since: JobSince(job), Ahead: JobAhead(job), Once: JobWork(job),
-		MultiLock: IsMultiLock(job.GetAnnotations()[v1alpha1.LockAnnotation]), Skips: JobTimeout(job) == 0, RevokedToken: JobRevokedToken(job),
-		InheritedOrder: JobInheritedOrder(job),
+	parsed := request.FromJob(job)
+	if request.IsRunOnce(job) && parsed.Mode == nil { // a manual run must not overlap the scheduled work either
+		parsed.Mode = new(v1alpha1.Exclusive)
 	}
+	ref := RefFor(JobRef(job.GetName(), job.GetUID()), parsed.Lock, job.GetNamespace())
+	return newRequest(spec, parsed, JobOwner(job.GetName(), job.GetUID()), ref)
 }
 
 // ClaimRequest returns what a LockClaim requests of a lock with this spec.
 func ClaimRequest(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) Request {
-	return Request{
-		Waiter: ClaimWaiter(spec, c), Since: c.CreationTimestamp.Time, Ahead: ClaimAhead(c), Once: c.Spec.Once,
-		MultiLock: IsMultiLock(c.Spec.LockName), Skips: ClaimTimeout(c) == 0, RevokedToken: c.Status.RevokedToken,
-		FromMember: IsFromMember(c),
+	parsed := request.FromClaim(c)
+	r := newRequest(spec, parsed, ClaimOwner(c.UID), RefFor(ClaimRef(c.Name, c.UID), parsed.Lock, c.Namespace))
+	r.LeaseDurationSeconds, r.Client = c.Spec.LeaseDurationSeconds, c.Spec.Client
+	return r
+}
+
+// newRequest applies the defaults of a lock with this spec.
+func newRequest(spec v1alpha1.DistLockSpec, r request.Request, owner string, ref *v1alpha1.ObjectRef) Request {
+	if r.SlotCount != nil && len(spec.Slots) > 0 {
+		r.Mode, r.Permits = nil, r.SlotCount
 	}
+	if r.Work != "" && r.Mode == nil && !r.FromMember { // a member has applied this default already
+		r.Mode = new(v1alpha1.Exclusive)
+	}
+	return Request{
+		Waiter: NewWaiter(spec, owner, r.Mode, r.Permits, nil, ref), Invalid: r.Invalid,
+		Since: r.Since, Ahead: priorityOf(r), InheritedOrder: r.InheritedOrder, RevokedToken: r.RevokedToken,
+		Once: r.Work, Group: r.Group, CancelsRunning: r.CancelsRunning, MultiLock: r.IsMultiLock(), Skips: r.Skip, FromMember: r.FromMember,
+	}
+}
+
+func priorityOf(r request.Request) time.Duration {
+	if r.Pause {
+		return pausePriority
+	}
+	return r.Ahead
 }

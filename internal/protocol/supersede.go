@@ -5,12 +5,12 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // The newest Job of a group supersedes the waiting ones (rule: newest wins). Replicas must agree on which
@@ -18,24 +18,21 @@ import (
 // in which a replica saw the Jobs differs after a restart. So ties are broken by a sequence number, which
 // is stored in each tied Job before any Job is ended, and never changes.
 
-// JobGroup returns the group of a Job among the requests for its lock, or "".
+// JobGroup returns the group in which a Job competes with the other requests for its lock, or "".
 func JobGroup(job metav1.Object) string {
-	group := job.GetAnnotations()[v1alpha1.SupersedeAnnotation]
-	if group == "" || job.GetDeletionTimestamp() != nil || IsMultiLock(job.GetAnnotations()[v1alpha1.LockAnnotation]) {
+	group := request.FromJob(job).Group
+	if group == "" || job.GetDeletionTimestamp() != nil {
 		return ""
 	}
 	return job.GetNamespace() + "/" + group
 }
 
-// CancelsRunning reports whether a Job cancels the running Jobs of its group, and waits for them.
-func CancelsRunning(job metav1.Object) bool {
-	return strings.EqualFold(strings.TrimSpace(job.GetAnnotations()[v1alpha1.SupersedeRunningAnnotation]), "true")
-}
-
 // GroupMember is a Job that has a JobGroup. It may have finished.
 type GroupMember struct {
 	metav1.Object
-	// Seen is as in Request.
+	// Request is the parsed request of the Job.
+	Request request.Request
+	// Seen is as in protocol.Request.
 	Seen int64
 	// Stopped reports whether it is suspended and gets no more pods.
 	Stopped bool
@@ -53,10 +50,10 @@ func (m GroupMember) created() int64 { return m.GetCreationTimestamp().Unix() }
 // inherited a position without one had no tie then, so it is the first of its second. A revocation
 // proves nothing, because it doesn't wait for the sequence number.
 func (m GroupMember) sequence() (n int64, stored bool) {
-	if n, err := strconv.ParseInt(m.GetAnnotations()[v1alpha1.SequenceAnnotation], 10, 64); err == nil {
-		return n, true
+	if m.Request.Sequence != nil {
+		return *m.Request.Sequence, true
 	}
-	inherited := JobInheritedOrder(m) != 0 || m.GetAnnotations()[v1alpha1.QueuedAtAnnotation] != "" && JobRevokedToken(m) == 0
+	inherited := m.Request.InheritedOrder != 0 || m.Request.Repositioned && m.Request.RevokedToken == 0
 	if m.WasGranted || m.Ending || inherited {
 		return 0, false
 	}
@@ -128,8 +125,8 @@ func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 			delete(d.requests, r.Owner)
 			continue
 		}
-		p.Blocked = p.Blocked || !holds || CancelsRunning(newest)
-		if holds && CancelsRunning(newest) {
+		p.Blocked = p.Blocked || !holds || newest.Request.CancelsRunning
+		if holds && newest.Request.CancelsRunning {
 			d.awaitPredecessor(newest, h)
 			// Run-once work is never canceled, because it could succeed without being recorded.
 			if !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
@@ -203,16 +200,6 @@ func (d *superseding) inherit(newest GroupMember, superseded []Request) (store [
 		d.order = slices.Insert(slices.DeleteFunc(d.order, inGroup), i, r.Waiter)
 	}
 	return store
-}
-
-// JobInheritedOrder returns the Seen of the request whose position a Job has inherited, or zero.
-func JobInheritedOrder(job metav1.Object) int64 {
-	text := job.GetAnnotations()[v1alpha1.QueueOrderAnnotation]
-	if text == "" {
-		return 0
-	}
-	order, _ := strconv.ParseInt(text, 10, 64)
-	return order
 }
 
 // SuccessorOf returns the name of the newest Job in the group of an older one, or "".

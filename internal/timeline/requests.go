@@ -12,11 +12,12 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // addJob adds what a Job says of its wait and of its hold.
 func (b *builder) addJob(j *batchv1.Job) {
-	who, since := b.ObjectName("Job", j), protocol.JobSince(j)
+	who, since := b.ObjectName("Job", j), request.FromJob(j).Since
 	outcome := ptr.Deref(diagnosis.Outcome(j), batchv1.JobCondition{})
 	finished := outcome.LastTransitionTime.Time
 	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
@@ -34,7 +35,7 @@ func (b *builder) addJob(j *batchv1.Job) {
 	case token == 0 || j.Status.StartTime == nil:
 		return
 	default:
-		w, _ := protocol.JobWaiter(b.Lock.Spec, j) // a bad annotation counts as none
+		w := protocol.JobRequest(b.Lock.Spec, j)
 		b.entries = append(b.entries, Entry{Who: who, State: Unknown, HeldSince: j.Status.StartTime.Time, Token: token, Mode: w.Mode})
 		e = &b.entries[len(b.entries)-1]
 	}
@@ -89,7 +90,7 @@ func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 		ended := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
 		e := Entry{Who: who, State: stateFor(ended.Reason), WaitingSince: since, Until: ended.LastTransitionTime.Time}
 		if ended.Reason == v1alpha1.ReasonWaitTimeout { // the condition was False before, so its time is older
-			e.Until = since.Add(protocol.ClaimTimeout(c))
+			e.Until = since.Add(request.FromClaim(c).Timeout)
 		}
 		b.entries = append(b.entries, e)
 	}

@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -24,7 +23,7 @@ import (
 func (a *Applier) grantClaim(ctx context.Context, c *v1alpha1.LockClaim, h v1alpha1.Hold, slots string) error {
 	next := c.DeepCopy()
 	next.Status.FencingToken, next.Status.Slot = h.FencingToken, slots
-	message := fmt.Sprintf("holds DistLock %s with fencing token %d%s", c.Spec.LockName, h.FencingToken, tell.PermitsUnused(h, "spec.permits", fmt.Sprint(ptr.Deref(c.Spec.Permits, 1))))
+	message := fmt.Sprintf("holds DistLock %s with fencing token %d%s", c.Spec.LockName, h.FencingToken, tell.PermitsUnused(h, "spec.permits", c.Spec.Permits))
 	if c.Spec.Once != "" {
 		message += "; when the work has succeeded, annotate this LockClaim with distlock.dev/done=true, and wait for Granted=False before deleting it"
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/tell"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // giveUp ends a request that doesn't wait for its lock any longer.
@@ -53,7 +54,7 @@ func whyClaimGaveUp(g *gather.Facts, claim *v1alpha1.LockClaim, r protocol.Reque
 	case v1alpha1.ReasonLockHeld:
 		return "skipped instead of waiting for DistLock " + claim.Spec.LockName + ": " + tell.WhyNotGranted(*g, r)
 	}
-	return fmt.Sprintf("waited %.0f seconds for DistLock %s: %s", protocol.ClaimTimeout(claim).Seconds(), claim.Spec.LockName, tell.WhyNotGranted(*g, r))
+	return fmt.Sprintf("waited %.0f seconds for DistLock %s: %s", request.FromClaim(claim).Timeout.Seconds(), claim.Spec.LockName, tell.WhyNotGranted(*g, r))
 }
 
 func whyJobGaveUp(g *gather.Facts, job *batchv1.Job, r protocol.Request, reason string) string {
@@ -61,9 +62,9 @@ func whyJobGaveUp(g *gather.Facts, job *batchv1.Job, r protocol.Request, reason 
 	case v1alpha1.ReasonAlreadyDone:
 		return fmt.Sprintf("skipped: DistLock %s records that %s has succeeded", g.Key.Name, r.Once)
 	case v1alpha1.ReasonLockHeld:
-		return "skipped instead of waiting for DistLock " + objects.LockAnnotation(job) + ": " + tell.WhyNotGranted(*g, r)
+		return "skipped instead of waiting for DistLock " + request.LockOf(job) + ": " + tell.WhyNotGranted(*g, r)
 	}
-	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], objects.LockAnnotation(job), tell.WhyNotGranted(*g, r))
+	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], request.LockOf(job), tell.WhyNotGranted(*g, r))
 }
 
 // jobGivesUp ends a Job that has no pod and gets none. A scheduled run is deleted, as if its CronJob had

@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // StartMultiLock starts a Job, or grants a claim, that holds all its locks. The locks must have been
@@ -33,7 +34,7 @@ func (a *Applier) StartMultiLock(ctx context.Context, g *gather.Facts, requester
 	err := a.resume(ctx, job, h, strings.Join(slots, ","))
 	if err == nil && a.Told.IsNew(job.UID, events.Granted) {
 		a.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Granted, "Grant",
-			"Holds DistLocks %s with fencing token %s", objects.LockAnnotation(job), diagnosis.EventHold{Token: h.FencingToken})
+			"Holds DistLocks %s with fencing token %s", request.LockOf(job), diagnosis.EventHold{Token: h.FencingToken})
 	}
 	return err
 }

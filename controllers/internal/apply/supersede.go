@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // applyGroups carries out the supersessions. It returns the owners of the Jobs that must not start now.
@@ -38,7 +39,7 @@ func (a *Applier) supersede(ctx context.Context, g *gather.Facts, p protocol.Sup
 	}
 	for _, r := range p.Waiters {
 		job := g.Jobs[r.Ref.UID]
-		by := "by Job " + p.Newest.GetName() + " while waiting for DistLock " + objects.LockAnnotation(job)
+		by := "by Job " + p.Newest.GetName() + " while waiting for DistLock " + request.LockOf(job)
 		if err := a.jobGivesUp(ctx, g, job, v1alpha1.ReasonSuperseded, "superseded "+by); err != nil {
 			return err
 		}

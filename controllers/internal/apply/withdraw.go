@@ -10,7 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Before the controller releases a hold whose owner has not started, it records the token in the
@@ -27,7 +27,7 @@ func (a *Applier) Withdraw(ctx context.Context, requester objects.Requester, tok
 
 // withdrawFromJob prevents a suspended Job from starting with this token or a lower one.
 func (a *Applier) withdrawFromJob(ctx context.Context, job *batchv1.Job, token int64) error {
-	token = max(token, protocol.JobRevokedToken(job))
+	token = max(token, request.FromJob(job).RevokedToken)
 	return a.PatchJob(ctx, job, append(objects.Unchanged(job, true), objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, strconv.FormatInt(token, 10))))
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // AddTo adds the controller to a manager that caches gated Jobs. It runs on the leader.
@@ -76,7 +77,7 @@ func (f finisher) finish(ctx context.Context, job *batchv1.Job) error {
 	}
 	if alreadyDone { // the Job controller reports the reason of a failure, but not of a success
 		f.events.Eventf(job, nil, corev1.EventTypeNormal, events.AlreadyDone, "Complete",
-			"Completed without running a pod: DistLock %s has already recorded the work %s", objects.LockAnnotation(job), objects.FactsOf(job).Once)
+			"Completed without running a pod: DistLock %s has already recorded the work %s", request.LockOf(job), objects.FactsOf(job).Once)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // addGroups adds the Jobs that may supersede each other, whatever their position.
@@ -19,7 +20,7 @@ func (rs *requestMaker) addGroups(ctx context.Context) error {
 			if job := rs.g.Jobs[a.UID]; job != nil && protocol.JobGroup(job) == a.Group {
 				f := objects.FactsOf(job)
 				rs.contested[a.UID] = true
-				group = append(group, protocol.GroupMember{Object: job, Seen: a.Seen, Stopped: f.Stopped, WasGranted: f.Token != "", Ending: f.Ending || f.Finished})
+				group = append(group, protocol.GroupMember{Object: job, Request: request.FromJob(job), Seen: a.Seen, Stopped: f.Stopped, WasGranted: f.Token != "", Ending: f.Ending || f.Finished})
 			}
 		}
 		if len(group) > 1 {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // confirmStoredOrder rereads the positions of Jobs that contradict the stored queue. A lagging cache can
@@ -35,7 +36,8 @@ func (rs *requestMaker) rereadPositions(ctx context.Context, requests ...*protoc
 			return err
 		}
 		if job != nil {
-			r.Since, r.Ahead = protocol.JobSince(job), protocol.JobAhead(job)
+			live := request.FromJob(job)
+			r.Since, r.Ahead = live.Since, live.Ahead
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 type lockFigures struct {
@@ -208,7 +209,7 @@ func (m *Collector) forgetLock(o client.Object) {
 // WaitsSince returns since when a Job or claim has waited, according to what is written in
 // it.
 func WaitsSince(o client.Object) time.Time {
-	return protocol.JobSince(o) // a claim has no queued-at annotation, so its creation counts
+	return request.FromJob(o).Since // a claim has no queued-at annotation, so its creation counts
 }
 
 // seconds returns a duration in seconds. It may be negative if another machine's clock is

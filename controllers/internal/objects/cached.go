@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Strip removes from an object, before it is cached, what the controller doesn't read.
@@ -134,7 +135,7 @@ func ContenderOfClaim(c *v1alpha1.LockClaim) queue.Contender {
 	return queue.Contender{
 		Kind: queue.Claim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
 		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Locks: multiLockNames(c.Spec.LockName), From: from(c.Namespace, c.Spec.LockName),
-		GivesUpAt: givesUpAt(c.CreationTimestamp.Time, protocol.ClaimTimeout(c)),
+		GivesUpAt: givesUpAt(request.FromClaim(c)),
 	}
 }
 
@@ -150,37 +151,33 @@ func VersionOf(o client.Object) int64 {
 
 // LocksOf returns the names of the locks that a Job or pod is annotated with.
 func LocksOf(o client.Object) []types.NamespacedName {
-	if LockAnnotation(o) == "" {
+	if request.LockOf(o) == "" {
 		return nil
 	}
-	return LocksIn(o.GetNamespace(), LockAnnotation(o))
+	return LocksIn(o.GetNamespace(), request.LockOf(o))
 }
 
 // ContenderOfJob returns a Job's entry for the queue.
 func ContenderOfJob(job *batchv1.Job) queue.Contender {
+	r := request.FromJob(job)
 	return queue.Contender{
 		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: FactsOf(job).phase(),
-		Locks: multiLockNames(LockAnnotation(job)), From: from(job.Namespace, LockAnnotation(job)),
-		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: protocol.JobInheritedOrder(job),
-		Since:     protocol.JobSince(job).Add(-protocol.JobAhead(job)),
-		GivesUpAt: givesUpAt(protocol.JobSince(job), protocol.JobTimeout(job)),
+		Locks: multiLockNames(r.Lock), From: from(job.Namespace, r.Lock),
+		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
+		Since: r.Since.Add(-r.Ahead), GivesUpAt: givesUpAt(r),
 	}
 }
 
-// givesUpAt returns when somebody stops waiting who has waited since then; zero: never.
-func givesUpAt(since time.Time, timeout time.Duration) time.Time {
+// givesUpAt returns when a request stops waiting. The zero time means never.
+func givesUpAt(r request.Request) time.Time {
 	switch {
-	case timeout == 0:
+	case r.Skip:
 		return time.Unix(1, 0) // at once, whatever a clock says
-	case timeout > 0:
-		return since.Add(timeout + time.Second) // the time of creation is truncated
+	case r.Timeout > 0:
+		return r.Since.Add(r.Timeout + time.Second) // the time of creation is truncated
 	}
 	return time.Time{}
 }
-
-// LockAnnotation returns the name of the lock that a Job, CronJob or pod is annotated with, or
-// "". Several are separated by commas.
-func LockAnnotation(o client.Object) string { return o.GetAnnotations()[v1alpha1.LockAnnotation] }
 
 // Terminal reports whether a pod has ended, according to its phase.
 func Terminal(pod *corev1.Pod) bool {

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // The caches keep only a part of each object. What the controller reads of this part must
@@ -50,7 +51,7 @@ func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
 		return says
 	})
 	sayTheSame(t, func(p *corev1.Pod) map[string]any {
-		return map[string]any{"ended": objects.Terminal(p), "last run": podOfJob(*p), "lock": objects.LockAnnotation(p), "succeeded": objects.SucceededPodOf(p)}
+		return map[string]any{"ended": objects.Terminal(p), "last run": podOfJob(*p), "lock": request.LockOf(p), "succeeded": objects.SucceededPodOf(p)}
 	})
 	sayTheSame(t, func(c *v1alpha1.LockClaim) map[string]any {
 		return map[string]any{

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // JobFacts describes the progress of a Job.
@@ -42,9 +43,10 @@ type JobFacts struct {
 
 // FactsOf returns the facts about a Job. A Job from the cache has all that it needs.
 func FactsOf(job *batchv1.Job) JobFacts {
+	r := request.FromJob(job)
 	f := JobFacts{
-		Lock:      job.Annotations[v1alpha1.LockAnnotation],
-		Once:      protocol.JobWork(job),
+		Lock:      r.Lock,
+		Once:      r.Work,
 		Revoked:   job.Annotations[v1alpha1.RevokedTokenAnnotation],
 		Token:     job.Spec.Template.Annotations[v1alpha1.TokenAnnotation],
 		Suspended: ptr.Deref(job.Spec.Suspend, false),

@@ -24,7 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/grammar"
-	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // +kubebuilder:rbac:groups=batch,resources=cronjobs,verbs=list;patch
@@ -86,7 +86,7 @@ func (s *Sweeper) each(ctx context.Context, empty client.ObjectList, f func(runt
 // distlock-check-cronjobs want it: its Job template has its annotations, and it doesn't
 // replace Jobs that run.
 func handsDownItsLock(cron *batchv1.CronJob) bool {
-	if objects.LockAnnotation(cron) == "" {
+	if request.LockOf(cron) == "" {
 		return true
 	}
 	for _, key := range v1alpha1.RequestAnnotations {
@@ -134,7 +134,7 @@ func (s *Sweeper) putCronJobBehindLock(ctx context.Context, cron *batchv1.CronJo
 		return 1, nil // the policy is not in effect yet, or scheduled runs were already gated
 	}
 	s.Events.Eventf(now, nil, corev1.EventTypeWarning, events.TakenIn, "Gate",
-		"Adopted this CronJob, which was annotated while the gate was inactive; later runs acquire DistLock %s", objects.LockAnnotation(now))
+		"Adopted this CronJob, which was annotated while the gate was inactive; later runs acquire DistLock %s", request.LockOf(now))
 	return 1, nil
 }
 
@@ -147,7 +147,7 @@ func (s *Sweeper) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 	var errs []error
 	err = s.each(ctx, list, func(o runtime.Object) {
 		m := o.(*metav1.PartialObjectMetadata)
-		if objects.LockAnnotation(m) == "" || m.Labels[v1alpha1.GatedLabel] == v1alpha1.GatedValue(objects.LockAnnotation(m)) {
+		if request.LockOf(m) == "" || m.Labels[v1alpha1.GatedLabel] == v1alpha1.GatedValue(request.LockOf(m)) {
 			return
 		}
 		job, err := s.LiveJob(ctx, &v1alpha1.ObjectRef{Name: m.Name, UID: m.UID}, m.Namespace)
@@ -188,7 +188,7 @@ func (s *Sweeper) putJobBehindLock(ctx context.Context, job *batchv1.Job) (found
 		taken.Labels = map[string]string{}
 		ops = append(ops, objects.Set("/metadata/labels", taken.Labels))
 	}
-	taken.Labels[v1alpha1.GatedLabel] = v1alpha1.GatedValue(objects.LockAnnotation(job))
+	taken.Labels[v1alpha1.GatedLabel] = v1alpha1.GatedValue(request.LockOf(job))
 	ops = append(ops, objects.SetLabel(v1alpha1.GatedLabel, taken.Labels[v1alpha1.GatedLabel]))
 	err = s.PatchJob(ctx, taken, ops)
 	switch {
@@ -203,7 +203,7 @@ func (s *Sweeper) putJobBehindLock(ctx context.Context, job *batchv1.Job) (found
 	s.noteContender(taken)
 	s.Events.Eventf(job, nil, corev1.EventTypeWarning, events.TakenIn, "Gate",
 		"Adopted this Job, which was created while the gate was inactive. It is suspended until it acquires DistLock %s. Its pods have no %s and no %s; to set them, recreate the Job",
-		objects.LockAnnotation(job), v1alpha1.LockNameEnv, v1alpha1.TokenEnv)
+		request.LockOf(job), v1alpha1.LockNameEnv, v1alpha1.TokenEnv)
 	return 1, nil
 }
 
@@ -217,7 +217,7 @@ func (s *Sweeper) warnNotBehindLock(o client.Object, why error) {
 	if !s.Leads() {
 		return
 	}
-	lock := objects.LockAnnotation(o)
+	lock := request.LockOf(o)
 	if cron, ok := o.(*batchv1.CronJob); ok && lock == "" {
 		lock = cron.Spec.JobTemplate.Annotations[v1alpha1.LockAnnotation]
 	}
@@ -243,9 +243,8 @@ func whyRefused(job *batchv1.Job) error {
 	}
 	for _, lock := range objects.LocksOf(job) {
 		if bad := validation.IsDNS1123Subdomain(lock.Name); len(bad) > 0 {
-			return fmt.Errorf("%s: %q: %s", v1alpha1.LockAnnotation, objects.LockAnnotation(job), strings.Join(bad, ", "))
+			return fmt.Errorf("%s: %q: %s", v1alpha1.LockAnnotation, request.LockOf(job), strings.Join(bad, ", "))
 		}
 	}
-	_, err := protocol.JobWaiter(v1alpha1.DistLockSpec{}, job)
-	return err
+	return request.FromJob(job).Invalid
 }

@@ -14,11 +14,11 @@ import (
 
 // PermitsUnused explains that requested permits have no effect on a lock without a capacity.
 // It returns "" if that does not apply.
-func PermitsUnused(h v1alpha1.Hold, field, permits string) string {
-	if h.Mode != v1alpha1.Exclusive || permits == "" || permits == "1" {
+func PermitsUnused(h v1alpha1.Hold, field string, permits *int32) string {
+	if h.Mode != v1alpha1.Exclusive || permits == nil || *permits == 1 {
 		return ""
 	}
-	return fmt.Sprintf(", exclusively: %s: %s has no effect without spec.capacity; set a capacity, or omit the permits", field, permits)
+	return fmt.Sprintf(", exclusively: %s: %d has no effect without spec.capacity; set a capacity, or omit the permits", field, *permits)
 }
 
 // WhyNotGranted explains why a request was not granted the lock.

@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // Teller tells people what was decided. It is safe for concurrent use.
@@ -110,7 +111,7 @@ func (t *Teller) tellWaiting(g gather.Facts, e protocol.Effects) {
 			case place > 0: // who wants several locks has none
 				note += fmt.Sprintf("; position %d of %d", place, of)
 			}
-			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", objects.LockAnnotation(job), note)
+			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", request.LockOf(job), note)
 		}
 		if i == 0 && errors.Is(e.Why, protocol.ErrClosed) && t.Told.IsNew(job.UID, events.Closed) {
 			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Closed, "Wait",
@@ -124,7 +125,7 @@ func (t *Teller) tellWaiting(g gather.Facts, e protocol.Effects) {
 func (t *Teller) tellDeferred(g gather.Facts, e protocol.Effects) {
 	for _, w := range e.Deferred {
 		if job := jobOf(g, w.Ref); job != nil && t.Told.IsNew(job.UID, events.Waiting) {
-			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", objects.LockAnnotation(job), w.Deferred)
+			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", request.LockOf(job), w.Deferred)
 		}
 	}
 }
@@ -152,7 +153,7 @@ func (t *Teller) tellMultiLock(g gather.Facts, e protocol.Effects) {
 			t.tellJob(g, w.Ref, events.BadRequest, "Wait", "Can't acquire DistLock %s: %s; recreate the Job without this lock", g.Key.Name, WhyNotGranted(g, w))
 		case !g.State.Missing && t.Told.IsNew(job.UID, events.Waiting):
 			t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting until DistLocks %s are free at the same time; %s: %s",
-				objects.LockAnnotation(job), g.Key.Name, WhyNotGranted(g, w))
+				request.LockOf(job), g.Key.Name, WhyNotGranted(g, w))
 		}
 		t.Contenders.NoteTold(g.Key, job.UID, !g.State.Missing)
 	}
@@ -185,7 +186,7 @@ func (t *Teller) positionOf(lock *v1alpha1.DistLock, w protocol.Request) (place,
 func (t *Teller) Granted(g gather.Facts, h v1alpha1.Hold) {
 	if job := jobOf(g, h.Ref); job != nil && t.Told.IsNew(job.UID, events.Granted) {
 		t.Events.Eventf(job, g.Lock, corev1.EventTypeNormal, events.Granted, "Grant",
-			"Holds DistLock %s with fencing token %s%s%s", g.Key.Name, diagnosis.EventHold{Token: h.FencingToken, Mode: h.Mode}, shared(h), PermitsUnused(h, v1alpha1.PermitsAnnotation, job.Annotations[v1alpha1.PermitsAnnotation]))
+			"Holds DistLock %s with fencing token %s%s%s", g.Key.Name, diagnosis.EventHold{Token: h.FencingToken, Mode: h.Mode}, shared(h), PermitsUnused(h, v1alpha1.PermitsAnnotation, request.FromJob(job).Permits))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/ui"
 )
 
@@ -77,7 +78,7 @@ func afterWaiting(jobs []*batchv1.Job, h v1alpha1.Hold) string {
 	if i < 0 {
 		return ""
 	}
-	return " after waiting " + duration.HumanDuration(max(h.AcquireTime.Sub(protocol.JobSince(jobs[i])), 0))
+	return " after waiting " + duration.HumanDuration(max(h.AcquireTime.Sub(request.FromJob(jobs[i]).Since), 0))
 }
 
 // jobState describes a Job that neither holds its lock nor is queued.
@@ -105,8 +106,8 @@ func finishedState(j *batchv1.Job) string {
 		return "did not start: " + outcome.Message
 	case j.Status.StartTime == nil:
 		return "finished without starting"
-	case j.Status.StartTime.Sub(protocol.JobSince(j)) < time.Second:
+	case j.Status.StartTime.Sub(request.FromJob(j).Since) < time.Second:
 		return "has finished; it did not wait"
 	}
-	return "has finished; it waited " + duration.HumanDuration(j.Status.StartTime.Sub(protocol.JobSince(j)))
+	return "has finished; it waited " + duration.HumanDuration(j.Status.StartTime.Sub(request.FromJob(j).Since))
 }

@@ -146,8 +146,7 @@ func TestTheFirstReleaseDoesNotStartAJobThatHasOneOfItsLocks(t *testing.T) {
 	l := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
 	state, err := protocol.StateOf(l)
 	must(t, err)
-	waiter, err := protocol.JobWaiter(l.Spec, both)
-	must(t, err)
+	waiter := protocol.JobRequest(l.Spec, both).Waiter
 	state, err = state.Acquire(waiter, time.Now()) // as this release does first
 	must(t, err)
 	l.Status = state.Status

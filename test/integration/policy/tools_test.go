@@ -14,7 +14,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // trigger returns the admitted form of a Job that has only the CronJob's jobTemplate.spec.
@@ -40,7 +39,7 @@ func TestAJobTriggeredFromADashboardFollowsItsCronJobsRequest(t *testing.T) {
 				return trigger(t, cron)
 			}
 			job := request(map[string]string{v1alpha1.LockAnnotation: "nightly", v1alpha1.WaitTimeoutAnnotation: "1d", v1alpha1.OnceAnnotation: "report"})
-			if gateMissing(job) != nil || job.Annotations[v1alpha1.WaitTimeoutAnnotation] != "24h" || protocol.JobWork(job) != "" {
+			if gateMissing(job) != nil || job.Annotations[v1alpha1.WaitTimeoutAnnotation] != "24h" || request.FromJob(job).Work != "" {
 				t.Errorf("the manual run lacks %v and has %v", gateMissing(job), job.Annotations)
 			}
 			job = request(map[string]string{v1alpha1.LockAnnotation: "a, b"})

@@ -1,0 +1,126 @@
+package request
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/grammar"
+)
+
+// Annotations that Kubernetes sets on the Jobs of a CronJob.
+const (
+	scheduledAt = "batch.kubernetes.io/cronjob-scheduled-timestamp"
+	instantiate = "cronjob.kubernetes.io/instantiate"
+)
+
+// FromJob returns the request of a stored Job.
+//
+// The gate or adoption has validated the request (see Validate), possibly by the rules of another
+// version, and that decision stands. The request is therefore Invalid only if adoption rejected it,
+// or if its mode or permits are unreadable. Any other unreadable value counts as absent.
+func FromJob(job metav1.Object) Request {
+	a := annotations(job.GetAnnotations())
+	r := Request{
+		Lock: a[v1alpha1.LockAnnotation], Permits: count(a[v1alpha1.PermitsAnnotation]), Work: workOf(job),
+		Skip: a.canonical(v1alpha1.IfHeldAnnotation) == v1alpha1.SkipIfHeld, Timeout: a.duration(v1alpha1.WaitTimeoutAnnotation),
+		Since: job.GetCreationTimestamp().Time, Ahead: min(a.duration(v1alpha1.AheadAnnotation), MaxAhead),
+		InheritedOrder: valueOf(integer(a[v1alpha1.QueueOrderAnnotation])), Sequence: integer(a[v1alpha1.SequenceAnnotation]),
+		RevokedToken: valueOf(integer(a[v1alpha1.RevokedTokenAnnotation])),
+	}
+	if mode := v1alpha1.Mode(a.canonical(v1alpha1.ModeAnnotation)); mode == v1alpha1.Exclusive || mode == v1alpha1.Shared {
+		r.Mode = &mode
+	}
+	if !r.IsMultiLock() {
+		r.Group, r.CancelsRunning = a[v1alpha1.SupersedeAnnotation], a.cancels() == "true"
+	}
+	r.Invalid = a.whyUnusable(r)
+	return r.repositioned(a[v1alpha1.QueuedAtAnnotation])
+}
+
+// repositioned applies a position that the controller has stored. It replaces the Job's priority.
+func (r Request) repositioned(queuedAt string) Request {
+	if queuedAt == "" {
+		return r
+	}
+	at, err := time.Parse(metav1.RFC3339Micro, queuedAt)
+	if err != nil {
+		return r
+	}
+	if at.After(r.Since) {
+		r.Since = at
+	}
+	r.Ahead, r.Repositioned = r.Since.Sub(at), true
+	return r
+}
+
+// IsRunOnce reports whether a Job has the run-once annotation. A manual run of a CronJob has it, but no Work.
+func IsRunOnce(job metav1.Object) bool { return job.GetAnnotations()[v1alpha1.OnceAnnotation] != "" }
+
+// workOf returns the name of a Job's run-once work, or "". A CronJob's Job does the work of its
+// scheduled time, and a manual run always runs. Annotations identify both, because an orphaned or
+// restored Job has no owner.
+func workOf(job metav1.Object) string {
+	a := job.GetAnnotations()
+	name := a[v1alpha1.OnceAnnotation]
+	if name == "" {
+		return ""
+	}
+	if at, err := time.Parse(time.RFC3339, a[scheduledAt]); err == nil { // in the time zone of its CronJob
+		return name + "@" + strconv.FormatInt(at.Unix(), 10)
+	}
+	if owner := metav1.GetControllerOfNoCopy(job); owner != nil && owner.Kind == "CronJob" || a[instantiate] == "manual" {
+		return ""
+	}
+	return name
+}
+
+// annotations are those of a Job.
+type annotations map[string]string
+
+func (a annotations) has(key string) bool {
+	_, found := a[key]
+	return found
+}
+
+func (a annotations) canonical(key string) string {
+	if a[key] == "" {
+		return ""
+	}
+	return grammar.CanonicalAnnotation(key, a[key])
+}
+
+// duration returns zero for an absent, negative or unreadable value.
+func (a annotations) duration(key string) time.Duration {
+	if a[key] == "" {
+		return 0
+	}
+	d, _ := grammar.ParseDuration(a[key])
+	return max(d, 0)
+}
+
+func (a annotations) cancels() string {
+	return strings.ToLower(strings.TrimSpace(a[v1alpha1.SupersedeRunningAnnotation]))
+}
+
+func (a annotations) whyUnusable(parsed Request) error {
+	switch {
+	case a[v1alpha1.RejectedAnnotation] != "":
+		return errors.New(a[v1alpha1.RejectedAnnotation])
+	case parsed.Mode == nil && a[v1alpha1.ModeAnnotation] != "":
+		return a.invalid(v1alpha1.ModeAnnotation, modeRule)
+	case parsed.Permits == nil && a[v1alpha1.PermitsAnnotation] != "":
+		return a.invalid(v1alpha1.PermitsAnnotation, permitsRule)
+	}
+	return nil
+}
+
+// invalid returns an error that shows an annotation and its value, as admission does.
+func (a annotations) invalid(key, remedy string) error {
+	return fmt.Errorf("metadata.annotations[%s]: %.260q %s", key, a[key], remedy)
+}

@@ -1,0 +1,93 @@
+// Package request turns the annotations of a Job, or a LockClaim, into one value. No other package
+// interprets a request's annotations. It does no I/O.
+package request
+
+import (
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// MaxAhead is the greatest priority. The limit ensures that every waiter is eventually served.
+const MaxAhead = time.Hour
+
+// MaxLocks is the number of locks that one request can name.
+const MaxLocks = 8
+
+// Request is what a Job or LockClaim requests, independently of any lock's spec.
+type Request struct {
+	// Lock is NAME, NAMESPACE/NAME or a comma-separated list of names.
+	Lock string
+	// Mode and Permits are nil if the lock's spec determines them.
+	Mode    *v1alpha1.Mode
+	Permits *int32
+	// Skip reports whether the request leaves instead of waiting for a held lock.
+	Skip bool
+	// Timeout is the maximum wait. Zero means no limit.
+	Timeout time.Duration
+	// Work is the name under which run-once work is recorded, or empty.
+	Work string
+	// Group is the supersede group, or empty. CancelsRunning applies to that group.
+	Group          string
+	CancelsRunning bool
+	// Invalid is why the request must never be granted, or nil.
+	Invalid error
+
+	// Since is when the request joined the queue, and Ahead how far its position precedes that time.
+	Since time.Time
+	Ahead time.Duration
+	// Repositioned reports whether the controller has requeued the Job or given it another Job's position.
+	Repositioned bool
+	// InheritedOrder orders a Job within the second of an inherited position. Zero means none.
+	InheritedOrder int64
+	// Sequence orders the Jobs of a group that were created in the same second. It is nil until it is stored.
+	Sequence *int64
+	// RevokedToken is the greatest token under which the request can no longer start, or zero.
+	RevokedToken int64
+
+	// Pause reports whether the request is a claim that pauses its lock.
+	Pause bool
+	// FromMember reports whether a member cluster created the claim at this hub.
+	FromMember bool
+	// SlotCount, unless nil, replaces Mode and Permits of a member's claim on a lock with slots.
+	SlotCount *int32
+}
+
+// IsMultiLock reports whether the request names several locks.
+func (r Request) IsMultiLock() bool { return strings.Contains(r.Lock, ",") }
+
+// LockOf returns the lock annotation of a Job, CronJob or pod, or "".
+func LockOf(o metav1.Object) string { return o.GetAnnotations()[v1alpha1.LockAnnotation] }
+
+// count parses a positive 32-bit number. It returns nil for any other text.
+func count(text string) *int32 {
+	if n := valueOf(integer(text)); n > 0 && n <= math.MaxInt32 {
+		return new(int32(n))
+	}
+	return nil
+}
+
+// integer parses a decimal number. It returns nil for any other text.
+func integer(text string) *int64 {
+	if text == "" { // the common case, which needs no error value
+		return nil
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return nil
+	}
+	return &n
+}
+
+// valueOf returns what p points to, or zero.
+func valueOf[T int32 | int64](p *T) T {
+	if p == nil {
+		return 0
+	}
+	return *p
+}
