@@ -60,6 +60,8 @@ type Options struct {
 	// FirstRevision is a number above which the resourceVersions begin, such as
 	// Nanoseconds; by default, they begin at 1. It needs the source tree.
 	FirstRevision int64
+	// PodSeed seeds the timing of the pod runner (see podrunner.Options.Seed).
+	PodSeed uint64
 	// Fsync makes etcd wait for the disk after each write, as on a real cluster.
 	Fsync bool
 	// Scheduler is the folder with a kube-scheduler (assets.EnsureNode). With it, real
@@ -189,7 +191,7 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 	}
 	if !o.NoPods && o.Scheduler == "" {
 		_, _ = fmt.Fprintf(c.log, "starting the pod runner\n")
-		if err := c.startPods(ctx); err != nil {
+		if err := c.startPods(ctx, o.PodSeed); err != nil {
 			return err
 		}
 	}
@@ -197,7 +199,7 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 	return nil
 }
 
-func (c *Cluster) startPods(ctx context.Context) error {
+func (c *Cluster) startPods(ctx context.Context, seed uint64) error {
 	kubelet, err := c.userConfig("system:node:"+NodeName, "system:nodes")
 	if err != nil {
 		return err
@@ -207,7 +209,7 @@ func (c *Cluster) startPods(ctx context.Context) error {
 		return err
 	}
 	c.Pods, err = podrunner.Start(ctx, podrunner.Options{
-		Kubelet: kubelet, Scheduler: scheduler, NodeName: NodeName, Dir: filepath.Join(c.dir, "pods"),
+		Kubelet: kubelet, Scheduler: scheduler, NodeName: NodeName, Dir: filepath.Join(c.dir, "pods"), Seed: seed,
 	})
 	return err
 }

@@ -8,7 +8,8 @@
 // all others have ended. Their environment has plain values, and values from the downward API
 // (metadata and node fields). restartPolicy works, with a second between restarts. If a pod is
 // deleted, it gets SIGTERM and, after its grace period, SIGKILL. Then it gets its last phase,
-// and only then its object is removed. SIGTERM goes to a container's main process, and SIGKILL
+// and its object is removed up to 1.5 seconds later. If admission changes that phase, it is sent
+// once more. SIGTERM goes to a container's main process, and SIGKILL
 // to all of them. If a pod was deleted by force, it is killed a second after somebody has
 // noticed. `kubectl logs` works, with -f and --tail.
 //
@@ -25,6 +26,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -49,6 +51,8 @@ type Options struct {
 	Dir string
 	// Log receives errors, one in each line. With nil, they are ignored.
 	Log io.Writer
+	// Seed determines how long terminated pods stay visible, and when a status is sent again.
+	Seed uint64
 }
 
 // Runner runs pods until it is stopped.
@@ -63,6 +67,7 @@ type Runner struct {
 	all    sync.WaitGroup // all goroutines
 
 	mu      sync.Mutex
+	random  *rand.Rand
 	workers map[types.UID]*worker
 	binding map[types.UID]bool
 }
@@ -70,7 +75,7 @@ type Runner struct {
 // Start registers the node. It returns when it watches pods. ctx is only for the start.
 func Start(ctx context.Context, o Options) (*Runner, error) {
 	r := &Runner{
-		node: o.NodeName, dir: o.Dir, log: o.Log,
+		node: o.NodeName, dir: o.Dir, log: o.Log, random: rand.New(rand.NewPCG(o.Seed, 0)),
 		workers: map[types.UID]*worker{}, binding: map[types.UID]bool{},
 	}
 	if r.log == nil {

@@ -14,6 +14,13 @@ import (
 	"k8s.io/utils/ptr"
 )
 
+const (
+	maxResendDelay = 500 * time.Millisecond
+	// maxCleanupTime exceeds the second for which the Job controller batches pod events, so that controller
+	// sees some terminated pods and misses others.
+	maxCleanupTime = 1500 * time.Millisecond
+)
+
 // persist tries a write until it succeeds, the pod is gone, or the runner stops. The API
 // server may be down for a while. A pod is also gone if another one has its name.
 func (r *Runner) persist(running context.Context, pod *corev1.Pod, what string, write func(context.Context) error) {
@@ -32,9 +39,18 @@ func (r *Runner) persist(running context.Context, pod *corev1.Pod, what string, 
 	})
 }
 
-// report patches the pod's status. Because of the uid, this fails if the pod was created
-// again under the same name.
+// report writes the pod's status. If admission changes the phase, a kubelet sends its own again, until
+// its next sync adopts the stored one.
 func (r *Runner) report(running context.Context, pod *corev1.Pod, status corev1.PodStatus) {
+	if stored := r.patchStatus(running, pod, status); stored != "" && stored != status.Phase {
+		r.pause(running, maxResendDelay)
+		r.patchStatus(running, pod, status)
+	}
+}
+
+// patchStatus returns the stored phase, or "" if the pod is gone. Because of the uid, it fails if the pod
+// was created again under the same name.
+func (r *Runner) patchStatus(running context.Context, pod *corev1.Pod, status corev1.PodStatus) (stored corev1.PodPhase) {
 	r.persist(running, pod, "status", func(ctx context.Context) error {
 		patch, err := json.Marshal(map[string]any{
 			"metadata": map[string]any{"uid": pod.UID},
@@ -43,15 +59,31 @@ func (r *Runner) report(running context.Context, pod *corev1.Pod, status corev1.
 		if err != nil {
 			return err
 		}
-		_, err = r.kubelet.CoreV1().Pods(pod.Namespace).
+		patched, err := r.kubelet.CoreV1().Pods(pod.Namespace).
 			Patch(ctx, pod.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}, "status")
+		if err == nil {
+			stored = patched.Status.Phase
+		}
 		return err
 	})
+	return stored
 }
 
-// remove deletes the object of an ended pod at once. If it stays, it has finalizers of
-// others.
+// pause waits for a random time below limit, or until the runner stops.
+func (r *Runner) pause(running context.Context, limit time.Duration) {
+	r.mu.Lock()
+	d := time.Duration(r.random.Int64N(int64(limit)))
+	r.mu.Unlock()
+	select {
+	case <-running.Done():
+	case <-time.After(d):
+	}
+}
+
+// remove deletes the object of an ended pod, after the time that a kubelet needs for its cleanup. If it
+// stays, it has finalizers of others.
 func (r *Runner) remove(running context.Context, pod *corev1.Pod) {
+	r.pause(running, maxCleanupTime)
 	r.persist(running, pod, "deletion", func(ctx context.Context) error {
 		return r.kubelet.CoreV1().Pods(pod.Namespace).Delete(ctx, pod.Name, metav1.DeleteOptions{
 			GracePeriodSeconds: ptr.To(int64(0)),
