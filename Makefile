@@ -144,7 +144,7 @@ soak: ## Run 200 CronJobs for 30 minutes under faults. SOAK_ARGS=-soak.time=2m s
 .PHONY: faults
 faults: ## Check linearizability under random faults. Example: FAULTS_ARGS='-faults.time=10m -faults.seed=7'.
 	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql || echo "faults: without PostgreSQL, so NOTHING is checked" >&2
-	@cd test/chaos/linearizability && go test . -count 1 -timeout 0 -v -run Everything $(FAULTS_ARGS)
+	@hack/faults.sh $(FAULTS_ARGS)
 
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint and vet the code, including tests.

@@ -43,7 +43,7 @@ func (s *stage) startControlPlane(t *testing.T) {
 		starting.Go(func() { errs[i] = s.etcds[i].Start(t.Context()) })
 	}
 	s.Env, errs[0] = env.Start(t.Context(), env.Pods, func(o *cluster.Options) {
-		o.Dir, o.EtcdArgs = dir, s.peers.args(0)
+		o.Dir, o.EtcdArgs, o.PodSeed = dir, s.peers.args(0), s.seed
 		o.APIServerArgs = []string{"--etcd-compaction-interval=0"} // everything that was stored is read in the end
 	})
 	starting.Wait()

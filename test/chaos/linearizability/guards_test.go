@@ -36,7 +36,7 @@ func missed(t *testing.T, g guard, class string, on ground) {
 	for chance := *seed; chance < *seed+*seeds; chance++ {
 		var broken []string
 		t.Run(fmt.Sprint("seed ", chance), func(t *testing.T) {
-			broken = run(t, scenario{ground: on, seed: chance, length: 45 * time.Second, calm: lease, patience: 15 * lease, classes: []string{class}})
+			broken = run(t, scenario{ground: on, seed: chance, length: 45 * time.Second, calm: lease, patience: 15 * lease, classes: []string{class}}).all()
 		})
 		broken = slices.DeleteFunc(broken, func(b string) bool {
 			return b == noSessions || !g.progress && (strings.HasPrefix(b, stillThere) || strings.HasPrefix(b, tooLate))

@@ -22,8 +22,8 @@ const thinking = 5 * time.Minute
 // that waiting says nothing about DistLock.
 const tooBusy = 2 * time.Second
 
-// judge returns everything that is broken, and prints a summary.
-func (s *stage) judge(t *testing.T, injected []injected) (broken []string) {
+// judge adds everything that is broken to found, and prints a summary.
+func (s *stage) judge(t *testing.T, injected []injected, found findings) findings {
 	t.Helper()
 	turns, err := history.Read(s.histories)
 	must(t, err)
@@ -32,8 +32,9 @@ func (s *stage) judge(t *testing.T, injected []injected) (broken []string) {
 	versions, err := stored(t.Context(), s.EtcdURL(), s.namespace)
 	must(t, err)
 	each := atEachLock(turns, slots)
-	checked, broken := s.order(t, withSlots(each))
-	broken = slices.Concat(broken, together(withSlots(each), capacity), named(each, slots), taken(turns), kept(turns, registers),
+	checked, unordered, undecided := s.order(t, withSlots(each))
+	found.incomplete = undecided
+	found.safety = slices.Concat(unordered, together(withSlots(each), capacity), named(each, slots), taken(turns), kept(turns, registers),
 		once(append(reported(versions), turns...)), invariants.Check(versions))
 	classes, processes := map[string]int{}, map[string]bool{}
 	for _, i := range injected {
@@ -59,12 +60,12 @@ func (s *stage) judge(t *testing.T, injected []injected) (broken []string) {
 	if s.longestWrite > tooBusy {
 		t.Logf("NOT judged: who had to wait how long, and in which order: a single write took %s, more than %s, so the machine is too busy", s.longestWrite, tooBusy)
 	} else {
-		broken = slices.Concat(broken, slow(works), overtaken(each, s.calmSince), forgotten(turns, s.calmSince))
+		found.timing = slices.Concat(slow(works), overtaken(each, s.calmSince), forgotten(turns, s.calmSince))
 	}
 	inSessions, opened := bound(versions)
 	t.Logf("%d holds were bound to %d sessions", inSessions, opened)
 	if inSessions == 0 {
-		broken = append(broken, noSessions)
+		found.incomplete = append(found.incomplete, noSessions)
 	}
 	requests, kinds := faults.Injected(s.proxies...)
 	t.Logf("%d processes had %d turns of %d that they asked for, %d of them with several locks, and %d local ones; %d versions were stored",
@@ -72,12 +73,12 @@ func (s *stage) judge(t *testing.T, injected []injected) (broken []string) {
 	t.Logf("%d requests failed: %s; by the administrator: %s", requests, kinds, s.admin)
 	t.Logf("how long a lock was free after a fault that somebody waited for, at most, where nothing else failed: %v", works)
 	t.Logf("when nothing failed any more, a single write took %s at most", s.longestWrite)
-	t.Logf("seed %d: %d operations, %d violations, %d faults: %v", s.seed, checked, len(broken), len(injected), classes)
-	return broken
+	t.Logf("seed %d: %d operations, %d violations, %d faults: %v", s.seed, checked, len(found.all()), len(injected), classes)
+	return found
 }
 
 // order searches for an order in which everything that the processes saw can have happened.
-func (s *stage) order(t *testing.T, turns []*history.Turn) (checked int, broken []string) {
+func (s *stage) order(t *testing.T, turns []*history.Turn) (checked int, broken, undecided []string) {
 	t.Helper()
 	for object, all := range operations(turns, capacity) {
 		checked += len(all)
@@ -85,12 +86,16 @@ func (s *stage) order(t *testing.T, turns []*history.Turn) (checked int, broken 
 		if result == porcupine.Ok {
 			continue
 		}
+		if result == porcupine.Unknown {
+			undecided = append(undecided, fmt.Sprintf("%s: the search for an order did not finish within %s", object, thinking))
+			continue
+		}
 		picture := filepath.Join(t.ArtifactDir(), object+".html")
 		broken = append(broken, fmt.Sprintf("%s: no order explains what the processes saw: %s; see %s", object, result, picture))
 		_, info := porcupine.CheckOperationsVerbose(model, all, thinking) // this takes much longer
 		must(t, porcupine.VisualizePath(model, info, picture))
 	}
-	return checked, broken
+	return checked, broken, undecided
 }
 
 // kept returns what the registers have accepted.

@@ -50,8 +50,12 @@ func TestThereIsAnOrderWhileEverythingFails(t *testing.T) {
 	on := prepare(t, "whole", nil)
 	for i := range *seeds {
 		t.Run(fmt.Sprint("seed ", *seed+i), func(t *testing.T) {
-			for _, broken := range run(t, scenario{on, *seed + i, *length, *quiet, patience, strings.Split(*only, ","), *alone}) {
+			found := run(t, scenario{on, *seed + i, *length, *quiet, patience, strings.Split(*only, ","), *alone})
+			for _, broken := range found.all() {
 				t.Error(broken)
+			}
+			if verdict := found.verdict(); verdict != "" {
+				t.Errorf("verdict: seed %d: %s", *seed+i, verdict) // hack/faults.sh repeats this line
 			}
 		})
 	}
@@ -88,16 +92,17 @@ func (sc scenario) lanes(s *stage) (lanes []*lane) {
 	return lanes
 }
 
-// run runs a scenario, and returns a line for everything that was broken.
-func run(t *testing.T, sc scenario) (broken []string) {
+// run runs a scenario, and returns everything that was broken.
+func run(t *testing.T, sc scenario) findings {
 	t.Helper()
 	s, into := newStage(t, sc), &record{}
 	s.keepReplicas(t)
 	must(t, s.play(t.Context(), sc, into))
+	var found findings
 	if err := s.awaitNothingLeft(t.Context(), sc.patience); err != nil {
-		broken = append(broken, err.Error())
+		found.progress = []string{err.Error()}
 	}
-	return append(broken, s.judge(t, into.all)...)
+	return s.judge(t, into.all, found)
 }
 
 // keepReplicas keeps the controllers running until the test ends.

@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Runs the linearizability check. Arguments are flags for go test. A failed run keeps its output, histories and
+# logs in bin/faults, and its last line says whether safety was violated.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+
+mkdir -p bin/faults
+run=$(mktemp -d "$PWD/bin/faults/$(date +%Y%m%d-%H%M%S).XXX") || exit
+if go test -C test/chaos/linearizability . -count 1 -timeout 0 -v -run Everything -artifacts -outputdir="$run" "$@" 2>&1 | tee "$run/output.log"; then
+  rm -rf "$run"
+  exit 0
+fi
+verdicts=$(sed -n 's/.* verdict: //p' "$run/output.log")
+verdict=$(grep -m 1 SAFETY <<<"$verdicts" || head -n 1 <<<"$verdicts")
+echo "faults: FAIL: ${verdict:-no verdict, because the setup or the test harness failed}; artifacts are in $run" >&2
+exit 1

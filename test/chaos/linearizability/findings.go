@@ -1,0 +1,40 @@
+package linearizability
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// findings are the failed checks of one run, by what they show.
+type findings struct {
+	// safety has violations of exclusion, fencing or run-once, and of the order of the stored queue.
+	safety []string
+	// progress has what was left over when all work had ended.
+	progress []string
+	// timing has missed time bounds, which a busy machine can cause.
+	timing []string
+	// incomplete has the checks that reached no result.
+	incomplete []string
+}
+
+func (f findings) all() []string { return slices.Concat(f.safety, f.progress, f.timing, f.incomplete) }
+
+// verdict returns one line that names the most serious kind of finding, or "" if there is none.
+func (f findings) verdict() string {
+	for _, kind := range []struct {
+		name  string
+		found []string
+	}{
+		{"SAFETY VIOLATION", f.safety},
+		{"no safety violation, but no progress", f.progress},
+		{"incomplete check", f.incomplete},
+		{"no safety violation, only a missed time bound", f.timing},
+	} {
+		if len(kind.found) > 0 {
+			first, _, _ := strings.Cut(kind.found[0], "\n")
+			return fmt.Sprintf("%s (%d): %.300s", kind.name, len(kind.found), first)
+		}
+	}
+	return ""
+}
