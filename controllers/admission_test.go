@@ -7,6 +7,7 @@ import (
 	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -38,14 +39,21 @@ func TestAStartThatAnotherPolicyRefusesIsToldOnTheJob(t *testing.T) {
 // jobs/status, with the default reason Invalid.
 func refuseJobUpdates(t *testing.T, ns, resource string) {
 	t.Helper()
-	probe := jobOn(t, ns, "probe", "")
+	refuseUpdates(t, jobOn(t, ns, "probe", ""), batchv1.GroupName, resource)
+}
+
+// refuseUpdates installs a policy that rejects the updates of a resource in the probe's namespace, until
+// the returned function is called.
+func refuseUpdates(t *testing.T, probe client.Object, group, resource string) (allow func()) {
+	t.Helper()
+	ns := probe.GetNamespace()
 	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{
 		ObjectMeta: metav1.ObjectMeta{Name: ns},
 		Spec: admissionregistrationv1.ValidatingAdmissionPolicySpec{
 			MatchConstraints: &admissionregistrationv1.MatchResources{ResourceRules: []admissionregistrationv1.NamedRuleWithOperations{{
 				RuleWithOperations: admissionregistrationv1.RuleWithOperations{
 					Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Update},
-					Rule:       admissionregistrationv1.Rule{APIGroups: []string{"batch"}, APIVersions: []string{"v1"}, Resources: []string{resource}},
+					Rule:       admissionregistrationv1.Rule{APIGroups: []string{group}, APIVersions: []string{"v1"}, Resources: []string{resource}},
 				},
 			}}},
 			Validations: []admissionregistrationv1.Validation{{Expression: "false", Message: "every Job needs the label team"}},
@@ -73,6 +81,7 @@ func refuseJobUpdates(t *testing.T, ns, resource string) {
 		}
 		return apierrors.IsInvalid(err), client.IgnoreNotFound(ignoreInvalid(err))
 	}))
+	return func() { must(t, admin.Delete(t.Context(), binding)) }
 }
 
 func ignoreInvalid(err error) error {

@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 )
 
 func TestFault03TheNextJobWaitsUntilARevokedOnesPodHasEnded(t *testing.T) {
@@ -67,7 +67,7 @@ func TestARevokedJobThatFailsWhileSuspendedReleasesItsLock(t *testing.T) {
 	untilJob(t, ns, "a", "failing", func(j *batchv1.Job) bool { return j.Status.Failed > 0 })
 	look(t, ns, "nightly")
 	setPhase(t, slow, corev1.PodFailed)
-	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return diagnosis.Outcome(j) != nil })
+	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil })
 	untilFree(t, ns, "nightly")
 }
 
@@ -84,7 +84,7 @@ func TestARevokedJobThatFailsWhileItWaitsAgainDoesNotNeedTheLockToFinish(t *test
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilLock(t, ns, "nightly", "held by b", heldBy(b))
 	must(t, admin.Patch(t.Context(), a.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"backoffLimit": 0}}`))))
-	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return diagnosis.Outcome(j) != nil })
+	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil })
 }
 
 // The holder is a process that ignores SIGTERM. While it runs, there is a file called

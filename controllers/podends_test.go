@@ -1,11 +1,9 @@
 package controllers_test
 
 import (
-	"strconv"
 	"testing"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -13,42 +11,6 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
-
-// A policy keeps the Job controller from writing the Job's status, so the Job isn't
-// Complete before the next one runs.
-func TestTheLockIsHandedOnWhenTheOnePodOfAJobHasSucceededBeforeItIsComplete(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, untilStarted(t, ns, "a"))
-	jobOn(t, ns, "b", "nightly")
-	l := untilQueued(t, ns, "nightly", 1)
-	refuseJobUpdates(t, ns, "jobs/status")
-	setPhase(t, pod, corev1.PodSucceeded)
-	b := untilJob(t, ns, "b", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(a), a))
-	if completed(a) || a.Status.Succeeded > 0 {
-		t.Errorf("the Job controller had its say: %+v", a.Status)
-	}
-	l = untilLock(t, ns, "nightly", "held by b", func(now *v1alpha1.DistLock) bool {
-		return heldBy(b)(now) && now.Status.FencingToken > l.Status.FencingToken
-	})
-
-	// A new controller must not believe that the Job runs without the lock.
-	startController(t, ns)
-	setPhase(t, podOf(t, b), corev1.PodSucceeded)
-	untilFree(t, ns, "nightly")
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), l))
-	if token := b.Spec.Template.Annotations[v1alpha1.TokenAnnotation]; strconv.FormatInt(l.Status.FencingToken, 10) != token {
-		t.Errorf("token %d: the lock was granted again after b, which had %s", l.Status.FencingToken, token)
-	}
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(a), a))
-	if suspended(a) {
-		t.Error("the Job whose pod had succeeded was suspended")
-	}
-}
 
 func TestALeasedHoldEndsEarlyWhenItsPodsKubeletSaysThatItEnded(t *testing.T) {
 	t.Parallel()

@@ -30,7 +30,6 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/policies"
 	"github.com/distlock-dev/distlock/controllers/internal/sweep"
 )
@@ -137,7 +136,6 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 
 func addIndexes(ctx context.Context, to client.FieldIndexer) error {
 	return errors.Join(
-		to.IndexField(ctx, &corev1.Pod{}, gather.SucceededIndex, objects.SucceededPodOf),
 		to.IndexField(ctx, &corev1.Pod{}, gather.StuckIndex, gather.StuckPodOf),
 		to.IndexField(ctx, &v1alpha1.DistLock{}, gather.SessionIndex, gather.SessionsOf),
 		to.IndexField(ctx, &v1alpha1.DistLock{}, gather.OrdinaryIndex, gather.IsOrdinary),

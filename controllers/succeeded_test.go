@@ -6,8 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strings"
-	"sync/atomic"
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -18,55 +16,6 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
-
-// The controller lists the Job's pods to check that none runs any more. If the list fails,
-// that doesn't mean that one runs.
-func TestAJobWhosePodHasSucceededIsNotSuspendedWhenAListFails(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	first := startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, untilStarted(t, ns, "a"))
-	jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
-	refuseJobUpdates(t, ns, "jobs/status") // so that the Job doesn't become Complete
-	var asked atomic.Int32
-	first.mu.Lock()
-	first.hooks = append(first.hooks, func(req *http.Request) {
-		if req.Method == http.MethodGet && strings.HasSuffix(req.URL.Path, "/jobs/a") {
-			asked.Add(1)
-		}
-	})
-	first.mu.Unlock()
-	setPhase(t, pod, corev1.PodSucceeded)
-	b := untilJob(t, ns, "b", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
-	podOfB := podOf(t, b)
-	first.kill()
-	if n := asked.Load(); n > 0 {
-		t.Errorf("the Job whose hold ended with its pod's success was read live %d times after that", n)
-	}
-
-	second := newController(t, ns)
-	var failed atomic.Int32
-	second.instead = func(req *http.Request) *http.Response {
-		if strings.HasSuffix(req.URL.Path, "/pods") && strings.Contains(req.URL.Query().Get("fieldSelector"), "status.phase!=") && failed.Add(1) <= 3 {
-			return internalError(req)
-		}
-		return nil
-	}
-	second.start(t)
-	awaitAnswer(t, ns)
-	setPhase(t, podOfB, corev1.PodSucceeded)
-	untilFree(t, ns, "nightly")
-	if failed.Load() == 0 {
-		t.Error("no LIST failed")
-	}
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(a), a))
-	if suspended(a) {
-		t.Error("the Job whose pod had succeeded was suspended")
-	}
-}
 
 func internalError(req *http.Request) *http.Response {
 	return refusal(req, apierrors.NewInternalError(errors.New("injected")))

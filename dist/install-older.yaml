@@ -406,6 +406,33 @@ spec:
                   starting after it.
                 maxLength: 63
                 type: string
+              pinned:
+                description: |-
+                  The work name and supersede group of each Job that holds the lock, as of its grant. Editing or
+                  deleting the Job does not change them. An entry is removed with its hold.
+                items:
+                  description: PinnedRequest is the part of a Job's request that its
+                    hold depends on.
+                  properties:
+                    once:
+                      description: The name under which the Job's run-once work is
+                        recorded, if any.
+                      maxLength: 128
+                      type: string
+                    owner:
+                      description: The owner of the Job's hold.
+                      maxLength: 320
+                      type: string
+                    supersede:
+                      description: The Job's supersede group, if any.
+                      maxLength: 128
+                      type: string
+                  required:
+                  - owner
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               queue:
                 description: |-
                   The first 16 waiters, in grant order. The controller maintains the queue, and a releasing
@@ -2182,6 +2209,10 @@ spec:
     message: 'status.queuedWithCapacity: only the controller sets it to true; write
       it back as it was read'
     reason: Forbidden
+  - expression: '!has(variables.new.pinned) || variables.new.?pinned == variables.old.?pinned'
+    message: 'status.pinned: only the controller changes it; write it back as it was
+      read'
+    reason: Forbidden
   - expression: |
       variables.new.?fencingToken.orValue(0) <= [variables.token + 1, int(oldObject.metadata.resourceVersion),
 
@@ -2445,7 +2476,10 @@ spec:
   - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      oldObject == null ? !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false)) : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
+      oldObject == null ? !(request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'])
+
+        && object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) != ['kube-controller-manager']
+      : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
 
         || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
     name: may-be-rejected
@@ -2719,7 +2753,8 @@ spec:
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
 
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
-          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job') || k == 'gate.distlock.dev/replaced-lock'))
+          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy))
+          || k == 'gate.distlock.dev/replaced-lock'))
     name: may-refer-to-distlock
   matchConstraints:
     resourceRules:
@@ -2806,6 +2841,15 @@ spec:
     message: 'spec.completions: is not set, so the Job succeeds as soon as one pod
       has, and distlock.dev/once records the work even if the other pods are interrupted;
       set spec.completions to the number of pods that must succeed'
+  - expression: |
+      !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,
+
+        variables.workload.spec.?podFailurePolicy.?rules.orValue([])
+          .filter(r, r.?onExitCodes.optMap(c, (code in c.values) == (c.operator == 'In')).orValue(false))
+          [?0].?action.orValue('') != 'FailJob')
+    message: 'spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137,
+      so a revocation of the lock can fail the Job instead of requeueing it; to prevent
+      that, put a rule with the action Ignore or Count for these codes first'
   variables:
   - expression: |
       ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
@@ -3187,7 +3231,8 @@ webhooks:
         || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
           && object.status.?conditions.orValue([]).exists(c,
             c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
-    name: interrupted
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && 'gate.distlock.dev/retry-interrupted' in object.metadata.?annotations.orValue({}) && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+    name: interrupted-or-finished
   name: gate-pod-status.distlock.dev
   objectSelector:
     matchExpressions:

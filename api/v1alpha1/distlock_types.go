@@ -259,6 +259,12 @@ type DistLockStatus struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=256
 	Failing []FailingJob `json:"failing,omitempty"`
+	// The work name and supersede group of each Job that holds the lock, as of its grant. Editing or
+	// deleting the Job does not change them. An entry is removed with its hold.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=256
+	Pinned []PinnedRequest `json:"pinned,omitempty"`
 	// The protocol revision of the last writer. Older clients omit it and would drop fields that
 	// they do not know, so their writes are rejected on locks with spec.remember, slots,
 	// minFencingToken or hub.
@@ -277,6 +283,22 @@ type FailingJob struct {
 	// +required
 	// +kubebuilder:validation:Enum=Revoked;MaxHoldExceeded;SupersededWhileRunning
 	Reason string `json:"reason"`
+}
+
+// PinnedRequest is the part of a Job's request that its hold depends on.
+type PinnedRequest struct {
+	// The owner of the Job's hold.
+	// +required
+	// +kubebuilder:validation:MaxLength=320
+	Owner string `json:"owner"`
+	// The name under which the Job's run-once work is recorded, if any.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	Once string `json:"once,omitempty"`
+	// The Job's supersede group, if any.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	Supersede string `json:"supersede,omitempty"`
 }
 
 // HeldSlot assigns a slot to a hold.

@@ -124,7 +124,8 @@ const (
 	// inactive, and that the gate would have rejected.
 	RejectedAnnotation = "distlock.dev/rejected"
 	// RetryInterruptedAnnotation is on the pod template and pods of a Job whose interrupted pods count as
-	// failed, whatever their exit code. It is Always for run-once work, and otherwise BestEffort.
+	// failed, whatever their exit code. It is Always for run-once work, and otherwise BestEffort. An adopted
+	// Job has it in its own metadata, until its pod template can be changed.
 	RetryInterruptedAnnotation = "gate.distlock.dev/retry-interrupted"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.
 	RevokedTokenAnnotation = "distlock.dev/revoked-token" //nolint:gosec // the name of an annotation

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -111,7 +111,7 @@ func TestAHungJobCanBeFailedInsteadOfRequeued(t *testing.T) {
 	claimOn(t, ns, "next", "ledger")
 	distlock(t, ns, "revoke", "ledger", "hung", "--fail", "--now").ends(t, 0, "requested that the controller fail Job/hung")
 	for name, reason := range map[string]string{"hung": v1alpha1.ReasonRevoked, "overdue": v1alpha1.ReasonMaxHoldExceeded} {
-		if c := diagnosis.Outcome(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
+		if c := jobstate.Outcome(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
 			t.Errorf("%s ended with %+v", name, c)
 		}
 	}

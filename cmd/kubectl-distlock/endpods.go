@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strconv"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -12,7 +13,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 const (
@@ -27,27 +30,37 @@ const (
 var errNotSuspended = errors.New("the Job was not suspended")
 
 // endPodsSoon shortens the grace period of the pods of a Job whose hold was revoked. It waits
-// until the Job is suspended or failing, so that no other pod takes their place. It never uses force.
+// until the Job can't replace them. It never uses force.
 func (c *cluster) endPodsSoon(ctx context.Context, h v1alpha1.Hold) error {
+	// The controller doesn't stop a Job while the sidecars of its finished pods are terminating.
+	if err := c.endPods(ctx, h, jobstate.WorkHasEnded); err != nil {
+		return err
+	}
 	slow := time.AfterFunc(answerIsLate, func() { c.say("waiting for the controller to stop Job/%s (timeout %s)", h.Ref.Name, suspendTime) })
-	suspended, err := c.waitForSuspension(ctx, h)
+	err := c.waitForStop(ctx, h)
 	slow.Stop()
-	switch {
-	case errors.Is(err, errNotSuspended):
+	if errors.Is(err, errNotSuspended) {
 		return exitWith(exitFailed, "Job %q was not suspended within %s, so its pods were not deleted; the hold stays revoked. Run kubectl distlock doctor",
 			h.Ref.Name, suspendTime)
-	case err != nil:
-		return err
-	case !suspended:
-		c.say("Job %q has finished or was deleted", h.Ref.Name)
-		return nil
 	}
+	if err != nil {
+		return err
+	}
+	return c.endPods(ctx, h, func(*corev1.Pod) bool { return true })
+}
+
+// endPods shortens the grace period of the chosen pods of a hold. Pods of the Job's next hold are left alone.
+func (c *cluster) endPods(ctx context.Context, h v1alpha1.Hold, chosen func(*corev1.Pod) bool) error {
 	holder, err := c.inspector().Observe(ctx, c.namespace, h)
 	if err != nil {
 		return err
 	}
 	for i := range holder.Pods {
-		if err := c.endSoon(ctx, &holder.Pods[i]); err != nil {
+		pod := &holder.Pods[i]
+		if token, _ := strconv.ParseInt(pod.Annotations[v1alpha1.TokenAnnotation], 10, 64); token > h.FencingToken || !chosen(pod) {
+			continue
+		}
+		if err := c.endSoon(ctx, pod); err != nil {
 			return err
 		}
 	}
@@ -65,23 +78,20 @@ func (c *cluster) endSoon(ctx context.Context, pod *corev1.Pod) error {
 	return c.print("pod/%s: grace period reduced to %d s (node %s)", pod.Name, shortGrace, orNone(pod.Spec.NodeName))
 }
 
-// waitForSuspension waits until the Job of a revoked hold is suspended, and its Job controller
-// knows, so that no pod of it is under way. It reports false for a Job that is gone or has ended.
-func (c *cluster) waitForSuspension(ctx context.Context, h v1alpha1.Hold) (suspended bool, err error) {
+// waitForStop waits until the Job of a revoked hold is suspended, decided or deleted, or has a later hold.
+func (c *cluster) waitForStop(ctx context.Context, h v1alpha1.Hold) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, suspendTime, errNotSuspended)
 	defer cancel()
-	err = c.follow(ctx, &batchv1.JobList{}, func(found runtime.Object) bool {
+	return c.follow(ctx, &batchv1.JobList{}, func(found runtime.Object) bool {
 		job, there := found.(*batchv1.Job)
-		if !there || job.UID != h.Ref.UID || !diagnosis.IsActive(job) {
+		if !there || job.UID != h.Ref.UID {
 			return true
 		}
-		suspended = isSuspendedFor(job, h) || diagnosis.Condition(job, batchv1.JobFailureTarget) != nil
-		return suspended
+		token, _ := strconv.ParseInt(job.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+		outlook := jobstate.Verdict(job).Pods
+		if outlook == protocol.StoppedUntilResumed {
+			return request.FromJob(job).RevokedToken >= h.FencingToken
+		}
+		return outlook != protocol.MayStartPods || token > h.FencingToken
 	}, c.only(h.Ref.Name))
-	return suspended, err
-}
-
-func isSuspendedFor(job *batchv1.Job, h v1alpha1.Hold) bool {
-	return job.Annotations[v1alpha1.RevokedTokenAnnotation] == tokenText(h) && ptr.Deref(job.Spec.Suspend, false) &&
-		(job.Status.StartTime == nil || diagnosis.Condition(job, batchv1.JobSuspended) != nil)
 }

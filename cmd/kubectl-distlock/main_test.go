@@ -27,7 +27,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
@@ -286,4 +286,4 @@ func freeAgain(t *testing.T, ns string) {
 	noClaims(t, ns)
 }
 
-func jobHasEnded(j *batchv1.Job) bool { return diagnosis.Outcome(j) != nil }
+func jobHasEnded(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil }

@@ -146,7 +146,7 @@ func TestRevokeNowSaysWhatItWaitsFor(t *testing.T) {
 	untilRuns(t, ns, "first")
 	var errs bytes.Buffer
 	c := &cluster{WithWatch: admin, namespace: ns, plugin: &plugin{messages: &messages{out: &errs}}}
-	h := v1alpha1.Hold{FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", Name: job.Name, UID: job.UID}}
+	h := v1alpha1.Hold{FencingToken: v1alpha1.MaxToken, Ref: &v1alpha1.ObjectRef{Kind: "Job", Name: job.Name, UID: job.UID}}
 	ended := make(chan error, 1)
 	said := make(chan struct{})
 	c.messages.out = writerFunc(func(b []byte) (int, error) {

@@ -1,13 +1,17 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -136,4 +140,21 @@ func TestALaterHoldIsNotRevoked(t *testing.T) {
 	if l := untilLock(t, ns, "ledger", "held", heldBy("second")); done || l.Status.Holders[0].RevokeTime != nil {
 		t.Errorf("revoked %t: %+v", done, l.Status.Holders)
 	}
+}
+
+// Nothing else deletes the pod of a Job that was deleted without its pods.
+func TestRevokeNow_OrphanedPod(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	job := jobOn(t, ns, "first", "ledger", forever, 3600)
+	untilRuns(t, ns, "first")
+	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
+	must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
+	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		holder, err := inspect.Client{Client: admin}.Observe(ctx, ns, untilLock(t, ns, "ledger", "held", heldBy("first")).Status.Holders[0])
+		return holder.Job == nil && len(holder.Pods[0].OwnerReferences) == 0, err
+	}))
+	distlock(t, ns, "describe", "ledger").ends(t, 0, "the Job was deleted and left its pod first-")
+	distlock(t, ns, "revoke", "ledger", "--now").ends(t, 0, "grace period reduced to 1 s")
+	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
 }

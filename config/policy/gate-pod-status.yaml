@@ -2,6 +2,9 @@
 # retries it. With the gate's podReplacementPolicy it would count as succeeded, and complete unfinished work. The phase changes
 # only when the kubelet reports termination, so the replacement cannot overlap the pod.
 #
+# Work that ends before the deletion counts, even if sidecars are still terminating. The policy then removes its own annotation
+# from the pod, so the order of the two writes decides, and no clocks are compared.
+#
 # A failure is ignored, so that an unavailable webhook does not block node drains. For run-once work, distlock-guard-pods then
 # rejects the write, and the kubelet retries it.
 apiVersion: admissionregistration.k8s.io/v1
@@ -21,21 +24,26 @@ spec:
       operations: [UPDATE]
       resources: [pods/status]
   matchConditions:
-  - name: interrupted
-    expression: > # generated: interrupted
+  - name: interrupted-or-finished
+    expression: > # generated: interrupted-or-finished
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
       && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({})
       && (has(oldObject.metadata.deletionTimestamp)
         || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
           && object.status.?conditions.orValue([]).exists(c,
             c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)
+      && 'gate.distlock.dev/retry-interrupted' in object.metadata.?annotations.orValue({})
+      && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
+      && !object.spec.containers.exists(c, has(c.restartPolicy))
   mutations:
   - patchType: JSONPatch
     jsonPatch:
       expression: >
-        [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
-         JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
-         JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
+        object.status.phase == 'Running' ? [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}]
+        : [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
+           JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
+           JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

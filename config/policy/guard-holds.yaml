@@ -117,9 +117,12 @@ spec:
     message: >-
       status.queue: other waiters can be removed only by granting them the lock; to wait, create a LockClaim
     reason: Forbidden
-  # Earlier clients drop this field, so removing it is allowed.
+  # Earlier clients drop these two fields, so removing them is allowed.
   - expression: variables.old.?queuedWithCapacity.orValue(false) || !variables.new.?queuedWithCapacity.orValue(false)
     message: "status.queuedWithCapacity: only the controller sets it to true; write it back as it was read"
+    reason: Forbidden
+  - expression: "!has(variables.new.pinned) || variables.new.?pinned == variables.old.?pinned"
+    message: "status.pinned: only the controller changes it; write it back as it was read"
     reason: Forbidden
   # Mirrors nextToken in internal/protocol/grant.go, so that a pod cannot exhaust the tokens.
   - expression: >

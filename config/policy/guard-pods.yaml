@@ -1,7 +1,8 @@
 # Protects the labels by which the controller tracks gated pods, and the annotation with their token. Of the other subresources,
 # only binding can change metadata: see guard-bindings.yaml.
 #
-# Also rejects a copy of a gated pod, as a restore creates it. It has no owner, so it would run with a stale token and no lock.
+# Also rejects a copy of a gated pod, as a restore or kubectl replace --force creates it. It would run with a stale token and no
+# lock, even if it names the Job as its owner.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -20,10 +21,13 @@ spec:
   matchConditions:
   - name: not-the-controller
     expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
-  # Admits new pods that a Job owns, and skips routine updates.
+  # Admits the Job controller's new pods, and skips routine updates. The field manager identifies a controller manager that runs
+  # under another username.
   - name: may-be-rejected
     expression: >
-      oldObject == null ? !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Job' && o.?controller.orValue(false))
+      oldObject == null
+      ? !(request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'])
+        && object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) != ['kube-controller-manager']
       : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
         || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
   variables:

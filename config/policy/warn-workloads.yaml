@@ -34,14 +34,15 @@ spec:
       resources: [lockclaims]
   matchConditions:
   # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log. A Job
-  # that only names a lock needs no warning.
+  # that only names a lock needs no warning, unless it has a podFailurePolicy.
   - name: may-refer-to-distlock
     expression: >
       (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations)
         : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
         dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
-          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job') || k == 'gate.distlock.dev/replaced-lock'))
+          && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy))
+          || k == 'gate.distlock.dev/replaced-lock'))
   variables:
   - name: known
     expression: > # generated: request-annotations
@@ -94,6 +95,15 @@ spec:
     message: >-
       spec.completions: is not set, so the Job succeeds as soon as one pod has, and distlock.dev/once records the work even if
       the other pods are interrupted; set spec.completions to the number of pods that must succeed
+  # 143 and 137 are the exit codes after SIGTERM and SIGKILL. The first matching rule applies.
+  - expression: >
+      !variables.lockable || !('distlock.dev/lock' in variables.annotations) || [143, 137].all(code,
+        variables.workload.spec.?podFailurePolicy.?rules.orValue([])
+          .filter(r, r.?onExitCodes.optMap(c, (code in c.values) == (c.operator == 'In')).orValue(false))
+          [?0].?action.orValue('') != 'FailJob')
+    message: >-
+      spec.podFailurePolicy: a FailJob rule matches exit code 143 or 137, so a revocation of the lock can fail the Job instead
+      of requeueing it; to prevent that, put a rule with the action Ignore or Count for these codes first
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

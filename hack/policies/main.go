@@ -25,6 +25,12 @@ var canonical string
 //go:embed interrupted.cel
 var interrupted string
 
+// finished is true for a write that reports the success of every main container before the pod was
+// told to stop. A container with its own restartPolicy might run again.
+//
+//go:embed finished.cel
+var finished string
+
 // marked matches a generated expression: its first line, the name, and the indented body.
 var marked = regexp.MustCompile(`(?m)^( {4}expression: > # generated: (\S+)\n)(?: {6}.*\n)*`)
 
@@ -38,14 +44,15 @@ func main() {
 func expressions() map[string]string {
 	quote := func(text string) string { return "'" + text + "'" }
 	return map[string]string{
-		"request-annotations": "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]",
-		"canonical":           strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
-		"interrupted":         strings.TrimSpace(interrupted),
-		"booleans":            "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
-		"duration-pattern":    quote(grammar.DurationPattern),
-		"work-name-pattern":   quote(grammar.WorkNamePattern),
-		"work-name-rule":      quote(grammar.WorkNameRule),
-		"lookalike-pattern":   quote(grammar.LookalikePattern()),
+		"request-annotations":     "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]",
+		"canonical":               strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
+		"interrupted":             strings.TrimSpace(interrupted),
+		"interrupted-or-finished": strings.TrimSpace(interrupted) + "\n|| " + strings.TrimSpace(finished),
+		"booleans":                "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
+		"duration-pattern":        quote(grammar.DurationPattern),
+		"work-name-pattern":       quote(grammar.WorkNamePattern),
+		"work-name-rule":          quote(grammar.WorkNameRule),
+		"lookalike-pattern":       quote(grammar.LookalikePattern()),
 	}
 }
 

@@ -5,13 +5,16 @@ package diagnosis
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -108,20 +111,37 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 		return Blocker{Reason: ForLatePods, Detail: "the Job was deleted, but a pod might still be created for up to a minute"}
 	case deleted:
 		return h.terminating("was deleted", now)
+	case len(h.Pods) == 0 && jobstate.Verdict(h.Job).Decided:
+		return h.finishing(now)
 	case h.RevokeTime != nil && len(h.Pods) == 0:
 		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
 	case h.RevokeTime != nil:
 		return h.terminating("was revoked", now)
-	case isFinishing(h.Job) && len(h.Pods) > 0:
+	case jobstate.Verdict(h.Job).Decided:
 		return h.terminating("has finished", now)
-	case isFinishing(h.Job):
-		return Blocker{Reason: ForHolder}
 	}
 	return h.starting(now)
 }
 
+// finishing diagnoses a Job whose outcome is decided and whose pods have terminated.
+func (h Holder) finishing(now time.Time) Blocker {
+	decision := jobstate.Decision(h.Job)
+	lasts := now.Sub(decision.LastTransitionTime.Time)
+	if lasts < Grace || !jobstate.AwaitsFinalizerRemoval(h.Job) {
+		return Blocker{Reason: ForHolder}
+	}
+	return Blocker{
+		Reason: ForPods, Lasts: lasts,
+		Detail: fmt.Sprintf("the Job cannot finish (%s), because the Job controller cannot remove the finalizer %s from its pods", decision.Reason, batchv1.JobTrackingFinalizer),
+		Remedy: "Check for a policy or webhook that rejects pod updates. The lock is released a minute after the Job's outcome was decided.",
+	}
+}
+
 func (h Holder) terminating(state string, now time.Time) Blocker {
 	pod := &h.Pods[0]
+	if i := slices.IndexFunc(h.Pods, func(p corev1.Pod) bool { return p.DeletionTimestamp == nil }); i >= 0 {
+		pod = &h.Pods[i]
+	}
 	b := Blocker{
 		Reason: ForPods, Detail: fmt.Sprintf("the Job %s, but its pod %s has not terminated", state, pod.Name),
 		Remedy: fmt.Sprintf("Check the pod's node and finalizers: kubectl describe -n %s pod %s", pod.Namespace, pod.Name),
@@ -129,9 +149,13 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 	switch {
 	case pod.DeletionTimestamp != nil:
 		b.Lasts = now.Sub(pod.DeletionTimestamp.Time) // the end of its grace period
+		return b
+	case metav1.GetControllerOfNoCopy(pod) == nil: // nothing will ever delete it
+		b.Detail, b.Lasts = fmt.Sprintf("the Job %s and left its pod %s running", state, pod.Name), h.Held
 	case h.RevokeTime != nil:
 		b.Lasts = now.Sub(h.RevokeTime.Time)
 	}
+	b.Remedy = fmt.Sprintf("The pod is not being deleted. To free the lock: kubectl delete -n %s pod %s", pod.Namespace, pod.Name)
 	return b
 }
 
@@ -159,7 +183,7 @@ func (h Holder) starting(now time.Time) Blocker {
 	default:
 		b.Detail = "the Job has no pod"
 	}
-	if succeededPods(j) == 0 && j.Status.Failed == 0 { // otherwise it may be between two pods
+	if jobstate.Successes(j) == 0 && j.Status.Failed == 0 { // otherwise it may be between two pods
 		b.Lasts = h.Held
 	}
 	return b

@@ -19,6 +19,10 @@ func TestAHolderIsStuckOnlyIfItsJobCannotRun(t *testing.T) {
 		return []corev1.Pod{{Status: corev1.PodStatus{InitContainerStatuses: []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: reason}}}}}}}
 	}
 	unschedulable := []corev1.Pod{{Status: corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: "Unschedulable", Message: "no nodes"}}}}}
+	uncounted := &batchv1.UncountedTerminatedPods{Succeeded: []types.UID{"p"}}
+	decided := func(kind batchv1.JobConditionType, ago time.Duration) []batchv1.JobCondition {
+		return []batchv1.JobCondition{{Type: kind, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(time.Now().Add(-ago))}}
+	}
 	for name, c := range map[string]struct {
 		status batchv1.JobStatus
 		pods   []corev1.Pod
@@ -28,12 +32,26 @@ func TestAHolderIsStuckOnlyIfItsJobCannotRun(t *testing.T) {
 		"unschedulable":           {batchv1.JobStatus{Active: 1}, unschedulable, "Unschedulable: no nodes"},
 		"no pod":                  {batchv1.JobStatus{}, nil, "the Job has no pod"},
 		"starting":                {batchv1.JobStatus{Active: 1}, waiting("ContainerCreating"), ""},
-		"succeeded, not Complete": {batchv1.JobStatus{Succeeded: 1}, nil, ""},
-		"succeeded, not counted":  {batchv1.JobStatus{UncountedTerminatedPods: &batchv1.UncountedTerminatedPods{Succeeded: []types.UID{"p"}}}, nil, ""},
+		"succeeded, not Complete": {batchv1.JobStatus{Succeeded: 1, Conditions: decided(batchv1.JobSuccessCriteriaMet, 0)}, nil, ""},
+		"succeeded, not counted":  {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobSuccessCriteriaMet, 0)}, nil, ""},
+		"finalizer not removed":   {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobFailureTarget, Grace)}, nil, batchv1.JobTrackingFinalizer},
 	} {
 		b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Held: time.Hour, Job: &batchv1.Job{Status: c.status}, Pods: c.pods}.Blocker(time.Now())
 		if stuck := len((&Usage{}).Stuck(b)) > 0; stuck != (c.want != "") || stuck != (b.Detail != "") || !strings.Contains(b.Detail, c.want) {
 			t.Errorf("%s: got %+v, want %q", name, b, c.want)
+		}
+	}
+}
+
+// The remedy for a pod that nothing is deleting is to delete it, and otherwise to check its node.
+func TestBlocker_PodOfADeletedJob(t *testing.T) {
+	orphan := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "app", Name: "a-x"}}
+	terminating := *orphan.DeepCopy()
+	terminating.DeletionTimestamp = new(metav1.NewTime(time.Now().Add(-time.Minute)))
+	for want, pods := range map[string][]corev1.Pod{"kubectl delete -n app pod a-x": {terminating, orphan}, "Check the pod's node": {terminating}} {
+		b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Held: time.Hour, Pods: pods}.Blocker(time.Now())
+		if problems := (&Usage{}).Stuck(b); len(problems) != 1 || !strings.Contains(problems[0].Remedy, want) {
+			t.Errorf("got %+v, want the remedy %q", problems, want)
 		}
 	}
 }

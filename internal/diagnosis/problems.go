@@ -10,6 +10,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -174,9 +175,9 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 	r := protocol.JobRequest(s.Spec, j)
 	h, holds := s.Hold(r.Owner)
 	switch {
-	case holds && Outcome(j) != nil && late(Outcome(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
+	case holds && jobstate.Outcome(j) != nil && late(jobstate.Outcome(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
 		return "has finished but still holds the lock"
-	case h.RevokeTime != nil && late(h.RevokeTime.Time) && IsActive(j) && !IsWaiting(j) && !isFinishing(j):
+	case h.RevokeTime != nil && late(h.RevokeTime.Time) && IsActive(j) && !IsWaiting(j) && !jobstate.Verdict(j).Decided:
 		return "was revoked but has not been stopped"
 	case !IsWaiting(j) || r.MultiLock:
 		return ""

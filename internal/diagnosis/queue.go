@@ -3,8 +3,7 @@ package diagnosis
 import (
 	"fmt"
 
-	batchv1 "k8s.io/api/batch/v1"
-
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -66,7 +65,7 @@ func (u *Usage) state() protocol.State {
 func (u *Usage) requests() (all []protocol.Request) {
 	spec := u.state().Spec
 	for _, j := range u.Jobs {
-		if IsWaiting(j) && Condition(j, batchv1.JobFailureTarget, batchv1.JobSuccessCriteriaMet) == nil {
+		if IsWaiting(j) && !jobstate.Verdict(j).Decided {
 			all = append(all, protocol.JobRequest(spec, j))
 		}
 	}

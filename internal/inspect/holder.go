@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -110,7 +111,7 @@ func waitingFor(h diagnosis.Holder, b diagnosis.Blocker) string {
 		return ": " + strings.TrimSuffix(b.Detail, ".") + podStates(h.Pods)
 	case h.LeaseDurationSeconds != nil:
 		return " to release the lock, or for its lease to expire"
-	case h.Job != nil && diagnosis.Outcome(h.Job) != nil:
+	case h.Job != nil && jobstate.Outcome(h.Job) != nil:
 		return ": the Job has finished, and the controller has yet to release the lock"
 	case h.Job != nil || diagnosis.MemberName(h.Claim) != "":
 		return " to finish" + podStates(h.Pods)

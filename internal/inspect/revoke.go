@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/client-go/util/retry"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -55,8 +58,13 @@ func (c Client) AfterRevocation(ctx context.Context, namespace string, h v1alpha
 		return "the hold ends when " + name + " releases it or its lease expires"
 	case diagnosis.IsJob(h) && err == nil && (holder.Job == nil || holder.Job.DeletionTimestamp != nil):
 		return name + " was deleted and does not queue again; the hold ends when none of its pods can run"
+	case holder.Job != nil && jobstate.Verdict(holder.Job).Decided:
+		return name + " is already ending and does not queue again; the hold ends when its pods have terminated"
 	case diagnosis.IsJob(h) && fail:
 		return "requested that the controller fail " + name + "; the hold ends when its pods have terminated"
+	case holder.Job != nil && failsOnExitCode(holder.Job):
+		return "requested that the controller suspend and requeue " + name + "; its podFailurePolicy can fail it instead, because of the" +
+			" exit code of a terminated pod; the hold ends when its pods have terminated"
 	case diagnosis.IsJob(h):
 		return "requested that the controller suspend and requeue " + name + "; the hold ends when its pods have terminated"
 	case protocol.IsPause(holder.Claim):
@@ -66,4 +74,10 @@ func (c Client) AfterRevocation(ctx context.Context, namespace string, h v1alpha
 	}
 	return fmt.Sprintf("the hold ends when the claim is deleted: confirm that its work has stopped, then run kubectl delete -n %s lockclaim %s",
 		protocol.NamespaceOf(h.Ref, namespace), h.Ref.Name)
+}
+
+func failsOnExitCode(job *batchv1.Job) bool {
+	return job.Spec.PodFailurePolicy != nil && slices.ContainsFunc(job.Spec.PodFailurePolicy.Rules, func(r batchv1.PodFailurePolicyRule) bool {
+		return r.Action == batchv1.PodFailurePolicyActionFailJob && r.OnExitCodes != nil
+	})
 }

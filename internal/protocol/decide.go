@@ -59,6 +59,8 @@ type HoldFacts struct {
 	Done string
 	// Work is the run-once work that is in progress under this hold.
 	Work string
+	// Pin is the pinned request of the Job behind the hold. The zero value means that there is none to store.
+	Pin v1alpha1.PinnedRequest
 	// Claimed: the LockClaim behind the hold still exists, and would join the queue again
 	// if the hold ended.
 	Claimed bool
@@ -91,6 +93,9 @@ type Effects struct {
 	MultiLocks []MultiLockPlan
 	// Supersessions are the plans for Observed.Groups.
 	Supersessions []Supersession
+	// AwaitingPredecessor are the owners of Jobs that must not start, even if they hold the lock, because a
+	// Job that they cancel still does.
+	AwaitingPredecessor []string
 	// Deferred are passed over for now, and keep their position (see Request.Deferred).
 	Deferred []Request
 	// Barred are those that are never granted the lock.
@@ -127,7 +132,7 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 		o.Requests = slices.DeleteFunc(slices.Clone(o.Requests), abandoned)
 	}
 	groups, ordered := supersede(next, o, now)
-	e.Supersessions, e.Revoked = groups.plans, append(e.Revoked, groups.revoked...)
+	e.Supersessions, e.AwaitingPredecessor, e.Revoked = groups.plans, groups.awaiting, append(e.Revoked, groups.revoked...)
 	q := grantInOrder(groups.state, next.deferDuplicates(ordered, o.Holds), now)
 	e.Granted, e.Waiting, e.NeverFit, e.GaveUp, e.Why = q.granted, q.waiting, q.neverFit, q.gaveUp, q.why
 	e.MultiLockReady, e.MultiLockBlocked, e.Barred, e.Deferred = q.free, q.multiLock, q.barred, q.deferred
@@ -135,7 +140,7 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 		_, due := judge(s.Spec, h, HoldFacts{})
 		e.Next = Soonest(e.Next, due)
 	}
-	next, due := updateQueue(s, q.state, q.waiting, o)
+	next, due := updateQueue(s, q.state.pinRequests(o, q.granted), q.waiting, o)
 	e.Next = Soonest(e.Next, due)
 	e.MultiLocks = planMultiLocks(s, next, o.MultiLocks, e.MultiLockReady, now)
 	return next, e

@@ -83,6 +83,11 @@ func (s State) checkRoom(r v1alpha1.Waiter) error {
 	return nil
 }
 
+// HasRoom reports whether the smallest possible request could be granted now.
+func (s State) HasRoom() bool {
+	return s.checkRoom(v1alpha1.Waiter{Mode: v1alpha1.Shared, Permits: 1}) == nil
+}
+
 // NeverFits reports whether a request asks for more permits than the lock has. It would
 // wait for ever.
 func (s State) NeverFits(r v1alpha1.Waiter) bool {

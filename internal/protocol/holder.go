@@ -8,7 +8,7 @@ type Holder struct {
 	Work string
 	// MultiLock reports whether it requests other locks too.
 	MultiLock bool
-	// Allowed reports whether the lock allows its namespace.
+	// Allowed reports whether its request is valid, and the lock allows its namespace.
 	Allowed bool
 	// Withdrawn reports whether the object records that it must not start under this hold.
 	Withdrawn bool
@@ -51,27 +51,15 @@ func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace stri
 // JobHolder describes the Job behind a hold.
 type JobHolder struct {
 	Holder
-	// Deleted reports whether the Job is gone, or is being deleted before it has finished.
-	Deleted bool
-	// Stopped reports whether the Job controller is known to create no more pods.
-	Stopped bool
+	JobVerdict
 	// Suspended is spec.suspend.
 	Suspended bool
 	// Resumed reports whether the Job was last resumed for this hold.
 	Resumed bool
-	// Finished reports whether the Job is Complete or Failed.
-	Finished bool
-	// Ending reports whether the Job's outcome is decided.
-	Ending bool
-	// OnlyPodSucceeded reports whether the Job needs one pod, which has succeeded under this hold.
-	OnlyPodSucceeded bool
-	// Done is the run-once work that the Job has completed, if any.
-	Done string
+	// WasGranted reports whether DistLock has ever resumed the Job. Until then, the pods of an adopted
+	// Job can succeed although they were interrupted.
+	WasGranted bool
 }
-
-// EndsEarly reports whether the hold can end before the Job is marked Complete. Run-once work waits
-// for that condition, because a Job can still fail after its pod has succeeded.
-func (j JobHolder) EndsEarly() bool { return j.OnlyPodSucceeded && j.Work == "" }
 
 // PodCheck is the evidence that ends a Job's hold (rule: pods before the next).
 type PodCheck int
@@ -83,22 +71,29 @@ const (
 	EndsWithPods
 	// EndsWithLatePods is EndsWithPods after a grace period, because a pod may still be created.
 	EndsWithLatePods
+	// EndsWithCountedPods is EndsWithPods if a later live verdict is neither Counting nor Decided. Otherwise
+	// the Job could complete after its hold has ended, and its work would not be recorded.
+	EndsWithCountedPods
 )
 
 // JudgeJob returns the facts about the hold of a Job. Unless the check is NoPodCheck, the caller
 // performs it and stores the result in Ended.
 func (s State) JudgeJob(h v1alpha1.Hold, j JobHolder) (HoldFacts, PodCheck) {
-	facts := HoldFacts{Idle: (j.MultiLock && j.Suspended || j.Finished) && !j.Resumed, Done: j.Done}
+	facts := HoldFacts{Idle: (j.MultiLock && j.Suspended || j.Decided) && !j.Resumed}
+	if j.Succeeded && j.WasGranted {
+		facts.Done = j.Work
+	}
+	stopped := j.Pods == StoppedUntilResumed
 	switch {
-	case j.Deleted && !j.Stopped:
+	case j.Pods == NoMorePods:
+		return facts, EndsWithPods
+	case j.Pods == MayStartLatePods:
 		return facts, EndsWithLatePods
-	case j.Deleted, j.Finished, j.EndsEarly():
-		return facts, EndsWithPods
-	case s.FailReason(h) != "", h.RevokeTime != nil && (j.Ending || j.OnlyPodSucceeded):
-		return facts, NoPodCheck // it is about to finish: it must not queue again, and its work must be recorded
-	case h.RevokeTime != nil && j.Withdrawn && j.Stopped:
-		return facts, EndsWithPods
-	case j.Stopped && !j.Resumed:
+	case s.FailReason(h) != "":
+		return facts, NoPodCheck // it is about to fail, and must not queue again
+	case stopped && h.RevokeTime != nil && j.Withdrawn:
+		return facts, EndsWithCountedPods
+	case stopped && !j.Resumed:
 		return s.judgeUnstarted(h, j.Holder), NoPodCheck
 	}
 	facts.MustStop = j.Suspended == j.Resumed // something else has suspended or started it

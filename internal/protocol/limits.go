@@ -9,6 +9,7 @@ var Limits = struct {
 	Holders int
 	// StoredQueue is the maximum number of waiters in status.queue.
 	StoredQueue int
-	// MultiLock is the number of waiting multi-lock requests that one decision considers.
+	// MultiLock is the number of waiting multi-lock requests that one decision always considers. Beyond
+	// them, it considers the first one that can acquire its locks.
 	MultiLock int
 }{Holders: v1alpha1.MaxHolders, StoredQueue: v1alpha1.MaxQueue, MultiLock: 64}

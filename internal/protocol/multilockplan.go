@@ -53,6 +53,9 @@ func (s State) MultiLockCandidates(requests []Request) (holders, waiters []*v1al
 // CanAdvance reports whether the request can acquire all its locks, or has to roll back.
 func (m MultiLockFacts) CanAdvance() bool { return len(m.plan(time.Time{}).Next) > 0 }
 
+// CanAcquire reports whether the request can acquire all its locks.
+func (m MultiLockFacts) CanAcquire() bool { return m.plan(time.Time{}).Start }
+
 // planMultiLocks plans for the requests that hold the decided lock, or for which it is free. If the
 // lock has changed, a new acquisition would conflict, so it is left to the next decision.
 func planMultiLocks(before, decided State, observed []MultiLockFacts, free []Request, now time.Time) (plans []MultiLockPlan) {

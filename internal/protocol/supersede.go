@@ -81,7 +81,7 @@ type Supersession struct {
 	Waiters []Request
 	// Older are the owners of all other unfinished Jobs of the group. None of them may start.
 	Older []string
-	// Blocked reports whether Newest must wait for the pods of an older Job, even if it holds the lock.
+	// Blocked reports whether Newest must wait for an older Job that is running without the lock.
 	Blocked bool
 }
 
@@ -92,16 +92,17 @@ type superseding struct {
 	order    []v1alpha1.Waiter  // the stored queue, with successors in place of the Jobs that they supersede
 	revoked  []v1alpha1.Hold
 	plans    []Supersession
+	awaiting []string // see Effects.AwaitingPredecessor
 }
 
 // supersede applies the rule to each group. It returns the remaining requests in grant order.
 func supersede(s State, o Observed, now time.Time) (superseding, []Request) {
-	if len(o.Groups) == 0 {
+	if len(o.Groups) == 0 && !slices.ContainsFunc(o.Requests, Request.cancelsGroup) {
 		return superseding{state: s}, InOrder(s.Status.Queue, o.Requests)
 	}
 	d := superseding{state: s, requests: make(map[string]Request, len(o.Requests)), order: slices.Clone(s.Status.Queue)}
 	for _, r := range o.Requests {
-		d.requests[r.Owner] = r
+		d.requests[r.Owner] = d.awaitPredecessors(r, o.Holds)
 	}
 	for _, group := range o.Groups {
 		d.plans = append(d.plans, d.plan(slices.SortedFunc(slices.Values(group), compareAge), now))
@@ -125,13 +126,10 @@ func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 			delete(d.requests, r.Owner)
 			continue
 		}
-		p.Blocked = p.Blocked || !holds || newest.Request.CancelsRunning
-		if holds && newest.Request.CancelsRunning {
-			d.awaitPredecessor(newest, h)
-			// Run-once work is never canceled, because it could succeed without being recorded.
-			if !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
-				d.cancelFor(newest, h, now)
-			}
+		p.Blocked = p.Blocked || !holds
+		// Run-once work is never canceled, because it could succeed without being recorded.
+		if holds && newest.Request.CancelsRunning && !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
+			d.cancelFor(newest, h, now)
 		}
 	}
 	if _, active := d.requests[newest.owner()]; active && newest.Stopped && len(p.Waiters) > 0 {
@@ -152,19 +150,32 @@ func missingSequences(group []GroupMember) (missing []Annotation) {
 	return missing
 }
 
-// awaitPredecessor keeps a successor from sharing the lock with a Job that it must not overlap. It
-// couldn't start, but its hold would use a permit and count toward maxHoldSeconds. A hub would grant any
-// queued request that fits, so the successor joins the hub's queue only afterwards.
-func (d *superseding) awaitPredecessor(newest GroupMember, older v1alpha1.Hold) {
-	r, active := d.requests[newest.owner()]
-	if !active || r.Running || older.Mode != v1alpha1.Shared || r.Mode != v1alpha1.Shared && !r.modeDependsOnHub() {
-		return
+func (r Request) cancelsGroup() bool { return r.CancelsRunning && r.Group != "" }
+
+// awaitPredecessors keeps a Job that cancels its group from starting while another Job of the group holds
+// the lock. That Job may have been deleted or edited, so its pinned request counts.
+//
+// The successor doesn't share the lock with it either, because its hold would use a permit and count
+// toward maxHoldSeconds. A hub would grant any queued request that fits, so the successor joins the
+// hub's queue only afterwards.
+func (d *superseding) awaitPredecessors(r Request, holds map[string]HoldFacts) Request {
+	if !r.cancelsGroup() {
+		return r
 	}
-	r.awaitsPredecessor = true
-	if d.state.Spec.Hub != nil {
+	namespace := d.state.key.Namespace
+	i := slices.IndexFunc(d.state.Status.Holders, func(h v1alpha1.Hold) bool {
+		return h.Owner != r.Owner && holds[h.Owner].Pin.Supersede == r.Group && NamespaceOf(h.Ref, namespace) == NamespaceOf(r.Ref, namespace)
+	})
+	if i < 0 {
+		return r
+	}
+	d.awaiting = append(d.awaiting, r.Owner)
+	older := d.state.Status.Holders[i]
+	r.awaitsPredecessor = !r.Running && older.Mode == v1alpha1.Shared && (r.Mode == v1alpha1.Shared || r.modeDependsOnHub())
+	if r.awaitsPredecessor && d.state.Spec.Hub != nil {
 		r.Deferred = NameOf(older.Owner, older.Ref) + ", which it supersedes, has yet to terminate"
 	}
-	d.requests[r.Owner] = r
+	return r
 }
 
 // cancelFor revokes a hold and fails its Job, unless the successor can't take its place.

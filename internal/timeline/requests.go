@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -18,7 +19,7 @@ import (
 // addJob adds what a Job says of its wait and of its hold.
 func (b *builder) addJob(j *batchv1.Job) {
 	who, since := b.ObjectName("Job", j), request.FromJob(j).Since
-	outcome := ptr.Deref(diagnosis.Outcome(j), batchv1.JobCondition{})
+	outcome := ptr.Deref(jobstate.Outcome(j), batchv1.JobCondition{})
 	finished := outcome.LastTransitionTime.Time
 	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
 	e, holds := b.find(who, token), b.holds(protocol.JobOwner(j.Name, j.UID))
@@ -65,7 +66,7 @@ func stateFor(reason string) State {
 func (b *builder) addUnguarded() {
 	for _, j := range b.Unguarded {
 		if j.Status.StartTime != nil && !diagnosis.IsWaiting(j) {
-			until := ptr.Deref(diagnosis.Outcome(j), batchv1.JobCondition{}).LastTransitionTime.Time
+			until := ptr.Deref(jobstate.Outcome(j), batchv1.JobCondition{}).LastTransitionTime.Time
 			b.entries = append(b.entries, Entry{Who: b.ObjectName("Job", j), State: Unguarded, HeldSince: j.Status.StartTime.Time, Until: until})
 		}
 	}

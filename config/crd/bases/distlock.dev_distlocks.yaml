@@ -396,6 +396,33 @@ spec:
                   starting after it.
                 maxLength: 63
                 type: string
+              pinned:
+                description: |-
+                  The work name and supersede group of each Job that holds the lock, as of its grant. Editing or
+                  deleting the Job does not change them. An entry is removed with its hold.
+                items:
+                  description: PinnedRequest is the part of a Job's request that its
+                    hold depends on.
+                  properties:
+                    once:
+                      description: The name under which the Job's run-once work is
+                        recorded, if any.
+                      maxLength: 128
+                      type: string
+                    owner:
+                      description: The owner of the Job's hold.
+                      maxLength: 320
+                      type: string
+                    supersede:
+                      description: The Job's supersede group, if any.
+                      maxLength: 128
+                      type: string
+                  required:
+                  - owner
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               queue:
                 description: |-
                   The first 16 waiters, in grant order. The controller maintains the queue, and a releasing

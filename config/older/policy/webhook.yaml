@@ -133,7 +133,8 @@ webhooks:
         || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
           && object.status.?conditions.orValue([]).exists(c,
             c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
-    name: interrupted
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && 'gate.distlock.dev/retry-interrupted' in object.metadata.?annotations.orValue({}) && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+    name: interrupted-or-finished
   name: gate-pod-status.distlock.dev
   objectSelector:
     matchExpressions:

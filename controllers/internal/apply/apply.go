@@ -36,7 +36,7 @@ type Applier struct {
 // others are updated all the same. It returns how long until it has to try again what was
 // not possible yet.
 func (a *Applier) Apply(ctx context.Context, g gather.Facts, effects protocol.Effects) (time.Duration, error) {
-	withheld, errs := a.applyGroups(ctx, &g, effects.Supersessions)
+	withheld, errs := a.applyGroups(ctx, &g, effects)
 	for _, h := range g.Lock.Status.Holders {
 		switch queue.KindOf(h.Ref) {
 		case queue.Job:
@@ -98,8 +98,8 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, e protocol.Ef
 	}
 	f := objects.FactsOf(job)
 	switch {
-	case f.CantFinish:
-		return nil // see letFinish
+	case !f.CanStart():
+		return nil // it is ending; see also letFinish
 	case f.CanResume(h) && protocol.IsMultiLock(f.Lock):
 		return nil // see StartMultiLock
 	case f.CanResume(h):
@@ -114,7 +114,7 @@ func (a *Applier) applyToJob(ctx context.Context, g *gather.Facts, e protocol.Ef
 		return nil
 	case (protocol.State{Status: g.Lock.Status}).FailReason(h) != "":
 		return a.failRevokedJob(ctx, g, job, h, e.SuccessorOf(h.Owner))
-	case h.RevokeTime != nil && f.Waits() && (!f.Suspended || !f.WasRequeuedAfter(h)):
+	case h.RevokeTime != nil && (!f.Suspended || !f.WasRequeuedAfter(h)):
 		return a.requeueRevokedJob(ctx, g, job, f, h)
 	}
 	return nil
@@ -152,7 +152,7 @@ func (a *Applier) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hold,
 		}
 	}
 	return a.PatchJob(ctx, job, append(objects.Unchanged(job, true),
-		objects.SetHoldOfPods(job, objects.TokenText(h), slots),
+		objects.SetHoldOfPods(job, objects.TokenText(h), slots), objects.MarkPodsGated(job),
 		objects.Set("/spec/suspend", false)))
 }
 
@@ -164,7 +164,7 @@ func (a *Applier) suspendThoseWithoutLock(ctx context.Context, g *gather.Facts, 
 		if !w.Running {
 			break // those that run come first
 		}
-		if job := g.Jobs[w.Ref.UID]; job != nil && objects.FactsOf(job).Waits() {
+		if job := g.Jobs[w.Ref.UID]; job != nil && objects.FactsOf(job).CanStart() {
 			errs = append(errs, a.suspendStartedJob(ctx, job))
 		}
 	}

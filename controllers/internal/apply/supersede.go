@@ -15,9 +15,9 @@ import (
 )
 
 // applyGroups carries out the supersessions. It returns the owners of the Jobs that must not start now.
-func (a *Applier) applyGroups(ctx context.Context, g *gather.Facts, plans []protocol.Supersession) (withheld sets.Set[string], errs []error) {
-	withheld = sets.New(g.InUnknownGroups()...)
-	for _, p := range plans {
+func (a *Applier) applyGroups(ctx context.Context, g *gather.Facts, e protocol.Effects) (withheld sets.Set[string], errs []error) {
+	withheld = sets.New(g.InUnknownGroups()...).Insert(e.AwaitingPredecessor...)
+	for _, p := range e.Supersessions {
 		withheld.Insert(p.Older...)
 		if err := a.supersede(ctx, g, p); err != nil || p.Blocked {
 			withheld.Insert(protocol.JobOwner(p.Newest.GetName(), p.Newest.GetUID()))

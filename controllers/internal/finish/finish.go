@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -31,23 +32,24 @@ import (
 func AddTo(mgr ctrl.Manager, recorder clientevents.EventRecorder) error {
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("finished-jobs").
-		For(&batchv1.Job{}, builder.WithPredicates(predicate.NewPredicateFuncs(func(o client.Object) bool { return endedSuspended(o.(*batchv1.Job)) }))).
-		Complete(reconcile.AsReconciler(mgr.GetClient(), finisher{mgr.GetClient(), recorder}))
+		For(&batchv1.Job{}, builder.WithPredicates(predicate.NewPredicateFuncs(func(o client.Object) bool { return EndedSuspended(o.(*batchv1.Job)) }))).
+		Complete(reconcile.AsReconciler(mgr.GetClient(), Reconciler{mgr.GetClient(), recorder}))
 }
 
-func endedSuspended(job *batchv1.Job) bool {
-	ended := objects.HasCondition(job, batchv1.JobComplete) || objects.HasCondition(job, batchv1.JobFailed)
-	return ended && ptr.Deref(job.Spec.Suspend, false) && job.DeletionTimestamp == nil
+// EndedSuspended reports whether the Reconciler has to act on a Job.
+func EndedSuspended(job *batchv1.Job) bool {
+	return jobstate.Outcome(job) != nil && ptr.Deref(job.Spec.Suspend, false) && job.DeletionTimestamp == nil
 }
 
-type finisher struct {
-	client client.Client
-	events clientevents.EventRecorder
+// Reconciler unsuspends finished Jobs.
+type Reconciler struct {
+	Client client.Client
+	Events clientevents.EventRecorder
 }
 
 // Reconcile implements reconcile.ObjectReconciler.
-func (f finisher) Reconcile(ctx context.Context, job *batchv1.Job) (reconcile.Result, error) {
-	if !endedSuspended(job) {
+func (f Reconciler) Reconcile(ctx context.Context, job *batchv1.Job) (reconcile.Result, error) {
+	if !EndedSuspended(job) {
 		return reconcile.Result{}, nil
 	}
 	if err := f.finish(ctx, job); client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) { // a conflict brings its own event
@@ -57,7 +59,7 @@ func (f finisher) Reconcile(ctx context.Context, job *batchv1.Job) (reconcile.Re
 }
 
 // finish clears spec.suspend last, because that field marks the Jobs that still need it.
-func (f finisher) finish(ctx context.Context, job *batchv1.Job) error {
+func (f Reconciler) finish(ctx context.Context, job *batchv1.Job) error {
 	changes := func() client.Patch {
 		return client.MergeFromWithOptions(job.DeepCopy(), client.MergeFromWithOptimisticLock{})
 	}
@@ -67,16 +69,18 @@ func (f finisher) finish(ctx context.Context, job *batchv1.Job) error {
 	if alreadyDone {
 		countAsSucceeded(job)
 	}
-	if err := f.client.Status().Patch(ctx, job, patch); err != nil {
+	if err := f.Client.Status().Patch(ctx, job, patch); apierrors.IsInvalid(err) { // a retry would fail too
+		ctrl.LoggerFrom(ctx).Error(err, "Failed to update the status of the finished Job; unsuspending it anyway")
+	} else if err != nil {
 		return err
 	}
 	patch = changes()
 	job.Spec.Suspend = new(false)
-	if err := f.client.Patch(ctx, job, patch); err != nil {
+	if err := f.Client.Patch(ctx, job, patch); err != nil {
 		return err
 	}
 	if alreadyDone { // the Job controller reports the reason of a failure, but not of a success
-		f.events.Eventf(job, nil, corev1.EventTypeNormal, events.AlreadyDone, "Complete",
+		f.Events.Eventf(job, nil, corev1.EventTypeNormal, events.AlreadyDone, "Complete",
 			"Completed without running a pod: DistLock %s has already recorded the work %s", request.LockOf(job), objects.FactsOf(job).Once)
 	}
 	return nil
@@ -85,6 +89,9 @@ func (f finisher) finish(ctx context.Context, job *batchv1.Job) error {
 func countAsSucceeded(job *batchv1.Job) {
 	completions := ptr.Deref(job.Spec.Completions, 1)
 	job.Status.Succeeded = max(job.Status.Succeeded, completions)
+	if job.Status.FailedIndexes != nil { // from a run before a revocation; an index can't be both failed and completed
+		job.Status.FailedIndexes = new("")
+	}
 	switch {
 	case ptr.Deref(job.Spec.CompletionMode, "") != batchv1.IndexedCompletion:
 	case completions == 1:

@@ -34,6 +34,9 @@ const GraceOfClaim = 10 * time.Second
 // matters to the lock is shown by no watch.
 const UnwatchedPause = 5 * time.Second
 
+// countingPause is how long until a Job is judged again whose pod the Job controller has yet to count.
+const countingPause = time.Second
+
 // MaxBackoff is the longest pause between two tries. So a lock is served within this time
 // after the API server is back.
 const MaxBackoff = 10 * time.Second
@@ -106,7 +109,6 @@ type Facts struct {
 	Pause          *v1alpha1.LockClaim // the claim that pauses the lock, if any
 	AtHub          AtHub
 	elsewhere      map[types.UID]string // by Job: its namespace, if it is not that of the lock
-	succeeded      []types.UID          // Jobs whose hold ends now because their only pod has succeeded
 	reserver       types.UID            // the multi-lock request that may reserve locks, if any
 	podsOfSessions map[types.UID]*v1alpha1.ObjectRef
 	Make           *v1alpha1.DistLock // the lock to make, because somebody wants it and it is for a key; nil: none
@@ -257,7 +259,6 @@ func (r *Reader) gatherHolds(ctx context.Context, g *Facts) error {
 		if err != nil {
 			return err
 		}
-		facts.Work = g.requestOf(h.Ref).Once
 		facts.Ended = facts.Ended || r.Pods.hasEnded(g.Key, h)
 		facts.Unchanged, facts.Held = r.Seen.HoldAge(g.Lock.UID, h.Owner)
 		if err := r.judgeAtHub(ctx, g, h, &facts); err != nil {

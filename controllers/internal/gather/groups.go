@@ -20,7 +20,7 @@ func (rs *requestMaker) addGroups(ctx context.Context) error {
 			if job := rs.g.Jobs[a.UID]; job != nil && protocol.JobGroup(job) == a.Group {
 				f := objects.FactsOf(job)
 				rs.contested[a.UID] = true
-				group = append(group, protocol.GroupMember{Object: job, Request: request.FromJob(job), Seen: a.Seen, Stopped: f.Stopped, WasGranted: f.Token != "", Ending: f.Ending || f.Finished})
+				group = append(group, protocol.GroupMember{Object: job, Request: request.FromJob(job), Seen: a.Seen, Stopped: f.Stopped, WasGranted: f.Token != "", Ending: f.Decided})
 			}
 		}
 		if len(group) > 1 {

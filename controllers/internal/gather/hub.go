@@ -302,10 +302,10 @@ func (r *Reader) UserOfHubClaim(ctx context.Context, lock types.NamespacedName, 
 	}
 	user := protocol.HubClaimUser{Waiting: requester.AwaitsStart(), RevokedToken: requester.Request(v1alpha1.DistLockSpec{}).RevokedToken}
 	if job, ok := requester.(objects.Job); ok {
-		known, _ := r.Contenders.Find(lock, ref.UID)
-		canStart, suspended := objects.CanStart(job.Job), objects.FactsOf(job.Job).Suspended
+		f := objects.FactsOf(job.Job)
+		canStart, suspended := f.CanStart(), f.Suspended
 		user.Waiting = canStart && suspended
-		user.Running = canStart && !suspended && slices.Contains(job.Locks(), lock) && known.Found != queue.Done
+		user.Running = canStart && !suspended && slices.Contains(job.Locks(), lock)
 	}
 	return requester, user, nil
 }

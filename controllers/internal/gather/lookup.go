@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -115,30 +116,17 @@ func (r *Reader) LiveClaim(ctx context.Context, ref *v1alpha1.ObjectRef, namespa
 	return claim, nil
 }
 
-// hasSucceeded reports whether a Job that is complete after one successful pod has had this
-// pod, under this hold. The Job controller may take a second longer to say that the Job is
-// complete. A suspended Job is different: the Job controller deletes its pods, and doesn't
-// count them, however they end.
-func (r *Reader) hasSucceeded(ctx context.Context, job *batchv1.Job, f objects.JobFacts, h v1alpha1.Hold) (bool, error) {
-	if !f.NeedsOnePod || f.Succeeded || f.Suspended || !f.WasResumedFor(h) {
-		return f.NeedsOnePod && f.Succeeded, nil
-	}
-	var pods corev1.PodList
-	err := r.Client.List(ctx, &pods, client.InNamespace(job.Namespace), client.MatchingFields{SucceededIndex: string(job.UID)}, client.UnsafeDisableDeepCopy)
+// LiveVerdict returns the verdict on a Job that includes its uncounted pods, from live reads.
+func (r *Reader) LiveVerdict(ctx context.Context, job *batchv1.Job) (protocol.JobVerdict, error) {
+	pods, err := r.podsOf(ctx, job.Namespace, job.UID, fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed)), 0)
 	if err != nil {
-		return false, fmt.Errorf("listing the pods of Job %s/%s: %w", job.Namespace, job.Name, err)
+		return protocol.JobVerdict{}, err
 	}
-	return slices.ContainsFunc(pods.Items, objects.IsOfLastRun(job)), nil
-}
-
-// hasSucceededLive does the same for a Job without a hold. It lists the pods at the API
-// server.
-func (r *Reader) hasSucceededLive(ctx context.Context, job *batchv1.Job) (bool, error) {
-	if f := objects.FactsOf(job); !f.NeedsOnePod || f.Succeeded || f.Suspended {
-		return f.NeedsOnePod && f.Succeeded, nil
+	live, err := r.LiveJob(ctx, protocol.JobRef(job.Name, job.UID), job.Namespace)
+	if live == nil {
+		return protocol.JobState{Deleted: true}.Verdict(), err
 	}
-	pods, err := r.podsOf(ctx, job.Namespace, job.UID, fields.OneTermEqualSelector("status.phase", string(corev1.PodSucceeded)), 0)
-	return slices.ContainsFunc(pods, objects.IsOfLastRun(job)), err
+	return jobstate.Verdict(live, pods...), nil
 }
 
 // mayRunSelector selects the pods that may still run.
@@ -148,8 +136,8 @@ var mayRunSelector = fields.AndSelectors(
 
 // podsEnded reports whether none of a Job's pods may still run, according to a live list. A
 // pod that is being deleted may run until its phase says that it has ended. If pods are
-// left, the watch on pods says when to look again. But it may not show a pod that is not in
-// the cache. Then the lock is looked at again after a pause.
+// left, the watch on pods says when to look again. But it doesn't for a pod that is not in the
+// cache or doesn't name the lock. Then the lock is looked at again after a pause.
 func (r *Reader) podsEnded(ctx context.Context, g *Facts, job types.UID) (bool, error) {
 	pods, err := r.podsOf(ctx, g.namespaceOf(job), job, mayRunSelector, 1)
 	if err != nil || len(pods) == 0 {
@@ -157,7 +145,7 @@ func (r *Reader) podsEnded(ctx context.Context, g *Facts, job types.UID) (bool, 
 	}
 	g.PodsLeft[job] = pods
 	err = r.Client.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
-	if apierrors.IsNotFound(err) {
+	if apierrors.IsNotFound(err) || err == nil && !slices.Contains(objects.LocksOf(&pods[0]), g.Key) {
 		g.LookAgainIn, err = protocol.Soonest(g.LookAgainIn, UnwatchedPause), nil
 	}
 	return false, err
@@ -209,6 +197,3 @@ func (r *Reader) deletedJobHasAllPods(ctx context.Context, g *Facts, job types.U
 	r.Seen.NoteAllPods(job)
 	return true, nil
 }
-
-// SucceededIndex is the index of cached pods that have succeeded, by the uid of their Job.
-const SucceededIndex = "distlock-succeeded"

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -130,8 +132,8 @@ func (rs *requestMaker) addMultiLock(ctx context.Context) (err error) {
 	if rs.g.reserver, err = rs.findReserver(ctx, rs.g); err != nil {
 		return err
 	}
-	if a, found := rs.Contenders.Find(rs.g.Key, rs.g.reserver); found && len(multiLock) == protocol.Limits.MultiLock {
-		multiLock = append(multiLock, a) // it may be behind requests that can never be granted
+	if len(multiLock) == protocol.Limits.MultiLock {
+		multiLock = append(multiLock, rs.multiLockBeyondLimit(ctx)...)
 	}
 	for _, a := range multiLock {
 		request, err := rs.requestOf(ctx, a)
@@ -154,6 +156,36 @@ func (rs *requestMaker) addMultiLock(ctx context.Context) (err error) {
 		}
 	}
 	return nil
+}
+
+// multiLockBeyondLimit returns the multi-lock requests that matter although blocked ones precede them: the
+// one that reserves, and the first whose locks are all free. It reads only caches.
+func (rs *requestMaker) multiLockBeyondLimit(ctx context.Context) (found []queue.Contender) {
+	if a, known := rs.Contenders.Find(rs.g.Key, rs.g.reserver); known {
+		found = append(found, a)
+	}
+	if !rs.g.State.HasRoom() { // its release triggers the next reconcile
+		return found
+	}
+	blocked := sets.New[string]()
+	for _, a := range rs.Contenders.MultiLockWaiters(rs.g.Key, math.MaxInt) {
+		waiter, object := objects.NewRequester(a.Kind)
+		key := types.NamespacedName{Namespace: rs.g.Key.Namespace, Name: a.Name}
+		if rs.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
+			continue // its event is still being processed
+		}
+		r := waiter.Request(protocol.AnySemaphore())
+		kind := fmt.Sprint(a.Locks, r.Mode, waiter.Request(v1alpha1.DistLockSpec{}).Mode)
+		if _, holds := rs.g.State.Hold(r.Owner); holds || r.Invalid != nil || !waiter.AwaitsStart() || blocked.Has(kind) {
+			continue
+		}
+		set, err := rs.readLocksFor(ctx, rs.Client, waiter.Locks(), a.UID)
+		if err == nil && (protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}).CanAcquire() {
+			return append(found, a)
+		}
+		blocked.Insert(kind)
+	}
+	return found
 }
 
 // findReserver returns the Job or claim of the lock's namespace that may reserve locks now, or "".

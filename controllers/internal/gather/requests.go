@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -27,22 +28,11 @@ import (
 // confirmRunsWithoutLock fails with ErrChanged.
 func (r *Reader) confirmRunsWithoutLock(ctx context.Context, g *Facts, job *batchv1.Job) (*batchv1.Job, bool, error) {
 	live, err := r.LiveJob(ctx, protocol.JobRef(job.Name, job.UID), job.Namespace)
-	if err != nil || live == nil || !objects.FactsOf(live).Waits() {
+	if err != nil || live == nil || !objects.FactsOf(live).IsActive() {
 		return nil, false, err
 	}
-	done, err := r.hasSucceededLive(ctx, live)
-	if err != nil {
+	if idle, err := r.isEndingWithoutPods(ctx, g, live); idle || err != nil {
 		return nil, false, err
-	}
-	if done {
-		ended, err := r.podsEnded(ctx, g, live.UID)
-		if err != nil {
-			return nil, false, err
-		}
-		if ended {
-			r.Contenders.Note(g.Key, live.UID, queue.Done)
-			return nil, false, nil
-		}
 	}
 	if objects.FactsOf(live).Stopped {
 		ended, err := r.podsEnded(ctx, g, live.UID)
@@ -60,6 +50,28 @@ func (r *Reader) confirmRunsWithoutLock(ctx context.Context, g *Facts, job *batc
 	}
 	r.Contenders.Note(g.Key, live.UID, queue.PodsWithoutLock)
 	return live, true, nil
+}
+
+// isEndingWithoutPods reports whether a Job without a hold has no pod and is about to finish.
+func (r *Reader) isEndingWithoutPods(ctx context.Context, g *Facts, job *batchv1.Job) (bool, error) {
+	if jobstate.Verdict(job).Decided {
+		ended, err := r.podsEnded(ctx, g, job.UID)
+		if ended {
+			r.Contenders.Note(g.Key, job.UID, queue.Done)
+		}
+		return ended, err
+	}
+	// An older replica releases a lock as soon as the Job's only pod has succeeded. Nothing is noted here, so
+	// the Job is checked again until it has finished.
+	if known, _ := r.Contenders.Find(g.Key, job.UID); known.Found != queue.HoldOver {
+		return false, nil
+	}
+	live, err := r.LiveVerdict(ctx, job)
+	if err != nil || !live.Completing && !live.Decided {
+		return false, err
+	}
+	g.LookAgainIn = protocol.Soonest(g.LookAgainIn, countingPause)
+	return r.podsEnded(ctx, g, job.UID)
 }
 
 // unseen is the Seen of a request that the watch has yet to show.
@@ -223,15 +235,16 @@ func (rs *requestMaker) requestOfJob(ctx context.Context, a queue.Contender) (*p
 	if f.Finished {
 		rs.Contenders.NotWaiting(rs.g.Key, a.UID)
 	}
-	if !f.Waits() || !slices.Contains(objects.LocksOf(job), rs.g.Key) {
+	if !f.IsActive() || !slices.Contains(objects.LocksOf(job), rs.g.Key) {
 		return nil, nil
 	}
-	// A suspension clears the finding. It may be newer than job, which would then keep its old position.
-	if now, _ := rs.Contenders.Find(rs.g.Key, a.UID); now.Found == queue.Done || slices.Contains(rs.g.succeeded, a.UID) {
-		return nil, nil // its only pod has succeeded, so the Job controller will soon say that it is complete
+	_, holds := rs.g.State.Hold(objects.JobOwner(job))
+	mayRun := f.MayRun() || a.Found == queue.PodsWithoutLock
+	if f.Decided && (holds || !mayRun || a.Found == queue.Done) {
+		return nil, nil
 	}
 	running := false
-	if _, holds := rs.g.State.Hold(objects.JobOwner(job)); !holds && (f.MayRun() || a.Found == queue.PodsWithoutLock) {
+	if !holds && mayRun {
 		if job, running, err = rs.confirmRunsWithoutLock(ctx, rs.g, job); err != nil || job == nil {
 			return nil, err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -37,10 +38,9 @@ func stripJob(job *batchv1.Job) {
 	job.ObjectMeta = metaOf(job)
 	job.Spec = batchv1.JobSpec{
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions,
-		CompletionMode: job.Spec.CompletionMode, SuccessPolicy: job.Spec.SuccessPolicy,
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: withSharedKeys(job.Spec.Template.Annotations)}},
 	}
-	if u := job.Status.UncountedTerminatedPods; u != nil && len(u.Succeeded) == 0 {
+	if !jobstate.AwaitsFinalizerRemoval(job) {
 		job.Status.UncountedTerminatedPods = nil
 	}
 	for i := range job.Status.Conditions {
@@ -182,18 +182,4 @@ func givesUpAt(r request.Request) time.Time {
 // Terminal reports whether a pod has ended, according to its phase.
 func Terminal(pod *corev1.Pod) bool {
 	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
-}
-
-// SucceededPodOf returns the uid of the Job that a pod belongs to, if the pod has
-// succeeded. It goes by the owner of the pod. Somebody else's pod may have the uid as a
-// label, but doesn't complete the Job.
-func SucceededPodOf(o client.Object) []string {
-	pod, ok := o.(*corev1.Pod)
-	if !ok || pod.Status.Phase != corev1.PodSucceeded {
-		return nil
-	}
-	if owner := metav1.GetControllerOfNoCopy(pod); owner != nil {
-		return []string{string(owner.UID)}
-	}
-	return nil
 }

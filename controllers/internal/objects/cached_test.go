@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -25,10 +26,6 @@ import (
 // both ways.
 
 func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
-	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: "job", UID: "uid"}, Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{
-		ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{v1alpha1.TokenAnnotation: "1"}},
-	}}}
-	podOfJob := objects.IsOfLastRun(job)
 	sayTheSame(t, func(j *batchv1.Job) map[string]any {
 		f := objects.FactsOf(j)
 		says := map[string]any{
@@ -37,21 +34,22 @@ func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
 			"lock":    objects.LocksOf(j),
 			"made by": metav1.GetControllerOfNoCopy(j),
 			"owner":   objects.JobOwner(j),
-			"patch":   append(objects.Unchanged(j, true), objects.SetHoldOfPods(j, "1", "red")),
+			"patch":   append(objects.Unchanged(j, true), objects.SetHoldOfPods(j, "1", "red"), objects.MarkPodsGated(j)),
 			"ref":     protocol.JobRef(j.Name, j.UID),
+			"stuck":   jobstate.AwaitsFinalizerRemoval(j),
 			"gated":   j.Labels[v1alpha1.GatedLabel],
 		}
-		request := objects.Job{Job: j}.Request(v1alpha1.DistLockSpec{})
-		err := request.Invalid
-		request.Invalid = nil // compared separately
-		says["request"], says["bad"] = request, fmt.Sprint(err)
+		r := objects.Job{Job: j}.Request(v1alpha1.DistLockSpec{})
+		err := r.Invalid
+		r.Invalid = nil // compared separately
+		says["request"], says["bad"] = r, fmt.Sprint(err)
 		for fact := range reflect.TypeFor[objects.JobFacts]().Fields() {
 			says[fact.Name] = fmt.Sprint(reflect.ValueOf(f).FieldByIndex(fact.Index))
 		}
 		return says
 	})
 	sayTheSame(t, func(p *corev1.Pod) map[string]any {
-		return map[string]any{"ended": objects.Terminal(p), "last run": podOfJob(*p), "lock": request.LockOf(p), "succeeded": objects.SucceededPodOf(p)}
+		return map[string]any{"ended": objects.Terminal(p), "lock": request.LockOf(p)}
 	})
 	sayTheSame(t, func(c *v1alpha1.LockClaim) map[string]any {
 		return map[string]any{

@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // JobPatch is a JSON Patch (RFC 6902). If one of its tests fails, it changes nothing. The
@@ -81,16 +82,28 @@ func SetLabel(key, value string) PatchOp {
 }
 
 // SetHoldOfPods tells the pods of a Job the token and the slots of their hold, by annotations
-// of the pod template. It writes the whole map, because there may be none yet.
+// of the pod template. It writes the whole map, because there may be none yet. It also adds the
+// gate's annotations, which an adopted Job lacks: its template was immutable while it was running.
 func SetHoldOfPods(job *batchv1.Job, token, slots string) PatchOp {
 	annotations := map[string]string{}
 	maps.Copy(annotations, job.Spec.Template.Annotations)
-	annotations[v1alpha1.TokenAnnotation] = token
+	annotations[v1alpha1.TokenAnnotation], annotations[v1alpha1.LockAnnotation] = token, request.LockOf(job)
+	if request.IsRunOnce(job) {
+		annotations[v1alpha1.RetryInterruptedAnnotation] = "Always"
+	} else if retry := job.Annotations[v1alpha1.RetryInterruptedAnnotation]; retry != "" {
+		annotations[v1alpha1.RetryInterruptedAnnotation] = retry
+	}
 	delete(annotations, v1alpha1.SlotAnnotation)
 	if slots != "" {
 		annotations[v1alpha1.SlotAnnotation] = slots
 	}
 	return Set("/spec/template/metadata/annotations", annotations)
+}
+
+// MarkPodsGated sets the label that puts a Job's pods under the policies. The template already has
+// the labels of the generated selector.
+func MarkPodsGated(job *batchv1.Job) PatchOp {
+	return Set("/spec/template/metadata/labels/"+pointerEscape.Replace(v1alpha1.GatedLabel), v1alpha1.GatedValue(request.LockOf(job)))
 }
 
 var pointerEscape = strings.NewReplacer("~", "~0", "/", "~1")

@@ -3,11 +3,11 @@ package objects
 import (
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
-
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -45,8 +45,7 @@ func (j Job) Locks() []types.NamespacedName { return LocksOf(j) }
 
 // AwaitsStart implements Requester.
 func (j Job) AwaitsStart() bool {
-	f := FactsOf(j.Job)
-	return f.Waits() && f.Stopped
+	return jobstate.Verdict(j.Job).Pods == protocol.StoppedUntilResumed
 }
 
 // Claim is the Requester for a LockClaim.

@@ -38,7 +38,7 @@ func (s JobSeen) SawAllPodsOf(h v1alpha1.Hold) bool {
 	return s.HasAllPods || s.Started && s.Token != objects.TokenText(h)
 }
 
-// DeletedFor returns for how long this process has known that a Job is deleted, or that the
+// DeletedFor returns for how long this process has known that a Job is deleted or decided, or that the
 // hold of a leased claim has ended. If it didn't know, the time begins with this call.
 func (o *Observations) DeletedFor(job types.UID) time.Duration {
 	o.mu.Lock()

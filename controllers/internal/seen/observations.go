@@ -45,8 +45,10 @@ type lockSeen struct {
 
 type holdSeen struct {
 	protocol.HoldSeen[time.Time]
-	object  types.UID // the Job, claim or session behind the hold; empty: none
-	revoked time.Time // when it was first seen to be revoked
+	object    types.UID // the Job, claim or session behind the hold; empty: none
+	revoked   time.Time // when it was first seen to be revoked
+	multiLock bool
+	pinned    v1alpha1.PinnedRequest // kept if an older version drops it from the lock
 }
 
 // blockerSeen is what keeps the next in the queue from getting the lock.
@@ -81,9 +83,12 @@ func (o *Observations) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 	before := seen.holds
 	seen.holds = make(map[string]holdSeen, len(l.Status.Holders))
 	for _, h := range l.Status.Holders {
-		hold := holdSeen{HoldSeen: before[h.Owner].See(h, now)}
+		hold := holdSeen{HoldSeen: before[h.Owner].See(h, now), pinned: protocol.PinnedIn(l.Status, h.Owner)}
+		if hold.pinned.Owner == "" && before[h.Owner].Token == h.FencingToken {
+			hold.pinned = before[h.Owner].pinned
+		}
 		if h.Ref != nil {
-			hold.object = h.Ref.UID
+			hold.object, hold.multiLock = h.Ref.UID, h.Ref.APIVersion == v1alpha1.SeveralLocks
 		}
 		if h.RevokeTime != nil {
 			if hold.revoked = now; before[h.Owner].Token == h.FencingToken && !before[h.Owner].revoked.IsZero() {
@@ -95,7 +100,6 @@ func (o *Observations) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 	for owner, was := range before {
 		if was.object != "" && seen.holds[owner].Token != was.Token {
 			ended = append(ended, was.object)
-			o.forget(was.object)
 		}
 	}
 	if version := objects.VersionOf(l); !known || version > seen.newest {
@@ -106,6 +110,12 @@ func (o *Observations) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 		seen.waiting, seen.countSince = l.Status.Waiting, now
 	}
 	o.locks[l.UID] = seen
+	for owner, was := range before {
+		// The grace period of a deleted Job must not restart for each of its locks.
+		if seen.holds[owner].Token != was.Token && (!was.multiLock || !o.isBehindHold(was.object)) {
+			o.forget(was.object)
+		}
+	}
 	return ended
 }
 
@@ -144,6 +154,11 @@ func (o *Observations) HoldAge(lock types.UID, owner string) (unchanged, held ti
 // RevokedFor returns for how long a hold was seen to be revoked.
 func (o *Observations) RevokedFor(lock types.UID, owner string) time.Duration {
 	return o.since(o.lock(lock).holds[owner].revoked)
+}
+
+// Pinned returns the pinned request that was last seen for a hold, or the zero value.
+func (o *Observations) Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest {
+	return o.lock(lock).holds[owner].pinned
 }
 
 // ClosedFor returns for how long the present closedSeconds has been seen.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // This is true however the hold ends, even if somebody else ends it or the lock is deleted.
@@ -70,13 +71,13 @@ func TestHowLongAJobIsGoneCountsFromWhenTheWatchShowsIt(t *testing.T) {
 func TestAJobThatWaitedWhenItWasDeletedIsRememberedForAWhile(t *testing.T) {
 	c := clocktesting.NewFakePassiveClock(time.Now())
 	o := New(c)
-	o.JobDeleted("finished", objects.JobFacts{Stopped: true, Finished: true}, false)
-	o.JobDeleted("waiting", objects.JobFacts{Stopped: true}, false)
+	o.JobDeleted("finished", objects.JobFacts{JobVerdict: protocol.JobVerdict{Stopped: true, Finished: true}}, false)
+	o.JobDeleted("waiting", objects.JobFacts{JobVerdict: protocol.JobVerdict{Stopped: true}}, false)
 	if o.Job("finished").HadNoPodUnderWay || !o.Job("waiting").HadNoPodUnderWay {
 		t.Errorf("remembered: %v", o.jobs)
 	}
 	c.SetTime(c.Now().Add(GraceForLatePods))
-	o.JobDeleted("next", objects.JobFacts{Stopped: true}, false)
+	o.JobDeleted("next", objects.JobFacts{JobVerdict: protocol.JobVerdict{Stopped: true}}, false)
 	if len(o.deletedSince) != 1 || len(o.jobs) != 1 || len(o.deletedLately) != 1 {
 		t.Errorf("after a while %v are remembered, want the next alone", o.deletedLately)
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	jsonpatch "github.com/evanphx/json-patch/v5"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -23,7 +25,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -88,7 +89,7 @@ func (s store) list(kind string, opts ...client.ListOption) (found []client.Obje
 func selectableFields(o client.Object) fields.Set {
 	switch o := o.(type) {
 	case *corev1.Pod:
-		return fields.Set{"status.phase": string(o.Status.Phase), gather.SucceededIndex: strings.Join(objects.SucceededPodOf(o), "")}
+		return fields.Set{"status.phase": string(o.Status.Phase)}
 	case *v1alpha1.LockClaim:
 		return fields.Set{"spec.lockName": o.Spec.LockName}
 	}
@@ -153,6 +154,11 @@ func (a *apiServer) update(actor string, o client.Object, status bool) (client.O
 			return nil, invalid(err)
 		}
 	}
+	if j, ok := next.(*batchv1.Job); ok && status {
+		if err := validateJobStatus(j); err != nil {
+			return nil, invalid(err)
+		}
+	}
 	return a.commit(actor, change{object: next}), nil
 }
 
@@ -183,7 +189,7 @@ func (a *apiServer) delete(actor string, o client.Object, opts ...client.DeleteO
 	return a.commit(actor, change{clone(before), true}), nil
 }
 
-// patch supports JSON patches on object members, and merge patches that remove nothing.
+// patch supports JSON patches on object members, and merge patches.
 func (a *apiServer) patch(actor string, o client.Object, p client.Patch, status bool) (client.Object, error) {
 	before, err := a.get(client.ObjectKeyFromObject(o), o)
 	if err != nil {
@@ -194,8 +200,10 @@ func (a *apiServer) patch(actor string, o client.Object, p client.Patch, status 
 		if data, err = applyJSONPatch(must(json.Marshal(before)), data); err != nil {
 			return nil, invalid(err)
 		}
-		reflect.ValueOf(next).Elem().SetZero()
+	} else {
+		data = must(jsonpatch.MergePatch(must(json.Marshal(before)), data))
 	}
+	reflect.ValueOf(next).Elem().SetZero()
 	if err := json.Unmarshal(data, next); err != nil {
 		return nil, invalid(err)
 	}

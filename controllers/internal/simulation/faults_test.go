@@ -64,8 +64,7 @@ func (g *generator) injectFault() {
 		case r.kind == program:
 			victims = append(victims, r.process)
 		case r.kind == job && g.use("delete-job", 0.1):
-			r.deleted = true
-			_, _ = r.cluster.delete("admin", r.object) // it may be gone already
+			r.deleteJob(g.use("orphan", 0.3))
 		}
 	}
 	switch {

@@ -12,13 +12,13 @@ import (
 )
 
 // features are enabled independently for each seed, so that most schedules concentrate on a few.
-var features = []string{
+var features = append([]string{
 	"capacity", "slots", "minHold", "maxHold", "lockDelay", "perKey", "hub", "lostAfter", "hub-behind",
 	"multi-lock", "mode", "permits", "once", "tick", "ahead", "skip", "timeout", "guest", "long-queue", "long-work", "small-limits",
 	"supersede", "cancel", "minToken", "lease", "renew", "eviction", "before-1.36",
 	"raise", "revoke", "fail", "maintenance", "recreate", "edit-capacity", "edit-namespaces", "delete-job",
 	"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition",
-}
+}, jobFeatures...)
 
 // reordering lists the features under which a waiter can legitimately lose its position.
 var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
@@ -29,7 +29,7 @@ var races = []string{"multi-lock", "raise", "late-write", "rival"}
 
 // unknownToHistoryCheck lists the features that package invariants, which also checks the real-time
 // tests, does not model.
-var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick", "ahead"}
+var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick", "ahead", "edit-finished", "recreate-pod"}
 
 type generator struct {
 	*world
@@ -83,6 +83,9 @@ func randomSchedule(w *world) sets.Set[string] {
 		protocol.Limits.Holders, protocol.Limits.StoredQueue, protocol.Limits.MultiLock = pick(w, 2, 3), pick(w, 2, 4), pick(w, 1, 2)
 	}
 	w.keepsStartTime = g.use("before-1.36", 0.6)
+	if g.use("gate-outage", 1) {
+		w.gateOutageRate = 0.5
+	}
 	g.createLocks()
 	w.monitorProgress()
 	g.degradeNetwork()
@@ -201,7 +204,12 @@ func (g *generator) submitRequest() {
 	}
 	r.evicted = r.kind == job && g.use("eviction", 0.4)
 	g.addOptions(&r)
-	c.submit(r)
+	if r.kind != job {
+		c.submit(r)
+		return
+	}
+	r.jobShape = g.randomShape()
+	g.disturbJob(c.submit(r))
 }
 
 // addOptions adds only the combinations that admission and package lock accept.

@@ -27,6 +27,11 @@ type run struct {
 	succeeded bool
 }
 
+// sharesHold reports whether two runs are pods of one Job with the same token.
+func (r *run) sharesHold(other *run) bool {
+	return r.request == other.request && r.token == other.token
+}
+
 type specVersion struct {
 	spec
 	since time.Duration
@@ -83,9 +88,9 @@ func (w *world) begin(r *request, token int64, slots string) *run {
 	for lock := range strings.SplitSeq(r.locks, ",") {
 		running := []*run{next}
 		for _, earlier := range w.runs {
-			if earlier.uses(lock) {
+			if earlier.uses(lock) && !earlier.sharesHold(next) {
 				w.checkPair(lock, earlier, next)
-				if earlier.until > w.now {
+				if earlier.until > w.now && !slices.ContainsFunc(running, earlier.sharesHold) {
 					running = append(running, earlier)
 				}
 			}
@@ -93,9 +98,12 @@ func (w *world) begin(r *request, token int64, slots string) *run {
 		w.checkCapacity(lock, running)
 		w.checkSlots(lock, next)
 	}
-	w.checkNamespace(r)
-	w.checkOrder(r)
-	w.checkGroupStart(r)
+	if !slices.ContainsFunc(r.runs, next.sharesHold) {
+		w.checkNamespace(r)
+		w.checkOrder(r)
+		w.checkGroupStart(r)
+	}
+	r.cluster.checkIsCovered(next)
 	w.runs, r.runs = append(w.runs, next), append(r.runs, next)
 	return next
 }
@@ -164,6 +172,13 @@ func (c *cluster) checkWorkIsCovered(l *v1alpha1.DistLock) {
 	}
 }
 
+// checkIsCovered reports a pod that starts after its hold has ended.
+func (c *cluster) checkIsCovered(r *run) {
+	if r.kind == job && !c.holds(r.request) {
+		c.world.failf("exclusion: a pod of %s starts without a hold", r.name)
+	}
+}
+
 // checkNamespace allows a request to start if its namespace was removed only after its creation.
 func (w *world) checkNamespace(r *request) {
 	parent, _, _ := strings.Cut(r.locks, ".")
@@ -211,6 +226,7 @@ func (w *world) settle() {
 	before := w.writes
 	for _, c := range w.clusters() {
 		c.checkNothingRemains()
+		c.checkJobsLookFinished()
 		for _, r := range c.liveReplicas() {
 			for _, l := range c.list("DistLock") {
 				r.Add(reconcile.Request{NamespacedName: client.ObjectKeyFromObject(l)})

@@ -1,8 +1,7 @@
 package simulation
 
 import (
-	"cmp"
-	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -12,142 +11,164 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-// runJobController models the Job controller and the garbage collector for a single-pod Job. It
-// acts on a snapshot, so it can create a pod after the Job was suspended or deleted.
-func (r *request) runJobController() {
-	c, w := r.cluster, r.cluster.world
-	var pod *corev1.Pod
-	for {
-		if r.lostPod {
-			w.sleep(time.Second) // the Job controller batches pod events
-		}
-		snapshot := latest(c, r.object.(*batchv1.Job))
-		if pod != nil {
-			pod = latest(c, pod)
-		}
-		w.sleep(w.upTo(200 * time.Millisecond))
-		if snapshot == nil {
-			r.terminate(pod)
-			if r.scheduled && !r.deleted {
-				w.finish(r, v1alpha1.ReasonSuperseded)
-			} else {
-				w.finish(r, aborted)
-			}
-			return
-		}
-		next := clone(snapshot)
-		var outcome string
-		pod, outcome = r.syncJob(next, pod)
-		if _, err := c.update("kube", next, true); err == nil && outcome != "" {
-			if outcome == succeeded {
-				r.runs[len(r.runs)-1].succeeded = true
-			}
-			w.finish(r, outcome)
-			return
-		}
-		w.await(&c.changed, func() bool { return latest(c, snapshot) != snapshot || pod != nil && latest(c, pod) != pod })
-	}
+// jobShape describes a Job's spec and the behavior of its pods. The zero value is one pod that succeeds.
+type jobShape struct {
+	parallelism, completions int32 // default to 1
+	workQueue                bool  // no completions
+	indexed                  bool
+	successCount             int32 // of a successPolicy
+	backoffLimit             int32
+	failsIndexes             bool // backoffLimitPerIndex: 0
+	failsOnExitCode          bool // a FailJob rule for any exit code but 42
+	ignoresDisruptions       bool // an Ignore rule for DisruptionTarget
+
+	failures    int           // how many of its first pods exit with code 1
+	trapsSignal bool          // its pods exit with code 0 after SIGTERM
+	sidecarStop time.Duration // see container
+	adopted     bool          // the gate missed it, so its pod template lacks the gate's marks
 }
 
-// syncJob updates the status of j. It returns the Job's pod, and its outcome if it has finished.
-func (r *request) syncJob(j *batchv1.Job, pod *corev1.Pod) (*corev1.Pod, string) {
-	j.Status.Active, j.Status.Terminating = 0, nil
-	for _, c := range j.Status.Conditions {
-		final := map[batchv1.JobConditionType]batchv1.JobConditionType{batchv1.JobFailureTarget: batchv1.JobFailed, batchv1.JobSuccessCriteriaMet: batchv1.JobComplete}[c.Type]
-		if final != "" {
-			r.terminate(pod)
-			if pod != nil { // the final condition waits for the pod
-				j.Status.Terminating = new(int32(1))
-				return pod, ""
-			}
-			if j.Status.StartTime == nil && !*j.Spec.Suspend {
-				j.Status.StartTime = new(metav1.Now().Rfc3339Copy())
-			}
-			if j.Status.StartTime == nil { // the API server rejects a finished Job without one
-				return pod, ""
-			}
-			c.Type = final
-			j.Status.Conditions = append(j.Status.Conditions, c)
-			return pod, c.Reason
-		}
+func (s jobShape) spec() batchv1.JobSpec {
+	spec := batchv1.JobSpec{
+		Parallelism: new(max(s.parallelism, 1)), Completions: new(max(s.completions, 1)), BackoffLimit: new(s.backoffLimit),
+		PodReplacementPolicy: new(batchv1.Failed), Suspend: new(true),
 	}
-	switch {
-	case j.Status.Succeeded == 1:
-		setCondition(j, batchv1.JobComplete, true)
-		return pod, succeeded
-	case pod == nil && r.lostPod:
-		j.Status.Conditions = append(j.Status.Conditions, batchv1.JobCondition{
-			Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, Reason: batchv1.JobReasonBackoffLimitExceeded, LastTransitionTime: metav1.Now().Rfc3339Copy(),
+	if s.workQueue {
+		spec.Completions = nil
+	}
+	if s.indexed {
+		spec.CompletionMode = new(batchv1.IndexedCompletion)
+	}
+	if s.failsIndexes {
+		spec.BackoffLimitPerIndex, spec.BackoffLimit = new(int32(0)), new(int32(math.MaxInt32))
+	}
+	if s.successCount > 0 {
+		spec.SuccessPolicy = &batchv1.SuccessPolicy{Rules: []batchv1.SuccessPolicyRule{{SucceededCount: new(s.successCount)}}}
+	}
+	var rules []batchv1.PodFailurePolicyRule
+	if s.ignoresDisruptions {
+		rules = append(rules, batchv1.PodFailurePolicyRule{
+			Action:          batchv1.PodFailurePolicyActionIgnore,
+			OnPodConditions: []batchv1.PodFailurePolicyOnPodConditionsPattern{{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue}},
 		})
-		return pod, ""
-	case pod != nil && pod.Status.Phase == corev1.PodSucceeded && pod.DeletionTimestamp == nil:
-		j.Status.Succeeded = 1 // Complete follows in another write
-	case *j.Spec.Suspend:
-		r.terminate(pod)
-		if pod != nil {
-			j.Status.Terminating = new(int32(1))
-		}
-		if !r.cluster.world.keepsStartTime && !objects.HasCondition(j, batchv1.JobSuspended) {
-			j.Status.StartTime = nil
-		}
-	default:
-		if pod == nil {
-			pod = r.startPod(j)
-		}
-		j.Status.Active, j.Status.StartTime = 1, cmp.Or(j.Status.StartTime, new(metav1.Now().Rfc3339Copy()))
 	}
-	setCondition(j, batchv1.JobSuspended, *j.Spec.Suspend)
-	return pod, ""
-}
-
-func setCondition(j *batchv1.Job, t batchv1.JobConditionType, value bool) {
-	j.Status.Conditions = slices.DeleteFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == t })
-	if value {
-		j.Status.Conditions = append(j.Status.Conditions, batchv1.JobCondition{Type: t, Status: corev1.ConditionTrue})
+	if s.failsOnExitCode {
+		rules = append(rules, batchv1.PodFailurePolicyRule{
+			Action:      batchv1.PodFailurePolicyActionFailJob,
+			OnExitCodes: &batchv1.PodFailurePolicyOnExitCodesRequirement{Operator: batchv1.PodFailurePolicyOnExitCodesOpNotIn, Values: []int32{42}},
+		})
 	}
+	if rules != nil {
+		spec.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: rules}
+	}
+	return spec
 }
 
-func (r *request) startPod(j *batchv1.Job) *corev1.Pod {
-	c, w := r.cluster, r.cluster.world
-	pod := must(c.create("kube", &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-		Namespace: j.Namespace, Name: fmt.Sprintf("%s-%d", j.Name, len(r.runs)), Annotations: j.Spec.Template.Annotations,
-		Labels:          map[string]string{batchv1.ControllerUidLabel: string(j.UID)},
-		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(j, batchv1.SchemeGroupVersion.WithKind("Job"))},
-	}})).(*corev1.Pod)
-	work := w.begin(r, must(strconv.ParseInt(pod.Annotations[v1alpha1.TokenAnnotation], 10, 64)), pod.Annotations[v1alpha1.SlotAnnotation])
-	w.after(r.duration, nil, func() {
-		switch {
-		case latest(c, pod) != pod: // terminating
-		case r.evicted:
-			r.lostPod = true
-			r.terminate(pod)
-		default:
-			done := clone(pod)
-			done.Status.Phase = corev1.PodSucceeded
-			w.end(work)
-			must(c.update("kubelet", done, true))
-		}
-	})
-	return pod
-}
-
-// terminate deletes a pod, which keeps running for a grace period.
-func (r *request) terminate(pod *corev1.Pod) {
-	if pod == nil || pod.DeletionTimestamp != nil {
+// markPods adds what the gate adds to a Job's pod template.
+func (r *request) markPods(j *batchv1.Job) {
+	template := &j.Spec.Template
+	template.Labels = map[string]string{batchv1.JobNameLabel: j.Name}
+	if r.adopted {
 		return
 	}
-	c, w, work := r.cluster, r.cluster.world, r.runs[len(r.runs)-1]
-	if pod = latest(c, pod); pod == nil || pod.DeletionTimestamp != nil { // evicted meanwhile
+	template.Labels[v1alpha1.GatedLabel] = j.Labels[v1alpha1.GatedLabel]
+	template.Annotations = map[string]string{v1alpha1.LockAnnotation: j.Annotations[v1alpha1.LockAnnotation]}
+	if r.once != "" {
+		template.Annotations[v1alpha1.RetryInterruptedAnnotation] = "Always"
+	} else if j.Spec.PodFailurePolicy == nil {
+		template.Annotations[v1alpha1.RetryInterruptedAnnotation] = "BestEffort"
+	}
+}
+
+// runJob runs the Job controller until the Job has ended and its pods have terminated.
+func (r *request) runJob() {
+	w, job := r.cluster.world, r.controller.manage()
+	if job == nil {
+		r.controller.collectGarbage(r.orphaned)
+		w.await(&r.cluster.changed, func() bool { return !slices.ContainsFunc(r.controller.pods, (*pod).mayRun) })
+		if r.scheduled && !r.deleted {
+			w.finish(r, v1alpha1.ReasonSuperseded)
+		} else {
+			w.finish(r, aborted)
+		}
 		return
 	}
-	pod = clone(pod) // if it has just succeeded, it is not counted
-	pod.DeletionTimestamp = new(metav1.Now())
-	must(c.update("kube", pod, false))
-	w.after(w.upTo(8*time.Second), nil, func() {
-		w.end(work)
-		must(c.delete("kubelet", pod))
+	end := invariants.EndOf(job)
+	outcome := end.Reason
+	if end.Type == batchv1.JobComplete && outcome != v1alpha1.ReasonAlreadyDone {
+		outcome = succeeded
+	}
+	if outcome == succeeded || job.Spec.Completions != nil && job.Status.Succeeded >= *job.Spec.Completions {
+		r.runs[len(r.runs)-1].succeeded = true
+		w.checkCountedPods(r)
+	}
+	w.finish(r, outcome)
+	if r.editsWhenFinished {
+		w.after(w.upTo(300*time.Millisecond), nil, r.editFinishedJob)
+	}
+}
+
+// runPod starts the work of a new pod.
+func (r *request) runPod(p *pod) {
+	w, annotations := r.cluster.world, p.stored.Annotations
+	work := w.begin(r, must(strconv.ParseInt(annotations[v1alpha1.TokenAnnotation], 10, 64)), annotations[v1alpha1.SlotAnnotation])
+	c := container{duration: r.duration, stopCode: 143, sidecarStop: r.sidecarStop, exited: func() { w.end(work) }}
+	if r.parallelism > 1 {
+		c.duration = w.upTo(r.duration)
+	}
+	if len(r.runs) <= r.failures {
+		c.exitCode = 1
+	}
+	if r.trapsSignal {
+		c.stopCode = 0
+	}
+	if r.evicted && !r.lostPod {
+		w.after(c.duration-1, nil, func() {
+			if !p.interrupted {
+				r.lostPod = true
+				p.evict()
+			}
+		})
+	}
+	p.runKubelet(c)
+}
+
+// The remaining methods are a user's operations on a Job.
+
+func (r *request) editJob(edit func(*batchv1.Job)) {
+	if stored := latest(r.cluster, r.controller.job); stored != nil {
+		next := clone(stored)
+		edit(next)
+		must(r.cluster.update("user", next, false))
+	}
+}
+
+func (r *request) scale(parallelism int32) {
+	r.cluster.world.logf("%s is scaled to %d", r.name, parallelism)
+	r.editJob(func(j *batchv1.Job) { j.Spec.Parallelism = &parallelism })
+}
+
+// editFinishedJob replaces the request, which the policies allow once a Job has finished.
+func (r *request) editFinishedJob() {
+	r.cluster.world.logf("%s is edited", r.name)
+	r.edited = true
+	r.editJob(func(j *batchv1.Job) {
+		delete(j.Annotations, v1alpha1.SupersedeAnnotation)
+		j.Annotations[v1alpha1.OnceAnnotation] = "edited"
 	})
+}
+
+func (r *request) deleteJob(orphan bool) {
+	r.deleted, r.orphaned = true, r.orphaned || orphan
+	_, _ = r.cluster.delete("user", r.object) // it may be gone already
+}
+
+// recreatePod copies a pod. The policies admit a copy only without its token, so it does no work under
+// the lock. It still has the Job's owner reference and label.
+func (r *request) recreatePod(original *pod) {
+	template := &corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: original.stored.Labels}}
+	r.controller.createPod(template, indexOf(original.stored)).runKubelet(container{duration: r.duration, exited: func() {}})
 }

@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // delayRollback makes the leader acquire a, lose b to a program, and send a release of a that
@@ -134,5 +136,36 @@ func TestRequestsThatNameLocksInOppositeOrdersDoNotDeadlock(t *testing.T) {
 			w.local.submit(request{kind: kind, locks: locks})
 		}
 		w.within(time.Minute, "all have run", func() bool { return len(w.runs) == len(w.requests) })
+	})
+}
+
+// Blocked multi-lock waiters, however many, don't hide a later one whose locks are all free.
+func TestMultiLock_WaiterBeyondTheLimit(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{}, "pool", "busy", "idle")
+		w.local.start(request{kind: claim, locks: "busy", duration: 2 * time.Minute})
+		first := w.local.start(request{kind: claim, locks: "pool", duration: 10 * time.Second})
+		for range protocol.Limits.MultiLock {
+			w.local.submit(request{kind: claim, locks: "pool,busy", timeout: 60})
+		}
+		w.runFor(2 * time.Second)
+		last := w.local.submit(request{kind: kind, locks: "pool,idle"})
+		w.within(time.Minute, "pool is released", first.ended)
+		w.within(2*time.Second, "the last waiter starts", last.started)
+	})
+}
+
+// A deleted Job releases all its locks after one grace period, not one period per lock.
+func TestMultiLock_DeletedJobHasOneGracePeriod(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a", "b", "c")
+		holder := w.local.start(request{kind: job, locks: "a,b,c", duration: time.Hour, jobShape: jobShape{completions: 2}})
+		w.crash(w.local.replicas[1].process)
+		w.extraDelay = func(*connection, client.Object) time.Duration { return w.upTo(time.Second) }
+		holder.deleteJob(false)
+		w.runFor(30 * time.Second)
+		w.local.replicas[0].Add(reconcile.Request{NamespacedName: lockKey("a")})
+		w.pause(w.local.replicas[0].process, 40*time.Second)
+		w.within(55*time.Second, "all locks are released", func() bool { return !w.local.holds(holder) })
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -120,7 +121,16 @@ func (c *connection) Update(ctx context.Context, o client.Object, _ ...client.Up
 }
 
 func (c *connection) Patch(ctx context.Context, o client.Object, p client.Patch, _ ...client.PatchOption) error {
-	return c.write(ctx, o, func(o client.Object) (client.Object, error) { return c.cluster.patch(c.process.name, o, p, false) })
+	return c.write(ctx, o, func(o client.Object) (client.Object, error) { return c.patch(o, p, false) })
+}
+
+func (c *connection) patch(o client.Object, p client.Patch, status bool) (client.Object, error) {
+	before, isJob := latest(c.cluster, o).(*batchv1.Job)
+	after, err := c.cluster.patch(c.process.name, o, p, status)
+	if isJob && err == nil {
+		c.cluster.checkStop(before, after.(*batchv1.Job))
+	}
+	return after, err
 }
 
 func (c *connection) Delete(ctx context.Context, o client.Object, opts ...client.DeleteOption) error {
@@ -149,7 +159,7 @@ func (s statusWriter) Update(ctx context.Context, o client.Object, _ ...client.S
 }
 
 func (s statusWriter) Patch(ctx context.Context, o client.Object, p client.Patch, _ ...client.SubResourcePatchOption) error {
-	return s.c.write(ctx, o, func(o client.Object) (client.Object, error) { return s.c.cluster.patch(s.c.process.name, o, p, true) })
+	return s.c.write(ctx, o, func(o client.Object) (client.Object, error) { return s.c.patch(o, p, true) })
 }
 
 // RoundTrip serves the request for the API server's time.

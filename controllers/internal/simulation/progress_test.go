@@ -15,24 +15,47 @@ import (
 // longer than any pause or outage of a random schedule.
 func (w *world) monitorProgress() {
 	const limit = 4 * time.Minute
-	for _, findStall := range []func() string{w.missingReservation, w.unusedHubGrant} {
-		w.spawn(nil, func() {
-			for last, since := "", w.now; ; w.sleep(10 * time.Second) {
-				if stall := findStall(); stall == "" || stall != last {
-					last, since = stall, w.now
-				} else if w.now-since > limit {
-					w.failf("progress: %s for %s", stall, limit)
-				}
-			}
-		})
+	for _, findStall := range []func() string{w.missingReservation, w.unusedHubGrant, w.decidedHolder} {
+		w.monitor(findStall, 10*time.Second, limit)
 	}
+	if w.strictOrder { // other events usually end this stall within seconds
+		w.monitor(w.idleMultiLock, time.Second, 2*time.Second)
+	}
+}
+
+func (w *world) monitor(findStall func() string, interval, limit time.Duration) {
+	last, since := "", w.now
+	var check func()
+	check = func() {
+		if stall := findStall(); stall == "" || stall != last {
+			last, since = stall, w.now
+		} else if w.now-since > limit {
+			w.failf("progress: %s for %s", stall, limit)
+		}
+		w.after(interval, nil, check)
+	}
+	check()
+}
+
+// idleMultiLock reports a multi-lock request that is waiting although all its locks are free.
+func (w *world) idleMultiLock() string {
+	isTaken := func(name string) bool {
+		l := w.local.lock(name)
+		return l == nil || len(l.Status.Holders)+len(l.Status.Queue) > 0 || l.Status.ClosedSeconds > 0
+	}
+	for _, r := range w.requests {
+		waiting := r.kind != program && !r.started() && !r.ended() && !r.deleted
+		if waiting && protocol.IsMultiLock(r.locks) && !slices.ContainsFunc(protocol.LockNames(r.locks), isTaken) {
+			return r.name + " waits although all its locks are free"
+		}
+	}
+	return ""
 }
 
 // missingReservation reports a multi-lock request that has waited five minutes while none reserves.
 func (w *world) missingReservation() (stall string) {
 	for _, r := range w.requests {
-		running := r.started() && r.runs[len(r.runs)-1].until > w.now
-		if !protocol.IsMultiLock(r.locks) || r.outcome != "" || running {
+		if !protocol.IsMultiLock(r.locks) || r.outcome != "" || r.isRunning() {
 			continue
 		}
 		if w.local.holdsOrQueues(r) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 	clientevents "k8s.io/client-go/tools/events"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/engine"
+	"github.com/distlock-dev/distlock/controllers/internal/finish"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 )
@@ -75,6 +77,9 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 		process: r.process, kind: kind,
 		transform: func(o client.Object) { must(r.engine.Transform(o)) },
 		handle: func(before client.Object, c change) {
+			if job, ok := c.object.(*batchv1.Job); ok && !c.deleted && finish.EndedSuspended(job) {
+				r.world.spawn(r.process, func() { r.finishJob(job) })
+			}
 			switch {
 			case c.deleted:
 				h.Delete(ctx, event.DeleteEvent{Object: c.object}, r)
@@ -85,6 +90,17 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 			}
 		},
 	})
+}
+
+// finishJob runs the controller in package finish for one event. A conflict is followed by another event.
+func (r *replica) finishJob(job *batchv1.Job) {
+	finisher := finish.Reconciler{Client: r.engine.Client, Events: r.engine.Events}
+	for range 20 {
+		if _, err := finisher.Reconcile(r.world.ctx, clone(job)); err == nil {
+			return
+		}
+		r.world.sleep(time.Second)
+	}
 }
 
 // join connects the replica to a hub.

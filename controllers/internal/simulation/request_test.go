@@ -46,8 +46,13 @@ type request struct {
 	renewSeconds int32 // of a claim
 	scheduled    bool  // owned by a CronJob, so the controller deletes it if it is superseded
 	deleted      bool  // by an administrator
-	evicted      bool  // its pod is evicted instead of succeeding, and backoffLimit is 0
+	orphaned     bool  // deleted without its pods
+	evicted      bool  // its first pod is evicted just before it would succeed
 	lostPod      bool  // the eviction has begun
+
+	jobShape
+	editsWhenFinished, edited bool
+	controller                *jobController
 
 	*process
 	cluster *cluster
@@ -68,13 +73,17 @@ func (c *cluster) submit(r request) *request {
 	r.cluster, r.created, r.duration = c, w.now, cmp.Or(r.duration, time.Second)
 	w.requests = append(w.requests, &r)
 	w.logf("%s requests %s in %s", r.name, must(json.Marshal(r.asClaim().Spec)), c.name)
+	if r.jobShape != (jobShape{}) {
+		w.logf("%s has %+v", r.name, r.jobShape)
+	}
 	if r.group != "" {
 		w.logf("%s is in group %s, cancels=%t", r.name, r.group, r.cancels)
 	}
 	switch r.kind {
 	case job:
 		r.object = must(c.create(r.name, r.asJob()))
-		w.spawn(nil, r.runJobController)
+		r.controller = &jobController{cluster: c, job: r.object.(*batchv1.Job), run: r.runPod}
+		w.spawn(nil, r.runJob)
 	case claim:
 		r.object = must(c.create(r.name, r.asClaim()))
 		w.spawn(r.process, r.runScript)
@@ -87,6 +96,10 @@ func (c *cluster) submit(r request) *request {
 
 func (r *request) started() bool { return len(r.runs) > 0 }
 func (r *request) ended() bool   { return r.outcome != "" || r.crashed }
+
+func (r *request) isRunning() bool {
+	return slices.ContainsFunc(r.runs, func(work *run) bool { return work.until > r.cluster.world.now })
+}
 
 // nonZero returns nil for the zero value.
 func nonZero[T comparable](v T) *T {
@@ -117,9 +130,8 @@ func (r *request) asClaim() *v1alpha1.LockClaim {
 // asJob returns the Job as the gate admits it.
 func (r *request) asJob() *batchv1.Job {
 	c := r.asClaim()
-	j := &batchv1.Job{ObjectMeta: c.ObjectMeta, Spec: batchv1.JobSpec{Suspend: new(true), Completions: new(int32(1))}}
+	j := &batchv1.Job{ObjectMeta: c.ObjectMeta, Spec: r.jobShape.spec()}
 	j.Labels = map[string]string{v1alpha1.GatedLabel: v1alpha1.GatedValue(c.Spec.LockName)}
-	j.Spec.Template.Annotations = map[string]string{v1alpha1.LockAnnotation: c.Spec.LockName}
 	j.Annotations = map[string]string{
 		v1alpha1.LockAnnotation: c.Spec.LockName, v1alpha1.ModeAnnotation: string(r.mode), v1alpha1.PermitsAnnotation: fmt.Sprint(r.permits),
 		v1alpha1.OnceAnnotation: r.once, v1alpha1.IfHeldAnnotation: c.Spec.IfHeld,
@@ -127,6 +139,7 @@ func (r *request) asJob() *batchv1.Job {
 	}
 	j.Annotations[v1alpha1.SupersedeAnnotation], j.Annotations[v1alpha1.SupersedeRunningAnnotation] = r.group, fmt.Sprint(r.cancels)
 	maps.DeleteFunc(j.Annotations, func(_, value string) bool { return value == "" || value == "0" || value == "0s" || value == "false" })
+	r.markPods(j)
 	if r.scheduled {
 		j.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: "cron", Controller: new(true)}}
 	}

@@ -121,3 +121,45 @@ func TestARevokedJobWhosePodWasEvictedFails(t *testing.T) {
 		})
 	}
 }
+
+// A Job whose pods keep succeeding always has one that is not counted yet. It is stopped all the same.
+func TestRevocation_PodsKeepSucceeding(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		busy := w.local.start(request{kind: job, locks: "a", duration: 50 * time.Millisecond, jobShape: jobShape{parallelism: 3, completions: 90}})
+		next := w.local.submit(request{kind: claim, locks: "a"})
+		w.local.revoke("a")
+		if w.within(20*time.Second, "the next waiter starts", next.started); busy.ended() {
+			w.failf("the revoked Job ran to its end")
+		}
+	})
+}
+
+// A Job that a policy keeps from finishing releases its lock after the grace period for late pods.
+func TestJobRelease_DecidedButUnfinished(t *testing.T) {
+	for name, shape := range map[string]jobShape{"failed": {failures: 1}, "succeeded": {}} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				w.withLocks(spec{Remember: 5}, "a")
+				stuck := w.local.start(request{kind: job, locks: "a", once: "w", jobShape: shape})
+				stuck.controller.blockedUntil = w.now + 10*time.Minute
+				w.within(70*time.Second, "the next waiter starts", w.local.submit(request{kind: claim, locks: "a"}).started)
+				if recorded := len(w.local.lock("a").Status.Done) > 0; recorded != (shape.failures == 0) {
+					w.failf("status.done is %v", w.local.lock("a").Status.Done)
+				}
+			})
+		})
+	}
+}
+
+// A pod that has its Job's label but names no lock delays the release, and its end wakes no lock.
+func TestJobRelease_PodWithoutTheLockAnnotation(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.start(request{kind: job, locks: "a", duration: 2 * time.Minute})
+		holder.deleteJob(true)
+		w.runFor(10 * time.Second)
+		holder.recreatePod(holder.controller.pods[0])
+		w.within(130*time.Second, "the next waiter starts", w.local.submit(request{kind: claim, locks: "a"}).started)
+	})
+}

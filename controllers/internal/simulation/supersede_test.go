@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // peers returns the other Jobs of a request's group.
@@ -65,18 +66,19 @@ func (w *world) checkSuperseded(r *request) {
 }
 
 // checkGroupStart checks that a Job starts neither after its successor nor next to a Job that it cancels.
-// A deleted Job has left its group.
+// A deleted or edited Job no longer supersedes others.
 func (w *world) checkGroupStart(r *request) {
 	for _, other := range w.peers(r) {
 		switch {
-		case latest(r.cluster, other.object) == nil || latest(r.cluster, r.object) == nil:
+		case latest(r.cluster, r.object) == nil:
+		case other.isOlderThan(r) && r.cancels && other.isRunning():
+			w.failf("supersede: %s starts while a pod of %s is running", r.name, other.name)
+		case latest(r.cluster, other.object) == nil || other.edited:
 		case r.isOlderThan(other) && w.strictOrder && other.created < w.now-time.Second:
 			w.failf("supersede: %s starts although %s has superseded it", r.name, other.name)
 		case !other.started():
 		case r.isOlderThan(other) && (other.cancels || w.isExclusive(other, r.locks)):
 			w.failf("supersede: %s starts after its successor %s", r.name, other.name)
-		case other.isOlderThan(r) && r.cancels && other.runs[len(other.runs)-1].until > w.now:
-			w.failf("supersede: %s starts while the pod of %s is running", r.name, other.name)
 		}
 	}
 }
@@ -279,5 +281,20 @@ func TestARevocationBeforeATieIsStoredDoesNotMakeTheNewestJobTheOldest(t *testin
 		requeued.GetAnnotations()[v1alpha1.RevokedTokenAnnotation] = "1"
 		must(w.local.update("replica", requeued, false))
 		w.expectRuns(newest)
+	})
+}
+
+// An older client drops status.pinned with each write. The controller restores it, even for a deleted Job.
+func TestSupersede_OlderClientDropsThePinnedGroup(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Capacity: new(int32(3))}, "a")
+		old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: time.Minute})
+		old.deleteJob(true)
+		w.runFor(time.Second)
+		w.local.editStatus("a", func(s protocol.State) protocol.State { s.Status.Pinned = nil; return s })
+		w.runFor(time.Second)
+		w.local.crashControllers()
+		w.startControllers()
+		w.expectRuns(old, w.local.submit(request{kind: job, locks: "a", group: "deploy", cancels: true}))
 	})
 }

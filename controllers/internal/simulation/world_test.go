@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-logr/logr"
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -50,6 +51,7 @@ type world struct {
 
 	partitionedUntil    time.Duration // between the local cluster and the hub
 	delayRate, lossRate float64
+	gateOutageRate      float64 // of the webhook calls for a pod's status
 	followerDelay       time.Duration
 	// extraDelay, if set, delays chosen requests on their way to the server. written is nil for a read.
 	extraDelay func(c *connection, written client.Object) time.Duration
@@ -119,13 +121,12 @@ func (c *cluster) publish(actor string, ch change) {
 	if w.writes > maxWrites {
 		w.failf("write loop: more than %d writes", maxWrites)
 	}
-	if kindOf(ch.object) != "Pod" {
-		w.logf("%-8s %s: %s", actor, c.name, strings.ReplaceAll(describe(ch), uidPrefix+"0000000", ""))
-	}
+	w.logf("%-8s %s: %s", actor, c.name, strings.ReplaceAll(describe(ch), uidPrefix+"0000000", ""))
 	if l, ok := ch.object.(*v1alpha1.DistLock); ok {
 		w.recordSpec(l)
 		c.checkWorkIsCovered(l)
 		c.checkPause(l)
+		c.checkRecords(l)
 	}
 	for _, i := range c.informers {
 		i.send(ch)
@@ -154,7 +155,12 @@ func describe(c change) string {
 		words = append(words, fmt.Sprintf("%s token=%d done=%t", objects.ClaimReason(o), o.Status.FencingToken, protocol.ClaimIsDone(o)))
 	case *batchv1.Job:
 		f := objects.FactsOf(o)
-		words = append(words, fmt.Sprintf("suspend=%t token=%s revoked=%s active=%d finished=%t", f.Suspended, f.Token, f.Revoked, o.Status.Active, f.Finished))
+		words = append(words, fmt.Sprintf("suspend=%t token=%s revoked=%d active=%d succeeded=%d", f.Suspended, f.Token, f.Revoked, o.Status.Active, o.Status.Succeeded))
+		for _, c := range o.Status.Conditions {
+			words = append(words, string(c.Type)+"/"+c.Reason)
+		}
+	case *corev1.Pod:
+		words = append(words, fmt.Sprintf("%s exited=%t deleted=%t tracked=%t", o.Status.Phase, len(o.Status.ContainerStatuses) > 0, o.DeletionTimestamp != nil, len(o.Finalizers) > 0))
 	}
 	return strings.Join(words, " ")
 }

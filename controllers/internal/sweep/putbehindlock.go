@@ -1,11 +1,11 @@
 package sweep
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/tools/pager"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -25,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
 
 // +kubebuilder:rbac:groups=batch,resources=cronjobs,verbs=list;patch
@@ -106,11 +106,19 @@ func podTemplateIsCurrent(cron *batchv1.CronJob) bool {
 	})
 }
 
-// withCanonicalRequest returns a copy of a Job with its request spelled as the gate would store it.
-func withCanonicalRequest(job *batchv1.Job) *batchv1.Job {
+// adopted returns a copy of a Job with the metadata that adoption stores: the request as the gate
+// would spell it, and the gate's verdict on it.
+func adopted(job *batchv1.Job) *batchv1.Job {
+	invalid := jobspec.Validate(job)
 	job = job.DeepCopy()
 	for key, value := range job.Annotations {
 		job.Annotations[key] = grammar.CanonicalAnnotation(key, value)
+	}
+	if invalid != nil && job.Annotations[v1alpha1.RejectedAnnotation] == "" {
+		job.Annotations[v1alpha1.RejectedAnnotation] = invalid.Error()
+	}
+	if ptr.Deref(job.Spec.PodReplacementPolicy, "") != batchv1.Failed { // see gate-pod-status.yaml
+		job.Annotations[v1alpha1.RetryInterruptedAnnotation] = "BestEffort"
 	}
 	return job
 }
@@ -156,15 +164,15 @@ func (s *Sweeper) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 			return
 		}
 		f := objects.FactsOf(job)
-		if !f.Waits() || f.Lock == "" {
+		if !f.IsActive() || f.Lock == "" {
 			return
 		}
-		if refused := whyRefused(withCanonicalRequest(job)); refused != nil {
-			s.warnNotBehindLock(job, refused)
+		if err := cmp.Or(request.ValidateLock(job), jobspec.ValidateControl(job)); err != nil {
+			s.warnNotBehindLock(job, fmt.Errorf("%w. The Job runs without the lock", err))
 			return
 		}
 		if f.MayRun() {
-			s.noteContender(withCanonicalRequest(job))
+			s.noteContender(adopted(job))
 		}
 		jobs = append(jobs, job)
 	})
@@ -175,14 +183,15 @@ func (s *Sweeper) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 // joins the queue. If the Job runs, it is suspended after it has started, and its lock is
 // granted to nobody until its pods have ended (see confirmRunsWithoutLock). It must not be
 // suspended here: if it has not started yet, nothing would show later that no pod is under
-// way. It is too late for the gate's changes to the pod template.
+// way. Its pod template gets the gate's labels and annotations when it is resumed. A Job that the
+// gate would have rejected is stopped too, but never resumed.
 func (s *Sweeper) putJobBehindLock(ctx context.Context, job *batchv1.Job) (found int, err error) {
 	ops := objects.JobPatch{
 		objects.Test("/metadata/uid", job.UID),
 		objects.Test("/metadata/annotations", job.Annotations),
 		objects.Set("/spec/podReplacementPolicy", batchv1.Failed),
 	}
-	taken := withCanonicalRequest(job)
+	taken := adopted(job)
 	ops = append(ops, objects.Set("/metadata/annotations", taken.Annotations))
 	if taken.Labels == nil {
 		taken.Labels = map[string]string{}
@@ -201,6 +210,10 @@ func (s *Sweeper) putJobBehindLock(ctx context.Context, job *batchv1.Job) (found
 		return 0, err
 	}
 	s.noteContender(taken)
+	if invalid := request.FromJob(taken).Invalid; invalid != nil {
+		s.warnNotBehindLock(job, fmt.Errorf("%w. The Job is suspended and never starts; recreate it", invalid))
+		return 1, nil
+	}
 	s.Events.Eventf(job, nil, corev1.EventTypeWarning, events.TakenIn, "Gate",
 		"Adopted this Job, which was created while the gate was inactive. It is suspended until it acquires DistLock %s. Its pods have no %s and no %s; to set them, recreate the Job",
 		request.LockOf(job), v1alpha1.LockNameEnv, v1alpha1.TokenEnv)
@@ -219,32 +232,8 @@ func (s *Sweeper) warnNotBehindLock(o client.Object, why error) {
 	}
 	lock := request.LockOf(o)
 	if cron, ok := o.(*batchv1.CronJob); ok && lock == "" {
-		lock = cron.Spec.JobTemplate.Annotations[v1alpha1.LockAnnotation]
+		lock = request.LockOf(&cron.Spec.JobTemplate)
 	}
 	s.Events.Eventf(o, nil, corev1.EventTypeWarning, events.NotTakenIn, "Gate",
 		"Requests DistLock %q, but could not be gated: %v", lock, why)
-}
-
-// whyRefused returns why the policy distlock-check-request would have refused this Job, or
-// nil. It doesn't look at the labels and annotations that only DistLock writes: they may be
-// right.
-func whyRefused(job *batchv1.Job) error {
-	const advice = "the Job runs without the lock; recreate it without"
-	if ptr.Deref(job.Spec.ManualSelector, false) {
-		return fmt.Errorf("%s spec.manualSelector, because DistLock tracks pods by the generated selector", advice)
-	}
-	if by := ptr.Deref(job.Spec.ManagedBy, batchv1.JobControllerName); by != batchv1.JobControllerName {
-		return fmt.Errorf("%s spec.managedBy: %s might start pods while the Job is suspended", advice, by)
-	}
-	for _, owner := range []string{"kueue.x-k8s.io/queue-name", "jobset.sigs.k8s.io/jobset-name"} {
-		if _, ok := job.Labels[owner]; ok {
-			return fmt.Errorf("%s the label %s=%s: two controllers would manage spec.suspend", advice, owner, job.Labels[owner])
-		}
-	}
-	for _, lock := range objects.LocksOf(job) {
-		if bad := validation.IsDNS1123Subdomain(lock.Name); len(bad) > 0 {
-			return fmt.Errorf("%s: %q: %s", v1alpha1.LockAnnotation, request.LockOf(job), strings.Join(bad, ", "))
-		}
-	}
-	return request.FromJob(job).Invalid
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/ui"
@@ -63,7 +64,7 @@ func requestsOn(u *diagnosis.Usage) (all []ui.Request) {
 		}
 	}
 	for _, j := range slices.Concat(u.Jobs, u.Unguarded) {
-		r, outcome := protocol.JobRequest(v1alpha1.DistLockSpec{}, j), diagnosis.Outcome(j)
+		r, outcome := protocol.JobRequest(v1alpha1.DistLockSpec{}, j), jobstate.Outcome(j)
 		if outcome != nil {
 			r.Since = outcome.LastTransitionTime.Time
 		}
@@ -86,7 +87,7 @@ func jobState(u *diagnosis.Usage, j *batchv1.Job) string {
 	switch {
 	case diagnosis.IsUnguarded(j):
 		return "was admitted without the gate, so the lock does not protect it"
-	case diagnosis.Outcome(j) != nil:
+	case jobstate.Outcome(j) != nil:
 		return finishedState(j)
 	case j.DeletionTimestamp != nil:
 		return "is being deleted"
@@ -101,7 +102,7 @@ func jobState(u *diagnosis.Usage, j *batchv1.Job) string {
 }
 
 func finishedState(j *batchv1.Job) string {
-	switch outcome := diagnosis.Outcome(j); {
+	switch outcome := jobstate.Outcome(j); {
 	case slices.Contains(protocol.GiveUpReasons, outcome.Reason):
 		return "did not start: " + outcome.Message
 	case j.Status.StartTime == nil:

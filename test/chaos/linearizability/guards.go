@@ -93,8 +93,7 @@ var guards = []guard{
 		"a Job holds its lock until its pods have ended, and not until none is active",
 		[]string{"pod deleted"},
 		[]patch{podsForgotten, {
-			"controllers/internal/objects/job.go", "HasCondition(job, batchv1.JobComplete) ||",
-			"HasCondition(job, batchv1.JobComplete) || job.Status.StartTime != nil && job.Status.Active == 0 ||",
+			"internal/protocol/verdict.go", "Finished: j.Final ||", "Finished: j.Final || j.HasStartTime && j.Active == 0 ||",
 		}},
 		false,
 	},

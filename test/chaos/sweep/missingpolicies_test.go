@@ -285,7 +285,7 @@ func TestFault37ThePoliciesAreInstalledAfterTheController(t *testing.T) {
 	s.heldBy("ledger", ungated)
 }
 
-// Jobs that the policy distlock-check-request would refuse keep running without a lock. An
+// Jobs that DistLock can't stop or track, or that name no valid lock, keep running without one. An
 // event says why.
 func TestFault37AJobThatWouldHaveBeenRefusedIsNotTakenIn(t *testing.T) {
 	s := newStage(t, shared)
@@ -302,8 +302,6 @@ func TestFault37AJobThatWouldHaveBeenRefusedIsNotTakenIn(t *testing.T) {
 		"managed": {func(j *batchv1.Job) { j.Spec.ManagedBy = ptr.To("example.com/other") }, "spec.managedBy"},
 		"kueue":   {func(j *batchv1.Job) { j.Labels = map[string]string{"kueue.x-k8s.io/queue-name": "q"} }, "kueue.x-k8s.io/queue-name"},
 		"name":    {func(j *batchv1.Job) { j.Annotations[v1alpha1.LockAnnotation] = "No Name" }, "distlock.dev/lock"},
-		"mode":    {func(j *batchv1.Job) { j.Annotations[v1alpha1.ModeAnnotation] = "together" }, "distlock.dev/mode"},
-		"permits": {func(j *batchv1.Job) { j.Annotations[v1alpha1.PermitsAnnotation] = "few" }, "distlock.dev/permits"},
 	}
 	for name, r := range refused {
 		s.worker(name, "ledger", r.change)

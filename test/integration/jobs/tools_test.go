@@ -147,23 +147,16 @@ func TestTheRestoreProcedureKeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
 func TestWorkloadsFromBeforeTheGateAreBroughtUpToDate_Slow(t *testing.T) {
 	ns := withLedger(t)
 	hold(t, ns, "ledger")
-	kinds := "mutatingwebhookconfigurations,validatingadmissionpolicybindings"
-	byWebhook, err := testEnv.NeedsWebhook()
-	must(t, err)
-	if !byWebhook {
-		kinds += ",mutatingadmissionpolicybindings"
-	}
-	kubectl(t, "delete", kinds, "--all")
-	must(t, testEnv.AwaitPolicies(t.Context()))
-	typed := newJob(ns, "typed", "true")
-	must(t, admin.Create(t.Context(), &batchv1.CronJob{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "old"},
-		Spec:       batchv1.CronJobSpec{Schedule: "0 0 1 1 *", JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: typed.Annotations}, Spec: typed.Spec}},
-	}))
-	typed = newJob(ns, "typed", "true")
-	typed.Annotations[v1alpha1.IfHeldAnnotation], typed.Spec.Suspend = "skip", new(true)
-	must(t, admin.Create(t.Context(), typed))
-	must(t, testEnv.Install(t.Context(), env.Root(t)))
+	withoutGate(t, func() {
+		typed := newJob(ns, "typed", "true")
+		must(t, admin.Create(t.Context(), &batchv1.CronJob{
+			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "old"},
+			Spec:       batchv1.CronJobSpec{Schedule: "0 0 1 1 *", JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: typed.Annotations}, Spec: typed.Spec}},
+		}))
+		typed = newJob(ns, "typed", "true")
+		typed.Annotations[v1alpha1.IfHeldAnnotation], typed.Spec.Suspend = "skip", new(true)
+		must(t, admin.Create(t.Context(), typed))
+	})
 
 	cron := until(t, ns, &batchv1.CronJobList{}, func(c *batchv1.CronJob) bool { return c.Generation > 1 })
 	must(t, admin.Create(t.Context(), &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "triggered"}, Spec: cron.Spec.JobTemplate.Spec}))

@@ -40,3 +40,15 @@ func TestAGuardedHolderHandsOverExclusivelyOnlyAfterTheCapacityWasRemoved(t *tes
 	must(t, admin.Status().Update(t.Context(), lock))
 	expect(t, try(t, me, lock, handOver), "")
 }
+
+// A pod can keep the pinned requests or, as an older client does, drop them. It can't change them.
+func TestGuardHolds_PinnedRequests(t *testing.T) {
+	ns := guardedNamespace(t)
+	me := newCaller(t, ns, "me", holder)
+	lock := stored(t, ns, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{me.request(v1alpha1.Shared)}, nil)
+	lock.Status.Pinned = []v1alpha1.PinnedRequest{{Owner: "job/a/uid", Once: "schema-42"}}
+	must(t, admin.Status().Update(t.Context(), lock))
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Pinned[0].Once = "schema-43" }), "status.pinned")
+	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Pinned = nil }), "")
+	expect(t, try(t, me, lock, by(t, release(me, lock))), "")
+}

@@ -111,3 +111,19 @@ func newPod(namespace string) *corev1.Pod {
 	pod.GenerateName, pod.Namespace = "pod-", namespace
 	return pod
 }
+
+// A copy of a gated pod is rejected although it names the Job as its owner, whichever tool creates it.
+func TestGuardPods_CopyWithOwner(t *testing.T) {
+	original := podsOf(t, runningJob(t, newNamespace(t)))[0]
+	for name, managedFields := range map[string][]metav1.ManagedFieldsEntry{"without managedFields": nil, "with managedFields": original.ManagedFields} {
+		t.Run(name, func(t *testing.T) {
+			pod := original.DeepCopy()
+			pod.Name, pod.ResourceVersion, pod.UID, pod.ManagedFields = "copy", "", "", managedFields
+			expect(t, author.Create(t.Context(), pod, client.DryRunAll), "this is a copy of a gated Job's pod")
+		})
+	}
+	t.Run("a controller manager under another username", func(t *testing.T) {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: original.Namespace, Name: "new", Labels: original.Labels, Annotations: original.Annotations}, Spec: original.Spec}
+		expect(t, author.Create(t.Context(), pod, client.DryRunAll, client.FieldOwner("kube-controller-manager")), "")
+	})
+}

@@ -11,9 +11,11 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 // trigger returns the admitted form of a Job that has only the CronJob's jobTemplate.spec.
@@ -32,21 +34,21 @@ func TestAJobTriggeredFromADashboardFollowsItsCronJobsRequest(t *testing.T) {
 		t.Run(place, func(t *testing.T) {
 			cron := newCronJob(newNamespace(t))
 			must(t, author.Create(t.Context(), cron))
-			request := func(annotations map[string]string) *batchv1.Job {
+			requesting := func(annotations map[string]string) *batchv1.Job {
 				patch := client.MergeFrom(cron.DeepCopy())
 				*requestOf(cron) = annotations
 				must(t, author.Patch(t.Context(), cron, patch))
 				return trigger(t, cron)
 			}
-			job := request(map[string]string{v1alpha1.LockAnnotation: "nightly", v1alpha1.WaitTimeoutAnnotation: "1d", v1alpha1.OnceAnnotation: "report"})
+			job := requesting(map[string]string{v1alpha1.LockAnnotation: "nightly", v1alpha1.WaitTimeoutAnnotation: "1d", v1alpha1.OnceAnnotation: "report"})
 			if gateMissing(job) != nil || job.Annotations[v1alpha1.WaitTimeoutAnnotation] != "24h" || request.FromJob(job).Work != "" {
 				t.Errorf("the manual run lacks %v and has %v", gateMissing(job), job.Annotations)
 			}
-			job = request(map[string]string{v1alpha1.LockAnnotation: "a, b"})
+			job = requesting(map[string]string{v1alpha1.LockAnnotation: "a, b"})
 			if job.Annotations[v1alpha1.LockAnnotation] != "a,b" || job.Annotations[v1alpha1.OnceAnnotation] != "" {
 				t.Errorf("after a change, the manual run has %v", job.Annotations)
 			}
-			if job = request(nil); *job.Spec.Suspend || len(job.Spec.Template.Annotations) > 0 {
+			if job = requesting(nil); *job.Spec.Suspend || len(job.Spec.Template.Annotations) > 0 {
 				t.Errorf("after the lock was removed, the manual run has %v", job.Spec.Template.Annotations)
 			}
 		})
@@ -107,22 +109,33 @@ func TestOnlyAnInterruptedPodIsMarkedAsFailed(t *testing.T) {
 	for name, c := range map[string]struct {
 		edits             []edit
 		deleted, shutDown bool
+		exited            string // when the main container was reported to have exited with code 0, while a sidecar was running
 		want              corev1.PodPhase
 	}{
-		"undisturbed":                   {[]edit{once}, false, false, corev1.PodSucceeded},
-		"deleted":                       {nil, true, false, corev1.PodFailed},
-		"the author's own policy":       {[]edit{ownPolicy}, true, false, corev1.PodSucceeded},
-		"the same with run-once work":   {[]edit{ownPolicy, once}, true, false, corev1.PodFailed},
-		"run-once work, node shut down": {[]edit{once}, false, true, corev1.PodFailed},
+		"undisturbed":                   {[]edit{once}, false, false, "", corev1.PodSucceeded},
+		"deleted":                       {nil, true, false, "", corev1.PodFailed},
+		"the author's own policy":       {[]edit{ownPolicy}, true, false, "", corev1.PodSucceeded},
+		"the same with run-once work":   {[]edit{ownPolicy, once}, true, false, "", corev1.PodFailed},
+		"exited before the deletion":    {[]edit{once}, true, false, "before", corev1.PodSucceeded},
+		"exited after the deletion":     {[]edit{once}, true, false, "after", corev1.PodFailed},
+		"run-once work, node shut down": {[]edit{once}, false, true, "", corev1.PodFailed},
 	} {
 		job := newJob(ns, append(c.edits, locked)...)
 		must(t, author.Create(t.Context(), job, client.DryRunAll))
 		pod := &corev1.Pod{ObjectMeta: job.Spec.Template.ObjectMeta, Spec: job.Spec.Template.Spec}
 		pod.Namespace, pod.GenerateName, pod.Finalizers, pod.Spec.SchedulerName = ns, "pod-", []string{"example.com/keep"}, "none"
 		must(t, eventually(t.Context(), func(ctx context.Context) error { return admin.Create(ctx, pod) }))
+		reportExit := func(when string) {
+			if c.exited == when {
+				must(t, admin.Status().Patch(t.Context(), pod, client.RawPatch(types.MergePatchType,
+					[]byte(`{"status": {"phase": "Running", "containerStatuses": [{"name": "main", "state": {"terminated": {"exitCode": 0}}}]}}`))))
+			}
+		}
+		reportExit("before")
 		if c.deleted {
 			must(t, admin.Delete(t.Context(), pod))
 		}
+		reportExit("after")
 		patch := client.MergeFrom(pod.DeepCopy())
 		pod.Status.Phase = corev1.PodSucceeded
 		if c.shutDown {

@@ -125,3 +125,18 @@ func TestAMaxHoldPolicyWithoutALimitWarns(t *testing.T) {
 		expectWarningOnCreate(t, want, l)
 	}
 }
+
+// A revocation terminates pods, which a FailJob rule can turn into a failure of the Job.
+func TestWarnWorkloads_FailJobOnTermination(t *testing.T) {
+	rule := func(action batchv1.PodFailurePolicyAction, operator batchv1.PodFailurePolicyOnExitCodesOperator, codes ...int32) batchv1.PodFailurePolicyRule {
+		return batchv1.PodFailurePolicyRule{Action: action, OnExitCodes: &batchv1.PodFailurePolicyOnExitCodesRequirement{Operator: operator, Values: codes}}
+	}
+	policy := func(rules ...batchv1.PodFailurePolicyRule) edit {
+		return spec(func(s *batchv1.JobSpec) { s.PodFailurePolicy = &batchv1.PodFailurePolicy{Rules: rules} })
+	}
+	const want = "a revocation of the lock can fail the Job"
+	unlessRetriable := rule("FailJob", "NotIn", 42)
+	expectWarningOnCreate(t, want, newJob("default", locked, policy(unlessRetriable)), newCronJob("default", locked, policy(rule("FailJob", "In", 137))))
+	expectWarningOnCreate(t, "", newJob("default", policy(unlessRetriable)), newJob("default", locked, policy(rule("FailJob", "In", 42))),
+		newJob("default", locked, policy(rule("Ignore", "In", 137, 143), unlessRetriable)))
+}

@@ -278,7 +278,8 @@ spec:
         || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
           && object.status.?conditions.orValue([]).exists(c,
             c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
-    name: interrupted
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && 'gate.distlock.dev/retry-interrupted' in object.metadata.?annotations.orValue({}) && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+    name: interrupted-or-finished
   matchConstraints:
     objectSelector:
       matchExpressions:
@@ -296,10 +297,10 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
+        object.status.phase == 'Running' ? [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}] : [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
 
-         JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
-         JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
+           JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
+           JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
 ---

@@ -1,0 +1,66 @@
+package simulation
+
+import "time"
+
+// jobFeatures vary the spec of Jobs, the behavior of their pods, and what users do to both.
+var jobFeatures = []string{
+	"multi-pod", "indexed", "work-queue", "success-policy", "failure-policy", "pod-failure", "sidecar", "trap", "adopted",
+	"scale", "edit-finished", "orphan", "delete-pod", "recreate-pod", "finalizer", "gate-outage",
+}
+
+func (g *generator) randomShape() (s jobShape) {
+	w := g.world
+	switch {
+	case g.use("indexed", 0.3):
+		s = jobShape{indexed: true, parallelism: pick[int32](w, 1, 2, 3), completions: pick[int32](w, 2, 3), failsIndexes: w.chance(0.4)}
+		if g.use("success-policy", 0.5) {
+			s.successCount = pick[int32](w, 1, 2)
+		}
+	case g.use("work-queue", 0.25):
+		s = jobShape{workQueue: true, parallelism: pick[int32](w, 1, 2, 3)}
+	case g.use("multi-pod", 0.25):
+		s = jobShape{parallelism: pick[int32](w, 1, 2, 3), completions: pick[int32](w, 2, 3)}
+	}
+	if g.use("failure-policy", 0.4) {
+		s.ignoresDisruptions = w.chance(0.7)
+		s.failsOnExitCode = !s.ignoresDisruptions || w.chance(0.3)
+	}
+	if g.use("pod-failure", 0.3) {
+		s.failures = pick(w, 1, 1, 2)
+	}
+	if g.use("sidecar", 0.4) {
+		s.sidecarStop = w.upTo(6 * time.Second)
+	}
+	s.backoffLimit, s.trapsSignal, s.adopted = pick[int32](w, 0, 2, 6), g.use("trap", 0.6), g.use("adopted", 0.3)
+	return s
+}
+
+// disturbJob schedules a user's operations on a Job, shortly after it has started.
+func (g *generator) disturbJob(r *request) {
+	w := g.world
+	r.editsWhenFinished = g.use("edit-finished", 0.5)
+	w.spawn(nil, func() {
+		w.await(&r.cluster.changed, func() bool { return r.started() || r.ended() })
+		if r.ended() {
+			return
+		}
+		if g.use("finalizer", 0.1) {
+			r.controller.blockedUntil = w.now + pick(w, 20*time.Second, 8*time.Minute)
+		}
+		w.sleep(w.upTo(min(r.duration, 10*time.Second) + r.sidecarStop))
+		victim := pick(w, r.controller.pods...)
+		switch {
+		case r.ended():
+		case g.use("scale", 0.3):
+			r.scale(pick[int32](w, 0, 0, 2))
+			w.sleep(w.upTo(30 * time.Second))
+			r.scale(max(r.parallelism, 1))
+		case g.use("delete-pod", 0.3):
+			pick(w, victim.evict, func() { victim.delete("user") })()
+		case victim.stored != nil && g.use("recreate-pod", 0.2):
+			r.recreatePod(victim)
+		case g.use("orphan", 0.2):
+			r.deleteJob(true)
+		}
+	})
+}

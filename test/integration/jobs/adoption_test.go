@@ -1,0 +1,85 @@
+package jobs
+
+import (
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	policyv1 "k8s.io/api/policy/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// withoutGate runs create while DistLock's policies and webhooks are not in effect.
+func withoutGate(t *testing.T, create func()) {
+	t.Helper()
+	kinds := "mutatingwebhookconfigurations,validatingadmissionpolicybindings"
+	byWebhook, err := testEnv.NeedsWebhook()
+	must(t, err)
+	if !byWebhook {
+		kinds += ",mutatingadmissionpolicybindings"
+	}
+	kubectl(t, "delete", kinds, "--all")
+	must(t, testEnv.AwaitPolicies(t.Context()))
+	create()
+	must(t, testEnv.Install(t.Context(), env.Root(t)))
+	must(t, testEnv.AwaitGate(t.Context()))
+}
+
+// The evicted pod of an adopted Job is retried although it exits with code 0, and its work is not recorded.
+func TestAdoption_InterruptedWorkIsRetried_Slow(t *testing.T) {
+	ns, dir := withLedger(t), t.TempDir()
+	const script = `trap 'exit 0' TERM; touch "$0/$POD"; sleep 1000 & wait`
+	names := []string{"run-once", "plain"}
+	withoutGate(t, func() {
+		for _, name := range names {
+			j := newJob(ns, name, "sh", "-c", script, dir)
+			j.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "POD", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.name"}}}}
+			if j.Annotations[v1alpha1.LockAnnotation] = "ledger." + name; name == "run-once" {
+				j.Annotations[v1alpha1.OnceAnnotation] = "schema-42"
+			}
+			must(t, admin.Create(t.Context(), j))
+		}
+	})
+	for _, name := range names {
+		pod := until(t, ns, &corev1.PodList{}, func(p *corev1.Pod) bool {
+			return p.Labels[batchv1.JobNameLabel] == name && p.Annotations[v1alpha1.TokenAnnotation] != "" && p.Status.Phase == corev1.PodRunning
+		})
+		testEnv.Shell(t, dir, ns, "until [ -e "+pod.Name+" ]; do sleep 0.05; done")
+		must(t, admin.SubResource("eviction").Create(t.Context(), pod, &policyv1.Eviction{}))
+		if j := untilJob(t, ns, name, func(j *batchv1.Job) bool { return settled(j) || j.Status.Failed == 1 }); settled(j) {
+			t.Errorf("the interrupted Job %s has finished: %+v", name, j.Status)
+		}
+	}
+}
+
+// A Job that the gate would have rejected is stopped and never started, and an event says why.
+func TestAdoption_InvalidRequestIsNotStarted_Slow(t *testing.T) {
+	ns := withLedger(t)
+	invalid := map[string][2]string{
+		"timeout": {v1alpha1.WaitTimeoutAnnotation, "30 minutes"}, "if-held": {v1alpha1.IfHeldAnnotation, "Skipp"},
+		"twice": {v1alpha1.LockAnnotation, "ledger,ledger"}, "mode": {v1alpha1.ModeAnnotation, "together"}, "unknown": {"distlock.dev/onse", "schema-42"},
+	}
+	withoutGate(t, func() {
+		for name, annotation := range invalid {
+			annotatedJob(t, ns, name, annotation[0], annotation[1], "sleep", "1000")
+			untilJob(t, ns, name, runs)
+		}
+	})
+	for name, annotation := range invalid {
+		until(t, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
+			return e.Regarding.Name == name && e.Reason == "NotTakenIn" && strings.Contains(e.Note, annotation[0])
+		})
+	}
+	jobOn(t, ns, "valid", "true")
+	untilJob(t, ns, "valid", settled)
+	hold(t, ns, "ledger")
+	for name := range invalid {
+		if j := untilJob(t, ns, name, waiting); j.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != "" {
+			t.Errorf("%s was started", name)
+		}
+	}
+}
