@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -146,6 +147,7 @@ func TestRevokeNowSaysWhatItWaitsFor(t *testing.T) {
 	untilRuns(t, ns, "first")
 	var errs bytes.Buffer
 	c := &cluster{WithWatch: admin, namespace: ns, plugin: &plugin{messages: &messages{out: &errs}}}
+	c.Out = io.Discard
 	h := v1alpha1.Hold{FencingToken: v1alpha1.MaxToken, Ref: &v1alpha1.ObjectRef{Kind: "Job", Name: job.Name, UID: job.UID}}
 	ended := make(chan error, 1)
 	said := make(chan struct{})

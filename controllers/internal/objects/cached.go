@@ -37,7 +37,7 @@ func Strip(o any) {
 func stripJob(job *batchv1.Job) {
 	job.ObjectMeta = metaOf(job)
 	job.Spec = batchv1.JobSpec{
-		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions,
+		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: withSharedKeys(job.Spec.Template.Annotations)}},
 	}
 	if !jobstate.AwaitsFinalizerRemoval(job) {

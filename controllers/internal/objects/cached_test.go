@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/randfill"
 
@@ -36,6 +37,7 @@ func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
 			"owner":   objects.JobOwner(j),
 			"patch":   append(objects.Unchanged(j, true), objects.SetHoldOfPods(j, "1", "red"), objects.MarkPodsGated(j)),
 			"ref":     protocol.JobRef(j.Name, j.UID),
+			"mode":    ptr.Deref(j.Spec.CompletionMode, ""),
 			"stuck":   jobstate.AwaitsFinalizerRemoval(j),
 			"gated":   j.Labels[v1alpha1.GatedLabel],
 		}

@@ -99,7 +99,11 @@ func validateJobStatus(j *batchv1.Job) error {
 func (c *cluster) checkJobsLookFinished() {
 	for _, o := range c.list("Job") {
 		j := o.(*batchv1.Job)
-		if end := invariants.EndOf(j); *j.Spec.Suspend || end.Reason == v1alpha1.ReasonAlreadyDone && j.Status.Succeeded < ptr.Deref(j.Spec.Completions, 1) {
+		succeeded := j.Status.Succeeded
+		if isIndexed(j) {
+			succeeded = int32(parseIndexes(j.Status.CompletedIndexes).Len())
+		}
+		if *j.Spec.Suspend || invariants.EndOf(j).Reason == v1alpha1.ReasonAlreadyDone && succeeded < ptr.Deref(j.Spec.Completions, 1) {
 			c.world.failf("leftover: %s does not look like an ordinary finished Job", describe(change{object: j}))
 		}
 	}
