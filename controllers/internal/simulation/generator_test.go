@@ -27,6 +27,10 @@ var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "cras
 // any unrelated write makes a late one conflict, which hides its effect.
 var races = []string{"multi-lock", "raise", "late-write", "rival"}
 
+// jobRequests lists the features that interact with a Job's outcome. Some schedules have only Jobs, and
+// emphasize a few of these and of jobFeatures, because most faults there need three or four at once.
+var jobRequests = []string{"once", "revoke", "fail", "maxHold", "capacity", "supersede", "cancel", "delete-job", "before-1.36"}
+
 // unknownToHistoryCheck lists the features that package invariants, which also checks the real-time
 // tests, does not model.
 var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick", "ahead", "edit-finished", "recreate-pod"}
@@ -57,6 +61,17 @@ func newGenerator(w *world) *generator {
 	if w.chance(0.1) {
 		g.enabled = sets.New(races...).Insert(pick(w, features...), pick(w, features...))
 		g.emphasized, g.sparse = g.enabled, true
+	}
+	if w.chance(0.25) {
+		g.enabled, g.kinds, g.onlyA, g.sparse = sets.New[string](), []requestKind{job}, true, false
+		for range 5 {
+			g.enabled.Insert(pick(w, jobRequests...), pick(w, jobFeatures...))
+		}
+		g.emphasized = g.enabled
+	} else if w.chance(0.05) { // more multi-lock waiters than one reconcile considers
+		g.enabled, g.onlyA, g.sparse, w.strictOrder = sets.New("multi-lock", "small-limits"), true, false, true
+		g.emphasized = sets.New("small-limits")
+		return g
 	}
 	if w.strictOrder = w.chance(0.15); w.strictOrder {
 		g.enabled.Delete(reordering...)

@@ -1,6 +1,10 @@
 package simulation
 
-import "time"
+import (
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
 
 // jobFeatures vary the spec of Jobs, the behavior of their pods, and what users do to both.
 var jobFeatures = []string{
@@ -44,13 +48,19 @@ func (g *generator) disturbJob(r *request) {
 		if r.ended() {
 			return
 		}
-		if g.use("finalizer", 0.1) {
+		if g.use("finalizer", 0.1) || g.emphasized.Has("finalizer") && g.use("finalizer", 0.3) {
 			r.controller.blockedUntil = w.now + pick(w, 20*time.Second, 8*time.Minute)
 		}
-		w.sleep(w.upTo(min(r.duration, 10*time.Second) + r.sidecarStop))
+		if work := min(r.duration, 10*time.Second); w.chance(0.5) {
+			w.sleep(w.upTo(work))
+		} else { // between the end of the work and the Job's completion
+			w.sleep(work + w.upTo(r.sidecarStop+time.Second))
+		}
 		victim := pick(w, r.controller.pods...)
 		switch {
 		case r.ended():
+		case w.chance(0.5) && g.use("revoke", 0.3):
+			g.revokeLockOf(r)
 		case g.use("scale", 0.3):
 			r.scale(pick[int32](w, 0, 0, 2))
 			w.sleep(w.upTo(30 * time.Second))
@@ -63,4 +73,14 @@ func (g *generator) disturbJob(r *request) {
 			r.deleteJob(true)
 		}
 	})
+}
+
+func (g *generator) revokeLockOf(r *request) {
+	name := protocol.LockNames(r.locks)[0]
+	if !r.cluster.holds(r) || r.cluster.lock(name) == nil {
+		return
+	}
+	if r.cluster.revoke(name); g.use("fail", 0.5) {
+		r.cluster.failJobs(name)
+	}
 }
