@@ -103,7 +103,7 @@ func (c *cluster) checkJobsLookFinished() {
 		if isIndexed(j) {
 			succeeded = int32(parseIndexes(j.Status.CompletedIndexes).Len())
 		}
-		if *j.Spec.Suspend || invariants.EndOf(j).Reason == v1alpha1.ReasonAlreadyDone && succeeded < ptr.Deref(j.Spec.Completions, 1) {
+		if end := invariants.EndOf(j); *j.Spec.Suspend || end == nil || end.Reason == v1alpha1.ReasonAlreadyDone && succeeded < ptr.Deref(j.Spec.Completions, 1) {
 			c.world.failf("leftover: %s does not look like an ordinary finished Job", describe(change{object: j}))
 		}
 	}
