@@ -40,6 +40,10 @@ func (c *cluster) checkStop(before, after *batchv1.Job) {
 	if !stops || i < 0 || before.Spec.Completions == nil || isIndexed(before) {
 		return
 	}
+	// Only another pod, such as a copy, keeps this Job from completing. Stopping that loses no work.
+	if u := before.Status.UncountedTerminatedPods; u != nil && before.Status.Active > 0 && before.Status.Succeeded+int32(len(u.Succeeded)) >= *before.Spec.Completions {
+		return
+	}
 	r, done := c.world.requests[i], int32(0)
 	revokedAt, revoked := c.revocationOf(r)
 	for _, p := range r.controller.pods {
