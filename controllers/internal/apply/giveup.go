@@ -73,7 +73,7 @@ func whyJobGaveUp(g *gather.Facts, job *batchv1.Job, r protocol.Request, reason 
 func (a *Applier) jobGivesUp(ctx context.Context, g *gather.Facts, job *batchv1.Job, reason, message string) error {
 	_, holds := g.State.Hold(objects.JobOwner(job)) // only the Job can show that this hold was never used
 	if reason != v1alpha1.ReasonWaitTimeout && isNewTick(job) && !holds {
-		if err := a.deleteTick(ctx, g, job, message); !isRejection(err) {
+		if err := a.deleteTick(ctx, g, job, message); !IsRejection(err) {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -72,7 +73,7 @@ func comesTooEarly(job *batchv1.Job, err error) bool {
 // tellRefused counts, and tells in an event, that somebody's policy or webhook refuses to
 // change a Job.
 func (a *Applier) tellRefused(job *batchv1.Job, err error) {
-	if !isRejection(err) {
+	if !IsRejection(err) {
 		return
 	}
 	a.Metrics.CountRefusal()
@@ -81,5 +82,10 @@ func (a *Applier) tellRefused(job *batchv1.Job, err error) {
 	}
 }
 
-// isRejection reports whether a policy or webhook has denied a request.
-func isRejection(err error) bool { return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) }
+// IsRejection reports whether validation, a policy or a webhook has denied a request. A webhook
+// chooses its own status code, which defaults to 400.
+func IsRejection(err error) bool {
+	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || err != nil && webhookDenial.MatchString(err.Error())
+}
+
+var webhookDenial = regexp.MustCompile(`admission webhook ".*" denied the request`)

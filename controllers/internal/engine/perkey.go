@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/apply"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -44,7 +45,7 @@ func (r *Engine) createKey(ctx context.Context, g gather.Facts) (gather.Facts, e
 		return g, err
 	case apierrors.IsAlreadyExists(err):
 		return g, gather.ErrChanged
-	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err):
+	case apply.IsRejection(err):
 		log.FromContext(ctx).Error(err, "can't create a per-key lock; retrying soon", "lock", g.Key.String())
 		g.Remedy = cannotCreate + err.Error()
 		return r.leaveMissing(ctx, g)
@@ -116,7 +117,7 @@ func (r *Engine) followParent(ctx context.Context, g *gather.Facts, planned prot
 		return true, nil
 	}
 	switch err := r.Client.Update(ctx, next); {
-	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err):
+	case apply.IsRejection(err):
 		log.FromContext(ctx).Error(err, "can't update a per-key lock from its parent; retrying soon", "lock", g.Key.String())
 		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, gather.UnwatchedPause)
 		return true, nil
