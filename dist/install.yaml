@@ -1570,14 +1570,17 @@ spec:
   - expression: '!has(object.metadata.deletionTimestamp)'
     name: not-being-deleted
   - expression: |
-      (oldObject == null ? [object] : [object, oldObject]).exists(o, o.metadata.?annotations.orValue({}).exists(k,
-
-        k.startsWith('distlock.dev/') && object.metadata.?annotations[?k] != object.spec.jobTemplate.?metadata.?annotations[?k]))
-      || [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(job,
+      [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
 
         [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
-          job.exists(k, k.startsWith('distlock.dev/') && pods[?('cronjob.' + k)] != job[?k])
-          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !(k.substring(size('cronjob.')) in job))))
+          [own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+            || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
+              ? optional.of(jobs[?k].orValue('')) : optional.none()))))
+          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
+          || oldObject != null && has(object.metadata.managedFields) && jobs.exists(k, k.startsWith('distlock.dev/')
+            && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
+            && !object.metadata.managedFields.exists(m,
+              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue())))))
     name: copies-are-stale
   matchConstraints:
     resourceRules:
@@ -1593,40 +1596,38 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.missingMaps.map(path, JSONPatch{op: 'add', path: '/spec/jobTemplate/' + path, value: {}}) + variables.copied.map(k,
-
-          JSONPatch{op: 'add', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k), value: variables.own[k]})
-        + variables.removed.map(k,
-
-          JSONPatch{op: 'remove', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k)})
-        + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k,
+        variables.missingMaps.map(path, JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/' + path, value: {}}) + variables.oldCopies.map(k, JSONPatch{op: 'remove', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k)}) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k,
 
           JSONPatch{op: 'remove', path: '/spec/jobTemplate/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k)})
-        + variables.requested.map(k,
+        + variables.copies.map(c,
 
-          JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/metadata/annotations/cronjob.' + jsonpatch.escapeKey(k),
-            value: k in variables.own ? variables.own[k] : variables.jobs[k]})
+          JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/metadata/annotations/cronjob.' + jsonpatch.escapeKey(c[0]), value: c[1]})
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
   - expression: object.metadata.?annotations.orValue({})
     name: own
-  - expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
-    name: ownBefore
   - expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: jobs
   - expression: object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})
     name: pods
-  - expression: variables.own.filter(k, k.startsWith('distlock.dev/'))
-    name: copied
   - expression: |
-      variables.ownBefore.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && variables.jobs[?k] == variables.ownBefore[?k])
-    name: removed
+      oldObject == null || !has(object.metadata.managedFields) ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/')
+
+        && (k in variables.own || 'distlock.dev/lock' in variables.own) && oldObject.metadata.?annotations[?k] == variables.jobs[?k]
+        && !object.metadata.managedFields.exists(m,
+          dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))
+    name: oldCopies
+  - expression: variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.oldCopies))
+    name: authored
   - expression: |
-      variables.copied + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !(k in variables.removed))
-    name: requested
+      variables.authored.filter(k, !(k in variables.own)).map(k, [string(k), string(variables.jobs[k])]) + variables.own.filter(k, k.startsWith('distlock.dev/')).map(k, [[string(k), string(variables.own[k])]] + (
+
+        k in variables.authored ? (variables.jobs[k] == variables.own[k] ? [] : [[string(k).replace('/', '/overrides.'), string(variables.jobs[k])]])
+        : 'distlock.dev/lock' in variables.authored ? [[string(k).replace('/', '/overrides.'), '']] : [])).flatten()
+    name: copies
   - expression: |
-      (has(object.spec.jobTemplate.metadata) ? [] : ['metadata']) + (object.spec.jobTemplate.?metadata.?annotations.hasValue() ? [] : ['metadata/annotations']) + (has(object.spec.jobTemplate.spec.template.metadata) ? [] : ['spec/template/metadata']) + (object.spec.jobTemplate.spec.template.?metadata.?annotations.hasValue() ? [] : ['spec/template/metadata/annotations'])
+      (has(object.spec.jobTemplate.spec.template.metadata) ? [] : ['metadata']) + (object.spec.jobTemplate.spec.template.?metadata.?annotations.hasValue() ? [] : ['metadata/annotations'])
     name: missingMaps
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1690,9 +1691,7 @@ spec:
         [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
 
          JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
-        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {}}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.earlierHold.map(path, JSONPatch{op: 'remove', path: path}) + variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.map(c, variables.ours.filter(o, !c.env.exists(e, e.name == o.name)).map(o,
-
-          JSONPatch{op: 'add', path: c.path + '/0', value: o})).flatten()
+        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {}}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
@@ -1701,10 +1700,18 @@ spec:
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      'distlock.dev/lock' in variables.own ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k, k.substring(size('cronjob.'))).filter(k, !(k in variables.own))
+      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+
+        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
     name: inherited
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/')).map(k,
+      !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
+
+        || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
+    name: manual
+  - expression: |
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
 
         {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
       + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])}) + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
@@ -1733,25 +1740,11 @@ spec:
   - expression: |
       variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
     name: retry
-  - expression: object.spec.template.spec
-    name: template
   - expression: |
-      lists.range(variables.template.containers.size()).map(i, {
+      !object.metadata.?labels[?'kueue.x-k8s.io/queue-name'].hasValue() ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k, k in object.metadata.labels).map(k, [k,
 
-        'path': dyn('/spec/template/spec/containers/' + string(i) + '/env'),
-        'env': dyn(variables.template.containers[i].?env.orValue([]))})
-      + lists.range(variables.template.?initContainers.orValue([]).size()).map(i, {
-
-        'path': dyn('/spec/template/spec/initContainers/' + string(i) + '/env'),
-        'env': dyn(variables.template.initContainers[i].?env.orValue([]))})
-    name: environments
-  - expression: |
-      [{'name': dyn('DISTLOCK_SLOT'), 'valueFrom': dyn({'fieldRef': {'fieldPath': "metadata.annotations['distlock.dev/slot']"}})},
-
-       {'name': dyn('DISTLOCK_FENCING_TOKEN'),
-        'valueFrom': dyn({'fieldRef': {'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
-       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
-    name: ours
+        string(object.metadata.labels[k] == 'default' ? object.spec.template.?metadata.?labels[?k].orValue('default') : object.metadata.labels[k])])
+    name: forKueue
   - expression: |
       (has(object.metadata.labels) ? [] : ['/metadata/labels']) + (has(object.metadata.annotations) ? [] : ['/metadata/annotations']) + (has(object.spec.template.metadata) ? [] : ['/spec/template/metadata']) + (object.spec.template.?metadata.?labels.hasValue() ? [] : ['/spec/template/metadata/labels']) + (object.spec.template.?metadata.?annotations.hasValue() ? [] : ['/spec/template/metadata/annotations'])
     name: missingMaps
@@ -1760,11 +1753,109 @@ spec:
 
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
-      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.inherited.size() == 0 ? [] : [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
     name: marks
   - expression: |
-      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k)
-    name: earlierHold
+      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1')) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
+    name: obsolete
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-gate-late-jobs
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    namespaceSelector:
+      matchLabels:
+        distlock.dev/injected-locks: "true"
+    resourceRules:
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - jobs
+  mutations:
+  - jsonPatch:
+      expression: |
+        !variables.annotated ? [] : [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
+
+         JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
+        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {}}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
+    patchType: JSONPatch
+  reinvocationPolicy: IfNeeded
+  variables:
+  - expression: |
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
+    name: annotated
+  - expression: object.metadata.?annotations.orValue({})
+    name: own
+  - expression: object.spec.template.?metadata.?annotations.orValue({})
+    name: pods
+  - expression: |
+      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+
+        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
+    name: inherited
+  - expression: |
+      !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
+
+        || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
+    name: manual
+  - expression: |
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
+
+        {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
+      + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])}) + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
+
+        {'path': '/spec/template/metadata/annotations/', 'key': string(k), 'value': string(variables.pods[k])})
+    name: typed
+  - expression: |
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
+    name: canonical
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock').map(c,
+      c.value)
+    name: locks
+  - expression: variables.locks[0]
+    name: lock
+  - expression: 'variables.lock.matches(''[,/]'') ? ''v2'' : ''true'''
+    name: gated
+  - expression: |
+      variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
+    name: retry
+  - expression: |
+      !object.metadata.?labels[?'kueue.x-k8s.io/queue-name'].hasValue() ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k, k in object.metadata.labels).map(k, [k,
+
+        string(object.metadata.labels[k] == 'default' ? object.spec.template.?metadata.?labels[?k].orValue('default') : object.metadata.labels[k])])
+    name: forKueue
+  - expression: |
+      (has(object.metadata.labels) ? [] : ['/metadata/labels']) + (has(object.metadata.annotations) ? [] : ['/metadata/annotations']) + (has(object.spec.template.metadata) ? [] : ['/spec/template/metadata']) + (object.spec.template.?metadata.?labels.hasValue() ? [] : ['/spec/template/metadata/labels']) + (object.spec.template.?metadata.?annotations.hasValue() ? [] : ['/spec/template/metadata/annotations'])
+    name: missingMaps
+  - expression: |
+      [['/metadata/labels/distlock.dev~1gated', variables.gated],
+
+       ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
+       ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+    name: marks
+  - expression: |
+      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1')) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
+    name: obsolete
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
@@ -1812,12 +1903,68 @@ kind: MutatingAdmissionPolicy
 metadata:
   labels:
     app.kubernetes.io/name: distlock
+  name: distlock-gate-pods
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+
+        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name)))
+    name: lacks-the-token
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - pods
+  mutations:
+  - jsonPatch:
+      expression: |
+        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
+
+          JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
+    patchType: JSONPatch
+  reinvocationPolicy: IfNeeded
+  variables:
+  - expression: |
+      lists.range(object.spec.containers.size()).map(i, {
+
+        'path': dyn('/spec/containers/' + string(i) + '/env'), 'env': dyn(object.spec.containers[i].?env.orValue([]))})
+      + lists.range(object.spec.?initContainers.orValue([]).size()).map(i, {
+
+        'path': dyn('/spec/initContainers/' + string(i) + '/env'), 'env': dyn(object.spec.initContainers[i].?env.orValue([]))})
+    name: environments
+  - expression: object.metadata.annotations['distlock.dev/lock']
+    name: lock
+  - expression: |
+      [{'name': dyn('DISTLOCK_SLOT'),
+
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"}})},
+       {'name': dyn('DISTLOCK_FENCING_TOKEN'),
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
+       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
+    name: environment
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
   name: distlock-keep-jobs
 spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
+      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
 
         || object.metadata.?managedFields.orValue([]).exists(m,
           dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
@@ -1836,7 +1983,13 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.changed.map(f, JSONPatch{op: 'add', path: f.path, value: f.old}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.emptied.map(m, JSONPatch{op: 'add', path: m.path, value: m.marks}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        variables.changed.map(f, JSONPatch{op: 'add', path: f.path, value: f.old}) + (variables.emptied.size() == 0 || has(object.spec.template.metadata) ? [] : [JSONPatch{op: 'add', path: '/spec/template/metadata', value: {}}]) + variables.emptied.map(m, (m.absent ? [JSONPatch{op: 'add', path: m.path, value: {}}] : [])
+
+          + m.keys.map(k, JSONPatch{op: 'add', path: m.path + '/' + jsonpatch.escapeKey(k), value: m.old[k]})).flatten()
+        + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
+
+          + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -1850,36 +2003,51 @@ spec:
          {'path': dyn('/spec/podReplacementPolicy'), 'old': dyn(oldObject.spec.?podReplacementPolicy.orValue('')),
           'new': dyn(object.spec.?podReplacementPolicy.orValue(''))}].filter(f, f.old != f.new && f.old != '')
     name: changed
+  - expression: oldObject.metadata.annotations['distlock.dev/lock']
+    name: lock
   - expression: |
-      [{'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(oldObject.metadata.annotations['distlock.dev/lock']))},
+      [{'name': dyn('DISTLOCK_SLOT'),
 
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"}})},
        {'name': dyn('DISTLOCK_FENCING_TOKEN'),
         'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
-       {'name': dyn('DISTLOCK_SLOT'),
-        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"}})}]
+       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
     name: environment
   - expression: |
-      oldObject == null || request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager' ? [] : (!has(object.metadata.labels) && 'distlock.dev/gated' in oldObject.metadata.?labels.orValue({})
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+    name: known
+  - expression: oldObject.spec.template.?metadata.?annotations.orValue({})
+    name: podsBefore
+  - expression: |
+      oldObject == null || request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager' ? [] : ['/metadata/', '/spec/template/metadata/'].map(at, ['labels', 'annotations'].map(field, [at == '/metadata/'
 
-          ? [{'path': dyn('/metadata/labels'), 'marks': dyn({'distlock.dev/gated': oldObject.metadata.labels['distlock.dev/gated']})}] : [])
-      + (!object.spec.template.?metadata.?annotations.hasValue() && 'distlock.dev/lock' in oldObject.spec.template.?metadata.?annotations.orValue({})
-
-          ? [{'path': dyn('/spec/template/metadata/annotations'),
-              'marks': dyn({'distlock.dev/lock': oldObject.spec.template.metadata.annotations['distlock.dev/lock']})}]
-            + oldObject.spec.template.metadata.annotations.filter(k, k.contains('distlock.dev/')).map(k, {
-              'path': dyn('/spec/template/metadata/annotations/' + k.replace('/', '~1')),
-              'marks': dyn(oldObject.spec.template.metadata.annotations[k])}) : [])
-      + lists.range(object.spec.template.spec.containers.size())
-
-          .filter(i, object.spec.template.spec.containers[i].?env.orValue([]).size() == 0)
-          .map(i, {'path': dyn('/spec/template/spec/containers/' + string(i) + '/env'), 'marks': dyn(variables.environment.filter(m,
-            oldObject.spec.template.spec.containers[?i].?env.orValue([]).exists(e, e.name == m.name)))})
-      + lists.range(object.spec.template.spec.?initContainers.orValue([]).size())
-
-          .filter(i, object.spec.template.spec.initContainers[i].?env.orValue([]).size() == 0)
-          .map(i, {'path': dyn('/spec/template/spec/initContainers/' + string(i) + '/env'), 'marks': dyn(variables.environment.filter(m,
-            oldObject.spec.template.spec.?initContainers[?i].?env.orValue([]).exists(e, e.name == m.name)))})
+          ? [dyn(oldObject.metadata), dyn(object.metadata)] : [dyn(oldObject.spec.template.metadata), dyn(object.spec.template).?metadata.orValue({})]]
+        .map(m, [m[0][?field].orValue({}), m[1][?field].orValue({})]).map(m, {
+          'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
+            at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
+            : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/')
+              || k == 'cronjob.kubernetes.io/instantiate' && 'cronjob.distlock.dev/lock' in variables.podsBefore
+              || k in ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'] && at != '/metadata/' && 'gate.distlock.dev/queue' in variables.podsBefore)))}))
+        .flatten()).flatten().filter(m, m.keys.size() > 0)
     name: emptied
+  - expression: |
+      oldObject == null || !('gate.distlock.dev/queue' in variables.podsBefore) ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k,
+
+        object.metadata.?labels[?k].hasValue() && object.metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
+    name: forKueue
+  - expression: |
+      oldObject == null ? [] : ['containers', 'initContainers'].map(field,
+
+        [[dyn(oldObject.spec.template.spec)[?field].orValue([]), dyn(object.spec.template.spec)[?field].orValue([])]].map(c,
+          lists.range(c[1].size()).map(i, {
+            'path': dyn('/spec/template/spec/' + field + '/' + string(i) + '/env'), 'absent': dyn(c[1][i].?env.orValue([]).size() == 0),
+            'lacks': dyn(variables.environment.filter(v,
+              c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))
+        .flatten()).flatten().filter(c, c.lacks.size() > 0)
+    name: environments
+  - expression: request.userInfo.username.contains('kueue') && variables.changed.exists(f,
+      f.path == '/spec/suspend' && f.new == true)
+    name: bypassesKueue
   - expression: |
       lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
 
@@ -1950,9 +2118,27 @@ kind: MutatingAdmissionPolicyBinding
 metadata:
   labels:
     app.kubernetes.io/name: distlock
+  name: distlock-gate-late-jobs
+spec:
+  policyName: distlock-gate-late-jobs
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
   name: distlock-gate-pod-status
 spec:
   policyName: distlock-gate-pod-status
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-gate-pods
+spec:
+  policyName: distlock-gate-pods
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding
@@ -1995,12 +2181,14 @@ spec:
       is waiting or running) or Allow (queue every run). To replace older runs without
       losing their queue position, use Allow with distlock.dev/supersede: GROUP, and
       optionally distlock.dev/supersede-running: "true"'
-  - expression: variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k]
-      == object.metadata.annotations[?k])
-    message: 'spec.jobTemplate.metadata.annotations: must have the distlock.dev/ annotations
-      of metadata.annotations, which the gate copies there. Check that the gate covers
-      this namespace and that no other webhook or policy removes them. If DistLock
-      was just installed, retry'
+  - expression: |
+      variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k]
+
+        || object.spec.jobTemplate.spec.template.?metadata.?annotations[?('cronjob.' + k)] == object.metadata.annotations[?k])
+    message: 'spec.jobTemplate.spec.template.metadata.annotations: must have the gate''s
+      copy of the distlock.dev/ annotations in metadata.annotations. Check that the
+      gate covers this namespace and that no other webhook or policy removes the copy.
+      If DistLock was just installed, retry'
   variables:
   - expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
     name: copied
@@ -2048,12 +2236,6 @@ spec:
       == variables.lock
     messageExpression: |
       'spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations, and DistLock sets it' + variables.remedy
-  - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_NAME'))
-    messageExpression: |
-      'spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container, and DistLock sets it' + variables.remedy
-  - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_FENCING_TOKEN'))
-    messageExpression: |
-      'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: must be in every container, and DistLock sets it' + variables.remedy
   variables:
   - expression: object.metadata.annotations['distlock.dev/lock']
     name: lock
@@ -2062,11 +2244,47 @@ spec:
   - expression: object.spec.template
     name: template
   - expression: |
-      (variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])).map(c, c.?env.orValue([]))
-    name: environments
-  - expression: |
       ' on creation. Another admission policy or webhook has changed it: exclude Jobs with distlock.dev/lock from that one.' + ' If DistLock was just installed, retry'
     name: remedy
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-check-pods
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}) && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))
+    name: has-a-token
+  - expression: '!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind !=
+      ''Job'' && o.?controller.orValue(false))'
+    name: has-no-other-controller
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - pods
+  validations:
+  - expression: |
+      request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'] || object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) == ['kube-controller-manager']
+    message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
+      a gated Job''s pod and would run without the lock; restore or recreate the Job
+      instead, which creates new pods when it acquires the lock. With kubectl debug,
+      omit --keep-annotations'
+    reason: Forbidden
+  - expression: |
+      object.metadata.annotations[?'gate.distlock.dev/queue'].orValue('') == '' || 'kueue.x-k8s.io/managed' in object.metadata.?labels.orValue({})
+    messageExpression: |
+      'metadata.labels[kueue.x-k8s.io/queue-name]: the Job names the queue ' + strings.quote(object.metadata.annotations['gate.distlock.dev/queue']) + ', but Kueue did not accept its pod; with distlock.dev/lock, enable the pod integration of Kueue for this namespace,' + ' without manageJobsWithoutQueueName'
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -2114,8 +2332,7 @@ spec:
   - expression: variables.unknownLabels.size() == 0
     messageExpression: |
       variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
-  - expression: |
-      'distlock.dev/lock' in variables.annotations || variables.isCronJob && 'distlock.dev/lock' in object.metadata.?annotations.orValue({})
+  - expression: '''distlock.dev/lock'' in variables.annotations'
     message: 'metadata.annotations[distlock.dev/lock]: missing, but the object or
       its pod template has other DistLock annotations or labels; name the lock in
       metadata.annotations, or remove them'
@@ -2213,11 +2430,9 @@ spec:
       == 'kubernetes.io/job-controller'
     messageExpression: |
       variables.at + 'spec.managedBy: not supported with distlock.dev/lock, which relies on the built-in Job controller; remove it'
-  - expression: variables.otherOwners.size() == 0
+  - expression: '!(''jobset.sigs.k8s.io/jobset-name'' in variables.labels)'
     messageExpression: |
-      variables.at + 'metadata.labels[' + variables.otherOwners.join(', ') + ']: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation' + (variables.labels[?'kueue.x-k8s.io/queue-name'].orValue('') == 'default' ? '. Kueue adds this label in a namespace that has'
-
-        + ' a LocalQueue named default; rename that queue, or use another namespace' : '')
+      variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation'
   - expression: |
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
 
@@ -2233,8 +2448,13 @@ spec:
   - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
     message: 'metadata.labels[distlock.dev/gated]: must be set by the DistLock gate.
       Check that the gate is installed and covers this namespace, and that no other
-      webhook or policy removes the label or adds distlock.dev/lock after the gate.
-      If DistLock was just installed, retry'
+      webhook or policy removes the label. If one adds distlock.dev/lock, label the
+      namespace with distlock.dev/injected-locks=true. If DistLock was just installed,
+      retry'
+  - expression: variables.isCronJob || !('kueue.x-k8s.io/queue-name' in variables.labels)
+    message: 'metadata.labels[kueue.x-k8s.io/queue-name]: the gate did not move this
+      label to the pod template, so two controllers would manage spec.suspend; move
+      it there, or retry when the DistLock upgrade has finished'
   - expression: variables.isCronJob || variables.canonical == variables.typed
     messageExpression: |
       variables.canonical.filter(c, !(c in variables.typed)).map(c, c.path + ': the gate did not convert this value to ' + strings.quote(c.value))[0] + '; use that spelling, or retry when the DistLock upgrade has finished'
@@ -2246,6 +2466,21 @@ spec:
   - expression: 'variables.isCronJob ? ''spec.jobTemplate.'' : '''''
     name: at
   - expression: variables.job.?metadata.?annotations.orValue({})
+    name: jobs
+  - expression: 'variables.isCronJob ? object.metadata.?annotations.orValue({}) :
+      {}'
+    name: own
+  - expression: |
+      {?'distlock.dev/lock': variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']),
+
+       ?'distlock.dev/mode': variables.own[?'distlock.dev/mode'].or(variables.jobs[?'distlock.dev/mode']),
+       ?'distlock.dev/permits': variables.own[?'distlock.dev/permits'].or(variables.jobs[?'distlock.dev/permits']),
+       ?'distlock.dev/ahead': variables.own[?'distlock.dev/ahead'].or(variables.jobs[?'distlock.dev/ahead']),
+       ?'distlock.dev/wait-timeout': variables.own[?'distlock.dev/wait-timeout'].or(variables.jobs[?'distlock.dev/wait-timeout']),
+       ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
+       ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
+       ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
     name: annotations
   - expression: variables.job.?metadata.?labels.orValue({})
     name: labels
@@ -2265,9 +2500,6 @@ spec:
   - expression: |
       'must be 1 to 100 letters, digits, -, _, + and dots, and begin and end with a letter or digit'
     name: workNameRule
-  - expression: 'variables.isCronJob ? object.metadata.?annotations.orValue({}) :
-      {}'
-    name: own
   - expression: variables.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
@@ -2293,7 +2525,7 @@ spec:
   - expression: variables.typed.map(t, t.key.split('/')[1])
     name: keys
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.annotations.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
 
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
       + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
@@ -2341,29 +2573,31 @@ spec:
       object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false)) || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
     name: fromTemplate
   - expression: |
-      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.annotations), dyn(variables.own)]
+      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.jobs), dyn(variables.own)]
 
         .filter(m, 'distlock.dev/lock' in m)
         .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
         .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
     name: cutOff
-  - expression: |
-      ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].filter(k, k in variables.labels)
-    name: otherOwners
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/name: distlock
-  name: distlock-guard-bindings
+  name: distlock-check-skew
 spec:
   failurePolicy: Fail
-  matchConditions:
-  - expression: has(object.metadata.annotations) || has(object.metadata.labels)
-    name: has-metadata
   matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
     resourceRules:
     - apiGroups:
       - ""
@@ -2372,19 +2606,49 @@ spec:
       operations:
       - CREATE
       resources:
-      - bindings
-      - pods/binding
+      - pods
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - jobs
   validations:
-  - expression: variables.refused.all(r, r.size() == 0)
+  - expression: |
+      request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || dyn(object).spec.containers.exists(c, c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_FENCING_TOKEN'))
+    message: 'spec.containers[].env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock
+      gate. Check that the gate covers this namespace. After a rollback of DistLock,
+      recreate the Job. After an uninstall, delete the ValidatingAdmissionPolicy distlock-check-skew'
+  - expression: variables.overridden.size() == 0
     messageExpression: |
-      'metadata: a Binding must not set ' + variables.refused.filter(r, r.size() > 0).map(r, r.join(', ')).join(', ') + ' on a pod, because DistLock uses it to track gated pods; remove it'
-    reason: Forbidden
+      'metadata.annotations[distlock.dev/' + variables.overridden[0].split('overrides.')[1] + ']: the gate did not apply the value in the' + ' metadata of the CronJob; retry when the upgrade or rollback of DistLock has finished'
   variables:
   - expression: |
-      [object.metadata.?annotations, object.metadata.?labels].map(m, m.orValue({}).filter(k, k.startsWith('distlock.dev/')
-
-        || k in ['batch.kubernetes.io/controller-uid', 'controller-uid']))
-    name: refused
+      dyn(object).spec.?template.?metadata.?annotations.orValue({}).filter(k, k.startsWith('cronjob.distlock.dev/overrides.'))
+    name: overridden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-guard-bindings
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - retired.distlock.dev
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - nothing
+  validations:
+  - expression: "true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -2742,9 +3006,9 @@ spec:
       !variables.gated || ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].all(k,
 
         !(k in object.metadata.?labels.orValue({})) || k in oldObject.metadata.?labels.orValue({}))
-    message: 'metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue
-      or a JobSet, because two controllers would manage spec.suspend; remove kueue.x-k8s.io/queue-name
-      and jobset.sigs.k8s.io/jobset-name'
+    message: 'metadata.labels: a Job with distlock.dev/lock cannot be handed to Kueue
+      or a JobSet, because two controllers would manage spec.suspend; remove jobset.sigs.k8s.io/jobset-name,
+      and set kueue.x-k8s.io/queue-name only when you create the Job'
     reason: Forbidden
   variables:
   - expression: '''distlock.dev/lock'' in oldObject.metadata.?annotations.orValue({})'
@@ -2844,12 +3108,7 @@ spec:
   - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      oldObject == null ? !(request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'])
-
-        && object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) != ['kube-controller-manager']
-      : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
-
-        || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
+      object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
     name: may-be-rejected
   matchConstraints:
     objectSelector:
@@ -2862,24 +3121,18 @@ spec:
       apiVersions:
       - v1
       operations:
-      - CREATE
       - UPDATE
       resources:
       - pods
       - pods/status
   validations:
-  - expression: oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
-    message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
-      a gated Job''s pod and would run without the lock; restore or recreate the Job
-      instead, which creates new pods when it acquires the lock'
-    reason: Forbidden
   - expression: '!variables.interrupted || oldObject.metadata.annotations[''gate.distlock.dev/retry-interrupted'']
       != ''Always'''
     message: 'status.phase: an interrupted pod with run-once work must not succeed,
       and the DistLock gate did not mark it as Failed; check that the DistLock controller
       is running'
     reason: Forbidden
-  - expression: oldObject == null || variables.changed.all(c, c.size() == 0)
+  - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: |
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + ': is immutable, because DistLock uses it to track gated pods; to stop the pod, delete it'
     reason: Forbidden
@@ -2916,7 +3169,7 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      (oldObject == null ? [object] : [object, oldObject]).exists(o, 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: annotated
   matchConstraints:
     resourceRules:
@@ -2930,13 +3183,14 @@ spec:
       resources:
       - cronjobs
   validations:
-  - expression: variables.lock != '' || oldObject == null || !('distlock.dev/lock'
-      in oldObject.metadata.?annotations.orValue({}))
-    message: metadata.annotations[distlock.dev/lock] was removed, along with its copy
-      in spec.jobTemplate, so later runs are not locked. If you meant to move it to
-      spec.jobTemplate, apply again
+  - expression: variables.conflicts.size() == 0
+    messageExpression: |
+      'spec.jobTemplate.metadata.annotations[' + variables.conflicts[0] + ']: is ignored, because metadata.annotations has a different value; remove it'
+  - expression: variables.leftBehind.size() == 0
+    messageExpression: |
+      'metadata.annotations[' + variables.leftBehind[0] + '] was removed, but spec.jobTemplate.metadata.annotations still has it, so it' + ' applies to later runs; if it should not, remove it there too'
   - expression: |
-      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
+      oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
     messageExpression: |
       'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them'
   - expression: |
@@ -2945,15 +3199,29 @@ spec:
       the request, so a run triggered from a dashboard can start unlocked; apply again
       when the DistLock installation or upgrade has finished'
   - expression: |
-      object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || !('distlock.dev/supersede' in object.spec.jobTemplate.?metadata.?annotations.orValue({}))
+      object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || ![variables.own, variables.jobs].exists(m, 'distlock.dev/supersede' in m)
     message: 'spec.concurrencyPolicy: Forbid creates no run while one is waiting,
       so distlock.dev/supersede has no effect between scheduled runs; use Allow'
   variables:
-  - expression: object.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('')
+  - expression: object.metadata.?annotations.orValue({})
+    name: own
+  - expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
+    name: jobs
+  - expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).value()
     name: lock
-  - expression: oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('').split(',').map(l,
-      l.trim())
+  - expression: |
+      oldObject.metadata.?annotations[?'distlock.dev/lock'].or(oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'])
+
+        .orValue('').split(',').map(l, l.trim())
     name: locksBefore
+  - expression: variables.own.filter(k, k.startsWith('distlock.dev/') && k in variables.jobs
+      && variables.jobs[k] != variables.own[k])
+    name: conflicts
+  - expression: |
+      oldObject == null ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own)
+
+        && oldObject.metadata.?annotations[?k].hasValue() && oldObject.spec.jobTemplate.?metadata.?annotations[?k] == variables.jobs[?k])
+    name: leftBehind
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -3057,9 +3325,9 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      [dyn(object == null ? oldObject : object).spec].exists(s,
+      [dyn(object == null ? oldObject : object)].exists(o, has(o.spec.once) || has(o.spec.jobTemplate)
 
-        has(s.once) || 'distlock.dev/once' in s.?jobTemplate.?metadata.?annotations.orValue({}))
+        && [o.metadata.?annotations, o.spec.jobTemplate.?metadata.?annotations].exists(m, 'distlock.dev/once' in m.orValue({})))
     name: run-once
   matchConstraints:
     resourceRules:
@@ -3188,7 +3456,7 @@ spec:
       - lockclaims
   validations:
   - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token'
-      in variables.annotations
+      in variables.jobs
     messageExpression: |
       'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind + (request.kind.kind == 'LockClaim' ? '; for its options, run: kubectl explain lockclaim.spec'
 
@@ -3231,11 +3499,25 @@ spec:
   - expression: dyn(object).?spec.?jobTemplate.orValue(dyn(object))
     name: workload
   - expression: variables.workload.?metadata.?annotations.orValue({})
+    name: jobs
+  - expression: dyn(object).metadata.?annotations.orValue({})
+    name: own
+  - expression: |
+      {?'distlock.dev/lock': variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']),
+
+       ?'distlock.dev/mode': variables.own[?'distlock.dev/mode'].or(variables.jobs[?'distlock.dev/mode']),
+       ?'distlock.dev/permits': variables.own[?'distlock.dev/permits'].or(variables.jobs[?'distlock.dev/permits']),
+       ?'distlock.dev/ahead': variables.own[?'distlock.dev/ahead'].or(variables.jobs[?'distlock.dev/ahead']),
+       ?'distlock.dev/wait-timeout': variables.own[?'distlock.dev/wait-timeout'].or(variables.jobs[?'distlock.dev/wait-timeout']),
+       ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
+       ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
+       ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
     name: annotations
   - expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
     name: pods
-  - expression: dyn(object).metadata.?annotations.orValue({}).map(k, k) + variables.annotations.map(k,
-      k) + variables.pods.map(k, k)
+  - expression: variables.own.map(k, k) + variables.jobs.map(k, k) + variables.pods.map(k,
+      k)
     name: keys
   - expression: variables.keys.filter(k, k in variables.known || k.matches(variables.lookalikePattern))
     name: lookalikes
@@ -3243,7 +3525,7 @@ spec:
     name: misspelled
   - expression: request.kind.group == 'batch'
     name: lockable
-  - expression: variables.annotations[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
+  - expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
     name: podsLock
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -3273,9 +3555,35 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   labels:
     app.kubernetes.io/name: distlock
+  name: distlock-check-pods
+spec:
+  policyName: distlock-check-pods
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
   name: distlock-check-request
 spec:
   policyName: distlock-check-request
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-check-skew
+spec:
+  policyName: distlock-check-skew
   validationActions:
   - Deny
 ---

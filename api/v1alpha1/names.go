@@ -32,8 +32,7 @@ const (
 )
 
 // CronJobCopyPrefix precedes the keys of the RequestAnnotations that the gate copies to a CronJob's
-// pod template, as in cronjob.distlock.dev/lock. A Job without a LockAnnotation inherits them, so
-// that a Job created from jobTemplate.spec alone is gated.
+// pod template, as in cronjob.distlock.dev/lock. The CronJob's Jobs inherit them from there.
 const CronJobCopyPrefix = "cronjob."
 
 // Annotations of a LockClaim without a lease.
@@ -127,6 +126,8 @@ const (
 	// failed, whatever their exit code. It is Always for run-once work, and otherwise BestEffort. An adopted
 	// Job has it in its own metadata, until its pod template can be changed.
 	RetryInterruptedAnnotation = "gate.distlock.dev/retry-interrupted"
+	// BypassesKueueAnnotation is "true" on a Job that Kueue has tried to suspend for lack of quota.
+	BypassesKueueAnnotation = "gate.distlock.dev/bypasses-kueue"
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.
 	RevokedTokenAnnotation = "distlock.dev/revoked-token" //nolint:gosec // the name of an annotation
 )
@@ -134,6 +135,10 @@ const (
 // GuardHoldsLabel is "true" on a namespace that enforces hold ownership, through the policies
 // distlock-guard-holds and distlock-guard-claims.
 const GuardHoldsLabel = "distlock.dev/guard-holds"
+
+// InjectedLocksLabel is "true" on a namespace in which another admission policy or webhook can add
+// LockAnnotation to a Job. The gate then sees every Job that is created there.
+const InjectedLocksLabel = "distlock.dev/injected-locks"
 
 // The label and annotation of fenced objects (see package fence).
 const (
@@ -152,7 +157,7 @@ const SeveralLocks = "distlock.dev/several"
 // cross-namespace hold or waiter.
 const OtherNamespace = "distlock.dev/namespace/"
 
-// Environment of every container of a gated Job.
+// Environment of every container of a gated Job's pods.
 const (
 	// LockNameEnv is the name of the lock the Job holds.
 	LockNameEnv = "DISTLOCK_NAME"

@@ -29,11 +29,13 @@ spec:
       Forbid (skip runs while a Job is waiting or running) or Allow (queue every run). To replace older runs without losing
       their queue position, use Allow with distlock.dev/supersede: GROUP, and optionally distlock.dev/supersede-running: "true"
   # A later mutation can undo the gate's copy.
-  - expression: variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k])
+  - expression: >
+      variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k]
+        || object.spec.jobTemplate.spec.template.?metadata.?annotations[?('cronjob.' + k)] == object.metadata.annotations[?k])
     message: >-
-      spec.jobTemplate.metadata.annotations: must have the distlock.dev/ annotations of metadata.annotations, which the gate
-      copies there. Check that the gate covers this namespace and that no other webhook or policy removes them. If DistLock
-      was just installed, retry
+      spec.jobTemplate.spec.template.metadata.annotations: must have the gate's copy of the distlock.dev/ annotations in
+      metadata.annotations. Check that the gate covers this namespace and that no other webhook or policy removes the copy. If
+      DistLock was just installed, retry
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -25,9 +25,6 @@ spec:
     expression: "variables.lock.matches('[,/]') ? 'v2' : 'true'"
   - name: template
     expression: object.spec.template
-  - name: environments
-    expression: >
-      (variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])).map(c, c.?env.orValue([]))
   - name: remedy
     expression: >
       ' on creation. Another admission policy or webhook has changed it: exclude Jobs with distlock.dev/lock from that one.'
@@ -45,14 +42,6 @@ spec:
   - expression: variables.template.?metadata.?annotations['distlock.dev/lock'].orValue('') == variables.lock
     messageExpression: >
       'spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations, and DistLock sets it'
-      + variables.remedy
-  # distlock-check-request validates the values of these variables.
-  - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_NAME'))
-    messageExpression: >
-      'spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container, and DistLock sets it' + variables.remedy
-  - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_FENCING_TOKEN'))
-    messageExpression: >
-      'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: must be in every container, and DistLock sets it'
       + variables.remedy
 ---
 apiVersion: admissionregistration.k8s.io/v1

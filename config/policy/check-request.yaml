@@ -37,8 +37,22 @@ spec:
     expression: "variables.isCronJob ? dyn(object).spec.jobTemplate : dyn(object)"
   - name: at
     expression: "variables.isCronJob ? 'spec.jobTemplate.' : ''"
-  - name: annotations
+  - name: jobs
     expression: variables.job.?metadata.?annotations.orValue({})
+  # A CronJob's own annotations, which take precedence.
+  - name: own
+    expression: "variables.isCronJob ? object.metadata.?annotations.orValue({}) : {}"
+  - name: annotations
+    expression: > # generated: merged-request
+      {?'distlock.dev/lock': variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']),
+       ?'distlock.dev/mode': variables.own[?'distlock.dev/mode'].or(variables.jobs[?'distlock.dev/mode']),
+       ?'distlock.dev/permits': variables.own[?'distlock.dev/permits'].or(variables.jobs[?'distlock.dev/permits']),
+       ?'distlock.dev/ahead': variables.own[?'distlock.dev/ahead'].or(variables.jobs[?'distlock.dev/ahead']),
+       ?'distlock.dev/wait-timeout': variables.own[?'distlock.dev/wait-timeout'].or(variables.jobs[?'distlock.dev/wait-timeout']),
+       ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
+       ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
+       ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
   - name: labels
     expression: variables.job.?metadata.?labels.orValue({})
   - name: template
@@ -57,9 +71,6 @@ spec:
   - name: workNameRule
     expression: > # generated: work-name-rule
       'must be 1 to 100 letters, digits, -, _, + and dots, and begin and end with a letter or digit'
-  # A CronJob's own annotations, which the gate has copied to its Job template.
-  - name: own
-    expression: "variables.isCronJob ? object.metadata.?annotations.orValue({}) : {}"
   - name: pods
     expression: variables.template.?metadata.?annotations.orValue({})
   - name: typed
@@ -86,7 +97,7 @@ spec:
   - name: unknownAnnotations
     expression: >
       variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']')
-      + variables.annotations.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
+      + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
       + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
         .map(k, variables.at + 'spec.template.metadata.annotations[' + k + ']')
@@ -134,16 +145,11 @@ spec:
       || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
   - name: cutOff
     expression: >
-      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.annotations), dyn(variables.own)]
+      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.jobs), dyn(variables.own)]
         .filter(m, 'distlock.dev/lock' in m)
         .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
         .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
-  # Both of these start and suspend the Jobs they own, as DistLock does. Queues that hold back pods (Volcano,
-  # YuniKorn, scheduling gates) leave spec.suspend alone and may stay.
-  - name: otherOwners
-    expression: >
-      ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].filter(k, k in variables.labels)
   validations:
   - expression: variables.unknownAnnotations.size() == 0
     messageExpression: >
@@ -151,10 +157,7 @@ spec:
   - expression: variables.unknownLabels.size() == 0
     messageExpression: >
       variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
-  # distlock-check-cronjobs verifies that a CronJob's own annotation has reached its Job template.
-  - expression: >
-      'distlock.dev/lock' in variables.annotations
-      || variables.isCronJob && 'distlock.dev/lock' in object.metadata.?annotations.orValue({})
+  - expression: "'distlock.dev/lock' in variables.annotations"
     message: >-
       metadata.annotations[distlock.dev/lock]: missing, but the object or its pod template has other DistLock annotations or
       labels; name the lock in metadata.annotations, or remove them
@@ -263,12 +266,10 @@ spec:
   - expression: variables.job.spec.?managedBy.orValue('kubernetes.io/job-controller') == 'kubernetes.io/job-controller'
     messageExpression: >
       variables.at + 'spec.managedBy: not supported with distlock.dev/lock, which relies on the built-in Job controller; remove it'
-  - expression: variables.otherOwners.size() == 0
+  - expression: "!('jobset.sigs.k8s.io/jobset-name' in variables.labels)"
     messageExpression: >
-      variables.at + 'metadata.labels[' + variables.otherOwners.join(', ') + ']: not supported with distlock.dev/lock, because two'
+      variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two'
       + ' controllers would manage spec.suspend; remove the label or the annotation'
-      + (variables.labels[?'kueue.x-k8s.io/queue-name'].orValue('') == 'default' ? '. Kueue adds this label in a namespace that has'
-        + ' a LocalQueue named default; rename that queue, or use another namespace' : '')
   - expression: >
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
         || e.?value.orValue('') == variables.annotations[?'distlock.dev/lock'].orValue('')))
@@ -283,8 +284,12 @@ spec:
   - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
     message: >-
       metadata.labels[distlock.dev/gated]: must be set by the DistLock gate. Check that the gate is installed and covers this
-      namespace, and that no other webhook or policy removes the label or adds distlock.dev/lock after the gate. If DistLock was
-      just installed, retry
+      namespace, and that no other webhook or policy removes the label. If one adds distlock.dev/lock, label the namespace
+      with distlock.dev/injected-locks=true. If DistLock was just installed, retry
+  - expression: variables.isCronJob || !('kueue.x-k8s.io/queue-name' in variables.labels)
+    message: >-
+      metadata.labels[kueue.x-k8s.io/queue-name]: the gate did not move this label to the pod template, so two controllers would
+      manage spec.suspend; move it there, or retry when the DistLock upgrade has finished
   # During an upgrade, an older replica can serve the webhook. It neither converts nor understands the other spellings.
   - expression: variables.isCronJob || variables.canonical == variables.typed
     messageExpression: >

@@ -2,7 +2,7 @@
 # canonical form, which every controller version reads alike, and removes the state of an earlier hold from a restored Job.
 #
 # Other Jobs stop at the match condition, so a failure of the gate never affects them. Only a policy that has matched is
-# reinvoked, so distlock-check-request rejects a Job that another policy or webhook annotates later.
+# reinvoked, so a Job that another policy or webhook annotates later needs distlock-gate-late-jobs, which is generated from this file.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -26,14 +26,21 @@ spec:
     expression: object.metadata.?annotations.orValue({})
   - name: pods
     expression: object.spec.template.?metadata.?annotations.orValue({})
-  # A Job created from a CronJob's jobTemplate.spec alone inherits the request that distlock-gate-cronjobs copied there.
+  # A CronJob's Job inherits the request that distlock-gate-cronjobs copied to the pod template. A value that the Job has from
+  # the jobTemplate is replaced if the CronJob's metadata overrides it. Any other value is the choice of the Job's author.
   - name: inherited
     expression: >
-      'distlock.dev/lock' in variables.own ? []
-      : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k, k.substring(size('cronjob.'))).filter(k, !(k in variables.own))
+      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
+  # Without this mark, a manual run of run-once work would be recorded, and the next one would be skipped.
+  - name: manual
+    expression: >
+      !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
+        || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
   - name: typed
     expression: >
-      variables.own.filter(k, k.startsWith('distlock.dev/')).map(k,
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
         {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
       + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])})
       + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
@@ -62,24 +69,12 @@ spec:
     expression: >
       variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always'
       : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
-  - name: template
-    expression: object.spec.template.spec
-  # Where each container keeps its environment, and what is in it.
-  - name: environments
+  # Kueue would manage spec.suspend, so it gets the pods instead. It can add the queue "default" after this policy has moved another.
+  - name: forKueue
     expression: >
-      lists.range(variables.template.containers.size()).map(i, {
-        'path': dyn('/spec/template/spec/containers/' + string(i) + '/env'),
-        'env': dyn(variables.template.containers[i].?env.orValue([]))})
-      + lists.range(variables.template.?initContainers.orValue([]).size()).map(i, {
-        'path': dyn('/spec/template/spec/initContainers/' + string(i) + '/env'),
-        'env': dyn(variables.template.initContainers[i].?env.orValue([]))})
-  # What DistLock puts there, the last one first.
-  - name: ours
-    expression: >
-      [{'name': dyn('DISTLOCK_SLOT'), 'valueFrom': dyn({'fieldRef': {'fieldPath': "metadata.annotations['distlock.dev/slot']"}})},
-       {'name': dyn('DISTLOCK_FENCING_TOKEN'),
-        'valueFrom': dyn({'fieldRef': {'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
-       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
+      !object.metadata.?labels[?'kueue.x-k8s.io/queue-name'].hasValue() ? []
+      : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k, k in object.metadata.labels).map(k, [k,
+        string(object.metadata.labels[k] == 'default' ? object.spec.template.?metadata.?labels[?k].orValue('default') : object.metadata.labels[k])])
   - name: missingMaps
     expression: >
       (has(object.metadata.labels) ? [] : ['/metadata/labels'])
@@ -94,17 +89,21 @@ spec:
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
       + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]])
-      + (variables.inherited.size() == 0 ? [] : [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']])
+      + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : [])
+      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]])
+      + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]])
       + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
-  - name: earlierHold
+  # The state of an earlier hold, and what this policy has moved or applied.
+  - name: obsolete
     expression: >
       ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k)
       + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k)
+      + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
+      + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
   mutations:
   # The webhook evaluates only JSON patches.
   #
-  # With the default podReplacementPolicy, a replacement would overlap the terminating pod. The variables are prepended so
-  # that others can refer to $(DISTLOCK_FENCING_TOKEN). Existing ones are kept, and distlock-check-request validates them.
+  # With the default podReplacementPolicy, a replacement would overlap the terminating pod.
   - patchType: JSONPatch
     jsonPatch:
       expression: >
@@ -113,10 +112,7 @@ spec:
         + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {}})
         + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
         + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]})
-        + variables.earlierHold.map(path, JSONPatch{op: 'remove', path: path})
-        + variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []})
-        + variables.environments.map(c, variables.ours.filter(o, !c.env.exists(e, e.name == o.name)).map(o,
-          JSONPatch{op: 'add', path: c.path + '/0', value: o})).flatten()
+        + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

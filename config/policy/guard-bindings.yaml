@@ -1,30 +1,19 @@
-# A Binding can set a pod's annotations and labels without passing the policies for pods.
+# Retired: only schedulers can create Bindings. This version matches nothing. It replaces the earlier one, which kubectl apply
+# would otherwise leave in effect.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: distlock-guard-bindings
 spec:
-  failurePolicy: Fail
+  failurePolicy: Ignore
   matchConstraints:
     resourceRules:
-    - apiGroups: [""]
+    - apiGroups: [retired.distlock.dev]
       apiVersions: [v1]
       operations: [CREATE]
-      resources: [bindings, pods/binding]
-  matchConditions:
-  - name: has-metadata
-    expression: has(object.metadata.annotations) || has(object.metadata.labels)
-  variables:
-  - name: refused
-    expression: >
-      [object.metadata.?annotations, object.metadata.?labels].map(m, m.orValue({}).filter(k, k.startsWith('distlock.dev/')
-        || k in ['batch.kubernetes.io/controller-uid', 'controller-uid']))
+      resources: [nothing]
   validations:
-  - expression: variables.refused.all(r, r.size() == 0)
-    messageExpression: >
-      'metadata: a Binding must not set ' + variables.refused.filter(r, r.size() > 0).map(r, r.join(', ')).join(', ')
-      + ' on a pod, because DistLock uses it to track gated pods; remove it'
-    reason: Forbidden
+  - expression: "true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -77,8 +77,8 @@ spec:
       !variables.gated || ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].all(k,
         !(k in object.metadata.?labels.orValue({})) || k in oldObject.metadata.?labels.orValue({}))
     message: >-
-      metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue or a JobSet, because two controllers would
-      manage spec.suspend; remove kueue.x-k8s.io/queue-name and jobset.sigs.k8s.io/jobset-name
+      metadata.labels: a Job with distlock.dev/lock cannot be handed to Kueue or a JobSet, because two controllers would
+      manage spec.suspend; remove jobset.sigs.k8s.io/jobset-name, and set kueue.x-k8s.io/queue-name only when you create the Job
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

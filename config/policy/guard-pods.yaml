@@ -1,8 +1,4 @@
-# Protects the labels by which the controller tracks gated pods, and the annotation with their token. Of the other subresources,
-# only binding can change metadata: see guard-bindings.yaml.
-#
-# Also rejects a copy of a gated pod, as a restore or kubectl replace --force creates it. It would run with a stale token and no
-# lock, even if it names the Job as its owner.
+# Protects the labels by which the controller tracks gated pods, and the annotation with their token.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,20 +12,15 @@ spec:
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
-      operations: [CREATE, UPDATE]
+      operations: [UPDATE]
       resources: [pods, pods/status]
   matchConditions:
   - name: not-the-controller
     expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
-  # Admits the Job controller's new pods, and skips routine updates. The field manager identifies a controller manager that runs
-  # under another username.
-  - name: may-be-rejected
+  - name: may-be-rejected # skips routine updates
     expression: >
-      oldObject == null
-      ? !(request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'])
-        && object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) != ['kube-controller-manager']
-      : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
-        || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
+      object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
+      || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
   variables:
   - name: maps
     expression: >
@@ -52,17 +43,12 @@ spec:
           && object.status.?conditions.orValue([]).exists(c,
             c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
   validations:
-  - expression: oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
-    message: >-
-      metadata.annotations[distlock.dev/fencing-token]: this is a copy of a gated Job's pod and would run without the lock;
-      restore or recreate the Job instead, which creates new pods when it acquires the lock
-    reason: Forbidden
   - expression: "!variables.interrupted || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] != 'Always'"
     message: >-
       status.phase: an interrupted pod with run-once work must not succeed, and the DistLock gate did not mark it as Failed;
       check that the DistLock controller is running
     reason: Forbidden
-  - expression: oldObject == null || variables.changed.all(c, c.size() == 0)
+  - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: >
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ')
       + ': is immutable, because DistLock uses it to track gated pods; to stop the pod, delete it'

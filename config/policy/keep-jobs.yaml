@@ -1,9 +1,9 @@
 # Lets a gated Job's manifest be reapplied. It restores spec.suspend and spec.podReplacementPolicy, and removes them from
-# managedFields to prevent server-side apply conflicts. It also restores the gate's additions to a list or map that an empty
-# field (`env:`) has removed, and converts the request to its stored, canonical form.
+# managedFields to prevent server-side apply conflicts. It also restores each label, annotation and variable that DistLock
+# added, and converts the request to its stored, canonical form.
 #
-# kubectl patch and kubectl edit are deliberate, so distlock-guard-jobs rejects them with an explanation instead. That policy
-# also rejects whatever this one fails to restore.
+# kubectl patch, edit, label and annotate are deliberate, so distlock-guard-jobs rejects them with an explanation instead. That
+# policy also rejects whatever this one fails to restore.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -22,7 +22,7 @@ spec:
   - name: may-need-a-patch
     expression: >
       'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({})
-      && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit'])
+      && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
       && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
         || object.metadata.?managedFields.orValue([]).exists(m,
           dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
@@ -34,34 +34,52 @@ spec:
       : [{'path': dyn('/spec/suspend'), 'old': dyn(oldObject.spec.?suspend.orValue(false)), 'new': dyn(object.spec.?suspend.orValue(false))},
          {'path': dyn('/spec/podReplacementPolicy'), 'old': dyn(oldObject.spec.?podReplacementPolicy.orValue('')),
           'new': dyn(object.spec.?podReplacementPolicy.orValue(''))}].filter(f, f.old != f.new && f.old != '')
-  # What distlock-gate-jobs puts into each container. A Job may be older than the last of them.
+  - name: lock
+    expression: oldObject.metadata.annotations['distlock.dev/lock']
   - name: environment
-    expression: >
-      [{'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(oldObject.metadata.annotations['distlock.dev/lock']))},
+    expression: > # generated: environment
+      [{'name': dyn('DISTLOCK_SLOT'),
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"}})},
        {'name': dyn('DISTLOCK_FENCING_TOKEN'),
         'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
-       {'name': dyn('DISTLOCK_SLOT'),
-        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"}})}]
-  # The maps and lists of the gate's marks that are gone altogether, with the marks that were in them.
+       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
+  - name: known
+    expression: > # generated: request-annotations
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+  - name: podsBefore
+    expression: oldObject.spec.template.?metadata.?annotations.orValue({})
+  # The keys that the update lacks. Kustomizations replace the namespace in this variable and in "changed" by name.
   - name: emptied
     expression: >
       oldObject == null || request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager' ? []
-      : (!has(object.metadata.labels) && 'distlock.dev/gated' in oldObject.metadata.?labels.orValue({})
-          ? [{'path': dyn('/metadata/labels'), 'marks': dyn({'distlock.dev/gated': oldObject.metadata.labels['distlock.dev/gated']})}] : [])
-      + (!object.spec.template.?metadata.?annotations.hasValue() && 'distlock.dev/lock' in oldObject.spec.template.?metadata.?annotations.orValue({})
-          ? [{'path': dyn('/spec/template/metadata/annotations'),
-              'marks': dyn({'distlock.dev/lock': oldObject.spec.template.metadata.annotations['distlock.dev/lock']})}]
-            + oldObject.spec.template.metadata.annotations.filter(k, k.contains('distlock.dev/')).map(k, {
-              'path': dyn('/spec/template/metadata/annotations/' + k.replace('/', '~1')),
-              'marks': dyn(oldObject.spec.template.metadata.annotations[k])}) : [])
-      + lists.range(object.spec.template.spec.containers.size())
-          .filter(i, object.spec.template.spec.containers[i].?env.orValue([]).size() == 0)
-          .map(i, {'path': dyn('/spec/template/spec/containers/' + string(i) + '/env'), 'marks': dyn(variables.environment.filter(m,
-            oldObject.spec.template.spec.containers[?i].?env.orValue([]).exists(e, e.name == m.name)))})
-      + lists.range(object.spec.template.spec.?initContainers.orValue([]).size())
-          .filter(i, object.spec.template.spec.initContainers[i].?env.orValue([]).size() == 0)
-          .map(i, {'path': dyn('/spec/template/spec/initContainers/' + string(i) + '/env'), 'marks': dyn(variables.environment.filter(m,
-            oldObject.spec.template.spec.?initContainers[?i].?env.orValue([]).exists(e, e.name == m.name)))})
+      : ['/metadata/', '/spec/template/metadata/'].map(at, ['labels', 'annotations'].map(field, [at == '/metadata/'
+          ? [dyn(oldObject.metadata), dyn(object.metadata)] : [dyn(oldObject.spec.template.metadata), dyn(object.spec.template).?metadata.orValue({})]]
+        .map(m, [m[0][?field].orValue({}), m[1][?field].orValue({})]).map(m, {
+          'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
+            at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
+            : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/')
+              || k == 'cronjob.kubernetes.io/instantiate' && 'cronjob.distlock.dev/lock' in variables.podsBefore
+              || k in ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'] && at != '/metadata/' && 'gate.distlock.dev/queue' in variables.podsBefore)))}))
+        .flatten()).flatten().filter(m, m.keys.size() > 0)
+  # The labels that distlock-gate-jobs has moved to the pod template.
+  - name: forKueue
+    expression: >
+      oldObject == null || !('gate.distlock.dev/queue' in variables.podsBefore) ? []
+      : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k,
+        object.metadata.?labels[?k].hasValue() && object.metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
+  # Only a Job that an older version stored has the variables in its template.
+  - name: environments
+    expression: >
+      oldObject == null ? [] : ['containers', 'initContainers'].map(field,
+        [[dyn(oldObject.spec.template.spec)[?field].orValue([]), dyn(object.spec.template.spec)[?field].orValue([])]].map(c,
+          lists.range(c[1].size()).map(i, {
+            'path': dyn('/spec/template/spec/' + field + '/' + string(i) + '/env'), 'absent': dyn(c[1][i].?env.orValue([]).size() == 0),
+            'lacks': dyn(variables.environment.filter(v,
+              c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))
+        .flatten()).flatten().filter(c, c.lacks.size() > 0)
+  # With manageJobsWithoutQueueName, Kueue tries to suspend a Job that runs without quota. The controller reports the mark.
+  - name: bypassesKueue
+    expression: request.userInfo.username.contains('kueue') && variables.changed.exists(f, f.path == '/spec/suspend' && f.new == true)
   # What each field manager owns of the spec, and where that stands.
   - name: managers
     expression: >
@@ -94,8 +112,14 @@ spec:
     jsonPatch:
       expression: >
         variables.changed.map(f, JSONPatch{op: 'add', path: f.path, value: f.old})
+        + (variables.emptied.size() == 0 || has(object.spec.template.metadata) ? [] : [JSONPatch{op: 'add', path: '/spec/template/metadata', value: {}}])
+        + variables.emptied.map(m, (m.absent ? [JSONPatch{op: 'add', path: m.path, value: {}}] : [])
+          + m.keys.map(k, JSONPatch{op: 'add', path: m.path + '/' + jsonpatch.escapeKey(k), value: m.old[k]})).flatten()
+        + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)})
+        + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
+          + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : [])
         + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
-        + variables.emptied.map(m, JSONPatch{op: 'add', path: m.path, value: m.marks})
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]

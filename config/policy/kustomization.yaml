@@ -4,14 +4,18 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - gate-jobs.yaml
+- gate-late-jobs.yaml
 - gate-cronjobs.yaml
 - gate-claims.yaml
 - gate-job-status.yaml
+- gate-pods.yaml
 - gate-pod-status.yaml
 - keep-jobs.yaml
 - check-request.yaml
 - check-gated.yaml
 - check-cronjobs.yaml
+- check-pods.yaml
+- check-skew.yaml
 - guard-jobs.yaml
 - guard-pods.yaml
 - guard-deletes.yaml

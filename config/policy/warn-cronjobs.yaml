@@ -14,20 +14,35 @@ spec:
   matchConditions:
   - name: annotated
     expression: >
-      (oldObject == null ? [object] : [object, oldObject]).exists(o, 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
   variables:
+  - name: own
+    expression: object.metadata.?annotations.orValue({})
+  - name: jobs
+    expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
   - name: lock
-    expression: object.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('')
+    expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).value()
   - name: locksBefore
-    expression: oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('').split(',').map(l, l.trim())
+    expression: >
+      oldObject.metadata.?annotations[?'distlock.dev/lock'].or(oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'])
+        .orValue('').split(',').map(l, l.trim())
+  - name: conflicts
+    expression: variables.own.filter(k, k.startsWith('distlock.dev/') && k in variables.jobs && variables.jobs[k] != variables.own[k])
+  # These can be copies that an older version made.
+  - name: leftBehind
+    expression: >
+      oldObject == null ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own)
+        && oldObject.metadata.?annotations[?k].hasValue() && oldObject.spec.jobTemplate.?metadata.?annotations[?k] == variables.jobs[?k])
   validations:
-  # Admission cannot distinguish removing the annotation from moving it to spec.jobTemplate, which already has a copy.
-  - expression: "variables.lock != '' || oldObject == null || !('distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}))"
-    message: >-
-      metadata.annotations[distlock.dev/lock] was removed, along with its copy in spec.jobTemplate, so later runs are not
-      locked. If you meant to move it to spec.jobTemplate, apply again
+  - expression: variables.conflicts.size() == 0
+    messageExpression: >
+      'spec.jobTemplate.metadata.annotations[' + variables.conflicts[0] + ']: is ignored, because metadata.annotations has a different value; remove it'
+  - expression: variables.leftBehind.size() == 0
+    messageExpression: >
+      'metadata.annotations[' + variables.leftBehind[0] + '] was removed, but spec.jobTemplate.metadata.annotations still has it, so it'
+      + ' applies to later runs; if it should not, remove it there too'
   - expression: >
-      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0
+      oldObject == null || oldObject.?status.?active.orValue([]).size() == 0
       || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
     messageExpression: >
       'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock '
@@ -39,7 +54,7 @@ spec:
       spec.jobTemplate.spec.template: the gate did not update its copy of the request, so a run triggered from a dashboard
       can start unlocked; apply again when the DistLock installation or upgrade has finished
   - expression: >
-      object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || !('distlock.dev/supersede' in object.spec.jobTemplate.?metadata.?annotations.orValue({}))
+      object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || ![variables.own, variables.jobs].exists(m, 'distlock.dev/supersede' in m)
     message: >-
       spec.concurrencyPolicy: Forbid creates no run while one is waiting, so distlock.dev/supersede has no effect between
       scheduled runs; use Allow

@@ -18,8 +18,8 @@ spec:
   matchConditions:
   - name: run-once
     expression: >
-      [dyn(object == null ? oldObject : object).spec].exists(s,
-        has(s.once) || 'distlock.dev/once' in s.?jobTemplate.?metadata.?annotations.orValue({}))
+      [dyn(object == null ? oldObject : object)].exists(o, has(o.spec.once) || has(o.spec.jobTemplate)
+        && [o.metadata.?annotations, o.spec.jobTemplate.?metadata.?annotations].exists(m, 'distlock.dev/once' in m.orValue({})))
   variables:
   - name: booleans
     expression: > # generated: booleans

@@ -55,12 +55,25 @@ spec:
       ['true', 'false', 'yes', 'no', 'on', 'off']
   - name: workload
     expression: dyn(object).?spec.?jobTemplate.orValue(dyn(object))
-  - name: annotations
+  - name: jobs
     expression: variables.workload.?metadata.?annotations.orValue({})
+  - name: own
+    expression: dyn(object).metadata.?annotations.orValue({})
+  - name: annotations
+    expression: > # generated: merged-request
+      {?'distlock.dev/lock': variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']),
+       ?'distlock.dev/mode': variables.own[?'distlock.dev/mode'].or(variables.jobs[?'distlock.dev/mode']),
+       ?'distlock.dev/permits': variables.own[?'distlock.dev/permits'].or(variables.jobs[?'distlock.dev/permits']),
+       ?'distlock.dev/ahead': variables.own[?'distlock.dev/ahead'].or(variables.jobs[?'distlock.dev/ahead']),
+       ?'distlock.dev/wait-timeout': variables.own[?'distlock.dev/wait-timeout'].or(variables.jobs[?'distlock.dev/wait-timeout']),
+       ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
+       ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
+       ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
   - name: pods
     expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
   - name: keys
-    expression: dyn(object).metadata.?annotations.orValue({}).map(k, k) + variables.annotations.map(k, k) + variables.pods.map(k, k)
+    expression: variables.own.map(k, k) + variables.jobs.map(k, k) + variables.pods.map(k, k)
   - name: lookalikes
     expression: variables.keys.filter(k, k in variables.known || k.matches(variables.lookalikePattern))
   - name: misspelled
@@ -68,10 +81,10 @@ spec:
   - name: lockable
     expression: request.kind.group == 'batch'
   - name: podsLock
-    expression: variables.annotations[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
+    expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
   validations:
   # A pod with a fencing token is the orphaned pod of a gated Job.
-  - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token' in variables.annotations
+  - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token' in variables.jobs
     messageExpression: >
       'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind
       + (request.kind.kind == 'LockClaim' ? '; for its options, run: kubectl explain lockclaim.spec'

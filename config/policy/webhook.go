@@ -46,6 +46,7 @@ func webhookOf(p *admissionregistrationv1.MutatingAdmissionPolicy, namespace str
 		}},
 		FailurePolicy:           p.Spec.FailurePolicy,
 		ReinvocationPolicy:      ptr.To(p.Spec.ReinvocationPolicy),
+		NamespaceSelector:       p.Spec.MatchConstraints.NamespaceSelector,
 		ObjectSelector:          p.Spec.MatchConstraints.ObjectSelector,
 		MatchConditions:         p.Spec.MatchConditions,
 		SideEffects:             ptr.To(admissionregistrationv1.SideEffectClassNone),

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"os"
@@ -31,11 +32,17 @@ var interrupted string
 //go:embed finished.cel
 var finished string
 
+// environment lists the variables of a gated pod in reverse, because they are prepended one by one.
+// It needs variables.lock.
+//
+//go:embed environment.cel
+var environment string
+
 // marked matches a generated expression: its first line, the name, and the indented body.
 var marked = regexp.MustCompile(`(?m)^( {4}expression: > # generated: (\S+)\n)(?: {6}.*\n)*`)
 
 func main() {
-	if err := rewrite(); err != nil {
+	if err := cmp.Or(rewrite(), writeLateGate()); err != nil {
 		fmt.Fprintln(os.Stderr, "policies:", err)
 		os.Exit(1)
 	}
@@ -48,12 +55,24 @@ func expressions() map[string]string {
 		"canonical":               strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
 		"interrupted":             strings.TrimSpace(interrupted),
 		"interrupted-or-finished": strings.TrimSpace(interrupted) + "\n|| " + strings.TrimSpace(finished),
+		"environment":             strings.TrimSpace(environment),
+		"merged-request":          mergedRequest(),
 		"booleans":                "[" + quote(strings.Join(grammar.Booleans, "', '")) + "]",
 		"duration-pattern":        quote(grammar.DurationPattern),
 		"work-name-pattern":       quote(grammar.WorkNamePattern),
 		"work-name-rule":          quote(grammar.WorkNameRule),
 		"lookalike-pattern":       quote(grammar.LookalikePattern()),
 	}
+}
+
+// mergedRequest returns a map of the request annotations in variables.own and variables.jobs. The
+// former takes precedence. CEL can't build a map from a list of keys on Kubernetes 1.32.
+func mergedRequest() string {
+	var entries []string
+	for _, key := range v1alpha1.RequestAnnotations {
+		entries = append(entries, fmt.Sprintf("?'%[1]s': variables.own[?'%[1]s'].or(variables.jobs[?'%[1]s'])", key))
+	}
+	return "{" + strings.Join(entries, ",\n ") + "}"
 }
 
 func rewrite() error {

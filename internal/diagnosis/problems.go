@@ -8,10 +8,11 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
 
 // Problem is something that needs attention.
@@ -35,6 +36,7 @@ const (
 	RequestRejected   = "RequestRejected"
 	ControllerStalled = "ControllerStalled"
 	HolderStuck       = "HolderStuck"
+	QuotaBypassed     = "QuotaBypassed"
 )
 
 // ControllerRemedy is the first step if the controller doesn't act.
@@ -76,13 +78,14 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 			"The gate was not in effect at creation. Reinstall the admission policies; the controller then suspends and queues such Jobs.",
 		})
 	}
+	found = append(found, u.bypassedQuota()...)
 	if u.Lock == nil {
 		return append(found, u.missingLock(now)...)
 	}
 	_, unqueued := u.Queue()
 	rejected := map[string][]string{}
 	for _, c := range u.CronJobs {
-		r := protocol.JobRequest(u.Lock.Spec, &metav1.ObjectMeta{Namespace: c.Namespace, Annotations: c.Spec.JobTemplate.Annotations})
+		r := protocol.JobRequest(u.Lock.Spec, jobspec.RunOf(c))
 		if why := u.whyRejected(r); why != "" && r.Invalid == nil { // the gate normalizes the spelling of each Job
 			rejected[why] = append(rejected[why], u.ObjectName("CronJob", c))
 		}
@@ -197,4 +200,20 @@ func (u *Usage) belongsInStoredQueue(r protocol.Request) bool {
 	}
 	position, _ := protocol.PlaceIn(s.Status, r.Owner)
 	return position == 0 && len(s.Status.Queue) < protocol.MinStoredQueue() && r.Once == "" && s.WhyBarred(r, u.Key.Namespace) == nil && !s.NeverFits(r.Waiter)
+}
+
+// QuotaRemedy says how a Job that Kueue can't suspend gets both its lock and quota.
+const QuotaRemedy = "Exclude the namespace from Kueue's manageJobsWithoutQueueName, and give it a LocalQueue named default."
+
+func (u *Usage) bypassedQuota() []Problem {
+	var names []string
+	for _, j := range u.Jobs {
+		if j.Annotations[v1alpha1.BypassesKueueAnnotation] != "" {
+			names = append(names, u.ObjectName("Job", j))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []Problem{{QuotaBypassed, fmt.Sprintf("Started by DistLock %s without Kueue's quota: %s", u.Key, Summarize(names)), QuotaRemedy}}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
 
 // Snapshot is what was read from the cluster. Any part can be incomplete.
@@ -66,13 +67,15 @@ func (all Usages) Of(l *v1alpha1.DistLock) *Usage {
 	return &u
 }
 
-// LockNamedBy returns the lock annotation of a Job or CronJob, or "".
+// LockNamedBy returns the lock that a Job or CronJob requests, or "".
 func LockNamedBy(o metav1.Object) string {
-	named := request.LockOf(o)
-	if cron, ok := o.(*batchv1.CronJob); ok {
-		return cmp.Or(request.LockOf(&cron.Spec.JobTemplate), named)
+	switch o := o.(type) {
+	case *batchv1.CronJob:
+		return request.LockOf(jobspec.RunOf(o))
+	case *batchv1.Job:
+		return request.LockOf(jobspec.WithInheritedRequest(o))
 	}
-	return named
+	return request.LockOf(o)
 }
 
 // Usages groups a snapshot by lock.

@@ -17,6 +17,7 @@ const (
 	Expired         = "LeaseExpired"
 	Refused         = "JobUpdateRefused"
 	RunsWithoutLock = "RunningWithoutLock"
+	QuotaBypassed   = "QuotaBypassed"
 	Paused          = "LockPaused"
 	Resumed         = "LockResumed"
 	HubUnavailable  = "HubUnavailable"

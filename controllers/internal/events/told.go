@@ -27,6 +27,7 @@ var separateReasons = map[string]types.UID{
 	Paused:         "/paused",
 	HubAvailable:   "/hub",
 	HubUnavailable: "/hub",
+	QuotaBypassed:  "/quota",
 	HeldUp:         "/heldup",
 }
 

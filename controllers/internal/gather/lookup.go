@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
 
 // ErrChanged means that a Job or lock has changed since it was read, or can't be changed
@@ -104,7 +105,7 @@ func (r *Reader) LiveJob(ctx context.Context, ref *v1alpha1.ObjectRef, namespace
 	if found, err := r.findLive(ctx, namespace, ref, job); err != nil || !found {
 		return nil, err
 	}
-	return job, nil
+	return jobspec.WithInheritedRequest(job), nil
 }
 
 // LiveClaim does the same for a claim.

@@ -51,11 +51,11 @@ func FactsOf(job *batchv1.Job) JobFacts {
 	return f
 }
 
-// SameAnnotations reports whether two versions of a Job have the same distlock.dev/ annotations.
+// SameAnnotations reports whether two versions of a Job have the same DistLock annotations.
 func SameAnnotations(a, b *batchv1.Job) bool {
 	for _, job := range []*batchv1.Job{a, b} {
 		for key := range job.Annotations {
-			if a.Annotations[key] != b.Annotations[key] && strings.HasPrefix(key, v1alpha1.GroupVersion.Group+"/") {
+			if a.Annotations[key] != b.Annotations[key] && strings.Contains(key, v1alpha1.GroupVersion.Group+"/") {
 				return false
 			}
 		}

@@ -5,23 +5,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/pager"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/apply"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
@@ -46,7 +47,7 @@ func (s *Sweeper) putAllBehindLocks(ctx context.Context, jobs []*batchv1.Job) (f
 		countFound(job, n, err)
 	}
 	err = s.each(ctx, &batchv1.CronJobList{}, func(o runtime.Object) {
-		if cron := o.(*batchv1.CronJob); !handsDownItsLock(cron) || !podTemplateIsCurrent(cron) {
+		if cron := o.(*batchv1.CronJob); mayNeedTheGate(cron) {
 			n, err := s.putCronJobBehindLock(ctx, cron)
 			countFound(cron, n, err)
 		}
@@ -82,35 +83,11 @@ func (s *Sweeper) each(ctx context.Context, empty client.ObjectList, f func(runt
 	return nil
 }
 
-// handsDownItsLock reports whether a CronJob is as the policies distlock-gate-cronjobs and
-// distlock-check-cronjobs want it: its Job template has its annotations, and it doesn't
-// replace Jobs that run.
-func handsDownItsLock(cron *batchv1.CronJob) bool {
-	if request.LockOf(cron) == "" {
-		return true
-	}
-	for _, key := range v1alpha1.RequestAnnotations {
-		if v, ok := cron.Annotations[key]; ok && cron.Spec.JobTemplate.Annotations[key] != v {
-			return false
-		}
-	}
-	return cron.Spec.ConcurrencyPolicy != batchv1.ReplaceConcurrent
-}
-
-// podTemplateIsCurrent reports whether a CronJob's pod template has an exact copy of its request
-// (see v1alpha1.CronJobCopyPrefix). CronJobs stored by older versions have none.
-func podTemplateIsCurrent(cron *batchv1.CronJob) bool {
-	job := cron.Spec.JobTemplate
-	return !slices.ContainsFunc(v1alpha1.RequestAnnotations, func(key string) bool {
-		return job.Annotations[key] != job.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+key]
-	})
-}
-
 // adopted returns a copy of a Job with the metadata that adoption stores: the request as the gate
 // would spell it, and the gate's verdict on it.
 func adopted(job *batchv1.Job) *batchv1.Job {
+	job = jobspec.WithInheritedRequest(job).DeepCopy()
 	invalid := jobspec.Validate(job)
-	job = job.DeepCopy()
 	for key, value := range job.Annotations {
 		job.Annotations[key] = grammar.CanonicalAnnotation(key, value)
 	}
@@ -123,48 +100,29 @@ func adopted(job *batchv1.Job) *batchv1.Job {
 	return job
 }
 
-// putCronJobBehindLock sends an empty patch to a CronJob. So the policies look at the
-// CronJob, as if its user had applied it again: distlock-gate-cronjobs copies its
-// annotations to the Job template, and the checks refuse what is invalid.
-func (s *Sweeper) putCronJobBehindLock(ctx context.Context, cron *batchv1.CronJob) (found int, err error) {
-	now := cron.DeepCopy()
-	err = s.Client.Patch(ctx, now, client.RawPatch(types.MergePatchType, []byte("{}")), client.DisableReadYourWritesConsistency)
-	switch {
-	case apierrors.IsNotFound(err):
-		return 0, nil
-	case apierrors.IsInvalid(err) || apierrors.IsForbidden(err):
-		s.warnNotBehindLock(cron, err)
-		return 0, nil
-	case err != nil:
-		return 0, err
-	}
-	if !handsDownItsLock(now) || handsDownItsLock(cron) {
-		return 1, nil // the policy is not in effect yet, or scheduled runs were already gated
-	}
-	s.Events.Eventf(now, nil, corev1.EventTypeWarning, events.TakenIn, "Gate",
-		"Adopted this CronJob, which was annotated while the gate was inactive; later runs acquire DistLock %s", request.LockOf(now))
-	return 1, nil
-}
-
 // ungatedJobs returns the annotated Jobs that the gate missed and that are not finished.
 // Before it returns, it adds those that may have pods to the queue of their lock, so that
 // the lock is granted to nobody beside them.
 func (s *Sweeper) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err error) {
+	cronJobs, err := s.cronJobsWithALock(ctx)
+	if err != nil {
+		return nil, err
+	}
 	list := &metav1.PartialObjectMetadataList{}
 	list.SetGroupVersionKind(batchv1.SchemeGroupVersion.WithKind("JobList"))
 	var errs []error
 	err = s.each(ctx, list, func(o runtime.Object) {
-		m := o.(*metav1.PartialObjectMetadata)
-		if request.LockOf(m) == "" || m.Labels[v1alpha1.GatedLabel] == v1alpha1.GatedValue(request.LockOf(m)) {
+		if !mayBeUngated(o.(*metav1.PartialObjectMetadata), cronJobs) {
 			return
 		}
-		job, err := s.LiveJob(ctx, &v1alpha1.ObjectRef{Name: m.Name, UID: m.UID}, m.Namespace)
-		errs = append(errs, err)
-		if job == nil {
+		stored := &batchv1.Job{}
+		if err := s.Live.Get(ctx, client.ObjectKeyFromObject(o.(client.Object)), stored); err != nil {
+			errs = append(errs, client.IgnoreNotFound(err))
 			return
 		}
+		job := jobspec.WithInheritedRequest(stored)
 		f := objects.FactsOf(job)
-		if !f.IsActive() || f.Lock == "" {
+		if !f.IsActive() || f.Lock == "" || !mayBeUngated(job, cronJobs) {
 			return
 		}
 		if err := cmp.Or(request.ValidateLock(job), jobspec.ValidateControl(job)); err != nil {
@@ -174,9 +132,16 @@ func (s *Sweeper) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 		if f.MayRun() {
 			s.noteContender(adopted(job))
 		}
-		jobs = append(jobs, job)
+		jobs = append(jobs, stored)
 	})
 	return jobs, errors.Join(append(errs, err)...)
+}
+
+// mayBeUngated decides from a Job's metadata alone. A CronJob's run has its request only in the pod
+// template until the gate has seen it, so it is recognized by its owner.
+func mayBeUngated(job metav1.Object, cronJobsWithALock sets.Set[types.UID]) bool {
+	lock, owner := request.LockOf(job), metav1.GetControllerOfNoCopy(job)
+	return (lock != "" || owner != nil && cronJobsWithALock.Has(owner.UID)) && job.GetLabels()[v1alpha1.GatedLabel] != v1alpha1.GatedValue(lock)
 }
 
 // putJobBehindLock gives a Job the label of gated Jobs. So the cache shows the Job, and it
@@ -197,13 +162,13 @@ func (s *Sweeper) putJobBehindLock(ctx context.Context, job *batchv1.Job) (found
 		taken.Labels = map[string]string{}
 		ops = append(ops, objects.Set("/metadata/labels", taken.Labels))
 	}
-	taken.Labels[v1alpha1.GatedLabel] = v1alpha1.GatedValue(request.LockOf(job))
+	taken.Labels[v1alpha1.GatedLabel] = v1alpha1.GatedValue(request.LockOf(taken))
 	ops = append(ops, objects.SetLabel(v1alpha1.GatedLabel, taken.Labels[v1alpha1.GatedLabel]))
 	err = s.PatchJob(ctx, taken, ops)
 	switch {
 	case errors.Is(err, gather.ErrChanged):
 		return 1, nil // it has changed; the next sweep looks at it again
-	case apierrors.IsInvalid(err) || apierrors.IsForbidden(err):
+	case apply.IsRejection(err):
 		s.warnNotBehindLock(job, err)
 		return 0, nil
 	case err != nil:
@@ -215,8 +180,7 @@ func (s *Sweeper) putJobBehindLock(ctx context.Context, job *batchv1.Job) (found
 		return 1, nil
 	}
 	s.Events.Eventf(job, nil, corev1.EventTypeWarning, events.TakenIn, "Gate",
-		"Adopted this Job, which was created while the gate was inactive. It is suspended until it acquires DistLock %s. Its pods have no %s and no %s; to set them, recreate the Job",
-		request.LockOf(job), v1alpha1.LockNameEnv, v1alpha1.TokenEnv)
+		"Adopted this Job, which was created while the gate was inactive. It is suspended until it acquires DistLock %s", request.LockOf(taken))
 	return 1, nil
 }
 
@@ -230,10 +194,6 @@ func (s *Sweeper) warnNotBehindLock(o client.Object, why error) {
 	if !s.Leads() {
 		return
 	}
-	lock := request.LockOf(o)
-	if cron, ok := o.(*batchv1.CronJob); ok && lock == "" {
-		lock = request.LockOf(&cron.Spec.JobTemplate)
-	}
 	s.Events.Eventf(o, nil, corev1.EventTypeWarning, events.NotTakenIn, "Gate",
-		"Requests DistLock %q, but could not be gated: %v", lock, why)
+		"Requests DistLock %q, but could not be gated: %v", diagnosis.LockNamedBy(o), why)
 }

@@ -45,6 +45,7 @@ func (t *Teller) Tell(ctx context.Context, g gather.Facts, e protocol.Effects) e
 		t.tellLockAndJob(g, h.Ref, events.Expired, "Expire", "The lease of %s with fencing token %d was not renewed", h.Owner, h.FencingToken)
 	}
 	t.tellBlocker(g, e)
+	t.tellBypassedQuota(g)
 	if len(g.Jobs) == 0 || len(e.Waiting)+len(e.Deferred)+len(e.MultiLockBlocked)+len(e.Barred)+len(e.NeverFit)+len(g.BadRequests) == 0 {
 		return nil
 	}
@@ -118,6 +119,15 @@ func (t *Teller) tellWaiting(g gather.Facts, e protocol.Effects) {
 				"Next in the queue of DistLock %s, which is in cooldown for up to %d seconds (minHoldSeconds, lockDelaySeconds)", g.Key.Name, g.Lock.Status.ClosedSeconds)
 		}
 		t.Contenders.NoteTold(g.Key, job.UID, true)
+	}
+}
+
+// tellBypassedQuota warns on the holders that Kueue has tried to suspend.
+func (t *Teller) tellBypassedQuota(g gather.Facts) {
+	for _, h := range g.Lock.Status.Holders {
+		if job := jobOf(g, h.Ref); job != nil && job.Annotations[v1alpha1.BypassesKueueAnnotation] != "" {
+			t.tellJob(g, h.Ref, events.QuotaBypassed, "Grant", "Running without Kueue's quota, because only DistLock can suspend the Job. %s", diagnosis.QuotaRemedy)
+		}
 	}
 }
 

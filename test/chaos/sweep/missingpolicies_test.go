@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
 
 func TestFault37ThePoliciesAreDeletedAndComeBack(t *testing.T) {
@@ -55,7 +56,7 @@ func TestFault37ThePoliciesAreDeletedAndComeBack(t *testing.T) {
 	s.restorePolicies()
 	for _, j := range []*batchv1.Job{first, second, waiting} {
 		s.job(j.Name, "taken in", takenIn)
-		s.untilEvent(s.ns, "Job", j.Name, "TakenIn", "no DISTLOCK_FENCING_TOKEN")
+		s.untilEvent(s.ns, "Job", j.Name, "TakenIn", "It is suspended until it acquires DistLock ledger")
 	}
 	until(s, cron, "handed down", handedDown)
 	s.untilEvent(s.ns, "CronJob", "cron", "TakenIn", "ledger")
@@ -97,7 +98,7 @@ var policyNames = []string{
 }
 
 func handedDown(c *batchv1.CronJob) bool {
-	return c.Spec.JobTemplate.Annotations[v1alpha1.LockAnnotation] == c.Annotations[v1alpha1.LockAnnotation]
+	return jobspec.CopiedRequest(&c.Spec.JobTemplate.Spec)[v1alpha1.LockAnnotation] == c.Annotations[v1alpha1.LockAnnotation]
 }
 
 // The Jobs come first, then the policies, and then the controller. A gated Job that waits

@@ -61,7 +61,12 @@ var lockTypes = map[string]lockType{
 
 func TestEveryLockTypeSurvivesARollingUpgrade(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	s, hub := newStage(t, secondRelease), newStage(t, secondRelease)
+	for _, commit := range []string{secondRelease, thirdRelease} {
+		t.Run(commit, func(t *testing.T) { upgradeEveryLockType(t, newStage(t, commit), newStage(t, commit)) })
+	}
+}
+
+func upgradeEveryLockType(t *testing.T, s, hub *stage) {
 	hubs := hub.join(t, "east")
 	stopOld, stopOldHub := s.startController(t, "old", s.manager, hubs), hub.startController(t, "old-hub", hub.manager)
 	hub.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})

@@ -83,3 +83,19 @@ func TestAdoption_InvalidRequestIsNotStarted_Slow(t *testing.T) {
 		}
 	}
 }
+
+// A CronJob's run has its request only in the pod template. It is adopted, and its next pod gets the token.
+func TestAdoption_RunOfACronJob_Slow(t *testing.T) {
+	ns := withLedger(t)
+	job := newJob(ns, "nightly", "sh", "-c", `[ -n "$DISTLOCK_FENCING_TOKEN" ] || sleep 1000`)
+	must(t, admin.Create(t.Context(), &batchv1.CronJob{ObjectMeta: job.ObjectMeta, Spec: batchv1.CronJobSpec{
+		Schedule: "0 0 1 1 *", Suspend: new(true), JobTemplate: batchv1.JobTemplateSpec{Spec: job.Spec},
+	}}))
+	withoutGate(t, func() {
+		kubectl(t, "create", "job", "run", "--from=cronjob/nightly", "--namespace", ns)
+		untilJob(t, ns, "run", runs)
+	})
+	if run := untilJob(t, ns, "run", settled); run.Status.Succeeded != 1 || run.Annotations[v1alpha1.LockAnnotation] != "ledger" {
+		t.Errorf("the run has %v and %+v", run.Annotations, run.Status)
+	}
+}

@@ -109,8 +109,6 @@ var requests = []struct {
 	{"the gated label alone is refused", []edit{label("distlock.dev/gated", "true")}, "metadata.annotations[distlock.dev/lock]: missing"},
 	{"the gated label on the pod template alone is refused", []edit{labelPods("distlock.dev/gated", "true")}, "metadata.annotations[distlock.dev/lock]: missing"},
 	{"another controller of the Job is refused", []edit{locked, managedBy("example.com/other")}, "spec.managedBy: not supported with distlock.dev/lock"},
-	{"Kueue's label is refused", []edit{locked, label("kueue.x-k8s.io/queue-name", "q")}, "metadata.labels[kueue.x-k8s.io/queue-name]: not supported with distlock.dev/lock"},
-	{"Kueue's default queue is named as the cause", []edit{locked, label("kueue.x-k8s.io/queue-name", "default")}, "metadata.labels[kueue.x-k8s.io/queue-name]: not supported with distlock.dev/lock, because two controllers would manage spec.suspend; remove the label or the annotation. Kueue adds this label in a namespace that has a LocalQueue named default"},
 	{"a JobSet's Job is refused", []edit{locked, label("jobset.sigs.k8s.io/jobset-name", "s")}, "metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock"},
 	{"an author's own DISTLOCK_NAME is refused", []edit{locked, variables(corev1.EnvVar{Name: "DISTLOCK_NAME", Value: "other"})}, "spec.template.spec.containers[].env[DISTLOCK_NAME]: set by DistLock"},
 	{"an author's own token is refused", []edit{locked, variables(corev1.EnvVar{Name: "DISTLOCK_FENCING_TOKEN", Value: "7"})}, "spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock"},
@@ -153,8 +151,6 @@ func TestACronJobAsksForALockInItsJobTemplate(t *testing.T) {
 	}
 }
 
-// The gate copies a CronJob's own annotations to its jobTemplate, where they are checked.
-// Labels, and annotations that the gate doesn't copy, are checked where they are.
 func TestACronJobAsksForALockOnItsOwnMetadata(t *testing.T) {
 	for _, r := range requests {
 		t.Run(r.name, func(t *testing.T) {

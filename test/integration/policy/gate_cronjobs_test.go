@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -12,79 +13,99 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
 
 type annotations = map[string]string
 
-// What a write does to the annotations of a CronJob, and to those of its jobTemplate.
-func TestACronJobHandsItsAnnotationsToItsJobs(t *testing.T) {
-	for _, r := range []struct {
-		name                  string
-		ownBefore, jobsBefore annotations // nil: this write creates the CronJob
-		own, jobs             annotations // as written
-		wantJobs              annotations
-	}{
-		{name: "on creation",
-			own:      annotations{"distlock.dev/lock": "a", "distlock.dev/mode": "Shared", "distlock.dev/permits": "2", "example.com/x": "y"},
-			jobs:     annotations{"example.com/z": "z"},
-			wantJobs: annotations{"distlock.dev/lock": "a", "distlock.dev/mode": "Shared", "distlock.dev/permits": "2", "example.com/z": "z"}},
-		{name: "and its own count, not those of the jobTemplate",
-			own:      annotations{"distlock.dev/lock": "a"},
-			jobs:     annotations{"distlock.dev/lock": "b", "distlock.dev/mode": "Shared"},
-			wantJobs: annotations{"distlock.dev/lock": "a", "distlock.dev/mode": "Shared"}},
-		{name: "but leaves alone a jobTemplate annotated by itself",
-			jobs:     annotations{"distlock.dev/lock": "b", "distlock.dev/permits": "2"},
-			wantJobs: annotations{"distlock.dev/lock": "b", "distlock.dev/permits": "2"}},
-		{name: "when it gets one later",
-			ownBefore: annotations{},
-			own:       annotations{"distlock.dev/lock": "a"},
-			wantJobs:  annotations{"distlock.dev/lock": "a"}},
-		{name: "and takes them out again",
-			ownBefore: annotations{"distlock.dev/lock": "a", "distlock.dev/mode": "Shared", "distlock.dev/permits": "2"},
-			jobs:      annotations{"distlock.dev/lock": "a", "distlock.dev/mode": "Shared", "distlock.dev/permits": "2", "example.com/z": "z"},
-			wantJobs:  annotations{"example.com/z": "z"}},
-		{name: "and takes one out alone",
-			ownBefore: annotations{"distlock.dev/lock": "a", "distlock.dev/mode": "Shared"},
-			own:       annotations{"distlock.dev/lock": "a"},
-			jobs:      annotations{"distlock.dev/lock": "a", "distlock.dev/mode": "Shared"},
-			wantJobs:  annotations{"distlock.dev/lock": "a"}},
-		{name: "and changes them",
-			ownBefore: annotations{"distlock.dev/lock": "a"},
-			own:       annotations{"distlock.dev/lock": "b"},
-			jobs:      annotations{"distlock.dev/lock": "a"},
-			wantJobs:  annotations{"distlock.dev/lock": "b"}},
-		{name: "even if they are taken out of the jobTemplate by hand",
-			ownBefore: annotations{"distlock.dev/lock": "a"},
-			own:       annotations{"distlock.dev/lock": "a"},
-			wantJobs:  annotations{"distlock.dev/lock": "a"}},
-		{name: "but what an author puts in the jobTemplate in the same write stays there",
-			ownBefore: annotations{"distlock.dev/lock": "a"},
-			jobs:      annotations{"distlock.dev/lock": "b"},
-			wantJobs:  annotations{"distlock.dev/lock": "b"}},
-		{name: "but a jobTemplate annotated by itself stays so when the CronJob changes",
-			ownBefore: annotations{}, jobsBefore: annotations{"distlock.dev/lock": "b"},
-			own:      annotations{"example.com/x": "y"},
-			jobs:     annotations{"distlock.dev/lock": "b"},
-			wantJobs: annotations{"distlock.dev/lock": "b"}},
-	} {
-		t.Run(r.name, func(t *testing.T) {
-			cron := newCronJob(newNamespace(t))
-			write := func() error { return author.Create(t.Context(), cron, client.DryRunAll) }
-			if r.ownBefore != nil {
-				cron.Annotations, cron.Spec.JobTemplate.Annotations = r.ownBefore, r.jobsBefore
-				if err := author.Create(t.Context(), cron); err != nil {
-					t.Fatal(err)
-				}
-				write = func() error { return author.Update(t.Context(), cron, client.DryRunAll) }
+// runOf returns the request of a Job that is created from a CronJob's whole jobTemplate, without the prefix.
+// It also checks that adoption would derive the same request.
+func runOf(t *testing.T, cron *batchv1.CronJob, edits ...edit) annotations {
+	t.Helper()
+	template := cron.Spec.JobTemplate.DeepCopy()
+	for _, e := range edits {
+		e(template)
+	}
+	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+	job.Namespace, job.Name = cron.Namespace, "run"
+	adopted := requestIn(jobspec.WithInheritedRequest(job).Annotations)
+	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	if !maps.Equal(adopted, requestIn(job.Annotations)) {
+		t.Errorf("the gate derives %v, and adoption %v", requestIn(job.Annotations), adopted)
+	}
+	return requestIn(job.Annotations)
+}
+
+func requestIn(all annotations) annotations {
+	found := annotations{}
+	for key, value := range all {
+		if name, ok := strings.CutPrefix(key, "distlock.dev/"); ok {
+			found[name] = value
+		}
+	}
+	return found
+}
+
+func prefixed(request annotations) annotations {
+	all := annotations{}
+	for name, value := range request {
+		all["distlock.dev/"+name] = value
+	}
+	return all
+}
+
+// Each layout is written over each other one. The runs must follow the last manifest alone.
+func TestGateCronJobs_RunsFollowTheManifest(t *testing.T) {
+	layouts := []struct{ own, jobs, want annotations }{
+		{},
+		{own: annotations{"lock": "a"}, want: annotations{"lock": "a"}},
+		{jobs: annotations{"lock": "a"}, want: annotations{"lock": "a"}},
+		{own: annotations{"lock": "a"}, jobs: annotations{"lock": "a"}, want: annotations{"lock": "a"}},
+		{own: annotations{"lock": "a", "mode": "Shared"}, want: annotations{"lock": "a", "mode": "Shared"}},
+		{own: annotations{"mode": "Shared"}, jobs: annotations{"lock": "a"}, want: annotations{"lock": "a", "mode": "Shared"}},
+		{own: annotations{"lock": "a"}, jobs: annotations{"mode": "Shared"}, want: annotations{"lock": "a", "mode": "Shared"}},
+		{own: annotations{"lock": "a"}, jobs: annotations{"lock": "b", "mode": "Shared"}, want: annotations{"lock": "a", "mode": "Shared"}},
+		{own: annotations{"lock": "a", "mode": "Exclusive"}, jobs: annotations{"mode": "Shared"}, want: annotations{"lock": "a", "mode": "Exclusive"}},
+	}
+	ns := newNamespace(t)
+	for _, first := range layouts {
+		stored := newCronJob(ns)
+		stored.Annotations, stored.Spec.JobTemplate.Annotations = prefixed(first.own), prefixed(first.jobs)
+		must(t, author.Create(t.Context(), stored))
+		for _, next := range layouts {
+			cron := stored.DeepCopy()
+			cron.Annotations, cron.Spec.JobTemplate.Annotations = prefixed(next.own), prefixed(next.jobs)
+			must(t, author.Update(t.Context(), cron, client.DryRunAll))
+			if got := requestIn(cron.Spec.JobTemplate.Annotations); !maps.Equal(got, next.jobs) {
+				t.Errorf("%v, then %v: the jobTemplate has %v", first, next, got)
 			}
-			cron.Annotations, cron.Spec.JobTemplate.Annotations = r.own, r.jobs
-			if err := write(); err != nil {
-				t.Fatal(err)
+			if got := runOf(t, cron); !maps.Equal(got, next.want) {
+				t.Errorf("%v, then %v: a run requests %v", first, next, got)
 			}
-			if got := cron.Spec.JobTemplate.Annotations; !maps.Equal(got, r.wantJobs) {
-				t.Errorf("jobTemplate's annotations are %v, want %v", got, r.wantJobs)
-			}
-		})
+		}
+	}
+}
+
+func TestGateJobs_EditedManualRunKeepsItsValues(t *testing.T) {
+	cron := newCronJob(newNamespace(t), lock("b"), annotate("distlock.dev/wait-timeout", "1h"))
+	cron.Annotations = prefixed(annotations{"lock": "a"})
+	must(t, author.Create(t.Context(), cron))
+	got := runOf(t, cron, lock("c"), func(j *batchv1.JobTemplateSpec) { delete(j.Annotations, "distlock.dev/wait-timeout") })
+	if !maps.Equal(got, annotations{"lock": "c"}) {
+		t.Errorf("the run requests %v", got)
+	}
+}
+
+func TestGateJobs_ManualRunFromTheWholeTemplateHasNoWork(t *testing.T) {
+	cron := newCronJob(newNamespace(t), locked, annotate("distlock.dev/once", "report"))
+	must(t, author.Create(t.Context(), cron))
+	job := &batchv1.Job{ObjectMeta: cron.Spec.JobTemplate.ObjectMeta, Spec: cron.Spec.JobTemplate.Spec}
+	job.Namespace, job.Name = cron.Namespace, "monday"
+	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	if work := request.FromJob(job).Work; work != "" {
+		t.Errorf("the run would be recorded as %q", work)
 	}
 }
 
@@ -103,9 +124,9 @@ func TestApplyingACronJobAgainChangesNothing(t *testing.T) {
 		if err := author.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("gitops")); err != nil {
 			t.Fatal(err)
 		}
-		jobs, _, _ := unstructured.NestedStringMap(o.Object, "spec", "jobTemplate", "metadata", "annotations")
-		if jobs["distlock.dev/lock"] != "a" {
-			t.Fatalf("jobTemplate's annotations are %v", jobs)
+		jobs, _, _ := unstructured.NestedStringMap(o.Object, "spec", "jobTemplate", "spec", "template", "metadata", "annotations")
+		if jobs["cronjob.distlock.dev/lock"] != "a" {
+			t.Fatalf("the pod template's annotations are %v", jobs)
 		}
 		generations = append(generations, o.GetGeneration())
 	}
@@ -114,34 +135,24 @@ func TestApplyingACronJobAgainChangesNothing(t *testing.T) {
 	}
 }
 
-func TestTakingTheAnnotationOffACronJobIsSaidAloud(t *testing.T) {
-	var said warnings
-	warned, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, &said)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cron := newCronJob(newNamespace(t))
-	if err := warned.Create(t.Context(), cron); err != nil {
-		t.Fatal(err)
-	}
-	for _, a := range []annotations{{"example.com/x": "y"}, {"distlock.dev/lock": "a"}, {"distlock.dev/lock": "b"}} {
-		cron.Annotations = a
-		if err := warned.Update(t.Context(), cron); err != nil {
-			t.Fatal(err)
+func TestWarnCronJobs_RequestInBothPlaces(t *testing.T) {
+	cron := newCronJob(newNamespace(t), lock("a"))
+	cron.Annotations = prefixed(annotations{"lock": "a"})
+	must(t, author.Create(t.Context(), cron))
+	for want, own := range map[string]annotations{
+		"": {"lock": "a", "mode": "Shared"},
+		"spec.jobTemplate.metadata.annotations[distlock.dev/lock]: is ignored": {"lock": "b"},
+		"spec.jobTemplate.metadata.annotations still has it":                   nil,
+	} {
+		var said warnings
+		warned, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, &said)
+		must(t, err)
+		next := cron.DeepCopy()
+		next.Annotations = prefixed(own)
+		must(t, warned.Update(t.Context(), next, client.DryRunAll))
+		if got := strings.Join(said.all(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("with %v: got the warnings %q, want %q", own, got, want)
 		}
-	}
-	if got := said.all(); len(got) != 0 {
-		t.Errorf("warned of changes: %q", got)
-	}
-	delete(cron.Annotations, "distlock.dev/lock")
-	if err := warned.Update(t.Context(), cron); err != nil {
-		t.Fatal(err)
-	}
-	const want = "Validation failed for ValidatingAdmissionPolicy 'distlock-warn-cronjobs' with binding 'distlock-warn-cronjobs':" +
-		" metadata.annotations[distlock.dev/lock] was removed, along with its copy in spec.jobTemplate," +
-		" so later runs are not locked. If you meant to move it to spec.jobTemplate, apply again"
-	if got := said.all(); !slices.Equal(got, []string{want}) {
-		t.Errorf("warned %q, want %q", got, want)
 	}
 }
 

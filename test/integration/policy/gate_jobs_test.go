@@ -12,8 +12,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-const tokenPath = "metadata.annotations['distlock.dev/fencing-token']"
-
 // gateMissing returns which of the gate's marks a Job lacks, for the lock "nightly".
 func gateMissing(job *batchv1.Job) []string {
 	var missing []string
@@ -27,23 +25,6 @@ func gateMissing(job *batchv1.Job) []string {
 	check("label", job.Labels["distlock.dev/gated"] == "true")
 	check("template label", job.Spec.Template.Labels["distlock.dev/gated"] == "true")
 	check("template annotation", job.Spec.Template.Annotations["distlock.dev/lock"] == "nightly")
-	pod := job.Spec.Template.Spec
-	for _, c := range append(pod.Containers, pod.InitContainers...) {
-		var name, token int
-		for _, e := range c.Env {
-			switch e.Name {
-			case "DISTLOCK_NAME":
-				check(c.Name+" DISTLOCK_NAME", e.Value == "nightly")
-				name++
-			case "DISTLOCK_FENCING_TOKEN":
-				check(c.Name+" DISTLOCK_FENCING_TOKEN", e.ValueFrom != nil && e.ValueFrom.FieldRef.FieldPath == tokenPath)
-				token++
-			case "DISTLOCK_SLOT":
-				check(c.Name+" DISTLOCK_SLOT", e.ValueFrom != nil && e.ValueFrom.FieldRef.FieldPath == "metadata.annotations['distlock.dev/slot']")
-			}
-		}
-		check(fmt.Sprintf("%s: one DISTLOCK_NAME and one DISTLOCK_FENCING_TOKEN, not %d and %d", c.Name, name, token), name == 1 && token == 1)
-	}
 	return missing
 }
 
@@ -80,22 +61,10 @@ func TestAJobWithTheAnnotationIsGated(t *testing.T) {
 			if missing := gateMissing(job); missing != nil {
 				t.Errorf("lacks %s", strings.Join(missing, ", "))
 			}
+			if got, want := environments(job.Spec.Template.Spec), environments(newTemplate(r.edits...).Spec.Template.Spec); got != want {
+				t.Errorf("the containers have %q, want the author's %q", got, want)
+			}
 		})
-	}
-}
-
-// A variable can only contain variables that come before it.
-func TestAContainersVariablesMayReferToTheToken(t *testing.T) {
-	job := newJob("default", locked, variables(corev1.EnvVar{Name: "A", Value: "$(DISTLOCK_NAME)/$(DISTLOCK_FENCING_TOKEN)"}))
-	if err := author.Create(t.Context(), job, client.DryRunAll); err != nil {
-		t.Fatal(err)
-	}
-	var names []string
-	for _, e := range job.Spec.Template.Spec.Containers[0].Env {
-		names = append(names, e.Name)
-	}
-	if got := strings.Join(names, " "); got != "DISTLOCK_NAME DISTLOCK_FENCING_TOKEN DISTLOCK_SLOT A" {
-		t.Errorf("variables in the order %s", got)
 	}
 }
 
@@ -167,4 +136,54 @@ func TestAHugeJobIsGated_Slow(t *testing.T) {
 		t.Errorf("lacks %s", strings.Join(missing, ", "))
 	}
 	expect(t, author.Create(t.Context(), newCronJob("default", locked, huge), client.DryRunAll), "")
+	expect(t, createAsJobController(t, podOf(job)), "")
+	stored := waitingJob(t, newNamespace(t), huge)
+	stored.ResourceVersion, stored.Spec.Suspend = "", new(false)
+	expect(t, author.Update(t.Context(), stored, client.DryRunAll), "")
+}
+
+func TestGateJobs_KueueLabelsMoveToThePods(t *testing.T) {
+	const queue, priority = "kueue.x-k8s.io/queue-name", "kueue.x-k8s.io/priority-class"
+	noLabels := func(j *batchv1.JobTemplateSpec) { j.Labels = nil }
+	for name, edits := range map[string][]edit{
+		"on the Job":                   {label(queue, "q"), label(priority, "high")},
+		"on the pods of a bare Job":    {noLabels, labelPods(queue, "q"), labelPods(priority, "high")},
+		"beside Kueue's default queue": {label(queue, "default"), labelPods(queue, "q"), label(priority, "high")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			job := waitingJob(t, newNamespace(t), edits...)
+			check := func(when string) {
+				if pods := job.Spec.Template.Labels; pods[queue] != "q" || pods[priority] != "high" || job.Labels[queue]+job.Labels[priority] != "" {
+					t.Errorf("%s, the Job has %v and its pods %v", when, job.Labels, pods)
+				}
+			}
+			check("on creation")
+			job.ResourceVersion, job.Labels = "", map[string]string{queue: "q", priority: "high"}
+			delete(job.Spec.Template.Labels, queue)
+			must(t, author.Update(t.Context(), job))
+			check("after the manifest was written back")
+
+			pod := podOf(job)
+			expect(t, createAsJobController(t, pod), `the Job names the queue "q", but Kueue did not accept its pod`)
+			pod.Labels["kueue.x-k8s.io/managed"] = "true"
+			expect(t, createAsJobController(t, pod), "")
+		})
+	}
+}
+
+// An operator assigns its desired fields to the stored Job and writes that back.
+func TestKeepJobs_RestoresEachKey(t *testing.T) {
+	job := runningJob(t, newNamespace(t), labelPods("app", "test"), annotatePods("example.com/a", "b"), variables(corev1.EnvVar{Name: "A", Value: "a"}))
+	patchAs(t, controller, job, `{"metadata": {"annotations": {"distlock.dev/revoked-token": "3"}}}`)
+	desired := job.DeepCopy()
+	desired.ResourceVersion, desired.Labels, desired.Annotations = "", map[string]string{"app": "test"}, map[string]string{"distlock.dev/lock": "nightly"}
+	desired.Spec.Template.Annotations = map[string]string{"example.com/a": "b"}
+	desired.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "A", Value: "a"}}
+	delete(desired.Spec.Template.Labels, "distlock.dev/gated")
+	must(t, author.Update(t.Context(), desired))
+	if !equality.Semantic.DeepEqual(exported(desired), exported(job)) {
+		t.Errorf("got\n%+v\nwant\n%+v", exported(desired), exported(job))
+	}
+	desired.ResourceVersion, desired.Annotations = "", nil
+	expect(t, author.Update(t.Context(), desired), "metadata.annotations[distlock.dev/lock]: "+fixed)
 }

@@ -62,8 +62,8 @@ var guarded = []change{
 	{"annotation and label are taken off at once", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}, "labels": {"distlock.dev/gated": null}}}`, "metadata.annotations[distlock.dev/lock], metadata.labels[distlock.dev/gated]: " + fixed},
 	{"replacements are to overlap", false, `{"spec": {"podReplacementPolicy": "TerminatingOrFailed"}}`, replacement},
 	{"the policy for replacements is taken out", false, `{"spec": {"podReplacementPolicy": null}}`, replacement},
-	{"it is given to Kueue", false, `{"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "q"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue"},
-	{"it is given to a JobSet", false, `{"metadata": {"labels": {"jobset.sigs.k8s.io/jobset-name": "s"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue or a JobSet"},
+	{"it is given to Kueue", false, `{"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "q"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be handed to Kueue"},
+	{"it is given to a JobSet", false, `{"metadata": {"labels": {"jobset.sigs.k8s.io/jobset-name": "s"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be handed to Kueue or a JobSet"},
 
 	{"another label is added", false, `{"metadata": {"labels": {"team": "a"}}}`, ""},
 	{"another annotation is added", false, `{"metadata": {"annotations": {"example.com/lock": "a"}}}`, ""},
@@ -96,7 +96,6 @@ func TestAWaitingJobIsGuarded(t *testing.T) {
 
 		// The API server refuses these itself. No policy has to do it.
 		{"its pods' controller-uid is changed", false, `{"spec": {"template": {"metadata": {"labels": {"batch.kubernetes.io/controller-uid": "x"}}}}}`, "`selector` does not match template `labels`"},
-		{"its pods' variables are taken out", false, `{"spec": {"template": {"spec": {"containers": [{"name": "main", "image": "example.com/main"}]}}}}`, "field is immutable"},
 		{"it gets a selector of its own", false, `{"spec": {"selector": {"matchLabels": {"app": "x"}}}}`, "field is immutable"},
 		{"it gets another controller", false, `{"spec": {"managedBy": "example.com/other"}}`, "field is immutable"},
 	} {

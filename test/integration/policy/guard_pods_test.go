@@ -6,7 +6,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
@@ -73,57 +72,8 @@ func TestSubresourcesOfAPodChangeNoMetadata(t *testing.T) {
 	}
 }
 
-// The labels and annotations of a binding overwrite those of the pod.
-func TestABindingDoesNotTouchTheMarks(t *testing.T) {
-	pod := newPod(newNamespace(t))
-	pod.Spec.SchedulerName = "nobody"
-	if err := author.Create(t.Context(), pod); err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range []struct {
-		name                string
-		labels, annotations map[string]string
-		want                string
-	}{
-		{"nothing", nil, nil, ""},
-		{"what a scheduler may set", map[string]string{"topology.kubernetes.io/zone": "a"}, map[string]string{"example.com/x": "y"}, ""},
-		{"the controller-uid", map[string]string{"batch.kubernetes.io/controller-uid": "x"}, nil, "metadata: a Binding must not set batch.kubernetes.io/controller-uid"},
-		{"the old controller-uid", map[string]string{"controller-uid": "x"}, nil, "metadata: a Binding must not set controller-uid"},
-		{"the label", map[string]string{"distlock.dev/gated": "false"}, nil, "metadata: a Binding must not set distlock.dev/gated"},
-		{"the token", nil, map[string]string{"distlock.dev/fencing-token": "8"}, "metadata: a Binding must not set distlock.dev/fencing-token"},
-		{"all of it", map[string]string{"controller-uid": "x"}, map[string]string{"distlock.dev/lock": "x"}, "metadata: a Binding must not set distlock.dev/lock, controller-uid"},
-	} {
-		binding := &corev1.Binding{
-			ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name, Labels: r.labels, Annotations: r.annotations},
-			Target:     corev1.ObjectReference{Kind: "Node", Name: "local"},
-		}
-		t.Run(r.name+", through the pod", func(t *testing.T) {
-			expect(t, author.SubResource("binding").Create(t.Context(), pod.DeepCopy(), binding.DeepCopy(), client.DryRunAll), r.want)
-		})
-		t.Run(r.name+", by itself", func(t *testing.T) {
-			expect(t, author.Create(t.Context(), binding.DeepCopy(), client.DryRunAll), r.want)
-		})
-	}
-}
-
 func newPod(namespace string) *corev1.Pod {
 	pod := &corev1.Pod{Spec: newTemplate().Spec.Template.Spec}
 	pod.GenerateName, pod.Namespace = "pod-", namespace
 	return pod
-}
-
-// A copy of a gated pod is rejected although it names the Job as its owner, whichever tool creates it.
-func TestGuardPods_CopyWithOwner(t *testing.T) {
-	original := podsOf(t, runningJob(t, newNamespace(t)))[0]
-	for name, managedFields := range map[string][]metav1.ManagedFieldsEntry{"without managedFields": nil, "with managedFields": original.ManagedFields} {
-		t.Run(name, func(t *testing.T) {
-			pod := original.DeepCopy()
-			pod.Name, pod.ResourceVersion, pod.UID, pod.ManagedFields = "copy", "", "", managedFields
-			expect(t, author.Create(t.Context(), pod, client.DryRunAll), "this is a copy of a gated Job's pod")
-		})
-	}
-	t.Run("a controller manager under another username", func(t *testing.T) {
-		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: original.Namespace, Name: "new", Labels: original.Labels, Annotations: original.Annotations}, Spec: original.Spec}
-		expect(t, author.Create(t.Context(), pod, client.DryRunAll, client.FieldOwner("kube-controller-manager")), "")
-	})
 }

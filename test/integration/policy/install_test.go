@@ -133,7 +133,7 @@ func TestEveryFileIsInTheKustomization(t *testing.T) {
 
 // harmless has the policies that guard nothing. If one of them is missing, another one
 // refuses the same, or it makes no difference.
-var harmless = []string{"distlock-keep-jobs", "distlock-warn-jobs", "distlock-warn-workloads", "distlock-gate-job-status", "distlock-gate-pod-status"}
+var harmless = []string{"distlock-keep-jobs", "distlock-warn-jobs", "distlock-warn-workloads", "distlock-gate-job-status", "distlock-gate-pod-status", "distlock-gate-late-jobs", "distlock-guard-bindings"}
 
 func failurePolicyOf(policy string) admissionregistrationv1.FailurePolicyType {
 	if slices.Contains(harmless, policy) {

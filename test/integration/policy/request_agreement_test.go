@@ -20,8 +20,7 @@ import (
 func TestRequests_GoAgreesWithThePolicy(t *testing.T) {
 	for _, r := range requests {
 		t.Run(r.name, func(t *testing.T) {
-			want, _, _ := strings.Cut(r.want, ". Kueue adds") // advice that only a new Job needs
-			expect(t, jobspec.Validate(newJob("default", r.edits...)), want)
+			expect(t, jobspec.Validate(newJob("default", r.edits...)), r.want)
 		})
 	}
 }

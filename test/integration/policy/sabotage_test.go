@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 
@@ -22,6 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 	"sigs.k8s.io/yaml"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
@@ -43,25 +43,9 @@ var sabotages = map[string]struct {
 	"changes-the-label":    {func(j *batchv1.Job) { j.Labels["distlock.dev/gated"] = "false" }, "metadata.labels[distlock.dev/gated]: must be true"},
 	"takes-the-pods-label": {func(j *batchv1.Job) { delete(j.Spec.Template.Labels, "distlock.dev/gated") }, "spec.template.metadata.labels[distlock.dev/gated]: must be true"},
 	"takes-the-pods-lock":  {func(j *batchv1.Job) { j.Spec.Template.Annotations = nil }, "spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations"},
-	"takes-the-name":       {dropEnv("DISTLOCK_NAME"), "spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container"},
-	"takes-the-token":      {dropEnv("DISTLOCK_FENCING_TOKEN"), "spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: must be in every container"},
-	"takes-all-variables":  {func(j *batchv1.Job) { j.Spec.Template.Spec.Containers[0].Env = nil }, "spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container"},
 	"forges-the-token": {func(j *batchv1.Job) {
-		e := &j.Spec.Template.Spec.Containers[0].Env[1]
-		e.Value, e.ValueFrom = "7", nil
+		j.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "DISTLOCK_FENCING_TOKEN", Value: "7"}}
 	}, "spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock"},
-	"adds-a-bare-container": {func(j *batchv1.Job) {
-		bare := *j.Spec.Template.Spec.Containers[0].DeepCopy()
-		bare.Name, bare.Env = "bare", nil
-		j.Spec.Template.Spec.InitContainers = []corev1.Container{bare}
-	}, "spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container"},
-}
-
-func dropEnv(name string) func(*batchv1.Job) {
-	return func(j *batchv1.Job) {
-		c := &j.Spec.Template.Spec.Containers[0]
-		c.Env = slices.DeleteFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == name })
-	}
 }
 
 // Fault 34. A webhook runs after every mutating policy. With IfNeeded, it runs once more
@@ -78,10 +62,28 @@ func TestAWebhookCannotUndoTheGate(t *testing.T) {
 // Fault 34. The gate is not called again if it was not called before.
 func TestAnAnnotationThatAWebhookAddsIsRefused(t *testing.T) {
 	startWebhook(t)
-	expect(t, author.Create(t.Context(), newJob("default", label(sabotageLabel, "annotates")), client.DryRunAll), "must be set by the DistLock gate")
+	expect(t, author.Create(t.Context(), newJob("default", label(sabotageLabel, "annotates")), client.DryRunAll), "label the namespace with "+v1alpha1.InjectedLocksLabel+"=true")
 	cron := newCronJob("default")
 	cron.Labels = map[string]string{sabotageLabel: "annotates"}
-	expect(t, author.Create(t.Context(), cron, client.DryRunAll), "spec.jobTemplate.metadata.annotations: must have")
+	expect(t, author.Create(t.Context(), cron, client.DryRunAll), "spec.jobTemplate.spec.template.metadata.annotations: must have")
+}
+
+func TestGateLateJobs_InjectedAnnotation(t *testing.T) {
+	startWebhook(t)
+	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "injected-", Labels: map[string]string{v1alpha1.InjectedLocksLabel: "true"}}}
+	must(t, admin.Create(t.Context(), ns))
+	for name, e := range map[string]edit{"injected": label(sabotageLabel, "annotates"), "written by the author": locked} {
+		job := newJob(ns.Name, e)
+		must(t, author.Create(t.Context(), job, client.DryRunAll))
+		if missing := gateMissing(job); missing != nil {
+			t.Errorf("%s: the Job lacks %v", name, missing)
+		}
+	}
+	other := newJob(ns.Name)
+	must(t, author.Create(t.Context(), other, client.DryRunAll))
+	if *other.Spec.Suspend || len(other.Labels) != 1 {
+		t.Errorf("an unrelated Job was changed: %+v", other)
+	}
 }
 
 func TestAWebhookCannotTakeTheAnnotationOutOfAJobTemplate(t *testing.T) {
@@ -89,7 +91,7 @@ func TestAWebhookCannotTakeTheAnnotationOutOfAJobTemplate(t *testing.T) {
 	cron := newCronJob("default")
 	cron.Annotations = map[string]string{"distlock.dev/lock": "nightly"}
 	cron.Labels = map[string]string{sabotageLabel: "ungates"}
-	expect(t, author.Create(t.Context(), cron, client.DryRunAll), "spec.jobTemplate.metadata.annotations: must have")
+	expect(t, author.Create(t.Context(), cron, client.DryRunAll), "spec.jobTemplate.spec.template.metadata.annotations: must have")
 }
 
 // Fault 34. Mutating policies run in any order. Whichever comes last, no Job may have the
@@ -161,7 +163,7 @@ func startWebhook(t *testing.T) {
 			},
 			Rules: []admissionregistrationv1.RuleWithOperations{{
 				Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Create},
-				Rule:       admissionregistrationv1.Rule{APIGroups: []string{"batch"}, APIVersions: []string{"v1"}, Resources: []string{"jobs", "cronjobs"}},
+				Rule:       admissionregistrationv1.Rule{APIGroups: []string{"batch", ""}, APIVersions: []string{"v1"}, Resources: []string{"jobs", "cronjobs", "pods"}},
 			}},
 			ObjectSelector:          &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: sabotageLabel, Operator: metav1.LabelSelectorOpExists}}},
 			SideEffects:             ptr.To(admissionregistrationv1.SideEffectClassNone),
@@ -202,6 +204,9 @@ func sabotage(_ context.Context, request admission.Request) admission.Response {
 		return admission.Errored(http.StatusBadRequest, err)
 	}
 	how := meta.Labels[sabotageLabel]
+	if request.Kind.Kind == "Pod" {
+		return mutate(request, func(p *corev1.Pod) { sabotagePod(p, how) })
+	}
 	if request.Kind.Kind == "CronJob" {
 		return mutate(request, func(c *batchv1.CronJob) { sabotageCronJob(c, how) })
 	}
@@ -211,10 +216,19 @@ func sabotage(_ context.Context, request admission.Request) admission.Response {
 func sabotageJob(job *batchv1.Job, how string) {
 	job.Labels["example.com/seen"] = "true"
 	if how == "annotates" {
-		job.Annotations = map[string]string{"distlock.dev/lock": "nightly"}
+		metav1.SetMetaDataAnnotation(&job.ObjectMeta, "distlock.dev/lock", "nightly")
 	}
 	if s, ok := sabotages[how]; ok {
 		s.job(job)
+	}
+}
+
+func sabotagePod(pod *corev1.Pod, how string) {
+	switch {
+	case how == "injects" && len(pod.Spec.Containers) == 1:
+		pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{Name: "proxy", Image: "example.com/proxy"})
+	case how == "strips":
+		pod.Spec.Containers[0].Env = nil
 	}
 }
 
@@ -223,7 +237,7 @@ func sabotageCronJob(cron *batchv1.CronJob, how string) {
 	case "annotates":
 		cron.Annotations = map[string]string{"distlock.dev/lock": "nightly"}
 	case "ungates":
-		cron.Spec.JobTemplate.Annotations = nil
+		cron.Spec.JobTemplate.Spec.Template.Annotations = nil
 	}
 }
 

@@ -67,14 +67,17 @@ spec:
   - expression: '!has(object.metadata.deletionTimestamp)'
     name: not-being-deleted
   - expression: |
-      (oldObject == null ? [object] : [object, oldObject]).exists(o, o.metadata.?annotations.orValue({}).exists(k,
-
-        k.startsWith('distlock.dev/') && object.metadata.?annotations[?k] != object.spec.jobTemplate.?metadata.?annotations[?k]))
-      || [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(job,
+      [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
 
         [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
-          job.exists(k, k.startsWith('distlock.dev/') && pods[?('cronjob.' + k)] != job[?k])
-          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !(k.substring(size('cronjob.')) in job))))
+          [own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+            || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
+              ? optional.of(jobs[?k].orValue('')) : optional.none()))))
+          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
+          || oldObject != null && has(object.metadata.managedFields) && jobs.exists(k, k.startsWith('distlock.dev/')
+            && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
+            && !object.metadata.managedFields.exists(m,
+              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue())))))
     name: copies-are-stale
   matchConstraints:
     resourceRules:
@@ -90,40 +93,38 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.missingMaps.map(path, JSONPatch{op: 'add', path: '/spec/jobTemplate/' + path, value: {{ `{}}` }}) + variables.copied.map(k,
-
-          JSONPatch{op: 'add', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k), value: variables.own[k]})
-        + variables.removed.map(k,
-
-          JSONPatch{op: 'remove', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k)})
-        + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k,
+        variables.missingMaps.map(path, JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/' + path, value: {{ `{}}` }}) + variables.oldCopies.map(k, JSONPatch{op: 'remove', path: '/spec/jobTemplate/metadata/annotations/' + jsonpatch.escapeKey(k)}) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k,
 
           JSONPatch{op: 'remove', path: '/spec/jobTemplate/spec/template/metadata/annotations/' + jsonpatch.escapeKey(k)})
-        + variables.requested.map(k,
+        + variables.copies.map(c,
 
-          JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/metadata/annotations/cronjob.' + jsonpatch.escapeKey(k),
-            value: k in variables.own ? variables.own[k] : variables.jobs[k]})
+          JSONPatch{op: 'add', path: '/spec/jobTemplate/spec/template/metadata/annotations/cronjob.' + jsonpatch.escapeKey(c[0]), value: c[1]})
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
   - expression: object.metadata.?annotations.orValue({})
     name: own
-  - expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
-    name: ownBefore
   - expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: jobs
   - expression: object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})
     name: pods
-  - expression: variables.own.filter(k, k.startsWith('distlock.dev/'))
-    name: copied
   - expression: |
-      variables.ownBefore.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && variables.jobs[?k] == variables.ownBefore[?k])
-    name: removed
+      oldObject == null || !has(object.metadata.managedFields) ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/')
+
+        && (k in variables.own || 'distlock.dev/lock' in variables.own) && oldObject.metadata.?annotations[?k] == variables.jobs[?k]
+        && !object.metadata.managedFields.exists(m,
+          dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))
+    name: oldCopies
+  - expression: variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.oldCopies))
+    name: authored
   - expression: |
-      variables.copied + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own) && !(k in variables.removed))
-    name: requested
+      variables.authored.filter(k, !(k in variables.own)).map(k, [string(k), string(variables.jobs[k])]) + variables.own.filter(k, k.startsWith('distlock.dev/')).map(k, [[string(k), string(variables.own[k])]] + (
+
+        k in variables.authored ? (variables.jobs[k] == variables.own[k] ? [] : [[string(k).replace('/', '/overrides.'), string(variables.jobs[k])]])
+        : 'distlock.dev/lock' in variables.authored ? [[string(k).replace('/', '/overrides.'), '']] : [])).flatten()
+    name: copies
   - expression: |
-      (has(object.spec.jobTemplate.metadata) ? [] : ['metadata']) + (object.spec.jobTemplate.?metadata.?annotations.hasValue() ? [] : ['metadata/annotations']) + (has(object.spec.jobTemplate.spec.template.metadata) ? [] : ['spec/template/metadata']) + (object.spec.jobTemplate.spec.template.?metadata.?annotations.hasValue() ? [] : ['spec/template/metadata/annotations'])
+      (has(object.spec.jobTemplate.spec.template.metadata) ? [] : ['metadata']) + (object.spec.jobTemplate.spec.template.?metadata.?annotations.hasValue() ? [] : ['metadata/annotations'])
     name: missingMaps
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -187,9 +188,7 @@ spec:
         [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
 
          JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
-        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {{ `{}}` }}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.earlierHold.map(path, JSONPatch{op: 'remove', path: path}) + variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.map(c, variables.ours.filter(o, !c.env.exists(e, e.name == o.name)).map(o,
-
-          JSONPatch{op: 'add', path: c.path + '/0', value: o})).flatten()
+        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {{ `{}}` }}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
     patchType: JSONPatch
   reinvocationPolicy: IfNeeded
   variables:
@@ -198,10 +197,18 @@ spec:
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      'distlock.dev/lock' in variables.own ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/')).map(k, k.substring(size('cronjob.'))).filter(k, !(k in variables.own))
+      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+
+        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
     name: inherited
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/')).map(k,
+      !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
+
+        || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
+    name: manual
+  - expression: |
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
 
         {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
       + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])}) + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
@@ -230,25 +237,11 @@ spec:
   - expression: |
       variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
     name: retry
-  - expression: object.spec.template.spec
-    name: template
   - expression: |
-      lists.range(variables.template.containers.size()).map(i, {
+      !object.metadata.?labels[?'kueue.x-k8s.io/queue-name'].hasValue() ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k, k in object.metadata.labels).map(k, [k,
 
-        'path': dyn('/spec/template/spec/containers/' + string(i) + '/env'),
-        'env': dyn(variables.template.containers[i].?env.orValue([]))})
-      + lists.range(variables.template.?initContainers.orValue([]).size()).map(i, {
-
-        'path': dyn('/spec/template/spec/initContainers/' + string(i) + '/env'),
-        'env': dyn(variables.template.initContainers[i].?env.orValue([]))})
-    name: environments
-  - expression: |
-      [{'name': dyn('DISTLOCK_SLOT'), 'valueFrom': dyn({'fieldRef': {'fieldPath': "metadata.annotations['distlock.dev/slot']"{{ `}}` }})},
-
-       {'name': dyn('DISTLOCK_FENCING_TOKEN'),
-        'valueFrom': dyn({'fieldRef': {'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"{{ `}}` }})},
-       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
-    name: ours
+        string(object.metadata.labels[k] == 'default' ? object.spec.template.?metadata.?labels[?k].orValue('default') : object.metadata.labels[k])])
+    name: forKueue
   - expression: |
       (has(object.metadata.labels) ? [] : ['/metadata/labels']) + (has(object.metadata.annotations) ? [] : ['/metadata/annotations']) + (has(object.spec.template.metadata) ? [] : ['/spec/template/metadata']) + (object.spec.template.?metadata.?labels.hasValue() ? [] : ['/spec/template/metadata/labels']) + (object.spec.template.?metadata.?annotations.hasValue() ? [] : ['/spec/template/metadata/annotations'])
     name: missingMaps
@@ -257,11 +250,109 @@ spec:
 
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
-      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.inherited.size() == 0 ? [] : [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
     name: marks
   - expression: |
-      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k)
-    name: earlierHold
+      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1')) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
+    name: obsolete
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-late-jobs
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    namespaceSelector:
+      matchLabels:
+        distlock.dev/injected-locks: "true"
+    resourceRules:
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - jobs
+  mutations:
+  - jsonPatch:
+      expression: |
+        !variables.annotated ? [] : [JSONPatch{op: 'add', path: '/spec/suspend', value: true},
+
+         JSONPatch{op: 'add', path: '/spec/podReplacementPolicy', value: 'Failed'}]
+        + variables.missingMaps.map(path, JSONPatch{op: 'add', path: path, value: {{ `{}}` }}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.marks.map(m, JSONPatch{op: 'add', path: m[0], value: m[1]}) + variables.obsolete.map(path, JSONPatch{op: 'remove', path: path})
+    patchType: JSONPatch
+  reinvocationPolicy: IfNeeded
+  variables:
+  - expression: |
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'cronjob.distlock.dev/lock' in object.spec.template.?metadata.?annotations.orValue({})
+    name: annotated
+  - expression: object.metadata.?annotations.orValue({})
+    name: own
+  - expression: object.spec.template.?metadata.?annotations.orValue({})
+    name: pods
+  - expression: |
+      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+
+        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
+    name: inherited
+  - expression: |
+      !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
+
+        || 'distlock.dev/once' in variables.own && variables.own[?'distlock.dev/once'] == variables.pods[?'cronjob.distlock.dev/once'])
+    name: manual
+  - expression: |
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.inherited)).map(k,
+
+        {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.own[k])})
+      + variables.inherited.map(k, {'path': '/metadata/annotations/', 'key': string(k), 'value': string(variables.pods['cronjob.' + k])}) + variables.pods.filter(k, k.startsWith('distlock.dev/')).map(k,
+
+        {'path': '/spec/template/metadata/annotations/', 'key': string(k), 'value': string(variables.pods[k])})
+    name: typed
+  - expression: |
+      variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+
+        t.key == 'distlock.dev/lock' ? v.split(',').map(name, name.trim()).join(',')
+        : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/done']
+          ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+        : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+        : v.contains('d') && v.matches('^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$')
+          ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+            .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+        : v)[0]})
+    name: canonical
+  - expression: variables.canonical.filter(c, c.key == 'distlock.dev/lock').map(c,
+      c.value)
+    name: locks
+  - expression: variables.locks[0]
+    name: lock
+  - expression: 'variables.lock.matches(''[,/]'') ? ''v2'' : ''true'''
+    name: gated
+  - expression: |
+      variables.typed.exists(t, t.key == 'distlock.dev/once') ? 'Always' : object.spec.?podReplacementPolicy.orValue('') != 'Failed' ? 'BestEffort' : ''
+    name: retry
+  - expression: |
+      !object.metadata.?labels[?'kueue.x-k8s.io/queue-name'].hasValue() ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k, k in object.metadata.labels).map(k, [k,
+
+        string(object.metadata.labels[k] == 'default' ? object.spec.template.?metadata.?labels[?k].orValue('default') : object.metadata.labels[k])])
+    name: forKueue
+  - expression: |
+      (has(object.metadata.labels) ? [] : ['/metadata/labels']) + (has(object.metadata.annotations) ? [] : ['/metadata/annotations']) + (has(object.spec.template.metadata) ? [] : ['/spec/template/metadata']) + (object.spec.template.?metadata.?labels.hasValue() ? [] : ['/spec/template/metadata/labels']) + (object.spec.template.?metadata.?annotations.hasValue() ? [] : ['/spec/template/metadata/annotations'])
+    name: missingMaps
+  - expression: |
+      [['/metadata/labels/distlock.dev~1gated', variables.gated],
+
+       ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
+       ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+    name: marks
+  - expression: |
+      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1')) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
+    name: obsolete
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
@@ -309,12 +400,68 @@ kind: MutatingAdmissionPolicy
 metadata:
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-pods
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+
+        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name)))
+    name: lacks-the-token
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - pods
+  mutations:
+  - jsonPatch:
+      expression: |
+        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []}) + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
+
+          JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
+    patchType: JSONPatch
+  reinvocationPolicy: IfNeeded
+  variables:
+  - expression: |
+      lists.range(object.spec.containers.size()).map(i, {
+
+        'path': dyn('/spec/containers/' + string(i) + '/env'), 'env': dyn(object.spec.containers[i].?env.orValue([]))})
+      + lists.range(object.spec.?initContainers.orValue([]).size()).map(i, {
+
+        'path': dyn('/spec/initContainers/' + string(i) + '/env'), 'env': dyn(object.spec.initContainers[i].?env.orValue([]))})
+    name: environments
+  - expression: object.metadata.annotations['distlock.dev/lock']
+    name: lock
+  - expression: |
+      [{'name': dyn('DISTLOCK_SLOT'),
+
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"{{ `}}` }})},
+       {'name': dyn('DISTLOCK_FENCING_TOKEN'),
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"{{ `}}` }})},
+       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
+    name: environment
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-keep-jobs
 spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
+      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
 
         || object.metadata.?managedFields.orValue([]).exists(m,
           dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
@@ -333,7 +480,13 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        variables.changed.map(f, JSONPatch{op: 'add', path: f.path, value: f.old}) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.emptied.map(m, JSONPatch{op: 'add', path: m.path, value: m.marks}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        variables.changed.map(f, JSONPatch{op: 'add', path: f.path, value: f.old}) + (variables.emptied.size() == 0 || has(object.spec.template.metadata) ? [] : [JSONPatch{op: 'add', path: '/spec/template/metadata', value: {{ `{}}` }}]) + variables.emptied.map(m, (m.absent ? [JSONPatch{op: 'add', path: m.path, value: {{ `{}}` }}] : [])
+
+          + m.keys.map(k, JSONPatch{op: 'add', path: m.path + '/' + jsonpatch.escapeKey(k), value: m.old[k]})).flatten()
+        + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
+
+          + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -347,36 +500,51 @@ spec:
          {'path': dyn('/spec/podReplacementPolicy'), 'old': dyn(oldObject.spec.?podReplacementPolicy.orValue('')),
           'new': dyn(object.spec.?podReplacementPolicy.orValue(''))}].filter(f, f.old != f.new && f.old != '')
     name: changed
+  - expression: oldObject.metadata.annotations['distlock.dev/lock']
+    name: lock
   - expression: |
-      [{'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(oldObject.metadata.annotations['distlock.dev/lock']))},
+      [{'name': dyn('DISTLOCK_SLOT'),
 
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"{{ `}}` }})},
        {'name': dyn('DISTLOCK_FENCING_TOKEN'),
         'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"{{ `}}` }})},
-       {'name': dyn('DISTLOCK_SLOT'),
-        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"{{ `}}` }})}]
+       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
     name: environment
   - expression: |
-      oldObject == null || request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager' ? [] : (!has(object.metadata.labels) && 'distlock.dev/gated' in oldObject.metadata.?labels.orValue({})
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+    name: known
+  - expression: oldObject.spec.template.?metadata.?annotations.orValue({})
+    name: podsBefore
+  - expression: |
+      oldObject == null || request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager' ? [] : ['/metadata/', '/spec/template/metadata/'].map(at, ['labels', 'annotations'].map(field, [at == '/metadata/'
 
-          ? [{'path': dyn('/metadata/labels'), 'marks': dyn({'distlock.dev/gated': oldObject.metadata.labels['distlock.dev/gated']})}] : [])
-      + (!object.spec.template.?metadata.?annotations.hasValue() && 'distlock.dev/lock' in oldObject.spec.template.?metadata.?annotations.orValue({})
-
-          ? [{'path': dyn('/spec/template/metadata/annotations'),
-              'marks': dyn({'distlock.dev/lock': oldObject.spec.template.metadata.annotations['distlock.dev/lock']})}]
-            + oldObject.spec.template.metadata.annotations.filter(k, k.contains('distlock.dev/')).map(k, {
-              'path': dyn('/spec/template/metadata/annotations/' + k.replace('/', '~1')),
-              'marks': dyn(oldObject.spec.template.metadata.annotations[k])}) : [])
-      + lists.range(object.spec.template.spec.containers.size())
-
-          .filter(i, object.spec.template.spec.containers[i].?env.orValue([]).size() == 0)
-          .map(i, {'path': dyn('/spec/template/spec/containers/' + string(i) + '/env'), 'marks': dyn(variables.environment.filter(m,
-            oldObject.spec.template.spec.containers[?i].?env.orValue([]).exists(e, e.name == m.name)))})
-      + lists.range(object.spec.template.spec.?initContainers.orValue([]).size())
-
-          .filter(i, object.spec.template.spec.initContainers[i].?env.orValue([]).size() == 0)
-          .map(i, {'path': dyn('/spec/template/spec/initContainers/' + string(i) + '/env'), 'marks': dyn(variables.environment.filter(m,
-            oldObject.spec.template.spec.?initContainers[?i].?env.orValue([]).exists(e, e.name == m.name)))})
+          ? [dyn(oldObject.metadata), dyn(object.metadata)] : [dyn(oldObject.spec.template.metadata), dyn(object.spec.template).?metadata.orValue({})]]
+        .map(m, [m[0][?field].orValue({}), m[1][?field].orValue({})]).map(m, {
+          'path': dyn(at + field), 'old': dyn(m[0]), 'absent': dyn(m[1].size() == 0), 'keys': dyn(m[0].filter(k, !(k in m[1]) && (
+            at + field == '/metadata/annotations' && k in variables.known ? ('cronjob.' + k) in variables.podsBefore
+            : k.matches('^(gate[.]|cronjob[.])?distlock[.]dev/')
+              || k == 'cronjob.kubernetes.io/instantiate' && 'cronjob.distlock.dev/lock' in variables.podsBefore
+              || k in ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'] && at != '/metadata/' && 'gate.distlock.dev/queue' in variables.podsBefore)))}))
+        .flatten()).flatten().filter(m, m.keys.size() > 0)
     name: emptied
+  - expression: |
+      oldObject == null || !('gate.distlock.dev/queue' in variables.podsBefore) ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k,
+
+        object.metadata.?labels[?k].hasValue() && object.metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
+    name: forKueue
+  - expression: |
+      oldObject == null ? [] : ['containers', 'initContainers'].map(field,
+
+        [[dyn(oldObject.spec.template.spec)[?field].orValue([]), dyn(object.spec.template.spec)[?field].orValue([])]].map(c,
+          lists.range(c[1].size()).map(i, {
+            'path': dyn('/spec/template/spec/' + field + '/' + string(i) + '/env'), 'absent': dyn(c[1][i].?env.orValue([]).size() == 0),
+            'lacks': dyn(variables.environment.filter(v,
+              c[0][?i].?env.orValue([]).exists(e, e.name == v.name) && !c[1][i].?env.orValue([]).exists(e, e.name == v.name)))}))
+        .flatten()).flatten().filter(c, c.lacks.size() > 0)
+    name: environments
+  - expression: request.userInfo.username.contains('kueue') && variables.changed.exists(f,
+      f.path == '/spec/suspend' && f.new == true)
+    name: bypassesKueue
   - expression: |
       lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
 
@@ -447,9 +615,27 @@ kind: MutatingAdmissionPolicyBinding
 metadata:
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-late-jobs
+spec:
+  policyName: distlock-gate-late-jobs
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-gate-pod-status
 spec:
   policyName: distlock-gate-pod-status
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-gate-pods
+spec:
+  policyName: distlock-gate-pods
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -139,12 +139,16 @@ webhooks:
   - expression: '!has(object.metadata.deletionTimestamp)'
     name: not-being-deleted
   - expression: |
-      (oldObject == null ? [object] : [object, oldObject]).exists(o, o.metadata.?annotations.orValue({}).exists(k,
-        k.startsWith('distlock.dev/') && object.metadata.?annotations[?k] != object.spec.jobTemplate.?metadata.?annotations[?k]))
-      || [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(job,
+      [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
         [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
-          job.exists(k, k.startsWith('distlock.dev/') && pods[?('cronjob.' + k)] != job[?k])
-          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !(k.substring(size('cronjob.')) in job))))
+          [own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+            || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
+              ? optional.of(jobs[?k].orValue('')) : optional.none()))))
+          || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
+          || oldObject != null && has(object.metadata.managedFields) && jobs.exists(k, k.startsWith('distlock.dev/')
+            && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
+            && !object.metadata.managedFields.exists(m,
+              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue())))))
     name: copies-are-stale
   name: gate-cronjobs.distlock.dev
   reinvocationPolicy: IfNeeded
@@ -220,6 +224,30 @@ webhooks:
     service:
       name: distlock-gate
       namespace: {{ .Release.Namespace }}
+      path: /distlock-gate-late-jobs
+  failurePolicy: Ignore
+  name: gate-late-jobs.distlock.dev
+  namespaceSelector:
+    matchLabels:
+      distlock.dev/injected-locks: "true"
+  reinvocationPolicy: IfNeeded
+  rules:
+  - apiGroups:
+    - batch
+    apiVersions:
+    - v1
+    operations:
+    - CREATE
+    resources:
+    - jobs
+  sideEffects: None
+  timeoutSeconds: 5
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: distlock-gate
+      namespace: {{ .Release.Namespace }}
       path: /distlock-gate-pod-status
   failurePolicy: Ignore
   matchConditions:
@@ -253,11 +281,41 @@ webhooks:
     service:
       name: distlock-gate
       namespace: {{ .Release.Namespace }}
+      path: /distlock-gate-pods
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name)))
+    name: lacks-the-token
+  name: gate-pods.distlock.dev
+  objectSelector:
+    matchExpressions:
+    - key: distlock.dev/gated
+      operator: Exists
+  reinvocationPolicy: IfNeeded
+  rules:
+  - apiGroups:
+    - ""
+    apiVersions:
+    - v1
+    operations:
+    - CREATE
+    resources:
+    - pods
+  sideEffects: None
+  timeoutSeconds: 5
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: distlock-gate
+      namespace: {{ .Release.Namespace }}
       path: /distlock-keep-jobs
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
+      'distlock.dev/lock' in (oldObject == null ? object : oldObject).metadata.?annotations.orValue({}) && !(request.options.?fieldManager.orValue('') in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate']) && (oldObject != null && !request.userInfo.username.endsWith(':distlock-controller-manager')
         || object.metadata.?managedFields.orValue([]).exists(m,
           dyn(m).?fieldsV1[?'f:spec'].orValue(dyn({})).exists(f, f in ['f:suspend', 'f:podReplacementPolicy'])))
     name: may-need-a-patch

@@ -32,12 +32,14 @@ spec:
       is waiting or running) or Allow (queue every run). To replace older runs without
       losing their queue position, use Allow with distlock.dev/supersede: GROUP, and
       optionally distlock.dev/supersede-running: "true"'
-  - expression: variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k]
-      == object.metadata.annotations[?k])
-    message: 'spec.jobTemplate.metadata.annotations: must have the distlock.dev/ annotations
-      of metadata.annotations, which the gate copies there. Check that the gate covers
-      this namespace and that no other webhook or policy removes them. If DistLock
-      was just installed, retry'
+  - expression: |
+      variables.copied.all(k, object.spec.jobTemplate.?metadata.?annotations[?k] == object.metadata.annotations[?k]
+
+        || object.spec.jobTemplate.spec.template.?metadata.?annotations[?('cronjob.' + k)] == object.metadata.annotations[?k])
+    message: 'spec.jobTemplate.spec.template.metadata.annotations: must have the gate''s
+      copy of the distlock.dev/ annotations in metadata.annotations. Check that the
+      gate covers this namespace and that no other webhook or policy removes the copy.
+      If DistLock was just installed, retry'
   variables:
   - expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
     name: copied
@@ -85,12 +87,6 @@ spec:
       == variables.lock
     messageExpression: |
       'spec.template.metadata.annotations[distlock.dev/lock]: must match metadata.annotations, and DistLock sets it' + variables.remedy
-  - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_NAME'))
-    messageExpression: |
-      'spec.template.spec.containers[].env[DISTLOCK_NAME]: must be in every container, and DistLock sets it' + variables.remedy
-  - expression: variables.environments.all(env, env.exists(e, e.name == 'DISTLOCK_FENCING_TOKEN'))
-    messageExpression: |
-      'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: must be in every container, and DistLock sets it' + variables.remedy
   variables:
   - expression: object.metadata.annotations['distlock.dev/lock']
     name: lock
@@ -99,11 +95,47 @@ spec:
   - expression: object.spec.template
     name: template
   - expression: |
-      (variables.template.spec.containers + variables.template.spec.?initContainers.orValue([])).map(c, c.?env.orValue([]))
-    name: environments
-  - expression: |
       ' on creation. Another admission policy or webhook has changed it: exclude Jobs with distlock.dev/lock from that one.' + ' If DistLock was just installed, retry'
     name: remedy
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-check-pods
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}) && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))
+    name: has-a-token
+  - expression: '!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind !=
+      ''Job'' && o.?controller.orValue(false))'
+    name: has-no-other-controller
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - pods
+  validations:
+  - expression: |
+      request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'] || object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) == ['kube-controller-manager']
+    message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
+      a gated Job''s pod and would run without the lock; restore or recreate the Job
+      instead, which creates new pods when it acquires the lock. With kubectl debug,
+      omit --keep-annotations'
+    reason: Forbidden
+  - expression: |
+      object.metadata.annotations[?'gate.distlock.dev/queue'].orValue('') == '' || 'kueue.x-k8s.io/managed' in object.metadata.?labels.orValue({})
+    messageExpression: |
+      'metadata.labels[kueue.x-k8s.io/queue-name]: the Job names the queue ' + strings.quote(object.metadata.annotations['gate.distlock.dev/queue']) + ', but Kueue did not accept its pod; with distlock.dev/lock, enable the pod integration of Kueue for this namespace,' + ' without manageJobsWithoutQueueName'
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -151,8 +183,7 @@ spec:
   - expression: variables.unknownLabels.size() == 0
     messageExpression: |
       variables.unknownLabels.join(', ') + ': unknown label; request a lock in metadata.annotations instead'
-  - expression: |
-      'distlock.dev/lock' in variables.annotations || variables.isCronJob && 'distlock.dev/lock' in object.metadata.?annotations.orValue({})
+  - expression: '''distlock.dev/lock'' in variables.annotations'
     message: 'metadata.annotations[distlock.dev/lock]: missing, but the object or
       its pod template has other DistLock annotations or labels; name the lock in
       metadata.annotations, or remove them'
@@ -250,11 +281,9 @@ spec:
       == 'kubernetes.io/job-controller'
     messageExpression: |
       variables.at + 'spec.managedBy: not supported with distlock.dev/lock, which relies on the built-in Job controller; remove it'
-  - expression: variables.otherOwners.size() == 0
+  - expression: '!(''jobset.sigs.k8s.io/jobset-name'' in variables.labels)'
     messageExpression: |
-      variables.at + 'metadata.labels[' + variables.otherOwners.join(', ') + ']: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation' + (variables.labels[?'kueue.x-k8s.io/queue-name'].orValue('') == 'default' ? '. Kueue adds this label in a namespace that has'
-
-        + ' a LocalQueue named default; rename that queue, or use another namespace' : '')
+      variables.at + 'metadata.labels[jobset.sigs.k8s.io/jobset-name]: not supported with distlock.dev/lock, because two' + ' controllers would manage spec.suspend; remove the label or the annotation'
   - expression: |
       variables.containers.all(c, c.?env.orValue([]).all(e, e.name != 'DISTLOCK_NAME'
 
@@ -270,8 +299,13 @@ spec:
   - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
     message: 'metadata.labels[distlock.dev/gated]: must be set by the DistLock gate.
       Check that the gate is installed and covers this namespace, and that no other
-      webhook or policy removes the label or adds distlock.dev/lock after the gate.
-      If DistLock was just installed, retry'
+      webhook or policy removes the label. If one adds distlock.dev/lock, label the
+      namespace with distlock.dev/injected-locks=true. If DistLock was just installed,
+      retry'
+  - expression: variables.isCronJob || !('kueue.x-k8s.io/queue-name' in variables.labels)
+    message: 'metadata.labels[kueue.x-k8s.io/queue-name]: the gate did not move this
+      label to the pod template, so two controllers would manage spec.suspend; move
+      it there, or retry when the DistLock upgrade has finished'
   - expression: variables.isCronJob || variables.canonical == variables.typed
     messageExpression: |
       variables.canonical.filter(c, !(c in variables.typed)).map(c, c.path + ': the gate did not convert this value to ' + strings.quote(c.value))[0] + '; use that spelling, or retry when the DistLock upgrade has finished'
@@ -283,6 +317,21 @@ spec:
   - expression: 'variables.isCronJob ? ''spec.jobTemplate.'' : '''''
     name: at
   - expression: variables.job.?metadata.?annotations.orValue({})
+    name: jobs
+  - expression: 'variables.isCronJob ? object.metadata.?annotations.orValue({}) :
+      {}'
+    name: own
+  - expression: |
+      {?'distlock.dev/lock': variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']),
+
+       ?'distlock.dev/mode': variables.own[?'distlock.dev/mode'].or(variables.jobs[?'distlock.dev/mode']),
+       ?'distlock.dev/permits': variables.own[?'distlock.dev/permits'].or(variables.jobs[?'distlock.dev/permits']),
+       ?'distlock.dev/ahead': variables.own[?'distlock.dev/ahead'].or(variables.jobs[?'distlock.dev/ahead']),
+       ?'distlock.dev/wait-timeout': variables.own[?'distlock.dev/wait-timeout'].or(variables.jobs[?'distlock.dev/wait-timeout']),
+       ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
+       ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
+       ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
     name: annotations
   - expression: variables.job.?metadata.?labels.orValue({})
     name: labels
@@ -302,9 +351,6 @@ spec:
   - expression: |
       'must be 1 to 100 letters, digits, -, _, + and dots, and begin and end with a letter or digit'
     name: workNameRule
-  - expression: 'variables.isCronJob ? object.metadata.?annotations.orValue({}) :
-      {}'
-    name: own
   - expression: variables.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
@@ -330,7 +376,7 @@ spec:
   - expression: variables.typed.map(t, t.key.split('/')[1])
     name: keys
   - expression: |
-      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.annotations.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
+      variables.own.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known)).map(k, 'metadata.annotations[' + k + ']') + variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known) && !(k in variables.own))
 
         .map(k, variables.at + 'metadata.annotations[' + k + ']')
       + variables.pods.filter(k, k.startsWith('distlock.dev/') && !(k in variables.known))
@@ -378,29 +424,31 @@ spec:
       object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false)) || !variables.isCronJob && 'cronjob.distlock.dev/lock' in variables.pods
     name: fromTemplate
   - expression: |
-      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.annotations), dyn(variables.own)]
+      variables.fromTemplate || variables.locks.size() > 1 ? [] : [dyn(variables.jobs), dyn(variables.own)]
 
         .filter(m, 'distlock.dev/lock' in m)
         .map(m, m.filter(k, m[k] == '' && !k.contains('/') && k != 'description'
           && !variables.stored.exists(s, s[?k].orValue('x') == '')))
         .filter(keys, keys.size() > 0).map(keys, (keys[0] in variables.own ? '' : variables.at) + 'metadata.annotations[' + keys[0] + ']')
     name: cutOff
-  - expression: |
-      ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].filter(k, k in variables.labels)
-    name: otherOwners
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
-  name: distlock-guard-bindings
+  name: distlock-check-skew
 spec:
   failurePolicy: Fail
-  matchConditions:
-  - expression: has(object.metadata.annotations) || has(object.metadata.labels)
-    name: has-metadata
   matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
     resourceRules:
     - apiGroups:
       - ""
@@ -409,19 +457,49 @@ spec:
       operations:
       - CREATE
       resources:
-      - bindings
-      - pods/binding
+      - pods
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - jobs
   validations:
-  - expression: variables.refused.all(r, r.size() == 0)
+  - expression: |
+      request.kind.kind != 'Pod' || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})) || dyn(object).spec.containers.exists(c, c.?env.orValue([]).exists(e, e.name == 'DISTLOCK_FENCING_TOKEN'))
+    message: 'spec.containers[].env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock
+      gate. Check that the gate covers this namespace. After a rollback of DistLock,
+      recreate the Job. After an uninstall, delete the ValidatingAdmissionPolicy distlock-check-skew'
+  - expression: variables.overridden.size() == 0
     messageExpression: |
-      'metadata: a Binding must not set ' + variables.refused.filter(r, r.size() > 0).map(r, r.join(', ')).join(', ') + ' on a pod, because DistLock uses it to track gated pods; remove it'
-    reason: Forbidden
+      'metadata.annotations[distlock.dev/' + variables.overridden[0].split('overrides.')[1] + ']: the gate did not apply the value in the' + ' metadata of the CronJob; retry when the upgrade or rollback of DistLock has finished'
   variables:
   - expression: |
-      [object.metadata.?annotations, object.metadata.?labels].map(m, m.orValue({}).filter(k, k.startsWith('distlock.dev/')
-
-        || k in ['batch.kubernetes.io/controller-uid', 'controller-uid']))
-    name: refused
+      dyn(object).spec.?template.?metadata.?annotations.orValue({}).filter(k, k.startsWith('cronjob.distlock.dev/overrides.'))
+    name: overridden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-guard-bindings
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - retired.distlock.dev
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - nothing
+  validations:
+  - expression: "true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -779,9 +857,9 @@ spec:
       !variables.gated || ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name'].all(k,
 
         !(k in object.metadata.?labels.orValue({})) || k in oldObject.metadata.?labels.orValue({}))
-    message: 'metadata.labels: a Job with distlock.dev/lock cannot be managed by Kueue
-      or a JobSet, because two controllers would manage spec.suspend; remove kueue.x-k8s.io/queue-name
-      and jobset.sigs.k8s.io/jobset-name'
+    message: 'metadata.labels: a Job with distlock.dev/lock cannot be handed to Kueue
+      or a JobSet, because two controllers would manage spec.suspend; remove jobset.sigs.k8s.io/jobset-name,
+      and set kueue.x-k8s.io/queue-name only when you create the Job'
     reason: Forbidden
   variables:
   - expression: '''distlock.dev/lock'' in oldObject.metadata.?annotations.orValue({})'
@@ -881,12 +959,7 @@ spec:
   - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      oldObject == null ? !(request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'])
-
-        && object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) != ['kube-controller-manager']
-      : object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
-
-        || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
+      object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
     name: may-be-rejected
   matchConstraints:
     objectSelector:
@@ -899,24 +972,18 @@ spec:
       apiVersions:
       - v1
       operations:
-      - CREATE
       - UPDATE
       resources:
       - pods
       - pods/status
   validations:
-  - expression: oldObject != null || !('distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}))
-    message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
-      a gated Job''s pod and would run without the lock; restore or recreate the Job
-      instead, which creates new pods when it acquires the lock'
-    reason: Forbidden
   - expression: '!variables.interrupted || oldObject.metadata.annotations[''gate.distlock.dev/retry-interrupted'']
       != ''Always'''
     message: 'status.phase: an interrupted pod with run-once work must not succeed,
       and the DistLock gate did not mark it as Failed; check that the DistLock controller
       is running'
     reason: Forbidden
-  - expression: oldObject == null || variables.changed.all(c, c.size() == 0)
+  - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: |
       variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ') + ': is immutable, because DistLock uses it to track gated pods; to stop the pod, delete it'
     reason: Forbidden
@@ -953,7 +1020,7 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      (oldObject == null ? [object] : [object, oldObject]).exists(o, 'distlock.dev/lock' in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({}) || 'distlock.dev/lock' in object.spec.jobTemplate.?metadata.?annotations.orValue({})
     name: annotated
   matchConstraints:
     resourceRules:
@@ -967,13 +1034,14 @@ spec:
       resources:
       - cronjobs
   validations:
-  - expression: variables.lock != '' || oldObject == null || !('distlock.dev/lock'
-      in oldObject.metadata.?annotations.orValue({}))
-    message: metadata.annotations[distlock.dev/lock] was removed, along with its copy
-      in spec.jobTemplate, so later runs are not locked. If you meant to move it to
-      spec.jobTemplate, apply again
+  - expression: variables.conflicts.size() == 0
+    messageExpression: |
+      'spec.jobTemplate.metadata.annotations[' + variables.conflicts[0] + ']: is ignored, because metadata.annotations has a different value; remove it'
+  - expression: variables.leftBehind.size() == 0
+    messageExpression: |
+      'metadata.annotations[' + variables.leftBehind[0] + '] was removed, but spec.jobTemplate.metadata.annotations still has it, so it' + ' applies to later runs; if it should not, remove it there too'
   - expression: |
-      variables.lock == '' || oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
+      oldObject == null || oldObject.?status.?active.orValue([]).size() == 0 || variables.lock.split(',').all(l, l.trim() in variables.locksBefore)
     messageExpression: |
       'status.active: Job ' + oldObject.status.active[0].name + ' was created before this change and can overlap holders of DistLock ' + strings.quote(variables.lock) + '; wait for the active Jobs to finish, or delete them'
   - expression: |
@@ -982,15 +1050,29 @@ spec:
       the request, so a run triggered from a dashboard can start unlocked; apply again
       when the DistLock installation or upgrade has finished'
   - expression: |
-      object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || !('distlock.dev/supersede' in object.spec.jobTemplate.?metadata.?annotations.orValue({}))
+      object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || ![variables.own, variables.jobs].exists(m, 'distlock.dev/supersede' in m)
     message: 'spec.concurrencyPolicy: Forbid creates no run while one is waiting,
       so distlock.dev/supersede has no effect between scheduled runs; use Allow'
   variables:
-  - expression: object.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('')
+  - expression: object.metadata.?annotations.orValue({})
+    name: own
+  - expression: object.spec.jobTemplate.?metadata.?annotations.orValue({})
+    name: jobs
+  - expression: variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']).value()
     name: lock
-  - expression: oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'].orValue('').split(',').map(l,
-      l.trim())
+  - expression: |
+      oldObject.metadata.?annotations[?'distlock.dev/lock'].or(oldObject.spec.jobTemplate.?metadata.?annotations[?'distlock.dev/lock'])
+
+        .orValue('').split(',').map(l, l.trim())
     name: locksBefore
+  - expression: variables.own.filter(k, k.startsWith('distlock.dev/') && k in variables.jobs
+      && variables.jobs[k] != variables.own[k])
+    name: conflicts
+  - expression: |
+      oldObject == null ? [] : variables.jobs.filter(k, k.startsWith('distlock.dev/') && !(k in variables.own)
+
+        && oldObject.metadata.?annotations[?k].hasValue() && oldObject.spec.jobTemplate.?metadata.?annotations[?k] == variables.jobs[?k])
+    name: leftBehind
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1094,9 +1176,9 @@ spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      [dyn(object == null ? oldObject : object).spec].exists(s,
+      [dyn(object == null ? oldObject : object)].exists(o, has(o.spec.once) || has(o.spec.jobTemplate)
 
-        has(s.once) || 'distlock.dev/once' in s.?jobTemplate.?metadata.?annotations.orValue({}))
+        && [o.metadata.?annotations, o.spec.jobTemplate.?metadata.?annotations].exists(m, 'distlock.dev/once' in m.orValue({})))
     name: run-once
   matchConstraints:
     resourceRules:
@@ -1225,7 +1307,7 @@ spec:
       - lockclaims
   validations:
   - expression: variables.lockable || variables.lookalikes.size() == 0 || 'distlock.dev/fencing-token'
-      in variables.annotations
+      in variables.jobs
     messageExpression: |
       'annotation ' + string(variables.lookalikes[0]) + ' has no effect on a ' + request.kind.kind + (request.kind.kind == 'LockClaim' ? '; for its options, run: kubectl explain lockclaim.spec'
 
@@ -1268,11 +1350,25 @@ spec:
   - expression: dyn(object).?spec.?jobTemplate.orValue(dyn(object))
     name: workload
   - expression: variables.workload.?metadata.?annotations.orValue({})
+    name: jobs
+  - expression: dyn(object).metadata.?annotations.orValue({})
+    name: own
+  - expression: |
+      {?'distlock.dev/lock': variables.own[?'distlock.dev/lock'].or(variables.jobs[?'distlock.dev/lock']),
+
+       ?'distlock.dev/mode': variables.own[?'distlock.dev/mode'].or(variables.jobs[?'distlock.dev/mode']),
+       ?'distlock.dev/permits': variables.own[?'distlock.dev/permits'].or(variables.jobs[?'distlock.dev/permits']),
+       ?'distlock.dev/ahead': variables.own[?'distlock.dev/ahead'].or(variables.jobs[?'distlock.dev/ahead']),
+       ?'distlock.dev/wait-timeout': variables.own[?'distlock.dev/wait-timeout'].or(variables.jobs[?'distlock.dev/wait-timeout']),
+       ?'distlock.dev/if-held': variables.own[?'distlock.dev/if-held'].or(variables.jobs[?'distlock.dev/if-held']),
+       ?'distlock.dev/once': variables.own[?'distlock.dev/once'].or(variables.jobs[?'distlock.dev/once']),
+       ?'distlock.dev/supersede': variables.own[?'distlock.dev/supersede'].or(variables.jobs[?'distlock.dev/supersede']),
+       ?'distlock.dev/supersede-running': variables.own[?'distlock.dev/supersede-running'].or(variables.jobs[?'distlock.dev/supersede-running'])}
     name: annotations
   - expression: variables.workload.?spec.?template.?metadata.?annotations.orValue({})
     name: pods
-  - expression: dyn(object).metadata.?annotations.orValue({}).map(k, k) + variables.annotations.map(k,
-      k) + variables.pods.map(k, k)
+  - expression: variables.own.map(k, k) + variables.jobs.map(k, k) + variables.pods.map(k,
+      k)
     name: keys
   - expression: variables.keys.filter(k, k in variables.known || k.matches(variables.lookalikePattern))
     name: lookalikes
@@ -1280,7 +1376,7 @@ spec:
     name: misspelled
   - expression: request.kind.group == 'batch'
     name: lockable
-  - expression: variables.annotations[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
+  - expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
     name: podsLock
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1310,9 +1406,35 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-check-pods
+spec:
+  policyName: distlock-check-pods
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-check-request
 spec:
   policyName: distlock-check-request
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-check-skew
+spec:
+  policyName: distlock-check-skew
   validationActions:
   - Deny
 ---

@@ -1,0 +1,56 @@
+# Adds the DISTLOCK_ variables to the containers of a gated Job's pod, including injected ones. The Job's own containers stay as
+# their author wrote them. distlock-check-skew rejects a pod that this policy has missed.
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  name: distlock-gate-pods
+spec:
+  failurePolicy: Fail
+  reinvocationPolicy: IfNeeded
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+  matchConditions:
+  # A Job that an older version stored has the variables in its template, so its pods don't depend on the webhook.
+  - name: lacks-the-token
+    expression: >
+      'distlock.dev/lock' in object.metadata.?annotations.orValue({})
+      && (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+        !['DISTLOCK_NAME', 'DISTLOCK_FENCING_TOKEN', 'DISTLOCK_SLOT'].all(name, c.?env.orValue([]).exists(e, e.name == name)))
+  variables:
+  - name: environments
+    expression: >
+      lists.range(object.spec.containers.size()).map(i, {
+        'path': dyn('/spec/containers/' + string(i) + '/env'), 'env': dyn(object.spec.containers[i].?env.orValue([]))})
+      + lists.range(object.spec.?initContainers.orValue([]).size()).map(i, {
+        'path': dyn('/spec/initContainers/' + string(i) + '/env'), 'env': dyn(object.spec.initContainers[i].?env.orValue([]))})
+  - name: lock
+    expression: object.metadata.annotations['distlock.dev/lock']
+  - name: environment
+    expression: > # generated: environment
+      [{'name': dyn('DISTLOCK_SLOT'),
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"}})},
+       {'name': dyn('DISTLOCK_FENCING_TOKEN'),
+        'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
+       {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
+  mutations:
+  # The variables are prepended, so that others can refer to $(DISTLOCK_FENCING_TOKEN).
+  - patchType: JSONPatch
+    jsonPatch:
+      expression: >
+        variables.environments.filter(c, c.env.size() == 0).map(c, JSONPatch{op: 'add', path: c.path, value: []})
+        + variables.environments.map(c, variables.environment.filter(v, !c.env.exists(e, e.name == v.name)).map(v,
+          JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  name: distlock-gate-pods
+spec:
+  policyName: distlock-gate-pods

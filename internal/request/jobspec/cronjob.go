@@ -1,0 +1,55 @@
+package jobspec
+
+import (
+	"maps"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// RunOf returns metadata with the request of a CronJob's runs. The CronJob's own annotations take
+// precedence over those of its jobTemplate.
+func RunOf(cron *batchv1.CronJob) *metav1.ObjectMeta {
+	run := &metav1.ObjectMeta{Namespace: cron.Namespace}
+	for _, annotations := range []map[string]string{cron.Spec.JobTemplate.Annotations, cron.Annotations} {
+		for _, key := range v1alpha1.RequestAnnotations {
+			if value, found := annotations[key]; found {
+				metav1.SetMetaDataAnnotation(run, key, value)
+			}
+		}
+	}
+	return run
+}
+
+// CopiedRequest returns the request that the gate has copied to a CronJob's pod template.
+func CopiedRequest(spec *batchv1.JobSpec) map[string]string {
+	copied := map[string]string{}
+	for _, key := range v1alpha1.RequestAnnotations {
+		if value, found := spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+key]; found {
+			copied[key] = value
+		}
+	}
+	return copied
+}
+
+// WithInheritedRequest returns a Job that the gate missed with the annotations that it would have
+// inherited from its CronJob, as in config/policy/gate-jobs.yaml. It returns any other Job as it is.
+// The result shares memory with job.
+func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
+	if job.Labels[v1alpha1.GatedLabel] != "" {
+		return job
+	}
+	heir := *job
+	heir.Annotations = maps.Clone(job.Annotations)
+	for key, value := range CopiedRequest(&job.Spec) {
+		own, hasOwn := job.Annotations[key]
+		overridden, overrides := job.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+prefix+"overrides."+key[len(prefix):]]
+		if !hasOwn && request.LockOf(job) == "" || overrides && own == overridden {
+			metav1.SetMetaDataAnnotation(&heir.ObjectMeta, key, value)
+		}
+	}
+	return &heir
+}

@@ -1,0 +1,131 @@
+package upgrade
+
+import (
+	"context"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+// layouts are the ways in which a manifest can request the lock "jobs" in Shared mode.
+var layouts = map[string]struct{ own, jobs annotations }{
+	"metadata": {own: annotations{v1alpha1.LockAnnotation: "jobs", v1alpha1.ModeAnnotation: "Shared"}},
+	"template": {jobs: annotations{v1alpha1.LockAnnotation: "jobs", v1alpha1.ModeAnnotation: "Shared"}},
+	"both":     {annotations{v1alpha1.LockAnnotation: "jobs", v1alpha1.ModeAnnotation: "Shared"}, annotations{v1alpha1.LockAnnotation: "jobs", v1alpha1.ModeAnnotation: "Shared"}},
+	"split":    {annotations{v1alpha1.ModeAnnotation: "Shared"}, annotations{v1alpha1.LockAnnotation: "jobs"}},
+}
+
+func (s *stage) cronJob(t *testing.T, name string, own, jobs annotations) *batchv1.CronJob {
+	t.Helper()
+	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: maps.Clone(own)}, Spec: batchv1.CronJobSpec{
+		Schedule: "0 0 1 1 *", Suspend: new(true),
+		JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: maps.Clone(jobs)}, Spec: s.job(name).Spec},
+	}}
+	s.create(t, cron)
+	return cron
+}
+
+// tryRun returns the request of a run that is created now, or why it is rejected.
+func (s *stage) tryRun(t *testing.T, cron *batchv1.CronJob) string {
+	t.Helper()
+	must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
+	template := cron.Spec.JobTemplate.DeepCopy()
+	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+	job.Namespace, job.Name = cron.Namespace, "run"
+	if err := s.admin.Create(t.Context(), job, client.DryRunAll); err != nil {
+		return err.Error()
+	}
+	return job.Labels[v1alpha1.GatedLabel] + " " + job.Annotations[v1alpha1.LockAnnotation] + " " + job.Annotations[v1alpha1.ModeAnnotation]
+}
+
+func TestCronJobs_UpgradeAndRollback(t *testing.T) {
+	s, crons := newStage(t, thirdRelease), map[string]*batchv1.CronJob{}
+	for name, l := range layouts {
+		crons[name] = s.cronJob(t, name, l.own, l.jobs)
+	}
+	moved := s.cronJob(t, "moved", layouts["metadata"].own, nil)
+	checkRuns := func(when string) {
+		for name, cron := range crons {
+			got := s.tryRun(t, cron)
+			rejected := when == "before the old controller" && name == "split"
+			if rejected != strings.Contains(got, "the gate did not apply") || !rejected && got != "true jobs Shared" {
+				t.Errorf("%s, a run of %s has: %s", when, name, got)
+			}
+		}
+	}
+	must(t, s.Install(t.Context(), env.Root(t)))
+	must(t, s.AwaitPolicies(t.Context()))
+	checkRuns("before the new controller")
+	moved.Annotations, moved.ResourceVersion = nil, "" // the request moves to the jobTemplate, which already has the old copies
+	must(t, s.admin.Update(t.Context(), moved))
+	crons["moved"] = moved
+
+	stop := s.startController(t, "new", env.BuildController(t))
+	for name, l := range layouts {
+		s.until(t, crons[name], func() bool { return maps.Equal(crons[name].Spec.JobTemplate.Annotations, l.jobs) })
+	}
+	checkRuns("after the conversion")
+	stop()
+
+	must(t, s.Install(t.Context(), s.tree))
+	must(t, s.AwaitPolicies(t.Context()))
+	checkRuns("before the old controller")
+	defer s.startController(t, "old", s.manager)()
+	s.until(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
+	checkRuns("after the rollback")
+}
+
+// checksItsToken returns a Job that fails without a token.
+func (s *stage) checksItsToken(t *testing.T, name string) *batchv1.Job {
+	t.Helper()
+	job := s.job(name)
+	job.Spec.BackoffLimit = new(int32(0))
+	c := &job.Spec.Template.Spec.Containers[0]
+	c.Command, c.Env = []string{"sh", "-c", `[ "$DISTLOCK_FENCING_TOKEN" -gt 0 ]`}, []corev1.EnvVar{{Name: "A", Value: "a"}}
+	s.create(t, job)
+	return job
+}
+
+func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
+	s := newStage(t, thirdRelease)
+	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}})
+	stored := s.checksItsToken(t, "stored")
+	must(t, s.Install(t.Context(), env.Root(t)))
+	must(t, s.AwaitPolicies(t.Context()))
+	stored.ResourceVersion, stored.Spec.Template.Spec.Containers[0].Env = "", []corev1.EnvVar{{Name: "A", Value: "a"}}
+	must(t, s.admin.Update(t.Context(), stored)) // an operator writes its containers back
+	skewed := s.checksItsToken(t, "skewed")
+	stop := s.startController(t, "old", s.manager)
+	for _, job := range []*batchv1.Job{stored, skewed} {
+		if s.until(t, job, func() bool { return faults.Ended(job) }); job.Status.Succeeded != 1 {
+			t.Errorf("%s had no token: %+v", job.Name, job.Status)
+		}
+	}
+	stop()
+
+	s.checksItsToken(t, "rolled-back")
+	must(t, s.Install(t.Context(), s.tree))
+	pruned := &admissionregistrationv1.MutatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "distlock-gate-pods"}}
+	must(t, s.admin.Delete(t.Context(), pruned)) // as helm rollback does
+	must(t, s.AwaitPolicies(t.Context()))
+	defer s.startController(t, "rolled-back", s.manager)()
+	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		var events corev1.EventList
+		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "FailedCreate", "involvedObject.name": "rolled-back"})
+		return len(events.Items) > 0 && strings.Contains(events.Items[0].Message, "After a rollback of DistLock, recreate the Job"), err
+	}))
+	fresh := s.checksItsToken(t, "fresh")
+	s.until(t, fresh, func() bool { return fresh.Status.Succeeded == 1 })
+}

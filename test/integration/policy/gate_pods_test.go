@@ -1,0 +1,106 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+const (
+	tokenPath  = "metadata.annotations['distlock.dev/fencing-token']"
+	gatedEnv   = "DISTLOCK_NAME=nightly DISTLOCK_FENCING_TOKEN=" + tokenPath + " DISTLOCK_SLOT=metadata.annotations['distlock.dev/slot']"
+	copyOfAPod = "this is a copy of a gated Job's pod"
+)
+
+// environments describes the variables of each container.
+func environments(pod corev1.PodSpec) string {
+	var containers []string
+	for _, c := range slices.Concat(pod.InitContainers, pod.Containers) {
+		text := c.Name + ":"
+		for _, e := range c.Env {
+			if e.ValueFrom != nil {
+				e.Value = e.ValueFrom.FieldRef.FieldPath
+			}
+			text += fmt.Sprintf(" %s=%s", e.Name, e.Value)
+		}
+		containers = append(containers, text)
+	}
+	return strings.Join(containers, "; ")
+}
+
+// podOf returns the pod that the Job controller would create once the Job has a token.
+func podOf(job *batchv1.Job) *corev1.Pod {
+	template := job.Spec.Template.DeepCopy()
+	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+	pod.Namespace, pod.GenerateName, pod.Annotations[v1alpha1.TokenAnnotation] = job.Namespace, "pod-", "7"
+	return pod
+}
+
+func createAsJobController(t *testing.T, pod *corev1.Pod) error {
+	t.Helper()
+	return author.Create(t.Context(), pod, client.DryRunAll, client.FieldOwner("kube-controller-manager"))
+}
+
+func TestGatePods_EveryContainerGetsTheVariablesFirst(t *testing.T) {
+	job := runningJob(t, newNamespace(t), initContainer(), variables(corev1.EnvVar{Name: "A", Value: "$(DISTLOCK_NAME)"}), func(j *batchv1.JobTemplateSpec) {
+		j.Spec.Template.Spec.SchedulerName = "nobody"
+	})
+	if got, want := environments(podsOf(t, job)[0].Spec), "init: "+gatedEnv+"; main: "+gatedEnv+" A=$(DISTLOCK_NAME)"; got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}
+
+func TestGatePods_InjectedSidecar(t *testing.T) {
+	startWebhook(t)
+	pod := podOf(waitingJob(t, newNamespace(t), labelPods(sabotageLabel, "injects")))
+	must(t, createAsJobController(t, pod))
+	if got, want := environments(pod.Spec), "main: "+gatedEnv+"; proxy: "+gatedEnv; got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}
+
+func TestCheckSkew_PodWithoutItsToken(t *testing.T) {
+	startWebhook(t)
+	pod := podOf(waitingJob(t, newNamespace(t), labelPods(sabotageLabel, "strips")))
+	expect(t, createAsJobController(t, pod), "env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock gate")
+}
+
+func TestCheckPods_Copies(t *testing.T) {
+	original := podsOf(t, runningJob(t, newNamespace(t)))[0]
+	service := []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: "tenant", UID: "1", Controller: new(true)}}
+	for name, c := range map[string]struct {
+		metav1.ObjectMeta
+		want string
+	}{
+		"kubectl replace --force":          {metav1.ObjectMeta{Labels: original.Labels, Annotations: original.Annotations, OwnerReferences: original.OwnerReferences}, copyOfAPod},
+		"with managedFields":               {metav1.ObjectMeta{Labels: original.Labels, Annotations: original.Annotations, OwnerReferences: original.OwnerReferences, ManagedFields: original.ManagedFields}, copyOfAPod},
+		"kubectl debug --keep-annotations": {metav1.ObjectMeta{Annotations: original.Annotations}, "omit --keep-annotations"},
+		"kubectl debug, without a token":   {metav1.ObjectMeta{}, ""},
+		"a virtual cluster's host pod":     {metav1.ObjectMeta{Labels: original.Labels, Annotations: original.Annotations, OwnerReferences: service}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pod := &corev1.Pod{ObjectMeta: *c.DeepCopy(), Spec: *original.Spec.DeepCopy()}
+			pod.Namespace, pod.Name = original.Namespace, "copy"
+			expect(t, author.Create(t.Context(), pod, client.DryRunAll), c.want)
+		})
+	}
+}
+
+// Volcano repeats a pod's annotations in its Binding.
+func TestBindings_PassThroughNoPolicy(t *testing.T) {
+	pod := podsOf(t, runningJob(t, newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Template.Spec.SchedulerName = "volcano" })))[0]
+	binding := &corev1.Binding{
+		ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name, Annotations: maps.Clone(pod.Annotations)},
+		Target:     corev1.ObjectReference{Kind: "Node", Name: "local"},
+	}
+	expect(t, author.SubResource("binding").Create(t.Context(), &pod, binding, client.DryRunAll), "")
+}
