@@ -19,6 +19,7 @@ GOTESTSUM      := bin/gotestsum
 GORELEASER     := bin/goreleaser
 GITOPS         := bin/gitops
 HELM           := bin/helm
+KUEUE          := bin/kueue
 
 # generated is what `generate` and `manifests` write, and `verify` compares.
 generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/rbac/role.yaml config/older/policy/webhook.yaml docs/reference/api.md docs/reference/cli.md dist charts/distlock/files charts/distlock/templates/generated
@@ -113,6 +114,11 @@ test: $(GOTESTSUM) ## Run the unit and integration tests. TEST_ARGS are flags fo
 test-all: KUBERNETES ?= newest
 test-all: $(GOTESTSUM) test-tools ## Also run the slow, chaos, upgrade, chart, browser and database tests. RACE=1 detects data races.
 	@$(call run_tests,all)
+
+.PHONY: test-ecosystem
+test-ecosystem: $(KUEUE) ## Test with real Terraform and Kueue, on Linux. TEST_ARGS are flags for go test.
+	@hack/terraform.sh
+	@$(with_control_plane) && CI=true go test -C test ./ecosystem -count 1 -timeout 30m -v $(TEST_ARGS)
 
 .PHONY: compat
 compat: $(addprefix compat-,$(or $(KUBERNETES),1.32 1.33 1.34 1.35 newest)) ## Run the version-dependent tests on every version, or on those in KUBERNETES.
@@ -215,6 +221,9 @@ $(GOTESTSUM): hack/tools/go.mod hack/tools/go.sum
 
 $(HELM): hack/tools/helm/go.mod hack/tools/helm/go.sum
 	go build -modfile=hack/tools/helm/go.mod -trimpath -ldflags '-s -w' -o $@ helm.sh/helm/v3/cmd/helm
+
+$(KUEUE): hack/tools/kueue/go.mod hack/tools/kueue/go.sum
+	go build -C hack/tools/kueue -ldflags '-s -w' -o $(CURDIR)/$@ sigs.k8s.io/kueue/cmd/kueue
 
 $(GITOPS): $(wildcard hack/tools/gitops/*)
 	go build -C hack/tools/gitops -ldflags '-s -w' -o $(CURDIR)/$@ .

@@ -1,0 +1,127 @@
+package ecosystem
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// queues takes a namespace and the name of its LocalQueue. The quota admits one Job of this test.
+const queues = `
+{apiVersion: kueue.x-k8s.io/v1beta2, kind: ResourceFlavor, metadata: {name: any}}
+---
+{apiVersion: kueue.x-k8s.io/v1beta2, kind: ClusterQueue, metadata: {name: %[1]s}, spec: {namespaceSelector: {},
+  resourceGroups: [{coveredResources: [cpu], flavors: [{name: any, resources: [{name: cpu, nominalQuota: 100m}]}]}]}}
+---
+{apiVersion: kueue.x-k8s.io/v1beta2, kind: LocalQueue, metadata: {name: %[2]s, namespace: %[1]s}, spec: {clusterQueue: %[1]s}}
+`
+
+// tenant is a namespace with the lock ledger and a queue.
+type tenant struct {
+	*testing.T
+	namespace, dir string
+}
+
+func newTenant(t *testing.T, queue string) tenant {
+	t.Helper()
+	n := tenant{t, testEnv.Namespace(t), t.TempDir()}
+	createLock(t, n.namespace, "ledger")
+	file := filepath.Join(n.dir, "queues.yaml")
+	must(t, os.WriteFile(file, fmt.Appendf([]byte("---"), queues, n.namespace, queue), 0o600))
+	eventually(t, "Kueue has activated the queue", func() bool {
+		if _, err := testEnv.Kubectl(t.Context(), "apply", "--filename", file); err != nil {
+			return false
+		}
+		_, err := testEnv.Kubectl(t.Context(), "wait", "--for=condition=Active", "localqueue/"+queue, "--namespace", n.namespace)
+		return err == nil
+	})
+	return n
+}
+
+// job returns a Job that records its start, and runs until finish is called.
+func (n tenant) job(name, queue string, locked bool) *batchv1.Job {
+	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: n.namespace, Name: name}}
+	if queue != "" {
+		metav1.SetMetaDataLabel(&job.ObjectMeta, "kueue.x-k8s.io/queue-name", queue)
+	}
+	if locked {
+		metav1.SetMetaDataAnnotation(&job.ObjectMeta, v1alpha1.LockAnnotation, "ledger")
+	}
+	job.Spec.Template.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{
+		Name: "main", Image: "example.com/work",
+		Command:   []string{"sh", "-c", `cd "$0"; echo "$1${DISTLOCK_FENCING_TOKEN:++token}" >>runs; until [ -e "$1" ]; do sleep 0.2; done`, n.dir, name},
+		Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("100m")}},
+	}}}
+	return job
+}
+
+func (n tenant) create(o client.Object) { must(n.T, testEnv.Client().Create(n.Context(), o)) }
+
+func (n tenant) finish(name string) { must(n.T, os.WriteFile(filepath.Join(n.dir, name), nil, 0o600)) }
+
+func (n tenant) awaitRuns(want ...string) {
+	eventually(n.T, fmt.Sprint("the runs are ", want), func() bool { return slices.Equal(wordsIn(filepath.Join(n.dir, "runs")), want) })
+}
+
+func (n tenant) awaitEvent(reason, text string) {
+	eventually(n.T, "there is an event "+reason, func() bool {
+		var events corev1.EventList
+		must(n.T, testEnv.Client().List(n.Context(), &events, client.InNamespace(n.namespace), client.MatchingFields{"reason": reason}))
+		return slices.ContainsFunc(events.Items, func(e corev1.Event) bool { return strings.Contains(e.Message, text) })
+	})
+}
+
+func TestKueue_JobNeedsBothItsLockAndQuota(t *testing.T) {
+	startController(t)
+	startKueue(t, "batch/job, pod", false)
+	for queue, label := range map[string]string{"named": "named", "default": ""} {
+		t.Run(queue, func(t *testing.T) {
+			n := newTenant(t, queue)
+			n.create(n.job("plain", label, false))
+			n.awaitRuns("plain")
+			n.create(n.job("first", label, true))
+			n.awaitEvent("Pending", "insufficient unused quota")
+			cron := &batchv1.CronJob{ObjectMeta: n.job("second", "", true).ObjectMeta, Spec: batchv1.CronJobSpec{
+				Schedule: "0 0 1 1 *", Suspend: new(true),
+				JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: n.job("", label, false).Labels}, Spec: n.job("second", "", false).Spec},
+			}}
+			n.create(cron)
+			_, err := testEnv.Kubectl(t.Context(), "create", "job", "second", "--from=cronjob/second", "--namespace", n.namespace)
+			must(t, err)
+			n.awaitEvent("WaitingForLock", "first")
+			n.awaitRuns("plain")
+			n.finish("plain")
+			n.awaitRuns("plain", "first+token")
+			n.finish("first")
+			n.awaitRuns("plain", "first+token", "second+token")
+		})
+	}
+}
+
+func TestKueue_WithoutThePodIntegration(t *testing.T) {
+	startController(t)
+	startKueue(t, "batch/job", false)
+	n := newTenant(t, "named")
+	n.create(n.job("work", "named", true))
+	n.awaitEvent("FailedCreate", "enable the pod integration")
+	n.awaitRuns()
+}
+
+func TestKueue_ManagesJobsWithoutAQueueName(t *testing.T) {
+	startController(t)
+	startKueue(t, "batch/job, pod", true)
+	n := newTenant(t, "named")
+	n.create(n.job("work", "", true))
+	n.awaitEvent("QuotaBypassed", "manageJobsWithoutQueueName")
+}
