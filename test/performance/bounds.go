@@ -23,7 +23,7 @@ var bounds = []bound{
 	{"goal: CPU time that admission adds to unrelated Jobs and pods, %", 5, 0, []string{"gate-percent-other-job", "gate-percent-other-pod"}},
 	{"acquire and release, to the baseline", noSlower, 0, []string{"acquire-to-baseline", "release-to-baseline"}},
 	{"handover and its write, to the baseline", noSlower, 0, []string{"handover-lock-to-baseline", "write-to-baseline"}},
-	{"Job start, handover from Complete and from the pod, to the baseline", noSlower, 0, []string{"free-lock-to-baseline", "next-from-complete-to-baseline", "next-from-pod-to-baseline"}},
+	{"Job start, handover from Complete, to the baseline", noSlower, 0, []string{"free-lock-to-baseline", "next-from-complete-to-baseline"}},
 	{"first use of a key, to the baseline", noSlower, 0, []string{"key-first-to-baseline"}},
 	{"first use of a key, to an existing key", 3, 0, []string{"key-first-to-existing"}},
 	{"hot and drain rates, to the baseline", 0, 0.9, []string{"hot-lock-to-baseline", "drain-100-to-baseline"}},

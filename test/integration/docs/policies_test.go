@@ -1,0 +1,61 @@
+package docs
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/config/policy"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+func TestPolicyReference_ListsEachPolicy(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "reference", "policies.md"))
+	must(t, err)
+	listed := map[string]string{}
+	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|.*\\| (\\w+) \\|$").FindAllStringSubmatch(string(page), -1) {
+		listed["distlock-"+row[1]] = row[2]
+	}
+	shipped, err := policy.All(v1alpha1.ControllerNamespace)
+	must(t, err)
+	for _, o := range shipped {
+		var name string
+		var onFailure *admissionregistrationv1.FailurePolicyType
+		switch p := o.(type) {
+		case *admissionregistrationv1.MutatingAdmissionPolicy:
+			name, onFailure = p.Name, p.Spec.FailurePolicy
+		case *admissionregistrationv1.ValidatingAdmissionPolicy:
+			name, onFailure = p.Name, p.Spec.FailurePolicy
+		default:
+			continue
+		}
+		if listed[name] != string(*onFailure) {
+			t.Errorf("%s: the page has the failure policy %q, want %s", name, listed[name], *onFailure)
+		}
+		delete(listed, name)
+	}
+	if len(listed) > 0 {
+		t.Errorf("the page lists unknown policies: %v", listed)
+	}
+}
+
+func TestBackupRecipe_LimitsJobsAcrossNamespaces(t *testing.T) {
+	const job = `{"apiVersion": "batch/v1", "kind": "Job", "metadata": {"generateName": "backup-", "annotations": {"distlock.dev/lock": "locks/backups"}},
+		"spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "x", "command": ["sleep", "600"]}]}}}}`
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	out := testEnv.Shell(t, t.TempDir(), testEnv.Namespace(t), `kubectl create namespace team-a; kubectl create namespace team-b
+`+env.Commands(t, "docs/tasks/integrations.md", "backups")+`
+		for namespace in team-a team-b team-b; do echo '`+job+`' | kubectl create -n $namespace -f -; done
+		kubectl wait -n locks distlock/backups --for=jsonpath='{.status.waiting}'=1 --timeout=2m
+		kubectl get -n locks distlock/backups -o jsonpath='{.status.holders[*].mode}'
+		kubectl delete namespace team-a team-b --wait=false >/dev/null`)
+	if !strings.HasSuffix(out, "Shared Shared") {
+		t.Errorf("want two holders and one waiter, got: %s", out)
+	}
+}
