@@ -80,7 +80,7 @@ func (p *plugin) runCommand() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("once", "shared")
 	cmd.MarkFlagsMutuallyExclusive("once", "permits")
 	durationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds.")
-	durationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM and SIGKILL. The remaining lease can shorten it.")
+	durationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM, including a forwarded one, and SIGKILL. The remaining lease can shorten it.")
 	restrict(cmd, "lease", "must be whole seconds with their unit, from 3s to 1h", func() bool {
 		return o.lease == 0 || o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
 	})
@@ -98,8 +98,13 @@ DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
 
 Signals are forwarded to the command's process group. If the hold is lost or revoked, the group
 receives SIGTERM, then SIGKILL before the lease ends. Background processes are stopped before the
-lock is released, except for daemons with their own session. If this process is frozen, it cannot
-stop the command, so validate the fencing token in the protected resource.
+lock is released, except for daemons with their own session.
+
+Ctrl-Z stops the command and the renewal of its lease. After fg or bg, the command continues only
+if the lock is still held. If this process is frozen or receives SIGSTOP, it cannot stop the
+command, so validate the fencing token in the protected resource.
+
+With --once, success is recorded only if the command exits with code 0 before it is told to stop.
 
 If the hold of an enclosing run or Job blocks the request, waiting would deadlock, so run fails
 immediately. With --reentrant, run shares that hold if it covers the requested mode and permits.
@@ -149,7 +154,7 @@ func (o *runOptions) run(ctx context.Context, c *cluster, args []string) error {
 	if err != nil {
 		return err
 	}
-	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, Logf: c.say}
+	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, Logf: c.say, ObserveKeyboard: o.once != ""}
 	err = o.runUnderLock(ctx, c, locks, name, command, s)
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
 	defer cancel()
@@ -193,7 +198,7 @@ func (o *runOptions) runUnderLock(ctx context.Context, c *cluster, locks *lock.C
 		go c.watchHold(watching, h, name)
 	}
 	cmd.Env = enclosing.Environ(name, h.Token(), h.Slot())
-	return runAndRelease(ctx, s, cmd, h, h.Complete)
+	return o.runAndRelease(ctx, s, cmd, h, h.Complete)
 }
 
 // runHold is a lock.Hold or a lock.QuorumHold.
@@ -202,25 +207,32 @@ type runHold interface {
 	Release(ctx context.Context) error
 }
 
-// runAndRelease runs the command, and then calls complete if it has succeeded and h.Release otherwise.
-func runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
-	code, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
-	release := complete
-	if code != 0 || failure != nil {
+// runAndRelease runs the command and releases the lock. It calls complete instead of h.Release if the
+// command succeeded before it was told to stop.
+func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
+	result, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
+	release, unrecorded := complete, error(nil)
+	if result.Code != 0 || failure != nil || result.Interrupted != 0 {
 		release = h.Release
+		if result.Code == 0 && o.once != "" {
+			unrecorded = fmt.Errorf("run-once work %s: the command exited with code 0, but was interrupted: %w", o.once, lock.ErrNotRecorded)
+		}
 	}
 	switch err := release(ctx); {
 	case errors.Is(failure, supervisor.ErrStart):
 		return exitWith(exitCannotRun, "COMMAND: %w", failure)
 	case failure != nil, errors.Is(err, lock.ErrNotHeld):
-		return exitError{exitLost, cmp.Or(failure, err)}
+		return exitError{exitLost, errors.Join(cmp.Or(failure, err), unrecorded)}
 	case errors.Is(err, lock.ErrNotRecorded):
 		return exitError{exitFailed, err}
 	case err != nil:
 		s.Logf("%v; the hold ends when its lease expires", err)
 	}
-	if code != 0 {
-		return exitError{code: code}
+	switch {
+	case unrecorded != nil:
+		return exitError{exitFailed, unrecorded}
+	case result.Code != 0:
+		return exitError{code: result.Code}
 	}
 	return nil
 }

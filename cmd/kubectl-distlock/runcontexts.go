@@ -146,5 +146,5 @@ func (o *runOptions) runUnderQuorum(ctx context.Context, q *lock.Quorum, name st
 		return o.withExitCode(name, err)
 	}
 	cmd.Env = enclosing.Environ(name, h.Token(), "")
-	return runAndRelease(ctx, s, cmd, h, h.Release)
+	return o.runAndRelease(ctx, s, cmd, h, h.Release)
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"syscall"
 	"time"
@@ -32,20 +31,14 @@ type Command struct {
 
 // child is a started command, which leads its own process group.
 type child struct {
-	pid    int    // also the ID of the group
-	mark   string // in the environment of every descendant
-	events <-chan childEvent
-	cmd    *exec.Cmd
+	pid  int    // also the ID of the group
+	mark string // in the environment of every descendant
+	cmd  *exec.Cmd
 }
 
-// childEvent reports that the command was suspended or has exited.
-type childEvent struct {
-	stopped syscall.Signal
-	ended   *syscall.WaitStatus
-}
-
-// start starts the command, in the terminal's foreground if this process is there.
-func (c Command) start(t *terminal) (*child, error) {
+// start starts the command, in the foreground of a terminal unless that is nil. The kernel kills the
+// command when the calling thread exits.
+func (c Command) start(foreground *terminal) (*child, error) {
 	mark := markEnv + "=" + os.Getenv(markEnv) + string(uuid.NewUUID()) + " "
 	cmd := &exec.Cmd{
 		Path: c.Path, Args: c.Args, Env: append(slices.Clip(c.Env), mark),
@@ -53,36 +46,23 @@ func (c Command) start(t *terminal) (*child, error) {
 		WaitDelay:   time.Second, // for streams that are not files
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
-	t.startInForeground(cmd.SysProcAttr)
+	if foreground.isOurs() {
+		cmd.SysProcAttr.Foreground, cmd.SysProcAttr.Ctty = true, foreground.fd
+	}
 	dieWithParent(cmd.SysProcAttr)
-	events := make(chan childEvent, 16)
-	started := make(chan error)
-	go func() {
-		runtime.LockOSThread() // the kernel kills the command when this thread exits
-		err := cmd.Start()
-		started <- err
-		if err == nil {
-			reportEvents(cmd.Process.Pid, events)
-		}
-	}()
-	if err := <-started; err != nil {
+	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	return &child{pid: cmd.Process.Pid, mark: mark, events: events, cmd: cmd}, nil
+	return &child{pid: cmd.Process.Pid, mark: mark, cmd: cmd}, nil
 }
 
-// reportEvents reports a process's state changes until it is reaped.
-func reportEvents(pid int, events chan<- childEvent) {
+// poll returns the command's status if it has stopped or exited since the last call. The kernel
+// discards the report of a stop when the command is continued, so the result is never stale.
+func (c *child) poll() (status syscall.WaitStatus, changed bool) {
 	for {
-		var status syscall.WaitStatus
-		_, err := syscall.Wait4(pid, &status, unix.WUNTRACED, nil)
-		switch {
-		case errors.Is(err, syscall.EINTR):
-		case err != nil, status.Exited(), status.Signaled(): // no error is expected, because only this goroutine reaps it
-			events <- childEvent{ended: &status}
-			return
-		case status.Stopped():
-			events <- childEvent{stopped: status.StopSignal()}
+		pid, err := syscall.Wait4(c.pid, &status, unix.WUNTRACED|unix.WNOHANG, nil)
+		if !errors.Is(err, syscall.EINTR) { // no other error is expected, because only the supervisor reaps it
+			return status, pid != 0
 		}
 	}
 }

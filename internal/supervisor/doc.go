@@ -1,3 +1,3 @@
 // Package supervisor runs a command under a hold. It stops the command's processes before the hold
-// ends, forwards signals, and shares the terminal as a shell would.
+// ends, forwards signals, shares the terminal, and keeps the command stopped while it is stopped itself.
 package supervisor

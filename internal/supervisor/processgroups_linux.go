@@ -47,9 +47,38 @@ func groupsCreatedBy(command int, mark string) (groups []int) {
 	return groups
 }
 
+// groupsStopped reports whether no member of the groups can execute. After SIGSTOP, that includes a
+// process in an uninterruptible sleep. It fails if a running member cannot be signaled.
+func groupsStopped(groups []int, afterSIGSTOP bool) (stopped bool, err error) {
+	stopped = true
+	for _, p := range processes() {
+		if !slices.Contains(groups, p.group) || !p.mayRun() || p.state == "T" || p.state == "t" {
+			continue
+		}
+		if pid, _ := strconv.Atoi(p.pid); errors.Is(syscall.Kill(pid, 0), syscall.EPERM) {
+			return false, errForeignProcess
+		}
+		stopped = stopped && afterSIGSTOP && p.state == "D"
+	}
+	return stopped, nil
+}
+
+// groupIsOrphaned reports whether no member of this process's group has a parent that could do job
+// control: one in the same session and another group. The kernel does not stop such a group.
+func groupIsOrphaned() bool {
+	self, all := readProcess("self"), processes()
+	return !slices.ContainsFunc(all, func(p processInfo) bool {
+		if p.group != self.group || !p.mayRun() {
+			return false
+		}
+		parent := readProcess(p.parent)
+		return parent.group != 0 && parent.session == self.session && parent.group != self.group
+	})
+}
+
 type processInfo struct {
-	pid, state     string
-	group, session int // 0 if it has exited
+	pid, parent, state string
+	group, session     int // 0 if it has exited
 }
 
 // mayRun is false for a zombie.
@@ -88,5 +117,5 @@ func readProcess(pid string) processInfo {
 	}
 	group, _ := strconv.Atoi(words[2])
 	session, _ := strconv.Atoi(words[3])
-	return processInfo{pid: pid, state: words[0], group: group, session: session}
+	return processInfo{pid: pid, parent: words[1], state: words[0], group: group, session: session}
 }

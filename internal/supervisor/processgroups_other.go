@@ -5,6 +5,8 @@ package supervisor
 import (
 	"errors"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // dieWithParent is not supported on this platform.
@@ -15,3 +17,13 @@ func GroupRuns(group int) bool { return !errors.Is(syscall.Kill(-group, 0), sysc
 
 // groupsCreatedBy finds none: the environment of other processes cannot be read.
 func groupsCreatedBy(int, string) []int { return nil }
+
+// groupsStopped assumes that SIGSTOP has worked: the state of other processes cannot be read.
+func groupsStopped(_ []int, afterSIGSTOP bool) (bool, error) { return afterSIGSTOP, nil }
+
+// groupIsOrphaned reports whether no shell does job control for this process's group. It recognizes the
+// group of the session leader, and a process whose parent has exited.
+func groupIsOrphaned() bool {
+	session, _ := unix.Getsid(0)
+	return session == unix.Getpgrp() || unix.Getppid() == 1
+}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -40,6 +41,7 @@ var (
 type Hold interface {
 	Context() context.Context
 	ValidUntil() time.Time
+	Check(ctx context.Context) error
 }
 
 // Supervisor runs one command, and cannot be reused.
@@ -50,54 +52,79 @@ type Supervisor struct {
 	Grace time.Duration
 	// Logf reports why the command is being stopped. It may block.
 	Logf func(format string, args ...any)
+	// ObserveKeyboard keeps the terminal's foreground until the command needs it, so that
+	// Result.Interrupted includes Ctrl-C until then.
+	ObserveKeyboard bool
 
 	*child
-	hold     Hold
-	terminal *terminal
+	hold            Hold
+	terminal        *terminal
+	stops, children chan os.Signal // job control signals, and SIGCHLD
+	job             suspension
+	wantsTerminal   bool // the command gets the foreground when it is continued
 
-	deadline  time.Time           // the hold's last ValidUntil before any loss
-	longest   time.Duration       // the longest validity observed
-	why       error               // non-nil while the group is being stopped
-	killAt    time.Time           // when the grace period ends
-	killed    bool                // SIGKILL has been sent
-	groupGone bool                // the group is empty, so its ID can be reused
-	status    *syscall.WaitStatus // set once the command has exited
-	resumeAt  time.Time           // when to continue a suspended command if this process was not suspended
+	deadline    time.Time           // the hold's last ValidUntil before any loss
+	longest     time.Duration       // the longest validity observed
+	why         error               // non-nil while the group is being stopped
+	killAt      time.Time           // when the grace period ends; zero before SIGTERM
+	killed      bool                // SIGKILL has been sent
+	groupGone   bool                // the group is empty, so its ID can be reused
+	status      *syscall.WaitStatus // set once the command has exited
+	interrupted syscall.Signal      // the first terminating signal that was forwarded before that
+	ctrlC       *int                // the argument of kill(2) that propagates Ctrl-C, if that ended the command
 }
 
-// Run starts a command, waits until all its processes have exited, and returns its exit code as a shell
-// would. An error is either ErrStart or the reason why the hold ended.
-func (s *Supervisor) Run(h Hold, cmd Command) (code int, err error) {
+// Result describes how a command ended.
+type Result struct {
+	// Code is the exit code as a shell reports it.
+	Code int
+	// Interrupted is the first terminating signal that was forwarded to the running command, or 0.
+	Interrupted syscall.Signal
+}
+
+// Run starts a command and waits until all its processes have exited. An error is either ErrStart or
+// the reason why the hold ended. Code is -1 if the command was not started.
+func (s *Supervisor) Run(h Hold, cmd Command) (Result, error) {
+	runtime.LockOSThread() // the command dies with this thread
+	defer runtime.UnlockOSThread()
 	s.hold, s.terminal = h, openTerminal()
-	if h.Context().Err() != nil || s.left() <= 0 {
-		return 0, fmt.Errorf("the command was not started: %w", s.whyLost())
+	defer s.terminal.close()
+	s.stops, s.children = make(chan os.Signal, 8), make(chan os.Signal, 1)
+	defer catchStops(s.stops, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)()
+	signal.Notify(s.children, syscall.SIGCHLD)
+	defer signal.Stop(s.children)
+	if err := s.start(cmd); err != nil {
+		return Result{Code: -1}, err
 	}
-	if s.child, err = cmd.start(s.terminal); err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrStart, err)
-	}
-	s.longest = s.left()
 	s.followCommand()
-	hadTerminal := s.terminal.take(s.pid)
+	s.job.enter(running)
+	s.restoreTerminal()
 	s.flushOutput()
 	if s.why == nil && s.left() <= 0 || errors.Is(s.why, errLeftOver) && h.Context().Err() != nil {
 		s.why = s.whyLost()
 	}
+	result := Result{exitCodeOf(*s.status), s.interrupted}
 	if s.why != nil && !errors.Is(s.why, errLeftOver) {
-		return 0, fmt.Errorf("the command was stopped: %w", s.why)
+		return result, fmt.Errorf("the command was stopped: %w", s.why)
 	}
-	if hadTerminal {
-		s.terminal.ctrlC = s.status.Signaled() && s.status.Signal() == syscall.SIGINT
-	}
-	return exitCodeOf(*s.status), nil
+	return result, nil
 }
 
-// PropagateCtrlC interrupts this process and its calling script if Ctrl-C ended the command, because
-// the terminal signaled only the command. Call it after the lock is released.
-func (s *Supervisor) PropagateCtrlC() {
-	if s.terminal != nil && s.terminal.ctrlC {
-		signal.Reset(syscall.SIGINT)
-		_ = syscall.Kill(0, syscall.SIGINT)
+// start starts the command in the foreground if it is the terminal's only user. Otherwise, the command
+// gets the foreground when it first accesses the terminal.
+func (s *Supervisor) start(cmd Command) (err error) {
+	if s.hold.Context().Err() != nil || s.left() <= 0 {
+		return fmt.Errorf("the command was not started: %w", s.whyLost())
 	}
+	var foreground *terminal
+	if s.wantsTerminal = stdinIsTerminal() && !writesToPipe() && !s.ObserveKeyboard; s.wantsTerminal {
+		foreground = s.terminal
+	}
+	if s.child, err = cmd.start(foreground); err != nil {
+		return fmt.Errorf("%w: %w", ErrStart, err)
+	}
+	s.longest = s.left()
+	return nil
 }
 
 func (s *Supervisor) whyLost() error { return cmp.Or(context.Cause(s.hold.Context()), lockerr.ErrLost) }
@@ -121,14 +148,19 @@ func (s *Supervisor) followCommand() {
 		select {
 		case sig := <-s.Signals:
 			s.forward(sig.(syscall.Signal))
-		case e := <-s.events:
-			s.handle(e)
+		case sig := <-s.stops:
+			s.onStopSignal(sig.(syscall.Signal))
+		case <-s.children:
+			s.pollCommand()
+		case <-s.job.confirmed:
+			s.thaw()
 		case <-over:
 			over = nil
 			s.stop(s.whyLost())
 		case <-timer.C:
 		}
 		s.enforceDeadlines()
+		s.advanceSuspension()
 		if s.status != nil && !s.leftOver() {
 			return
 		}
@@ -140,39 +172,45 @@ func (s *Supervisor) followCommand() {
 func (s *Supervisor) forward(sig syscall.Signal) {
 	switch sig {
 	case syscall.SIGCONT:
-		s.resume()
+		s.onContinue()
 	case syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH:
 		if s.status == nil {
 			_ = syscall.Kill(s.pid, sig)
 		}
 	default:
+		if s.pollCommand(); s.status == nil {
+			s.interrupted = cmp.Or(s.interrupted, sig)
+		}
+		if sig == syscall.SIGTERM { // an interactive command can survive the others on purpose
+			s.killAfter(s.Grace)
+		}
 		s.signalGroup(sig)
+		s.wake()
 	}
 }
 
-// handle records a state change. If the terminal has suspended the command, it suspends this process
-// too, so that the shell regains the terminal.
-func (s *Supervisor) handle(e childEvent) {
-	if e.ended != nil {
-		s.status = e.ended
+// pollCommand handles a stop or the exit of the command.
+func (s *Supervisor) pollCommand() {
+	if s.status != nil {
+		return
+	}
+	switch status, changed := s.poll(); {
+	case !changed:
+	case status.Exited(), status.Signaled():
+		s.status = &status
 		if s.why != nil {
 			s.signalOtherGroups(syscall.SIGTERM)
 		}
-		return
-	}
-	if s.terminal.suspend(s.pid, e.stopped) {
-		s.resumeAt = time.Now().Add(fastPoll * 5) // in case the kernel does not suspend this process
+	default:
+		s.onCommandStopped(status.StopSignal())
 	}
 }
 
-// resume continues a suspended command, unless the hold has ended in the meantime.
-func (s *Supervisor) resume() {
-	s.resumeAt = time.Time{}
-	if s.left() <= s.longest/killReserve {
-		return // it is killed while suspended
+// killAfter starts or shortens the grace period.
+func (s *Supervisor) killAfter(grace time.Duration) {
+	if at := time.Now().Add(grace); s.killAt.IsZero() || at.Before(s.killAt) {
+		s.killAt = at
 	}
-	s.terminal.give(s.pid)
-	s.signalGroup(syscall.SIGCONT)
 }
 
 // stop sends SIGTERM. The end of the hold replaces errLeftOver as the reason, but never extends the
@@ -187,46 +225,45 @@ func (s *Supervisor) stop(why error) {
 	}
 	s.why = why
 	go s.Logf("%v: stopping the process group of the command", why) // standard error can block
-	if at := time.Now().Add(grace); s.killAt.IsZero() || at.Before(s.killAt) {
-		s.killAt = at
-	}
+	s.killAfter(grace)
 	s.signalGroup(syscall.SIGTERM)
 	if s.status != nil { // a running command stops its own children
 		s.signalOtherGroups(syscall.SIGTERM)
 	}
-	if s.left() > s.longest/killReserve {
-		s.signalGroup(syscall.SIGCONT) // a suspended process cannot handle SIGTERM
-	}
+	s.wake()
 }
 
 func (s *Supervisor) enforceDeadlines() {
 	left := s.left()
 	s.longest = max(s.longest, left)
 	switch {
-	case s.why == nil && left <= s.longest/termReserve:
+	case s.why == nil && left <= s.longest/termReserve && !s.job.frozen(): // a stopped command can wait for the next renewal
 		s.stop(errNotRenewed)
 	case s.why == nil && s.status != nil && s.leftOver():
 		s.stop(errLeftOver)
 	}
-	if s.why != nil && (s.killed || left <= s.longest/killReserve || !time.Now().Before(s.killAt)) {
+	if !s.killAt.IsZero() && (s.killed || s.why != nil && left <= s.longest/killReserve || !time.Now().Before(s.killAt)) {
 		s.killed = true // repeated, because new groups can appear
 		s.signalGroup(syscall.SIGKILL)
 		s.signalOtherGroups(syscall.SIGKILL)
-	}
-	if !s.resumeAt.IsZero() && !time.Now().Before(s.resumeAt) {
-		s.resume()
 	}
 }
 
 // untilDue returns the time until the next deadline or poll.
 func (s *Supervisor) untilDue() time.Duration {
+	if s.killed {
+		return fastPoll
+	}
 	next := slowPoll
-	if s.status != nil || s.killed || !s.resumeAt.IsZero() {
+	if s.status != nil || s.job.phase != running {
 		next = fastPoll
 	}
-	if s.why != nil && !s.killed {
-		next = min(next, time.Until(s.killAt), s.left()-s.longest/killReserve)
-	} else if s.why == nil {
+	if !s.killAt.IsZero() {
+		next = min(next, time.Until(s.killAt))
+	}
+	if s.why != nil {
+		next = min(next, s.left()-s.longest/killReserve)
+	} else if !s.job.frozen() {
 		next = min(next, s.left()-s.longest/termReserve)
 	}
 	return max(next, time.Millisecond)

@@ -1,0 +1,71 @@
+//go:build linux
+
+package main
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// A command that ignores a forwarded SIGTERM is killed after --grace.
+func TestRun_GraceAfterForwardedSIGTERM(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	r := startRun(t, ns, stubborn, "--grace", "100ms")
+	group := r.group(t)
+	must(t, r.Process.Signal(syscall.SIGTERM))
+	untilLock(t, ns, "ledger", "released", unheld)
+	wantNothingRuns(t, group, "after the release")
+	r.exits(t, exitSignal+int(syscall.SIGKILL))
+}
+
+// exitsCleanly is a script that exits with code 0 when it is told to stop.
+const exitsCleanly = `trap 'exit 0' TERM INT HUP; echo ready; while :; do sleep 0.1; done`
+
+func rememberingLedger(t *testing.T) string {
+	t.Helper()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
+	return ns
+}
+
+func wantNotRecorded(t *testing.T, ns string) {
+	t.Helper()
+	if done := untilLock(t, ns, "ledger", "released", unheld).Status.Done; len(done) > 0 {
+		t.Errorf("recorded %q", done)
+	}
+}
+
+// A command that exits with code 0 after it was told to stop is not recorded, and run reports that.
+func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
+	t.Parallel()
+	ns := rememberingLedger(t)
+	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, 0} {
+		r, code := startRun(t, ns, exitsCleanly, "--once", "schema-42"), exitFailed
+		r.until(t, "ready")
+		if sig == 0 {
+			distlock(t, ns, "revoke", "ledger").ok(t)
+			code = exitLost
+		} else {
+			must(t, r.Process.Signal(sig))
+		}
+		if r.exits(t, code); !strings.Contains(r.errs.String(), "was not recorded") {
+			t.Errorf("%v: reported %q", sig, r.errs)
+		}
+		wantNotRecorded(t, ns)
+	}
+}
+
+// Ctrl-C counts as an interruption, although the terminal sends it.
+func TestRunOnce_CtrlC(t *testing.T) {
+	t.Parallel()
+	ns := rememberingLedger(t)
+	keyboard, screen := onTerminal(t, process(t, ns, "run", "ledger", "--once", "schema-42", "--", "sh", "-c", exitsCleanly))
+	screen.until(t, "ready")
+	typed(t, keyboard, "\x03")
+	wantNotRecorded(t, ns)
+	screen.until(t, "was not recorded")
+}
