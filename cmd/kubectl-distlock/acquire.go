@@ -175,13 +175,13 @@ func (o *acquireOptions) waitForGrant(ctx context.Context, c *cluster, claim *v1
 // warnIfNested warns about a wait for a hold that encloses this process. That is not an error, because
 // a background process of the script can release an earlier claim.
 func (c *cluster) warnIfNested(ctx context.Context, names string) {
-	outer := enclosing.FromEnv()
+	outer := enclosing.FromEnv("")
 	for _, name := range protocol.LockNames(names) {
 		if len(outer[name]) == 0 {
 			continue
 		}
 		l, err := c.lock(ctx, name)
-		if err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return slices.Contains(outer[name], h.FencingToken) }) {
+		if err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return outer.Include(l, h) }) {
 			c.say("warning: this process is running under a hold of DistLock %q, so it might wait forever; to share that hold, use run --reentrant", name)
 		}
 	}

@@ -10,10 +10,11 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/enclosing"
 )
 
 // claimEnv is what acquire sets for release.
-const claimEnv = "DISTLOCK_CLAIM"
+const claimEnv = enclosing.ClaimEnv
 
 func (p *plugin) releaseCommand() *cobra.Command {
 	return &cobra.Command{

@@ -197,7 +197,7 @@ func (o *runOptions) runUnderLock(ctx context.Context, c *cluster, locks *lock.C
 	for _, name := range protocol.LockNames(h.Name()) {
 		go c.watchHold(watching, h, name)
 	}
-	cmd.Env = enclosing.Environ(name, h.Token(), h.Slot())
+	cmd.Env = enclosing.Environ(name, h.Token(), h.Slot(), enclosing.Owner(h.Owner()))
 	return o.runAndRelease(ctx, s, cmd, h, h.Complete)
 }
 

@@ -120,10 +120,10 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cluster, locks *lock.Cli
 	if _, err := o.findLocks(ctx, c, names); err != nil {
 		return nil, err
 	}
-	options, reportAfter, outer := o.lockOptions(), answerIsLate, enclosing.FromEnv()
+	options, reportAfter, outer := o.lockOptions(), answerIsLate, enclosing.FromEnv("")
 	held := slices.ContainsFunc(protocol.LockNames(names), func(name string) bool {
 		l, err := c.lock(ctx, name)
-		return err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return !slices.Contains(outer[name], h.FencingToken) })
+		return err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return !outer.Include(l, h) })
 	})
 	switch {
 	case o.noWait && held:

@@ -71,7 +71,7 @@ func (o *runOptions) runQuorum(p *plugin, cmd *cobra.Command, args []string) err
 	if n := len(o.contexts); n != 3 && n != 5 && n != 7 {
 		return usageError("--contexts: %q: must name 3, 5 or 7 contexts of your kubeconfig, not %d", strings.Join(o.contexts, ","), n)
 	}
-	clients, err := p.clientsOf(cmd.Context(), o.contexts, name)
+	clients, scopes, err := p.clientsOf(cmd.Context(), o.contexts, name)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (o *runOptions) runQuorum(p *plugin, cmd *cobra.Command, args []string) err
 		return usageError("--contexts: %s: %w", strings.Join(o.contexts, ","), err)
 	}
 	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, Logf: p.say}
-	err = o.runUnderQuorum(cmd.Context(), q, name, command, s)
+	err = o.runUnderQuorum(cmd.Context(), q, name, scopes, command, s)
 	o.closeClients(context.WithoutCancel(cmd.Context()), p, clients, !errors.Is(err, lock.ErrHeld))
 	s.PropagateCtrlC()
 	return err
@@ -110,9 +110,9 @@ func (o *runOptions) closeClients(ctx context.Context, p *plugin, clients []*loc
 	}
 }
 
-// clientsOf returns a client for each context, in the namespace from -n or the context. It warns about
-// clusters that lack the lock.
-func (p *plugin) clientsOf(ctx context.Context, contexts []string, lockName string) (clients []*lock.Client, err error) {
+// clientsOf returns a client for each context, in the namespace from -n or the context, and the scopes
+// of those namespaces. It warns about clusters that lack the lock.
+func (p *plugin) clientsOf(ctx context.Context, contexts []string, lockName string) (clients []*lock.Client, scopes []enclosing.Scope, err error) {
 	for _, name := range contexts {
 		flags, given := genericclioptions.NewConfigFlags(true), p.kubectlFlags
 		flags.Context, flags.KubeConfig, flags.Namespace = &name, given.KubeConfig, given.Namespace
@@ -121,23 +121,23 @@ func (p *plugin) clientsOf(ctx context.Context, contexts []string, lockName stri
 		in.kubectlFlags = flags
 		c, err := in.connect()
 		if err != nil {
-			return nil, usageError("--contexts: %s: %w", name, err)
+			return nil, nil, usageError("--contexts: %s: %w", name, err)
 		}
 		locks, err := lock.NewClient(c.config, lock.Namespace(c.namespace))
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		clients = append(clients, locks)
+		clients, scopes = append(clients, locks), append(scopes, enclosing.Namespace(c.namespace))
 		go func() {
 			if _, err := c.lockToTake(ctx, lockName); exitCode(err) == exitNoLock {
 				p.say("cluster %s does not count toward the majority: %v", name, err)
 			}
 		}()
 	}
-	return clients, nil
+	return clients, scopes, nil
 }
 
-func (o *runOptions) runUnderQuorum(ctx context.Context, q *lock.Quorum, name string, cmd supervisor.Command, s *supervisor.Supervisor) error {
+func (o *runOptions) runUnderQuorum(ctx context.Context, q *lock.Quorum, name string, scopes []enclosing.Scope, cmd supervisor.Command, s *supervisor.Supervisor) error {
 	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.QuorumHold, error) {
 		defer time.AfterFunc(answerIsLate, func() { s.Logf("waiting for %s in a majority of %s", name, strings.Join(o.contexts, ", ")) }).Stop()
 		return q.Acquire(ctx, name, o.lockOptions()...)
@@ -145,6 +145,6 @@ func (o *runOptions) runUnderQuorum(ctx context.Context, q *lock.Quorum, name st
 	if err != nil {
 		return o.withExitCode(name, err)
 	}
-	cmd.Env = enclosing.Environ(name, h.Token(), "")
+	cmd.Env = enclosing.Environ(name, h.Token(), "", scopes...)
 	return o.runAndRelease(ctx, s, cmd, h, h.Release)
 }

@@ -49,3 +49,18 @@ func TestAllSubcommandsMapAKeyToTheSameLock(t *testing.T) {
 	distlock(t, ledger(t), "run", "ledger", "--key=", "--", "true").ends(t, exitNoLock, "the key is empty", "set spec.perKey")
 	distlock(t, ns, "key", strings.Repeat("a", 250), "user:42").ends(t, exitUsage, "at most 180")
 }
+
+// A hold with the same lock name and token in another namespace does not enclose a nested run.
+func TestRunNested_SameTokenInAnotherNamespace(t *testing.T) {
+	t.Parallel()
+	here, there := ledger(t), ledger(t)
+	for _, ns := range []string{here, there} {
+		distlock(t, ns, "raise", "ledger", "--to", "1000000000000").ok(t)
+	}
+	stranger := startRun(t, there, "echo token $DISTLOCK_FENCING_TOKEN; read go")
+	token := stranger.until(t, "token ")
+	inner := "'" + strings.Join(process(t, there, "run", "ledger", "--reentrant", "--no-wait", "--", "echo", "joined").Args, "' '") + "'"
+	if out := startRun(t, here, "echo token $DISTLOCK_FENCING_TOKEN; "+inner).exits(t, exitHeld); out != token {
+		t.Errorf("printed %q, want only %q", out, token)
+	}
+}

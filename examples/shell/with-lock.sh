@@ -26,4 +26,5 @@ kubectl wait --for=condition=Granted --timeout="${DISTLOCK_WAIT:-10m}" "lockclai
 DISTLOCK_NAME=$lock
 DISTLOCK_FENCING_TOKEN=$(kubectl get lockclaim "$claim" -o jsonpath='{.status.fencingToken}')
 export DISTLOCK_NAME DISTLOCK_FENCING_TOKEN
+unset DISTLOCK_CLAIM # it would describe an enclosing hold, not this one
 "$@"

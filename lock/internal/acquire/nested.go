@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -55,9 +57,14 @@ func enclosingHolds(ctx context.Context, b *backend.Backend, lock *v1alpha1.Dist
 // inheritedHolds returns the stored holds that the environment names. Shared holds can have the same
 // token, so it assumes the smallest. A quorum's token is the lock's last token, not that of the hold.
 func inheritedHolds(b *backend.Backend, lock *v1alpha1.DistLock) (own []v1alpha1.Hold) {
-	for _, token := range b.Inherited[lock.Name] {
+	tokens := sets.New[int64]()
+	for _, h := range lock.Status.Holders {
+		tokens.Insert(b.Inherited.Tokens(lock, h)...)
+	}
+	for _, token := range sets.List(tokens) {
 		matches := slices.DeleteFunc(slices.Clone(lock.Status.Holders), func(h v1alpha1.Hold) bool {
-			return h.FencingToken != token && (h.Mode != v1alpha1.Exclusive || lock.Status.FencingToken != token)
+			return !slices.Contains(b.Inherited.Tokens(lock, h), token) ||
+				h.FencingToken != token && (h.Mode != v1alpha1.Exclusive || lock.Status.FencingToken != token)
 		})
 		if len(matches) > 0 {
 			own = append(own, slices.MinFunc(matches, func(a, b v1alpha1.Hold) int { return cmp.Compare(a.Permits, b.Permits) }))
@@ -115,7 +122,7 @@ func (t *target) reenter(ctx context.Context) (*hold.Hold, error) {
 		return h, nil
 	}
 	for _, stored := range inheritedHolds(b, read.Lock) {
-		if o.coveredBy(&stored, read.Lock.Spec) && slices.Contains(b.Inherited[t.view.Name], stored.FencingToken) {
+		if o.coveredBy(&stored, read.Lock.Spec) && b.Inherited.Include(read.Lock, stored) {
 			return lease.Inherit(ctx, b, read, stored, o.leaseOn(read.Lock.Spec))
 		}
 	}

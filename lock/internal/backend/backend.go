@@ -65,7 +65,7 @@ type Backend struct {
 // New returns a Backend without contacting the API server.
 func New(config Config) (*Backend, error) {
 	b := &Backend{
-		Config: config, ID: config.Identity.NewClientID(), Domain: config.REST.Host + " " + config.Namespace, Inherited: enclosing.FromEnv(),
+		Config: config, ID: config.Identity.NewClientID(), Domain: config.REST.Host + " " + config.Namespace, Inherited: enclosing.FromEnv(config.Identity.Namespace),
 		closing: make(chan struct{}, 1), views: lru.New(cachedViews), stored: map[*hold.Hold]Role{}, running: sets.New[*hold.Hold](),
 	}
 	b.Lifetime, b.endLifetime = context.WithCancel(context.Background())

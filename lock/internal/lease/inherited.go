@@ -65,7 +65,7 @@ func (i *inherited) Remaining() time.Duration {
 	return clock.Remaining(i.validity, *i.verified.Load(), i.backend.Now())
 }
 
-// Verify implements hold.Backing. Any hold with the token counts, because the environment names no owner.
+// Verify implements hold.Backing. If the environment names no owner, any hold with the token counts.
 func (i *inherited) Verify(ctx context.Context) error {
 	read, err := i.view.Read(ctx, i.backend.Now())
 	if apierrors.IsNotFound(err) {
@@ -76,7 +76,7 @@ func (i *inherited) Verify(ctx context.Context) error {
 	}
 	err = lockerr.ErrLost
 	for _, h := range read.Lock.Status.Holders {
-		if h.FencingToken == i.hold.Token && err != nil {
+		if h.FencingToken == i.hold.Token && i.backend.Inherited.Include(read.Lock, h) && err != nil {
 			err = view.LossOf(read.Lock, h.Owner, h.FencingToken)
 		}
 	}
