@@ -40,6 +40,7 @@ type Candidate struct {
 	lease             time.Duration // zero unless it holds the lock
 	acquired, renewed clock.Instant // when those writes were sent
 	failing           bool          // the last write failed or was late
+	allowance         time.Duration // added to the next lease, to cover late responses
 }
 
 // New returns a candidate for the named lock.
@@ -65,16 +66,45 @@ func (c *Candidate) Read(ctx context.Context) (*v1alpha1.DistLock, error) {
 	return read.Lock, nil
 }
 
-// Campaign acquires or renews the lock.
+// Campaign acquires or renews the lock. If the response is too late for the elector to start leading, it
+// releases the lock, and next time requests a lease that covers the delay.
 func (c *Candidate) Campaign(ctx context.Context, leaseSeconds int) error {
-	return c.update(ctx, func(ctx context.Context, lock *v1alpha1.DistLock, s protocol.State, now clock.Instant) (protocol.State, error) {
+	began, lease := c.backend.Now(), time.Duration(min(max(leaseSeconds, 3), 3600))*time.Second
+	err := c.write(ctx, c.acquireOrRenew(lease))
+	late := c.recordCampaign(err, lease, c.backend.Now().Elapsed(began))
+	if !late {
+		return err
+	}
+	if !c.Leading.Load() {
+		_ = c.write(ctx, c.release) // after a failure, the next campaign finds the hold again
+	}
+	return errLate
+}
+
+// recordCampaign records the result of a campaign, and reports whether a successful response was too
+// late for the elector's lease. The elector stops a margin before that lease ends.
+func (c *Candidate) recordCampaign(err error, lease, took time.Duration) (late bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if late = err == nil && took > c.lease-lease+protocol.Margin(lease); late {
+		c.allowance = min(2*took, lease)
+	}
+	c.failing = late || err != nil
+	return late
+}
+
+func (c *Candidate) acquireOrRenew(lease time.Duration) transition {
+	c.mu.Lock()
+	seconds := int32(min(lease+c.allowance+time.Second-1, time.Hour) / time.Second) //nolint:gosec // at most an hour
+	c.mu.Unlock()
+	return func(ctx context.Context, lock *v1alpha1.DistLock, s protocol.State, now clock.Instant) (protocol.State, error) {
 		if h, holds := s.Hold(c.Owner); holds {
 			return s.Renew(c.Owner, h.FencingToken, now.Wall)
 		}
 		if c.Leading.Load() {
 			return s, lockerr.ErrLost
 		}
-		b, seconds := c.backend, int32(min(max(leaseSeconds, 3), 3600))
+		b := c.backend
 		s, expired := c.view.ExpireOrOpen(s)
 		next, err := s.Acquire(protocol.NewWaiter(s.Spec, c.Owner, new(v1alpha1.Exclusive), nil, &seconds, b.Identity.PodIn(b.Namespace)), now.Wall)
 		if acquire.IsContention(err) {
@@ -84,36 +114,29 @@ func (c *Candidate) Campaign(ctx context.Context, leaseSeconds int) error {
 			b.Requests.DeleteClaimOf(ctx, expired)
 		}
 		return next, err
-	})
+	}
 }
 
 // Resign releases the lock, except after a failed renewal: the elector then resigns before it stops
 // the leader, so the lease must expire instead.
 func (c *Candidate) Resign(ctx context.Context) error {
-	return c.update(ctx, func(_ context.Context, _ *v1alpha1.DistLock, s protocol.State, now clock.Instant) (protocol.State, error) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		h, holds := s.Hold(c.Owner)
-		if holds && c.failing {
-			return s, fmt.Errorf("DistLock %s stays held until its lease expires, because the leader might still be running", c.view.Name)
-		}
-		return s.Release(c.Owner, h.FencingToken, now.Observed(c.acquired), now.Wall)
-	})
+	c.mu.Lock()
+	mustExpire := c.failing && c.lease > 0
+	c.mu.Unlock()
+	if mustExpire {
+		return fmt.Errorf("DistLock %s stays held until its lease expires, because the leader might still be running", c.view.Name)
+	}
+	return c.write(ctx, c.release)
+}
+
+func (c *Candidate) release(_ context.Context, _ *v1alpha1.DistLock, s protocol.State, now clock.Instant) (protocol.State, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h, _ := s.Hold(c.Owner)
+	return s.Release(c.Owner, h.FencingToken, now.Observed(c.acquired), now.Wall)
 }
 
 type transition func(context.Context, *v1alpha1.DistLock, protocol.State, clock.Instant) (protocol.State, error)
-
-func (c *Candidate) update(ctx context.Context, decide transition) error {
-	began := c.backend.Now()
-	err := c.write(ctx, decide)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if err == nil && c.lease > 0 && c.backend.Now().Elapsed(began) > protocol.Margin(c.lease) {
-		err = errLate
-	}
-	c.failing = err != nil
-	return err
-}
 
 func (c *Candidate) write(ctx context.Context, decide transition) (err error) {
 	ctx, cancel := c.withinLease(ctx)

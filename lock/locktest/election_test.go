@@ -1,0 +1,50 @@
+//go:build !distlock_noelection
+
+package locktest_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/client-go/tools/leaderelection"
+
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// campaign runs an elector with client-go's usual timing, and delivers the context of its term.
+func campaign(t *testing.T, c *lock.Client) <-chan context.Context {
+	candidate, err := c.ElectionLock("a", "candidate") //nolint:staticcheck // the deprecated type must keep working
+	must(t, err)
+	terms := make(chan context.Context, 1)
+	go leaderelection.RunOrDie(logr.NewContext(t.Context(), logr.Discard()), leaderelection.LeaderElectionConfig{
+		Lock: candidate, LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second,
+		Callbacks: leaderelection.LeaderCallbacks{OnStartedLeading: func(ctx context.Context) { terms <- ctx }, OnStoppedLeading: func() {}},
+	})
+	return terms
+}
+
+// A candidate whose writes take more than a tenth of the lease leads, and after a partition it stops
+// before its successor starts.
+func TestElectionLock_SlowCandidate(t *testing.T) {
+	for _, latency := range []time.Duration{1600 * time.Millisecond, 4 * time.Second} {
+		simulate(t, latency.String(), func(t *testing.T, s *locktest.Server) {
+			c, w := wiredClient(t, s)
+			w.delay(latency)
+			terms := campaign(t, c)
+			if advance(2 * time.Minute); len(terms) == 0 {
+				t.Fatalf("nobody leads; the lock is held: %v", s.Held("a"))
+			}
+			term, successor := <-terms, campaign(t, s.Client())
+			if advance(time.Minute); term.Err() != nil || len(successor) > 0 {
+				t.Fatal("the slow leader was replaced")
+			}
+			w.fail(outages["silent"])
+			if <-successor; term.Err() == nil {
+				t.Error("there are two leaders")
+			}
+		})
+	}
+}
