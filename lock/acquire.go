@@ -25,8 +25,9 @@ func Key(parent, key string) string { return protocol.KeyName(parent, key) }
 // is lost or revoked before the client observes it, Acquire queues again. The caller must release
 // the Hold.
 //
-// On a timeout, it returns a [*HeldError] or [ErrUnavailable], and leaves the queue. It fails
-// immediately if the API server is unreachable, but once queued, it waits through outages.
+// On a timeout, it returns a [*HeldError] or [ErrUnavailable], and leaves the queue. With [Wait], or
+// once it is queued, it waits through outages. Otherwise it fails immediately if the API server is
+// unreachable, and after three error responses.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Hold, error) {
 	return c.AcquireAll(ctx, []string{name}, opts...)
 }
@@ -54,7 +55,9 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option)
 		return nil, err
 	}
 	o.Sessions = c.sessions
-	return c.observe(ctx, strings.Join(names, ","), func(p *acquire.Progress) (*hold.Hold, error) { return c.acquire(ctx, names, o, p) })
+	return c.observe(ctx, strings.Join(names, ","), func(p *acquire.Progress) (*hold.Hold, error) {
+		return acquire.Persist(ctx, c.backend.Open, o, func(o acquire.Options) (*hold.Hold, error) { return c.acquire(ctx, names, o, p) })
+	})
 }
 
 func (c *Client) acquire(ctx context.Context, names []string, o acquire.Options, p *acquire.Progress) (*hold.Hold, error) {

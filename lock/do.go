@@ -1,8 +1,10 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
@@ -15,17 +17,30 @@ import (
 // [context.Cause] gives the reason. f must then return by [Hold.ValidUntil].
 //
 // Do returns f's error joined with any [ErrLost], [ErrRevoked] or [ErrClosed]. After a loss, another
-// holder might have overlapped f. A failed release is not an error, because the lease expires, unless
-// it leaves [Once] work unrecorded. During an outage, the release waits as described for [Hold.Release].
+// holder might have overlapped f. If f's error would read as a failure to acquire this lock, Do returns
+// it as a [*CallbackError]. A failed release is not an error, because the lease expires, unless it
+// leaves [Once] work unrecorded. During an outage, the release waits as described for [Hold.Release].
 func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
-	h, err := c.Acquire(ctx, name, opts...)
+	return c.DoAll(ctx, []string{name}, f, opts...)
+}
+
+// TryDo is [Client.Do] without waiting. If the lock is not free, it returns a [*HeldError] and does not
+// call f; see [Client.TryAcquire].
+func (c *Client) TryDo(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
+	return c.Do(ctx, name, f, append(slices.Clip(opts), noWait)...)
+}
+
+// DoAll is [Client.Do] for up to eight locks, which it acquires as [Client.AcquireAll] does. The context
+// passed to f is canceled if any of them is lost or revoked.
+func (c *Client) DoAll(ctx context.Context, names []string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
+	h, err := c.AcquireAll(ctx, names, opts...)
 	if errors.Is(err, ErrAlreadyDone) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return joinInterruption(h.run(ctx, c.backend.Protect, f))
+	return errorOf(h.run(ctx, c.backend.Protect, f))
 }
 
 // Lead acquires the lock and calls f with a context that is canceled if leadership is lost.
@@ -34,9 +49,11 @@ func (c *Client) Do(ctx context.Context, name string, f func(ctx context.Context
 // unless the caller passes [Shared] or [Permits].
 //
 // Lead returns f's result if f returns while leading. It also returns when ctx ends, the Client is
-// closed or acquisition fails. Once it has led, it retries through outages.
+// closed, the API server rejects the request, or the lock is not acquired within [Wait]. It retries
+// through outages, and once it has led, even beyond Wait.
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
-	if o, _ := resolve(opts); o.Has(lockerr.Shared) || o.Has(lockerr.Permits) { // Acquire reports invalid options
+	o, _ := resolve(opts) // Acquire reports invalid options
+	if o.Has(lockerr.Shared) || o.Has(lockerr.Permits) {
 		c.config.Log.WarnContext(ctx, "Lead with a Shared hold allows several leaders; remove lock.Shared and lock.Permits", "lock", name)
 	} else {
 		opts = append(slices.Clip(opts), Exclusive())
@@ -44,40 +61,46 @@ func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Conte
 	led := false
 	for loop := retry.NewLoop(); ; {
 		h, err := c.Acquire(ctx, name, opts...)
-		switch {
-		case led && ctx.Err() == nil && (errors.Is(err, ErrUnavailable) || retry.Rejected(err) && !loop.Permanent(err, c.config.Now().Mono)):
-			loop.Sleep(ctx)
+		if err != nil {
+			transient := errors.Is(err, ErrUnavailable) && (led || o.Wait == 0) || led && retry.Rejected(err)
+			if !transient || ctx.Err() != nil || loop.Permanent(err, c.config.Now().Mono) {
+				return err
+			}
+			sleeping, cancel := retry.Either(ctx, c.backend.Open)
+			retry.Sleep(sleeping, loop.Delay(err))
+			if cancel(); ctx.Err() != nil {
+				return fmt.Errorf("%w: %w", err, ctx.Err())
+			}
 			continue
-		case err != nil:
-			return err
 		}
 		led, loop = true, retry.NewLoop()
-		interrupted, err := h.run(ctx, c.backend.Protect, f)
-		if interrupted == nil || errors.Is(interrupted, ErrClosed) || ctx.Err() != nil {
-			return joinInterruption(interrupted, err)
+		outcome := h.run(ctx, c.backend.Protect, f)
+		if outcome.Interrupted == nil || errors.Is(outcome.Interrupted, ErrClosed) || ctx.Err() != nil {
+			return errorOf(outcome)
 		}
 	}
 }
 
 // run calls f while protect keeps Close from releasing the hold.
-func (h *Hold) run(ctx context.Context, protect func(*hold.Hold) (func(), error), f func(context.Context, *Hold) error) (interrupted, err error) {
+func (h *Hold) run(ctx context.Context, protect func(*hold.Hold) (func(), error), f func(context.Context, *Hold) error) hold.Outcome {
 	defer h.reportEnd()
 	done, closed := protect(h.hold)
 	if closed != nil {
 		_ = h.Release(ctx) // Close reports a failure
-		return closed, nil
+		return hold.Outcome{Interrupted: closed}
 	}
 	defer done()
 	return h.hold.Run(ctx, func(ctx context.Context) error { return f(ctx, h) })
 }
 
-// joinInterruption leaves the callback's error unwrapped if there was no interruption.
-func joinInterruption(interrupted, err error) error {
+// errorOf returns the error of Do. It leaves the callback's error unwrapped where possible.
+func errorOf(o hold.Outcome) error {
+	err := cmp.Or(fromCallback(o.Err), o.Unrecorded)
 	switch {
-	case interrupted == nil, errors.Is(err, interrupted):
+	case o.Interrupted == nil, errors.Is(err, o.Interrupted):
 		return err
 	case err == nil:
-		return interrupted
+		return o.Interrupted
 	}
-	return errors.Join(interrupted, err)
+	return errors.Join(o.Interrupted, err)
 }

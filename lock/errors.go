@@ -2,6 +2,7 @@ package lock
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
@@ -17,7 +18,7 @@ var (
 	// matches ErrHeld.
 	ErrNested = lockerr.ErrNested
 	// ErrUnavailable means that the API server, or the controller where it is required, did not
-	// respond in time. The lock might be free.
+	// respond in time, failed, or did not accept the client's credentials. The lock might be free.
 	ErrUnavailable = lockerr.ErrUnavailable
 	// ErrClosed means that Client.Close has been called.
 	ErrClosed = lockerr.ErrClosed
@@ -81,6 +82,39 @@ func (e *HeldError) Unwrap() error { return e.cause }
 func exported(err error) error {
 	if e, ok := errors.AsType[*lockerr.HeldError](err); ok {
 		return &HeldError{Lock: e.Lock, Holder: e.Holder, Token: e.Token, Since: e.Since, Waiting: e.Waiting, cause: err}
+	}
+	return err
+}
+
+// notAcquired has the errors which mean that a callback did not run.
+var notAcquired = []error{ErrHeld, ErrNested, ErrUnavailable, ErrNotMade, ErrTooManyKeys, ErrNoLock, ErrInvalid}
+
+// CallbackError is returned by Do and Lead if their callback has run and failed with an error such as
+// [ErrHeld] or [ErrUnavailable], typically from another lock. It matches everything that Err matches,
+// except the errors which mean that a callback did not run.
+type CallbackError struct {
+	// Err is the callback's error.
+	Err error
+}
+
+// Error returns the message of Err.
+func (e *CallbackError) Error() string { return e.Err.Error() }
+
+// Is reports whether Err matches target, unless target means that a callback did not run.
+func (e *CallbackError) Is(target error) bool {
+	return !slices.Contains(notAcquired, target) && errors.Is(e.Err, target)
+}
+
+// As finds target in Err, unless target is for a [*HeldError].
+func (e *CallbackError) As(target any) bool {
+	_, held := target.(**HeldError)
+	return !held && errors.As(e.Err, target)
+}
+
+// fromCallback keeps a callback's error from reading as a failure to acquire the lock.
+func fromCallback(err error) error {
+	if slices.ContainsFunc(notAcquired, func(target error) bool { return errors.Is(err, target) }) {
+		return &CallbackError{err}
 	}
 	return err
 }

@@ -47,8 +47,8 @@ func (h *Hold) ValidUntil() time.Time { return h.hold.ValidUntil() }
 func (h *Hold) Check(ctx context.Context) error { return h.hold.Check(ctx) }
 
 // Release releases the lock and grants it to the next waiter in the same write. Stop the
-// protected work first. It is idempotent, works with a canceled ctx, and never affects a
-// successor.
+// protected work first. It is idempotent, works with a canceled ctx and with the hold's own context, and
+// never affects a successor.
 //
 // It returns [ErrNotHeld] if the hold was lost. If the API server does not respond by ctx's deadline
 // or within ten seconds, Release returns [ErrUnavailable] and keeps trying in the background.
@@ -57,8 +57,9 @@ func (h *Hold) Release(ctx context.Context) error {
 	return h.hold.Release(ctx)
 }
 
-// Complete records that the [Once] work has succeeded and releases the lock. Unless the record is
-// known to be stored, it returns [ErrNotRecorded], and the work can run again.
+// Complete records that the [Once] work has succeeded and releases the lock. That also works after a
+// revocation, until the lease ends. Unless the record is known to be stored, it returns [ErrNotRecorded],
+// and the work can run again.
 func (h *Hold) Complete(ctx context.Context) error {
 	defer h.reportEnd()
 	return h.hold.Complete(ctx)

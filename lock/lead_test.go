@@ -57,6 +57,9 @@ func TestLeadEndsWithFsErrorWhateverThatIs(t *testing.T) {
 			}
 			return want
 		})
+		if callback, ok := errors.AsType[*lock.CallbackError](err); ok {
+			err = callback.Err
+		}
 		if terms != 1 || !errors.Is(err, want) {
 			t.Errorf("led %d times when f returned %v, and got %v", terms, want, err)
 		}

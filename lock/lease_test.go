@@ -51,7 +51,7 @@ func TestAHolderBelievesTheClockThatSaysMore(t *testing.T) {
 				}
 				wantLost(t, h, 5*time.Second)
 				p.behave(nil)
-				must(t, h.Release(t.Context()))
+				wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 			})
 		})
 	}
@@ -70,7 +70,7 @@ func TestAMachineThatWasSuspendedIsNoticedAtOnce(t *testing.T) {
 		eventually(t, "renewed", func() bool { return h.Left() > 50*time.Minute })
 		clock.Jump(0, 2*time.Hour)
 		wantLost(t, h, 10*time.Second)
-		must(t, h.Release(t.Context()))
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 	})
 }
 
@@ -91,7 +91,7 @@ func TestACheckLooksAtTheClocksFirst(t *testing.T) {
 		})
 		wantIs(t, h.Check(t.Context()), lock.ErrLost)
 		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
-		must(t, h.Release(t.Context()))
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 		h, err = p.Acquire(t.Context(), "ledger")
 		must(t, err)
 		clock.Jump(0, time.Hour)
@@ -100,7 +100,7 @@ func TestACheckLooksAtTheClocksFirst(t *testing.T) {
 		if asked := p.taken(); len(asked) > 0 {
 			t.Errorf("asked %q", asked)
 		}
-		must(t, h.Release(t.Context()))
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 		// Do reports the loss although f did not look for it.
 		err = p.Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error { clock.Jump(0, time.Hour); return nil })
 		wantIs(t, err, lock.ErrLost)
@@ -147,7 +147,7 @@ func TestAHolderLooksAtItsClocksWhileItRenews(t *testing.T) {
 		clock.Jump(0, time.Hour)
 		wantLost(t, h, 9*time.Second) // the renewal would be given up after 12
 		p.behave(nil)
-		must(t, h.Release(t.Context()))
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 	})
 }
 
@@ -190,7 +190,7 @@ func TestALeaseCountsFromTheSendingOfTheLastRenewalThatSucceeded(t *testing.T) {
 		clock.Jump(34*time.Second, 34*time.Second)
 		wantLost(t, h, 9*time.Second)
 		p.behave(nil)
-		must(t, h.Release(t.Context()))
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 	})
 }
 

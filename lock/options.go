@@ -15,7 +15,8 @@ type Option func(*options) error
 type options acquire.Options
 
 // Wait sets a timeout for Acquire, Do and Lead, after which they return a [*HeldError] or
-// [ErrUnavailable]. d must be positive. By default, they wait until the context ends.
+// [ErrUnavailable]. Until then, they retry through outages. d must be positive. By default, they wait
+// until the context ends.
 func Wait(d time.Duration) Option {
 	return func(o *options) error {
 		if d <= 0 {
@@ -57,8 +58,9 @@ func Ahead(d time.Duration) Option {
 // letter or digit.
 //
 // If the work has already succeeded, Do returns nil without calling its function, and Acquire
-// returns [ErrAlreadyDone]. Do records success itself; after Acquire, call [Hold.Complete]. If
-// recording fails, or the hold was already released, they return [ErrNotRecorded].
+// returns [ErrAlreadyDone]. Do records success if its function returns nil before the function's context
+// is canceled. After Acquire, or to record work that finishes later, call [Hold.Complete]. Both return
+// [ErrNotRecorded] for a success that is not recorded.
 func Once(work string) Option {
 	return func(o *options) error {
 		if !protocol.IsWorkName(work) {

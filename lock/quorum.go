@@ -45,8 +45,8 @@ func NewQuorum(members ...*Client) (*Quorum, error) {
 // [Wait] elapses. It also accepts [Reentrant], and [Lease], which defaults to 15 seconds regardless of
 // the locks' specs. Order is only approximately FIFO, because each cluster has its own queue.
 //
-// On a timeout, it returns a [*HeldError] or [ErrUnavailable]. If too many clusters fail
-// before it starts waiting, it returns their errors. Once queued, it waits through outages.
+// On a timeout, it returns a [*HeldError] or [ErrUnavailable]. With [Wait], or once it is queued, it
+// waits through outages. Otherwise, if too many clusters fail, it returns their errors.
 func (q *Quorum) Acquire(ctx context.Context, name string, opts ...Option) (*QuorumHold, error) {
 	o, err := resolve(opts)
 	err = cmp.Or(err, acquire.CheckNames(name), o.Reject("a quorum lock",
@@ -54,7 +54,9 @@ func (q *Quorum) Acquire(ctx context.Context, name string, opts ...Option) (*Quo
 	if err != nil {
 		return nil, err
 	}
-	h, err := q.first.observe(ctx, name, func(p *acquire.Progress) (*hold.Hold, error) { return q.members.Acquire(ctx, name, o, p) })
+	h, err := q.first.observe(ctx, name, func(p *acquire.Progress) (*hold.Hold, error) {
+		return acquire.Persist(ctx, q.first.backend.Open, o, func(o acquire.Options) (*hold.Hold, error) { return q.members.Acquire(ctx, name, o, p) })
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +69,7 @@ func (q *Quorum) Do(ctx context.Context, name string, f func(ctx context.Context
 	if err != nil {
 		return err
 	}
-	return joinInterruption(h.hold.run(ctx, q.members.Protect, func(ctx context.Context, _ *Hold) error { return f(ctx, h) }))
+	return errorOf(h.hold.run(ctx, q.members.Protect, func(ctx context.Context, _ *Hold) error { return f(ctx, h) }))
 }
 
 // QuorumHold is one acquisition of a quorum lock. It reacquires clusters that return, and is

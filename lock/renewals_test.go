@@ -33,7 +33,7 @@ func TestAHolderWhoseRenewalMeetsOthersWritesGivesWay(t *testing.T) {
 		clock.Jump(10*time.Second, 10*time.Second)
 		wantLost(t, h, 10*time.Second)
 		p.behave(nil)
-		must(t, h.Release(t.Context()))
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 	})
 }
 

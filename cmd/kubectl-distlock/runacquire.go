@@ -85,25 +85,35 @@ func (o *runOptions) withExitCode(name string, err error) error {
 	return err
 }
 
+// isVerdict reports whether a preflight check has rejected the request. If it has only failed to read the
+// lock, package lock retries and makes the same checks.
+func isVerdict(err error) bool {
+	_, hasCode := errors.AsType[exitError](err)
+	return hasCode
+}
+
 func (o *runOptions) acquireOne(ctx context.Context, c *cluster, locks *lock.Client, name string) (*lock.Hold, error) {
 	if o.permits > 0 || o.once != "" {
 		l, err := o.findLock(ctx, c, name)
-		if err != nil {
+		if isVerdict(err) {
 			return nil, err
 		}
-		if o.once != "" && l.Spec.Remember == 0 && l.Spec.Hub == nil {
+		if err == nil && o.once != "" && l.Spec.Remember == 0 && l.Spec.Hub == nil {
 			return nil, usageError("--once: %s: DistLock %q has no spec.remember: set it to the number of run-once records to keep", o.once, name)
 		}
 	}
 	h, err := locks.TryAcquire(ctx, name, o.lockOptions()...)
-	notCreated := errors.Is(err, lock.ErrNotMade)
-	if o.noWait || ctx.Err() != nil || errors.Is(err, lock.ErrNested) || !notCreated && !errors.Is(err, lock.ErrHeld) {
+	notCreated, outage := errors.Is(err, lock.ErrNotMade), errors.Is(err, lock.ErrUnavailable) && o.wait > 0
+	if o.noWait || ctx.Err() != nil || errors.Is(err, lock.ErrNested) || !notCreated && !outage && !errors.Is(err, lock.ErrHeld) {
 		return h, err
 	}
 	w := c.showProgress(ctx)
 	defer w.stop()
-	if notCreated {
+	switch {
+	case notCreated:
 		w.tell(standing{what: name, note: "the controller has not created the lock yet"})
+	case outage:
+		w.tell(standing{what: name, note: err.Error()})
 	}
 	report := lock.OnWait(func(now lock.Waiting) { w.tell(c.withPauseReason(ctx, standingOf(name, now), name)) })
 	h, waitErr := locks.Acquire(ctx, name, append(o.lockOptions(), report)...)
@@ -117,7 +127,7 @@ func (o *runOptions) acquireAll(ctx context.Context, c *cluster, locks *lock.Cli
 	if o.once != "" {
 		return nil, usageError("--once: %s: not supported with multiple locks; remove the flag, or name one lock", o.once)
 	}
-	if _, err := o.findLocks(ctx, c, names); err != nil {
+	if _, err := o.findLocks(ctx, c, names); isVerdict(err) {
 		return nil, err
 	}
 	options, reportAfter, outer := o.lockOptions(), answerIsLate, enclosing.FromEnv("")

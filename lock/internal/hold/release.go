@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
@@ -16,11 +17,24 @@ var ErrReleased = fmt.Errorf("%w: it was released", lockerr.ErrNotHeld)
 // EndedByRelease reports whether the holder has begun to release the hold.
 func (h *Hold) EndedByRelease() bool { return errors.Is(context.Cause(h.lifetime), ErrReleased) }
 
-// Release ends and frees the hold. It outlasts ctx as described in retry.ForCleanup.
+// Release ends and frees the hold. It outlasts ctx as described in retry.ForCleanup. It returns
+// ErrNotHeld if the hold was lost, even if it was still stored.
 func (h *Hold) Release(ctx context.Context) error {
-	ctx, cancel := retry.ForCleanup(retry.IgnoreCanceled(ctx))
+	_ = h.Err()
+	cause := h.End(ErrReleased) // first, because this cancels a ctx that derives from the hold's
+	bounded := retry.IgnoreCanceled(ctx)
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) > 0 {
+		var cancel context.CancelFunc
+		bounded, cancel = context.WithDeadline(bounded, deadline)
+		defer cancel()
+	}
+	bounded, cancel := retry.ForCleanup(bounded)
 	defer cancel()
-	return h.ReleaseWithin(ctx)
+	err := h.ReleaseWithin(bounded)
+	if errors.Is(cause, lockerr.ErrLost) && !errors.Is(err, lockerr.ErrNotHeld) {
+		return errors.Join(fmt.Errorf("%w: %w", lockerr.ErrNotHeld, cause), err)
+	}
+	return err
 }
 
 // ReleaseWithin is Release bounded by ctx alone.
@@ -75,7 +89,11 @@ func (h *Hold) Complete(ctx context.Context) error {
 	if h.recorded.Load() {
 		return nil
 	}
-	return fmt.Errorf("run-once work %s: %w: %w", h.Once, lockerr.ErrNotRecorded, cmp.Or(err, before, errNoRecord))
+	return h.notRecorded(cmp.Or(err, before, errNoRecord))
+}
+
+func (h *Hold) notRecorded(why error) error {
+	return fmt.Errorf("run-once work %s: %w: %w", h.Once, lockerr.ErrNotRecorded, why)
 }
 
 var errNoRecord = errors.New("the lock was released without the record")
@@ -90,34 +108,6 @@ func (h *Hold) WorkToRecord() string {
 
 // MarkRecorded notes that the stored lock records the run-once work.
 func (h *Hold) MarkRecorded() { h.recorded.Store(true) }
-
-// Run calls f and releases the hold, even if f panics. interrupted is the loss, revocation or shutdown
-// that f ran into. err is f's error, or ErrNotRecorded.
-//
-//nolint:contextcheck // the callback also follows the hold's own context
-func (h *Hold) Run(ctx context.Context, f func(context.Context) error) (interrupted, err error) {
-	returned := false
-	defer func() {
-		release := h.Release
-		if lost := lockerr.IsLoss(h.Err()); returned && err == nil && !lost {
-			release = h.Complete
-		}
-		if outcome := release(ctx); errors.Is(outcome, lockerr.ErrNotRecorded) {
-			err = outcome
-		}
-		if interrupted = h.Loss(); interrupted == nil && errors.Is(context.Cause(h.work), lockerr.ErrClosed) {
-			interrupted = context.Cause(h.work)
-		}
-	}()
-	guarded, cancel := context.WithCancelCause(h.enclose(ctx))
-	defer cancel(nil)
-	stop := func(error) { cancel(context.Cause(h.work)) }
-	defer h.OnEnd(stop)() // synchronous, unlike an interruption
-	defer context.AfterFunc(h.work, func() { stop(nil) })()
-	err = f(guarded)
-	returned = true
-	return nil, err
-}
 
 // Loss returns the loss or revocation that ended the hold, even if only the release discovered it.
 func (h *Hold) Loss() error {

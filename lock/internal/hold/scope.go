@@ -2,7 +2,6 @@ package hold
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -79,12 +78,7 @@ func (b Borrowed) Remaining() time.Duration { return b.From.Remaining() }
 func (b Borrowed) Verify(ctx context.Context) error { return b.From.Check(ctx) }
 
 // Release implements Backing.
-func (b Borrowed) Release(context.Context) error {
-	if err := b.From.Err(); errors.Is(err, lockerr.ErrLost) {
-		return fmt.Errorf("%w: %w", lockerr.ErrNotHeld, err)
-	}
-	return nil
-}
+func (Borrowed) Release(context.Context) error { return nil }
 
 // Parts implements Backing.
 func (b Borrowed) Parts() []*Hold { return []*Hold{b.From} }

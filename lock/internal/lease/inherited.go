@@ -2,8 +2,6 @@ package lease
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -89,9 +87,6 @@ func (i *inherited) Verify(ctx context.Context) error {
 // Release implements hold.Backing.
 func (i *inherited) Release(context.Context) error {
 	i.backend.Untrack(i.hold)
-	if err := i.hold.Err(); errors.Is(err, lockerr.ErrLost) {
-		return fmt.Errorf("%w: %w", lockerr.ErrNotHeld, err)
-	}
 	return nil
 }
 

@@ -176,7 +176,7 @@ func (r *request) nextMember(ctx context.Context, errs []error) (int, error) {
 }
 
 func isTransient(err error) bool {
-	return !errors.Is(err, lockerr.ErrClosed) && (errors.Is(err, lockerr.ErrUnavailable) || lockerr.IsContext(err) || lockerr.IsLoss(err))
+	return !errors.Is(err, lockerr.ErrClosed) && !retry.Rejected(err) && (errors.Is(err, lockerr.ErrUnavailable) || lockerr.IsContext(err) || lockerr.IsLoss(err))
 }
 
 // explain returns the error for a request whose context has ended.

@@ -20,12 +20,13 @@ func Either(ctx, other context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// WithGrace returns a context that ends Grace after ctx does, with the same cause.
+// WithGrace returns a context that ends Grace after ctx does. Its cause is ctx.Err(), because the cause
+// of a caller's context can be any error, including one that the client would act on.
 func WithGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 	extended, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		Sleep(extended, Grace)
-		cancel(context.Cause(ctx))
+		cancel(ctx.Err())
 	})
 	return extended, func() {
 		stop()

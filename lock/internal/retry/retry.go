@@ -43,6 +43,21 @@ func NewLoop() *Loop {
 // Sleep waits until the next attempt is due or ctx ends.
 func (l *Loop) Sleep(ctx context.Context) { Sleep(ctx, l.nextDelay()) }
 
+// Delay returns the time until the attempt that follows a failure. It honors Retry-After.
+func (l *Loop) Delay(err error) time.Duration { return max(l.nextDelay(), After(err)) }
+
+// After returns the delay that the API server has requested with Retry-After, or zero.
+func After(err error) time.Duration {
+	seconds, _ := apierrors.SuggestsClientDelay(err)
+	return time.Duration(seconds) * time.Second
+}
+
+// IsResponse reports whether an error is a response from the API server or a proxy.
+func IsResponse(err error) bool {
+	_, ok := errors.AsType[*apierrors.StatusError](err)
+	return ok
+}
+
 // Permanent records an attempt's result at a monotonic time, and reports whether retrying is futile.
 // It tolerates authorization errors for a while, because a starting API server denies everything.
 func (l *Loop) Permanent(err error, now time.Duration) bool {
@@ -75,7 +90,7 @@ func DeniedByPolicy(err error) bool {
 
 // Classify makes a failed request's error match ErrUnavailable, unless the API server rejected it.
 func Classify(err error) error {
-	if Rejected(err) {
+	if Rejected(err) { // package transport has classified a 401
 		return err
 	}
 	return lockerr.Unavailable(err)

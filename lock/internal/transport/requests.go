@@ -76,8 +76,20 @@ func (c *Conn) sendOnce(ctx context.Context, timeout time.Duration, request *res
 	if err != nil && ctx.Err() == nil && bounded.Err() != nil {
 		c.onTimeout(c)
 	}
-	if apierrors.IsNotFound(err) && apierrors.IsUnexpectedServerError(err) {
+	return translate(ctx, err)
+}
+
+// translate returns the error that the rest of the client acts on.
+func translate(ctx context.Context, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil: // net/http returns the context's cause, which can be any error of the caller
+		return ctx.Err()
+	case apierrors.IsNotFound(err) && apierrors.IsUnexpectedServerError(err):
 		return errors.New("the server does not serve DistLocks: either the CRDs are not installed, or it is not the API server")
+	case apierrors.IsUnauthorized(err): // credentials expire and are refreshed, and authenticators fail
+		return lockerr.Unavailable(err)
 	}
 	return err
 }
@@ -110,6 +122,7 @@ func (c *Conn) WatchLocks(ctx context.Context, o metav1.ListOptions) (watch.Inte
 	timeout := time.AfterFunc(retry.RequestTimeout, cancel)
 	w, err := c.listRequest(o).Watch(httptrace.WithClientTrace(ctx, trace))
 	c.recordResult(err)
+	err = translate(ctx, err)
 	if !timeout.Stop() {
 		if err == nil {
 			w.Stop()
