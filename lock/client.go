@@ -19,8 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/session"
 )
 
-// Client acquires locks in one namespace. It uses a dedicated connection for renewals, so other
-// requests cannot delay them. It is safe for concurrent use.
+// Client acquires locks in one namespace. Its renewals never wait for another request, and its
+// releases wait only for other releases. It is safe for concurrent use.
 type Client struct {
 	config        backend.Config
 	sessionParent string

@@ -20,6 +20,9 @@ var (
 	// ErrUnavailable means that the API server, or the controller where it is required, did not
 	// respond in time, failed, or did not accept the client's credentials. The lock might be free.
 	ErrUnavailable = lockerr.ErrUnavailable
+	// ErrBusy means that the time ran out in the client's own queue of requests, while the API server was
+	// responding. It is not an outage. The error also matches ErrUnavailable, because the lock might be free.
+	ErrBusy = lockerr.ErrBusy
 	// ErrClosed means that Client.Close has been called.
 	ErrClosed = lockerr.ErrClosed
 	// ErrLost means that the hold has ended or could not be renewed. Another client might hold
@@ -87,7 +90,7 @@ func exported(err error) error {
 }
 
 // notAcquired has the errors which mean that a callback did not run.
-var notAcquired = []error{ErrHeld, ErrNested, ErrUnavailable, ErrNotMade, ErrTooManyKeys, ErrNoLock, ErrInvalid}
+var notAcquired = []error{ErrHeld, ErrNested, ErrUnavailable, ErrBusy, ErrNotMade, ErrTooManyKeys, ErrNoLock, ErrInvalid}
 
 // CallbackError is returned by Do and Lead if their callback has run and failed with an error such as
 // [ErrHeld] or [ErrUnavailable], typically from another lock. It matches everything that Err matches,

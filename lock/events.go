@@ -134,6 +134,9 @@ func (e Event) logLine() (slog.Level, string) {
 	case EventReleased:
 		return slog.LevelDebug, "Released lock"
 	case EventAcquireFailed:
+		if errors.Is(e.Err, ErrBusy) {
+			return slog.LevelInfo, "Did not acquire lock"
+		}
 		if errors.Is(e.Err, ErrUnavailable) {
 			return slog.LevelWarn, "Failed to acquire lock"
 		}

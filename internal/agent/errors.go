@@ -41,7 +41,7 @@ func rejectAcquisition(w http.ResponseWriter, err error) {
 		if errors.Is(err, context.DeadlineExceeded) {
 			message = held.Error() + ": not granted within waitSeconds"
 		}
-	case errors.Is(err, lockerr.ErrNoController), errors.Is(err, lock.ErrTooManyKeys), errors.Is(err, lock.ErrClosed):
+	case errors.Is(err, lockerr.ErrNoController), errors.Is(err, lock.ErrBusy), errors.Is(err, lock.ErrTooManyKeys), errors.Is(err, lock.ErrClosed):
 		status = http.StatusServiceUnavailable
 	case apierrors.IsForbidden(err):
 		status = http.StatusForbidden

@@ -72,8 +72,8 @@ func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string,
 		return fmt.Errorf("%w: %w", retry.Classify(p.failure), ctx.Err())
 	case errors.Is(ctx.Err(), context.Canceled) && !errors.Is(p.blocker, lockerr.ErrHeld):
 		return ctx.Err()
-	case p.blocker != nil:
+	case p.blocker != nil && (errors.Is(p.blocker, lockerr.ErrHeld) || !b.Requests.Queue.Busy()): // a busy client cannot blame the controller
 		return fmt.Errorf("%w: %w", p.blocker, ctx.Err())
 	}
-	return fmt.Errorf("acquiring DistLock %s: %w: %w", name, lockerr.ErrNoResponse, ctx.Err())
+	return fmt.Errorf("acquiring DistLock %s: %w: %w", name, b.Requests.WhyLate(), ctx.Err())
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -145,7 +144,7 @@ func (s *single) checkGrant(lock *v1alpha1.DistLock) error {
 	if read != nil && read.Sent.Mono > s.leaseStart.Mono && view.HoldOf(read.Lock, s.request.owner) == nil {
 		s.leaseStart, s.seen = read.Sent, read.Lock
 	}
-	if order, err := resourceversion.CompareResourceVersion(lock.ResourceVersion, s.seen.ResourceVersion); err == nil && order < 0 {
+	if view.IsOlder(lock, s.seen) {
 		return fmt.Errorf("%w: it ended before the client observed it", lockerr.ErrLost)
 	}
 	return nil
@@ -155,6 +154,10 @@ func (s *single) checkGrant(lock *v1alpha1.DistLock) error {
 // future lease forward (rule: the holder stops first).
 func (s *single) poll(ctx context.Context) error {
 	after, interval := s.now(), s.interval()
+	if s.yieldsPoll() {
+		s.schedule(wait.Jitter(interval/4, 0.3))
+		return errPending
+	}
 	if s.creation == nil && (s.request.options.OnWait == nil || s.polls > 0) {
 		after.Mono -= interval
 	}
@@ -172,6 +175,13 @@ func (s *single) poll(ctx context.Context) error {
 	s.reportPosition()
 	s.schedule(max(wait.Jitter(interval, 0.3)-s.now().Observed(s.leaseStart), interval/4))
 	return outcome
+}
+
+// yieldsPoll reports whether a poll is postponed because it would wait for other requests. It would then
+// delay them, and keep this request from seeing its grant. The watch is trusted for two leases.
+func (s *single) yieldsPoll() bool {
+	r := s.request
+	return r.sub != nil && s.creation == nil && r.backend.Requests.Queue.Full() && s.now().Observed(s.leaseStart) < 2*r.options.leaseOn(s.seen.Spec)
 }
 
 // interval is the time between polls. With jitter, it is at most a third of the lease.

@@ -108,7 +108,7 @@ func (t *target) report(ctx context.Context, lock *v1alpha1.DistLock, denied err
 // read reads the lock. It retries through an outage only if the request is queued or might hold the lock.
 func (t *target) read(ctx context.Context, after clock.Instant) (*view.Snapshot, error) {
 	r := t.request
-	for loop := retry.NewLoop(); ; loop.Sleep(ctx) {
+	for loop := retry.NewLoop(); ; {
 		read, err := t.view.Read(ctx, after)
 		r.progress.recordRequest(ctx, err)
 		switch {
@@ -124,6 +124,7 @@ func (t *target) read(ctx context.Context, after clock.Instant) (*view.Snapshot,
 		case r.claim == nil && (!t.outcomeUnknown || t.now().Elapsed(t.leaseStart) > r.options.leaseOn(t.seen.Spec)):
 			return nil, lockerr.Unavailable(err)
 		}
+		retry.Sleep(ctx, loop.Delay(err))
 	}
 }
 
@@ -138,7 +139,10 @@ func (t *target) write(ctx context.Context, lock *v1alpha1.DistLock, next protoc
 	t.outcomeUnknown = err != nil && !retry.Rejected(err)
 	switch {
 	case t.outcomeUnknown:
-		r.progress.BlockedBy(fmt.Errorf("writing DistLock %s: %w", lock.Name, lockerr.Unavailable(err)))
+		r.progress.BlockedBy(nil)
+		if ctx.Err() == nil {
+			r.progress.BlockedBy(fmt.Errorf("writing DistLock %s: %w", lock.Name, lockerr.Unavailable(err)))
+		}
 		return false, nil
 	case apierrors.IsNotFound(err):
 		t.view.ObserveMissing(known)

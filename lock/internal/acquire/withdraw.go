@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
@@ -42,7 +43,7 @@ func (r *request) withdraw(ctx context.Context, started []*lease.Lease) {
 		timeout = 2 * r.options.leaseOn(t.seen.Spec) // a stored hold has expired by then
 	}
 	done := b.Cleanup(b.Lifetime, timeout, func(ctx context.Context) error {
-		err := r.remove(ctx)
+		err := r.remove(transport.Urgent(ctx)) // it can be a release
 		if err == nil && r.claimName != "" {
 			r.removeLateArrivals()
 		}

@@ -45,6 +45,7 @@ type Backend struct {
 	Domain string
 	// Inherited has the holds that the process was started under.
 	Inherited enclosing.Holds
+	Endpoint  *transport.Endpoint
 	// Renewals carries renewals and releases, so that Requests cannot delay them.
 	Renewals *transport.Rotating
 	Requests *transport.Conn
@@ -71,10 +72,13 @@ func New(config Config) (*Backend, error) {
 	b.Lifetime, b.endLifetime = context.WithCancel(context.Background())
 	b.Open, b.endOpen = context.WithCancel(b.Lifetime)
 	var err error
-	if b.Renewals, err = transport.NewRotating(b.Lifetime, b.REST, b.Namespace); err != nil {
+	if b.Endpoint, err = transport.NewEndpoint(b.REST, b.Namespace); err != nil {
 		return nil, err
 	}
-	if b.Requests, err = transport.New(b.REST, b.Namespace, transport.MaxRequests); err != nil {
+	if b.Renewals, err = transport.NewRotating(b.Lifetime, b.Endpoint); err != nil {
+		return nil, err
+	}
+	if b.Requests, err = b.Endpoint.Connect(transport.NewQueue(transport.MaxRequests)); err != nil {
 		return nil, err
 	}
 	b.Watches = watches.NewPool(b.Lifetime, b.Requests, b.Go, b.ID)

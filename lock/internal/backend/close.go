@@ -29,7 +29,7 @@ func (b *Backend) Close(ctx context.Context) error {
 	case <-releasing.Done():
 		return context.Cause(releasing)
 	}
-	b.Renewals.Current().Reopen()
+	b.Renewals.Reopen()
 	defer b.disconnect(ctx)
 	_, hasDeadline := retry.IgnoreCanceled(ctx).Deadline()
 	return errors.Join(unfinished, b.drain(releasing, hasDeadline))
@@ -74,21 +74,22 @@ func (b *Backend) inUse() sets.Set[*hold.Hold] {
 }
 
 // drain releases the holds and waits for background cleanup. Without a deadline, it gives up when no
-// release has succeeded for RequestTimeout.
+// release has succeeded for RequestTimeout, unless the cleanup is working through a backlog.
 func (b *Backend) drain(ctx context.Context, hasDeadline bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stalled := time.AfterFunc(retry.RequestTimeout, func() {
-		if !hasDeadline {
-			cancel(context.DeadlineExceeded)
-		}
-	})
-	defer stalled.Stop()
+	released := make(chan struct{}, 1)
+	if !hasDeadline {
+		go b.cancelIfStalled(ctx, released, cancel)
+	}
 	ordinary, heartbeats := b.endHolds()
 	err := hold.Each(ordinary, func(h *hold.Hold) error {
 		err := h.ReleaseWithin(ctx)
 		if err == nil {
-			stalled.Reset(retry.RequestTimeout)
+			select {
+			case released <- struct{}{}:
+			default:
+			}
 		}
 		return err
 	})
@@ -98,9 +99,23 @@ func (b *Backend) drain(ctx context.Context, hasDeadline bool) error {
 		}
 	}
 	if !b.tasks.wait(ctx) && err == nil {
-		return fmt.Errorf("cleaning up claims: %w", lockerr.Unavailable(context.Cause(ctx)))
+		return fmt.Errorf("cleaning up claims: %w: %w", b.Requests.WhyLate(), context.Cause(ctx))
 	}
 	return err
+}
+
+func (b *Backend) cancelIfStalled(ctx context.Context, released <-chan struct{}, cancel context.CancelCauseFunc) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-released:
+		case <-time.After(retry.RequestTimeout):
+			if !b.Requests.Queue.Busy() {
+				cancel(context.DeadlineExceeded)
+			}
+		}
+	}
 }
 
 // endHolds abandons the holds that are still in use, and returns those that are safe to release.
@@ -135,5 +150,5 @@ func (b *Backend) disconnect(ctx context.Context) {
 	defer cancel()
 	b.tasks.wait(ctx)
 	b.Requests.Close()
-	b.Renewals.Current().Close()
+	b.Renewals.Close()
 }

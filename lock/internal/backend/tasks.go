@@ -28,10 +28,12 @@ func (b *Backend) Cleanup(lifetime context.Context, timeout time.Duration, f fun
 		defer close(done)
 		ctx, cancel := context.WithTimeout(lifetime, timeout)
 		defer cancel()
-		for loop := retry.NewLoop(); ctx.Err() == nil; loop.Sleep(ctx) {
-			if err := f(ctx); err == nil || loop.Permanent(err, b.Now().Mono) {
+		for loop := retry.NewLoop(); ctx.Err() == nil; {
+			err := f(ctx)
+			if err == nil || loop.Permanent(err, b.Now().Mono) {
 				return
 			}
+			retry.Sleep(ctx, loop.Delay(err))
 		}
 	})
 	return done

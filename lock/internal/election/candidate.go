@@ -159,7 +159,9 @@ func (c *Candidate) write(ctx context.Context, decide transition) (err error) {
 	if err != nil {
 		return err
 	}
-	stored, err := c.backend.Renewals.Current().UpdateStatus(ctx, lock, next.Status, retry.RequestTimeout)
+	conn, done := c.backend.Renewals.Reserve()
+	defer done()
+	stored, err := conn.UpdateStatus(ctx, lock, next.Status, retry.RequestTimeout)
 	if apierrors.IsNotFound(err) {
 		c.view.ObserveMissing(state.Version)
 	}

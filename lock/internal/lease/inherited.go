@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
@@ -51,7 +52,7 @@ func Inherit(ctx context.Context, b *backend.Backend, read *view.Snapshot, store
 
 func (i *inherited) monitor() {
 	for i.hold.Err() == nil {
-		ctx, cancel := context.WithTimeout(i.hold.Lifetime(), i.Remaining())
+		ctx, cancel := context.WithTimeout(transport.Urgent(i.hold.Lifetime()), i.Remaining())
 		retry.Sleep(ctx, i.validity/5)
 		_ = i.hold.Check(ctx) // a loss ends the hold, and a failure is retried
 		cancel()

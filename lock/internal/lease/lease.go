@@ -64,8 +64,9 @@ type Lease struct {
 	renewing     chan struct{} // held while a renewal is in flight
 	staleVersion atomic.Value  // the resourceVersion of the last failed write
 
-	unconfirmedReleases       atomic.Int32 // attempts that might have been stored
-	deleteClaim, retryRelease sync.Once
+	unconfirmedReleases        atomic.Int32 // attempts that might have been stored
+	releaseClaim, retryRelease sync.Once
+	deletingClaim, claimGone   atomic.Bool
 
 	mu       sync.Mutex
 	start    clock.Instant // when the last successful renewal was sent
@@ -155,7 +156,13 @@ func (l *Lease) RaiseToken(ctx context.Context, token int64) error {
 	if l.Hold.Token == token {
 		return nil
 	}
-	return l.describe("raising the token of", l.hedge(ctx, retry.Backoff(), func(ctx context.Context, conn *transport.Conn) error {
-		return l.update(ctx, conn, func(s protocol.State) (protocol.State, error) { return s.Mark(l.Hold.Owner, l.Hold.Token, token) })
-	}))
+	for loop := retry.NewLoop(); ; {
+		err := l.hedge(ctx, retry.Backoff(), func(ctx context.Context, conn *transport.Conn) error {
+			return l.update(ctx, conn, func(s protocol.State) (protocol.State, error) { return s.Mark(l.Hold.Owner, l.Hold.Token, token) })
+		})
+		if retry.After(err) == 0 { // only a throttled write is retried
+			return l.describe("raising the token of", err)
+		}
+		retry.Sleep(ctx, l.retryDelay(loop, err))
+	}
 }

@@ -17,17 +17,13 @@ import (
 // Release implements hold.Backing. After a failure, it keeps trying in the background.
 func (l *Lease) Release(ctx context.Context) error {
 	b := l.backend
-	if b.Renewals.Current().Closed() {
+	if b.Renewals.Closed() {
 		return fmt.Errorf("releasing DistLock %s: %w", l.View.Name, lockerr.ErrClosed)
 	}
 	l.renewing <- struct{}{} // the end of the hold has canceled the renewal
 	<-l.renewing
 	err := l.release(ctx)
-	if l.claim != nil { // also if the hold is left to expire
-		l.deleteClaim.Do(func() {
-			b.Cleanup(b.Lifetime, backend.CleanupTimeout, func(ctx context.Context) error { return b.Requests.DeleteClaim(ctx, l.claim.Name, l.claim.UID) })
-		})
-	}
+	l.releaseClaim.Do(l.deleteClaim) // also if the hold is left to expire
 	if err == nil || errors.Is(err, lockerr.ErrNotHeld) {
 		b.Untrack(l.Hold)
 		return err
@@ -59,8 +55,27 @@ func (l *Lease) releaseInBackground() {
 	}
 }
 
-// release retries for at most one lease.
+// release waits for its turn among the client's releases, and then sends it.
 func (l *Lease) release(ctx context.Context) error {
+	renewals := l.backend.Renewals
+	err := renewals.Releases.Enter(ctx, backend.CleanupTimeout)
+	if err == nil {
+		err = l.sendRelease(ctx)
+		renewals.Releases.Leave(err == nil || errors.Is(err, protocol.ErrNotHeld))
+	}
+	switch {
+	case errors.Is(err, protocol.ErrNotHeld):
+		return fmt.Errorf("DistLock %s: %w: the hold had expired or was removed", l.View.Name, lockerr.ErrNotHeld)
+	case err == nil || ctx.Err() == nil:
+		return l.describe("releasing", err)
+	case lockerr.IsContext(err), errors.Is(err, lockerr.ErrNoResponse):
+		err = renewals.WhyLate(renewals.Releases)
+	}
+	return fmt.Errorf("%w: %w", l.describe("releasing", err), context.Cause(ctx))
+}
+
+// sendRelease retries for at most one lease.
+func (l *Lease) sendRelease(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, l.Duration)
 	defer cancel()
 	resume := l.backend.Watches.Pause(l.View, l.HedgeDelay()/4)
@@ -69,17 +84,29 @@ func (l *Lease) release(ctx context.Context) error {
 		began, delays := l.backend.Now(), retry.Backoff()
 		delays.Duration /= 10 // waiters are blocked
 		err := l.hedge(ctx, delays, l.releaseOnce)
-		switch {
-		case errors.Is(err, protocol.ErrNotHeld):
-			return fmt.Errorf("DistLock %s: %w: the hold had expired or was removed", l.View.Name, lockerr.ErrNotHeld)
-		case err == nil, loop.Permanent(err, began.Mono):
-			return l.describe("releasing", err)
+		if err == nil || errors.Is(err, protocol.ErrNotHeld) || loop.Permanent(err, began.Mono) {
+			return err
 		}
-		loop.Sleep(ctx)
-		if ctx.Err() != nil {
-			return fmt.Errorf("%w: %w", l.describe("releasing", err), context.Cause(ctx))
+		if retry.Sleep(ctx, l.retryDelay(loop, err)); ctx.Err() != nil {
+			return err
 		}
 	}
+}
+
+// deleteClaim deletes the request's claim in the background, unless it is gone or being deleted.
+func (l *Lease) deleteClaim() {
+	b := l.backend
+	if l.claim == nil || l.claimGone.Load() || !l.deletingClaim.CompareAndSwap(false, true) {
+		return
+	}
+	b.Go(func() {
+		defer l.deletingClaim.Store(false)
+		<-b.Cleanup(b.Lifetime, backend.CleanupTimeout, func(ctx context.Context) error {
+			err := b.Requests.DeleteClaim(ctx, l.claim.Name, l.claim.UID)
+			l.claimGone.Store(err == nil)
+			return err
+		})
+	})
 }
 
 // releaseOnce is one attempt. If the hold is gone and an earlier attempt might have been stored, that

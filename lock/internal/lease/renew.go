@@ -19,7 +19,8 @@ import (
 // keepAlive renews the lease until the hold ends, and ends the hold when the lease runs out. It keeps
 // reading the clocks during a renewal, to detect a suspended machine (rule: the holder stops first).
 func (l *Lease) keepAlive() {
-	due, inFlight, renewed := l.nextRenewal(nil), false, make(chan error, 1)
+	due, inFlight, renewed := l.nextRenewal(), false, make(chan error, 1)
+	failures, prepared := 0, false
 	for next := time.Duration(0); ; {
 		select {
 		case <-l.Hold.Lifetime().Done():
@@ -28,7 +29,11 @@ func (l *Lease) keepAlive() {
 			if lockerr.IsLoss(err) {
 				_ = l.Hold.End(err)
 			}
-			inFlight, due = false, l.nextRenewal(err)
+			if inFlight, prepared = false, false; err == nil {
+				failures, due = 0, l.nextRenewal()
+			} else {
+				failures, due = failures+1, l.nextAttempt(failures, err)
+			}
 		case <-time.After(next):
 		}
 		if l.Hold.Err() != nil {
@@ -41,7 +46,10 @@ func (l *Lease) keepAlive() {
 			inFlight = true
 			l.backend.Go(func() { l.renewAndReport(renewed) })
 		default:
-			next = min(next, due-now.Mono)
+			if next = min(next, due-now.Mono); !prepared && due-now.Mono < l.Duration/6 {
+				prepared = true
+				l.prepareToJoin()
+			}
 		}
 	}
 }
@@ -52,7 +60,7 @@ func (l *Lease) renewAndReport(result chan<- error) {
 	var err error
 	l.renewing <- struct{}{}
 	if l.Hold.Active() {
-		err = l.renew(ctx, l.joinSession(ctx))
+		err = l.renew(ctx, l.joinSession())
 	}
 	<-l.renewing
 	result <- err // first, so that a slow hook cannot delay the next renewal
@@ -61,17 +69,29 @@ func (l *Lease) renewAndReport(result chan<- error) {
 	}
 }
 
-// nextRenewal returns the monotonic time of the renewal that follows one with the given result.
-func (l *Lease) nextRenewal(err error) time.Duration {
+// nextRenewal returns the monotonic time of the renewal that follows a successful one.
+func (l *Lease) nextRenewal() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch {
-	case err != nil:
-		return l.backend.Now().Mono + l.stored/60
-	case l.stored != l.Duration: // spread out holds that joined a session together
+	if l.stored != l.Duration { // spread out holds that joined a session together
 		return l.start.Mono + wait.Jitter(l.stored/3, 1)
 	}
 	return l.start.Mono + l.Duration/3
+}
+
+// nextAttempt returns the monotonic time of the renewal that follows a failure, given the number of
+// earlier ones. The delay doubles, but shrinks again as the lease runs out. Retry-After extends it if
+// that leaves a margin for the attempt.
+func (l *Lease) nextAttempt(failures int, err error) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now, first := l.backend.Now(), l.stored/30
+	left := clock.Remaining(l.stored, l.start, now)
+	delay := max(min(wait.Jitter(first<<min(failures, 4), 0.2), left/3), first)
+	if after := retry.After(err); after > 0 {
+		delay = max(delay, min(after, left-protocol.Margin(l.stored)))
+	}
+	return now.Mono + delay
 }
 
 func (l *Lease) pollInterval() time.Duration {
@@ -86,8 +106,9 @@ func (l *Lease) pollInterval() time.Duration {
 // Confirm renews the lease now, and retries for as long as the hold can still exist.
 func (l *Lease) Confirm(ctx context.Context) error {
 	began := l.backend.Now()
-	for loop := retry.NewLoop(); ; loop.Sleep(ctx) {
-		switch err := l.renew(ctx, nil); {
+	for loop := retry.NewLoop(); ; {
+		err := l.renew(ctx, nil)
+		switch {
 		case err == nil, lockerr.IsLoss(err), loop.Permanent(err, l.backend.Now().Mono):
 			return err
 		case ctx.Err() != nil:
@@ -95,6 +116,7 @@ func (l *Lease) Confirm(ctx context.Context) error {
 		case l.backend.Now().Elapsed(began) > l.Duration:
 			return fmt.Errorf("%w: %w", lockerr.ErrLost, err)
 		}
+		retry.Sleep(ctx, l.retryDelay(loop, err))
 	}
 }
 
@@ -133,40 +155,5 @@ func (l *Lease) recordRenewal(sent clock.Instant, bound bool) {
 	case l.sessions == nil && l.session != nil && lock != nil && !slices.ContainsFunc(lock.Status.Holders, protocol.InSession):
 		l.session.Remove(l) // the lock proves that no attempt to bind was stored
 		l.session = nil
-	}
-}
-
-// joinSession returns the session that the next renewal binds the hold to, or nil. From now on the
-// hold ends with that session, because the outcome of the renewal might never be known.
-func (l *Lease) joinSession(ctx context.Context) Session {
-	l.mu.Lock()
-	joined, sessions := l.session, l.sessions
-	l.mu.Unlock()
-	switch {
-	case sessions == nil:
-		return nil
-	case joined != nil:
-		return joined
-	}
-	s := sessions.For(l.Duration)
-	if s == nil {
-		return nil
-	}
-	if l.claim != nil && l.backend.Requests.DeleteClaim(ctx, l.claim.Name, l.claim.UID) != nil { // it would rejoin the queue
-		return nil
-	}
-	s.Add(l)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.session = s
-	return s
-}
-
-// stopJoining makes an unbound lease renew individually, because a policy can forbid sessions.
-func (l *Lease) stopJoining() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.stored == l.Duration {
-		l.sessions = nil
 	}
 }

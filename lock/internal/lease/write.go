@@ -36,7 +36,8 @@ func (l *Lease) hedge(ctx context.Context, delays wait.Backoff, attempt func(con
 		last.Store(nil)
 		running.Go(func() {
 			retry.Sleep(ctx, delay)
-			conn := l.backend.Renewals.Current()
+			conn, done := l.backend.Renewals.Reserve()
+			defer done()
 			last.Store(conn)
 			select {
 			case results <- attempt(ctx, conn):
@@ -52,14 +53,20 @@ func (l *Lease) hedge(ctx context.Context, delays wait.Backoff, attempt func(con
 			if err == nil || gone || (inFlight == 0 && !apierrors.IsConflict(err)) {
 				return err
 			}
-			start(delays.Step())
+			start(max(delays.Step(), retry.After(err)))
 		case <-time.After(l.HedgeDelay()):
 			l.backend.Renewals.Replace(last.Load())
 			start(0)
 		case <-ctx.Done():
-			return lockerr.ErrNoResponse
+			return l.backend.Renewals.WhyLate(nil)
 		}
 	}
+}
+
+// retryDelay returns the time until the attempt that follows a failure. It honors Retry-After as long as
+// that leaves time for further attempts within a lease.
+func (l *Lease) retryDelay(loop *retry.Loop, err error) time.Duration {
+	return min(loop.Delay(err), max(l.Duration/3, time.Second))
 }
 
 // update stores a transition of the last observed version, or of a fresh read if that version is

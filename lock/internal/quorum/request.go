@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
@@ -226,7 +227,7 @@ func (res result) discard(ctx context.Context) {
 
 // probe reads the lock in all clusters, which also starts measuring the leases of dead holders.
 func (r *request) probe(ctx context.Context, at int) (responsive, freeElsewhere bool) {
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	ctx, cancel := context.WithTimeout(transport.Urgent(ctx), memberTimeout)
 	defer cancel()
 	var reads sync.WaitGroup
 	var free atomic.Int32

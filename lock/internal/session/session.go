@@ -56,7 +56,7 @@ func start(ctx context.Context, b *backend.Backend, heartbeat *lease.Lease) (*se
 	if err := checkUnlimited(lock); err != nil { // the parent might have just changed
 		return nil, err
 	}
-	conn, err := transport.New(b.REST, b.Namespace, 2)
+	conn, err := b.Endpoint.Connect(transport.NewQueue(2))
 	if err != nil {
 		return nil, err
 	}

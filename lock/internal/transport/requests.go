@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,45 +39,44 @@ func NotSent(err error) bool {
 // request disables client-go's retries, which would turn a stored write into a conflict and make
 // throttling look like an outage.
 func (c *Conn) request(verb, resource string) *rest.Request {
-	return c.rest.Verb(verb).MaxRetries(0).Namespace(c.namespace).Resource(resource)
+	return c.rest.Verb(verb).MaxRetries(0).Namespace(c.endpoint.namespace).Resource(resource)
 }
 
-// send decodes the response into result, unless that is nil. It retries only throttled requests.
+// send decodes the response into result, unless that is nil. It retries only throttled requests, and
+// only on a connection with a queue.
 func (c *Conn) send(ctx context.Context, timeout time.Duration, request *rest.Request, result runtime.Object) error {
-	throttled, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	for {
+	for began := time.Now(); ; {
 		err := c.sendOnce(ctx, timeout, request, result)
-		seconds, _ := apierrors.SuggestsClientDelay(err)
-		if seconds == 0 || !apierrors.IsTooManyRequests(err) {
+		if c.Queue == nil || !apierrors.IsTooManyRequests(err) || retry.After(err) == 0 {
 			return err
 		}
-		retry.Sleep(throttled, min(time.Duration(seconds)*time.Second, timeout/3))
-		if throttled.Err() != nil {
+		retry.Sleep(ctx, min(retry.After(err), timeout-time.Since(began)))
+		if ctx.Err() != nil || time.Since(began) >= timeout {
 			return err
 		}
 	}
 }
 
-// sendOnce applies the timeout to admission, and again to the response. After a timeout, the
+// sendOnce applies the timeout to the response, not to time in the queue. After a timeout, the
 // connection is presumed dead.
 func (c *Conn) sendOnce(ctx context.Context, timeout time.Duration, request *rest.Request, result runtime.Object) error {
 	trace, done, err := c.admit(ctx, timeout)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNotSent, err)
+		return fmt.Errorf("%w: %w", errNotSent, cmp.Or(ctx.Err(), c.endpoint.whyLate(nil)))
 	}
-	defer done()
 	bounded, cancel := context.WithTimeout(logr.NewContext(ctx, logr.Discard()), timeout) // client-go logs errors that it also returns
 	defer cancel()
 	response := request.Do(httptrace.WithClientTrace(bounded, trace))
 	if err = response.Error(); err == nil && result != nil {
 		err = response.Into(result)
 	}
-	c.recordResult(err)
 	if err != nil && ctx.Err() == nil && bounded.Err() != nil {
 		c.onTimeout(c)
+		err = cmp.Or(c.endpoint.credentials.stalled(), err)
 	}
-	return translate(ctx, err)
+	err = translate(ctx, err)
+	done(err)
+	return err
 }
 
 // translate returns the error that the rest of the client acts on.
@@ -116,19 +116,18 @@ func (c *Conn) WatchLocks(ctx context.Context, o metav1.ListOptions) (watch.Inte
 	if err != nil {
 		return nil, err
 	}
-	defer done()
 	o.Watch = true
 	ctx, cancel := context.WithCancel(ctx)
 	timeout := time.AfterFunc(retry.RequestTimeout, cancel)
 	w, err := c.listRequest(o).Watch(httptrace.WithClientTrace(ctx, trace))
-	c.recordResult(err)
 	err = translate(ctx, err)
+	done(err)
 	if !timeout.Stop() {
 		if err == nil {
 			w.Stop()
 		}
 		c.onTimeout(c)
-		err = lockerr.ErrNoResponse
+		err = c.endpoint.whyLate(nil)
 	}
 	if err != nil {
 		cancel()

@@ -3,6 +3,7 @@ package view
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -167,6 +168,13 @@ func (v *View) ExpireOrOpen(s protocol.State) (protocol.State, *v1alpha1.Hold) {
 	return s, nil
 }
 
+// IsOlder reports whether version a precedes b. It is false if either has no integer resourceVersion.
+func IsOlder(a, b *v1alpha1.DistLock) bool {
+	first, errA := strconv.ParseInt(a.ResourceVersion, 10, 64)
+	second, errB := strconv.ParseInt(b.ResourceVersion, 10, 64)
+	return errA == nil && errB == nil && first < second
+}
+
 // HoldOf returns an owner's hold, or nil.
 func HoldOf(lock *v1alpha1.DistLock, owner string) *v1alpha1.Hold {
 	if h, ok := (protocol.State{Status: lock.Status}).Hold(owner); ok {
@@ -191,6 +199,9 @@ func (v *View) Verify(ctx context.Context, owner string, token int64) error {
 	lock, err := v.conn.GetLock(ctx, v.Name, retry.RequestTimeout) // not Read, which serializes callers
 	if apierrors.IsNotFound(err) {
 		return lockerr.ErrLost
+	}
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = fmt.Errorf("%w: %w", v.conn.WhyLate(), ctx.Err())
 	}
 	if err != nil {
 		return fmt.Errorf("reading DistLock %s: %w", v.Name, retry.Classify(err))

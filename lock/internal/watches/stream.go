@@ -5,11 +5,11 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
 // stream is a watch that lasts while it has subscribers.
@@ -100,10 +100,8 @@ func (s *stream) awaitResume(ctx context.Context) string {
 func (s *stream) deliver(lock *v1alpha1.DistLock, gone bool) {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
-	if s.newest == nil {
+	if s.newest == nil || view.IsOlder(s.newest, lock) { // a paused watch can still deliver older versions
 		s.newest = lock
-	} else if order, _ := resourceversion.CompareResourceVersion(lock.ResourceVersion, s.newest.ResourceVersion); order > 0 {
-		s.newest = lock // a paused watch can still deliver older versions
 	}
 	for sub := range s.subscribers {
 		if sub.closed || sub.lock != lock.Name || (sub.owner != "" && sub.owner != lock.Status.LastGranted) {

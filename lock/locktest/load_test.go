@@ -1,0 +1,222 @@
+package locktest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// createLocks creates n mutexes and returns their names.
+func createLocks(s *locktest.Server, prefix string, n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprint(prefix, i))
+		s.Apply(names[i], v1alpha1.DistLockSpec{})
+	}
+	return names
+}
+
+func acquireEach(t *testing.T, c *lock.Client, names []string) (holds []*lock.Hold) {
+	for _, name := range names {
+		h, err := c.Acquire(t.Context(), name)
+		must(t, err)
+		holds = append(holds, h)
+	}
+	return holds
+}
+
+// concurrently calls f for all items, and returns the errors that are not nil.
+func concurrently[T any](items []T, f func(T) error) (errs []error) {
+	var mu sync.Mutex
+	var calls sync.WaitGroup
+	for _, item := range items {
+		calls.Go(func() {
+			if err := f(item); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				errs = append(errs, err)
+			}
+		})
+	}
+	calls.Wait()
+	return errs
+}
+
+func wantNoErrors(t *testing.T, errs []error) {
+	t.Helper()
+	if len(errs) > 0 {
+		t.Errorf("%d errors, such as: %v", len(errs), errs[0])
+	}
+}
+
+func causeOf(h *lock.Hold) error { return context.Cause(h.Context()) }
+
+// wantBusy checks that calls have failed, and that none of them reports an outage.
+func wantBusy(t *testing.T, errs []error) {
+	t.Helper()
+	if len(errs) == 0 {
+		t.Error("no call has run out of time")
+	}
+	for _, err := range errs {
+		if !errors.Is(err, lock.ErrBusy) || strings.Contains(err.Error(), "unavailable") {
+			t.Fatalf("got %v", err)
+		}
+	}
+}
+
+// A renewal does not wait for the claim deletion that precedes joining a session.
+func TestSessions_ClaimDeletionThrottled(t *testing.T) {
+	simulate(t, "429", func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s, lock.Sessions("sessions"))
+		acquireEach(t, c, []string{"b"})
+		advance(20 * time.Second) // the session is open
+		w.failIf(func(req *http.Request) network {
+			return map[string]network{http.MethodDelete: respond(http.StatusTooManyRequests, 1)}[req.Method]
+		})
+		h := acquireEach(t, c, []string{"a.throttled"})[0]
+		advance(time.Minute)
+		must(t, causeOf(h))
+		w.fail(nil)
+		advance(10 * time.Second)
+		acquireEach(t, c, []string{"a.prompt"})
+		advance(6 * time.Second) // one renewal
+		for _, name := range []string{"a.throttled", "a.prompt"} {
+			if !protocol.InSession(s.Status(name).Holders[0]) {
+				t.Errorf("%s has not joined the session", name)
+			}
+		}
+	})
+}
+
+// A burst of slow releases delays no renewal, and is not reported as an outage.
+func TestRelease_Burst(t *testing.T) {
+	simulate(t, "session", func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s, lock.Sessions("sessions"))
+		names := createLocks(s, "l", 801)
+		holds := acquireEach(t, c, names)
+		advance(20 * time.Second)
+		w.delay(2500 * time.Millisecond)
+		errs := concurrently(holds[1:], func(h *lock.Hold) error { return h.Release(t.Context()) })
+		advance(time.Minute)
+		must(t, causeOf(holds[0]))
+		wantBusy(t, errs)
+		for _, name := range names[1:] {
+			if s.Held(name) {
+				t.Fatalf("%s was never released", name)
+			}
+		}
+	})
+}
+
+// Renewals that are due together do not wait for each other.
+func TestRenewal_MoreThanOneConnectionCarries(t *testing.T) {
+	simulate(t, "slow", func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s)
+		holds := acquireEach(t, c, createLocks(s, "l", 500))
+		w.delay(2500 * time.Millisecond)
+		advance(20 * time.Second)
+		wantNoErrors(t, concurrently(holds, causeOf))
+	})
+}
+
+// Calls wait for the client's own queue as long as their timeout allows, and then say so.
+func TestAcquire_Burst(t *testing.T) {
+	simulate(t, "enough time", func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s)
+		w.delay(300 * time.Millisecond)
+		wantNoErrors(t, concurrently(createLocks(s, "l", 2000), func(name string) error { return c.Do(t.Context(), name, nothing) }))
+	})
+	simulate(t, "too little time", func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s)
+		w.delay(300 * time.Millisecond)
+		names := createLocks(s, "l", 300)
+		for i := range 100 {
+			names = append(names, fmt.Sprint("a.new", i))
+		}
+		wantBusy(t, concurrently(names, func(name string) error { return c.Do(t.Context(), name, nothing, lock.Wait(4*time.Second)) }))
+	})
+	simulate(t, "outage", func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s)
+		must(t, c.Do(t.Context(), "a", nothing))
+		w.fail(outages["silent"])
+		began := time.Now()
+		errs := concurrently(createLocks(s, "l", 500), func(name string) error { return c.Do(t.Context(), name, nothing) })
+		if len(errs) != 500 || errors.Is(errors.Join(errs...), lock.ErrBusy) || time.Since(began) > 20*time.Second {
+			t.Errorf("%d errors after %s", len(errs), time.Since(began))
+		}
+	})
+}
+
+// A canceled request gives up its grant ahead of the client's other requests.
+func TestWithdrawal_DuringBurst(t *testing.T) {
+	simulate(t, "queued", func(t *testing.T, s *locktest.Server) {
+		c, w := wiredClient(t, s)
+		s.Hold("a")
+		w.delay(300 * time.Millisecond)
+		background(func() error { return c.Do(t.Context(), "a", nothing, lock.Wait(3*time.Second)) })
+		advance(2 * time.Second)
+		names := createLocks(s, "l", 1000)
+		go concurrently(names, func(name string) error { return c.Do(t.Context(), name, nothing) })
+		if advance(2 * time.Second); len(s.Status("a").Queue) > 0 {
+			t.Error("the canceled request is still queued")
+		}
+	})
+}
+
+// Failed renewals back off, honor Retry-After, and still recover late in the lease.
+func TestRenewal_Backoff(t *testing.T) {
+	for _, c := range []struct{ code, retryAfter, most int }{{503, 0, 9}, {503, 3, 5}, {429, 3, 5}, {429, 3600, 4}} {
+		simulate(t, fmt.Sprint(c.code, "/", c.retryAfter), func(t *testing.T, s *locktest.Server) {
+			client, w := wiredClient(t, s)
+			h := acquireEach(t, client, []string{"a"})[0]
+			var failed atomic.Int64
+			w.failIf(func(*http.Request) network { failed.Add(1); return respond(c.code, c.retryAfter) })
+			advance(time.Until(h.ValidUntil()) - 600*time.Millisecond)
+			if w.fail(nil); failed.Load() > int64(c.most) {
+				t.Errorf("%d requests, want at most %d", failed.Load(), c.most)
+			}
+			advance(time.Minute)
+			must(t, causeOf(h))
+		})
+	}
+}
+
+// One client with 2,000 holds and 2,000 waiters at 300 ms of latency loses no hold and reports no outage.
+func TestLoad_HoldsAndWaiters_Slow(t *testing.T) {
+	simulate(t, "individual renewals", func(t *testing.T, s *locktest.Server) {
+		const n = 2000
+		var failures atomic.Int64
+		c, w := wiredClient(t, s, lock.OnEvent(func(_ context.Context, e lock.Event) {
+			if e.Err != nil && failures.Add(1) == 1 {
+				t.Errorf("%s: %v", e.Kind, e.Err)
+			}
+		}))
+		contended, other := createLocks(s, "contended", n), s.Client()
+		for _, name := range contended {
+			_, err := other.Acquire(t.Context(), name, lock.Lease(time.Hour))
+			must(t, err)
+		}
+		w.delay(300 * time.Millisecond)
+		waited := make(chan []error)
+		go func() {
+			waited <- concurrently(contended, func(name string) error { return c.Do(t.Context(), name, nothing) })
+		}()
+		wantNoErrors(t, concurrently(createLocks(s, "held", n), func(name string) error { _, err := c.Acquire(t.Context(), name); return err }))
+		advance(30 * time.Second)
+		must(t, other.Close(t.Context()))
+		released := time.Now()
+		wantNoErrors(t, <-waited)
+		t.Logf("served all waiters in %s; %d requests and %d failures in total", time.Since(released), w.requests.Load(), failures.Load())
+		must(t, c.Close(t.Context()))
+	})
+}
