@@ -15,11 +15,13 @@ package locktest
 import (
 	"context"
 	"fmt"
+	"log"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/client-go/rest"
@@ -48,11 +50,16 @@ type Server struct {
 	mu      sync.Mutex
 	clients map[*lock.Client]*link
 	holds   sets.Set[*lock.Hold]
+	// implicit has the locks that allow run-once work although the test has not configured that.
+	implicit sets.Set[string]
 }
 
 // New returns a Server that is closed when the test ends. It has the named mutexes, each of which
-// allows per-key locks and run-once work. For other settings, use [Server.Apply]. Misuse, such as
-// revoking a free lock, fails the test.
+// allows per-key locks. For other settings, use [Server.Apply]. Misuse, such as revoking a free lock,
+// fails the test.
+//
+// For run-once work, apply spec.remember, which a real lock requires. The named locks record such work
+// without it, but the Server then logs a warning.
 func New(t TB, locks ...string) *Server {
 	s := NewServer(locks...)
 	s.t = t
@@ -65,11 +72,12 @@ func NewServer(locks ...string) *Server {
 	cluster := memory.New()
 	s := &Server{
 		cluster: cluster, host: fmt.Sprintf("http://%.8s.locktest.invalid", uuid.NewUUID()), network: newLink(cluster),
-		clients: map[*lock.Client]*link{}, holds: sets.New[*lock.Hold](),
+		clients: map[*lock.Client]*link{}, holds: sets.New[*lock.Hold](), implicit: sets.New[string](),
 	}
 	for _, name := range locks {
 		s.Apply(name, v1alpha1.DistLockSpec{PerKey: true, Remember: 100})
 	}
+	s.implicit.Insert(locks...)
 	return s
 }
 
@@ -79,6 +87,9 @@ func (s *Server) Apply(name string, spec v1alpha1.DistLockSpec) {
 		s.fail("Apply: %v", err)
 	}
 	s.cluster.Apply(name, spec)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.implicit.Delete(name)
 }
 
 // Client returns a new client, which acts as a separate process. The Server closes it.
@@ -154,8 +165,20 @@ func (s *Server) end(action, name string, transition func(protocol.State, v1alph
 	}
 }
 
+// Pause pauses a lock for maintenance until resume is called, as kubectl distlock pause does. Current
+// holders keep running, and all other requests wait.
+func (s *Server) Pause(name string) (resume func()) {
+	if !s.cluster.Exists(name) {
+		s.fail("Pause(%q): the lock does not exist; pass it to New or Apply", name)
+		return func() {}
+	}
+	claim := protocol.PauseClaim(types.NamespacedName{Namespace: memory.Namespace, Name: name}, "locktest", 0)
+	claim.Name = protocol.PausePrefix + string(uuid.NewUUID())
+	return s.cluster.AddClaim(claim)
+}
+
 // Outage makes the API server unreachable for all clients until restore is called. Acquisitions fail
-// with lock.ErrUnavailable, and holds are lost when their leases run out.
+// with lock.ErrUnavailable, with lock.Wait only after that time. Holds are lost when their leases run out.
 func (s *Server) Outage() (restore func()) { return s.network.cut() }
 
 // Partition is [Server.Outage] for one of the Server's clients.
@@ -191,6 +214,25 @@ func (s *Server) Close() {
 	}
 	closing.Wait()
 	s.cluster.PauseController(true)
+	s.warnOfImplicitRemember()
+}
+
+// warnOfImplicitRemember reports run-once work that a real lock with the same configuration would reject.
+func (s *Server) warnOfImplicitRemember() {
+	logf := log.Printf
+	if t, ok := s.t.(interface{ Logf(string, ...any) }); ok {
+		logf = t.Logf
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, recording := range s.cluster.Recording() {
+		for _, name := range []string{recording, protocol.ParentOf(recording)} {
+			if s.implicit.Has(name) {
+				s.implicit.Delete(name)
+				logf("locktest: warning: lock.Once was used on %q, which a cluster rejects unless the lock has spec.remember; set it with Apply", name)
+			}
+		}
+	}
 }
 
 func (s *Server) fail(format string, args ...any) {

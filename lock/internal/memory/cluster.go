@@ -5,7 +5,6 @@ package memory
 import (
 	"cmp"
 	"errors"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -35,10 +34,11 @@ type Cluster struct {
 	mu       sync.Mutex
 	version  int64
 	locks    map[string]*entry
-	claims   []*claim // in creation order
-	watchers sets.Set[*watcher]
-	dirty    sets.Set[string] // locks to reconcile
-	bound    sets.Set[string] // locks with a hold in a session
+	claims   map[string]*claim
+	waiting  map[line][]*claim // in order
+	watchers map[topic]sets.Set[*watcher]
+	dirty    sets.Set[string]            // locks to reconcile
+	bound    map[string]sets.Set[string] // by session, the locks that might have a hold in it
 	paused   bool
 }
 
@@ -50,14 +50,12 @@ type entry struct {
 	timer    *time.Timer
 }
 
-type claim struct {
-	*v1alpha1.LockClaim
-	served bool // it has held its lock, and must not queue again
-}
-
 // New returns an empty Cluster.
 func New() *Cluster {
-	return &Cluster{locks: map[string]*entry{}, watchers: sets.New[*watcher](), dirty: sets.New[string](), bound: sets.New[string]()}
+	return &Cluster{
+		locks: map[string]*entry{}, claims: map[string]*claim{}, waiting: map[line][]*claim{},
+		watchers: map[topic]sets.Set[*watcher]{}, dirty: sets.New[string](), bound: map[string]sets.Set[string]{},
+	}
 }
 
 // transact runs f atomically, followed by the controller.
@@ -97,6 +95,24 @@ func (c *Cluster) Status(name string) (status v1alpha1.DistLockStatus) {
 		}
 	})
 	return status
+}
+
+// Exists reports whether a lock exists.
+func (c *Cluster) Exists(name string) (exists bool) {
+	c.transact(func() { exists = c.locks[name] != nil })
+	return exists
+}
+
+// Recording returns the names of the locks that have run-once records.
+func (c *Cluster) Recording() (names []string) {
+	c.transact(func() {
+		for name, e := range c.locks {
+			if len(e.lock.Status.Done) > 0 {
+				names = append(names, name)
+			}
+		}
+	})
+	return names
 }
 
 // EndHolds applies a transition to each hold of a lock, and returns the holds.
@@ -145,9 +161,7 @@ func (c *Cluster) stamp(kind string, t *metav1.TypeMeta, o *metav1.ObjectMeta) {
 func (c *Cluster) commit(next *v1alpha1.DistLock) {
 	c.stamp("DistLock", &next.TypeMeta, &next.ObjectMeta)
 	e := cmp.Or(c.locks[next.Name], &entry{})
-	for w := range c.watchers {
-		w.notify(e.lock, next)
-	}
+	c.notifyWatchers(e.lock, next)
 	c.locks[next.Name], e.lock = e, next
 	c.observe(e)
 }
@@ -171,31 +185,4 @@ func (c *Cluster) updateStatus(next *v1alpha1.DistLock) (*v1alpha1.DistLock, err
 		return nil, err
 	}
 	return c.store(next.Name, next.Status), nil
-}
-
-func (c *Cluster) getClaim(name string) (*v1alpha1.LockClaim, error) {
-	if i := slices.IndexFunc(c.claims, func(other *claim) bool { return other.Name == name }); i >= 0 {
-		return c.claims[i].DeepCopy(), nil
-	}
-	return nil, apierrors.NewNotFound(claimResource, name)
-}
-
-func (c *Cluster) createClaim(created *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
-	if _, err := c.getClaim(created.Name); err == nil {
-		return nil, apierrors.NewAlreadyExists(claimResource, created.Name)
-	}
-	c.stamp("LockClaim", &created.TypeMeta, &created.ObjectMeta)
-	c.claims = append(c.claims, &claim{LockClaim: created.DeepCopy()})
-	c.dirty.Insert(protocol.LockNames(created.Spec.LockName)...)
-	return created, nil
-}
-
-// deleteClaim needs no precondition, because the client never reuses a name.
-func (c *Cluster) deleteClaim(name string) (*v1alpha1.LockClaim, error) {
-	deleted, err := c.getClaim(name)
-	if err == nil {
-		c.claims = slices.DeleteFunc(c.claims, func(other *claim) bool { return other.Name == name })
-		c.dirty.Insert(protocol.LockNames(deleted.Spec.LockName)...)
-	}
-	return deleted, err
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -16,34 +18,65 @@ func (c *Cluster) observe(e *entry) {
 		holds[h.Owner] = e.holds[h.Owner].See(h, now)
 	}
 	e.holds, e.cooldown = holds, e.cooldown.See(status, now)
-	for _, claim := range c.claims {
-		_, holder := holds[protocol.ClaimOwner(claim.UID)]
-		claim.served = claim.served || holder
-	}
-	c.bound.Delete(name)
-	if slices.ContainsFunc(status.Holders, protocol.InSession) {
-		c.bound.Insert(name)
+	for _, h := range status.Holders {
+		switch {
+		case protocol.InSession(h):
+			if c.bound[h.Ref.Name] == nil {
+				c.bound[h.Ref.Name] = sets.New[string]()
+			}
+			c.bound[h.Ref.Name].Insert(name)
+		case h.Ref != nil && h.Ref.Kind == "LockClaim":
+			c.stopWaiting(c.claims[h.Ref.Name])
+		}
 	}
 	c.dirty.Insert(name)
 	if len(holds) == 0 { // it might be a session
-		c.dirty.Insert(c.bound.UnsortedList()...)
+		c.dirty.Insert(c.bound[name].UnsortedList()...)
 	}
 }
 
+// window is how many waiters a decision needs. A grant causes another decision, so any number beyond the
+// stored queue is enough.
+const window = 2 * v1alpha1.MaxQueue
+
+// firstWaiters returns the beginning of a line, with enough claims that the lock could ever grant.
+func firstWaiters(s protocol.State, waiting []*claim) []*claim {
+	fitting := 0
+	for i, claim := range waiting {
+		if fitting == window {
+			return waiting[:i]
+		}
+		if !s.NeverFits(protocol.ClaimWaiter(s.Spec, claim.LockClaim)) {
+			fitting++
+		}
+	}
+	return waiting
+}
+
+// decide takes time independent of the number of waiters, unless a hold expires.
+func (c *Cluster) decide(e *entry) (protocol.State, protocol.Effects) {
+	s, waiting := c.state(e.lock.Name), c.waiting[line{lock: e.lock.Name}]
+	first := firstWaiters(s, waiting)
+	o := c.gather(e, first)
+	o.MoreWaiting = len(waiting) - len(first)
+	next, effects := protocol.Decide(s, o, time.Now())
+	if len(effects.Expired) > 0 { // that also ends the other claims of its client, wherever they are
+		return protocol.Decide(s, c.gather(e, slices.Concat(waiting, c.waiting[line{e.lock.Name, true}])), time.Now())
+	}
+	return next, effects
+}
+
 func (c *Cluster) reconcile(name string) {
-	waiting := slices.DeleteFunc(slices.Clone(c.claims), func(claim *claim) bool {
-		return claim.served || !slices.Contains(protocol.LockNames(claim.Spec.LockName), name)
-	})
 	e := c.locks[name]
 	if e == nil {
-		if parent := c.locks[protocol.ParentOf(name)]; parent != nil && len(waiting) > 0 {
+		if parent := c.locks[protocol.ParentOf(name)]; parent != nil && len(c.waiting[line{name, false}])+len(c.waiting[line{name, true}]) > 0 {
 			if key := protocol.LockForKey(parent.lock, name); key != nil {
 				c.commit(key)
 			}
 		}
 		return
 	}
-	next, effects := protocol.Decide(c.state(name), c.gather(e, waiting), time.Now())
+	next, effects := c.decide(e)
 	c.store(name, next.Status)
 	for _, h := range effects.Expired {
 		if h.Ref != nil && h.Ref.Kind == "LockClaim" {
@@ -53,9 +86,9 @@ func (c *Cluster) reconcile(name string) {
 	for _, r := range effects.Abandoned {
 		_, _ = c.deleteClaim(r.Ref.Name)
 	}
-	for _, claim := range waiting {
-		if protocol.IsMultiLock(claim.Spec.LockName) && slices.Contains(c.claims, claim) {
-			c.grantAll(claim)
+	for multi, i := (line{name, true}), 0; i < len(c.waiting[multi]) && !heldExclusively(e.lock); {
+		if !c.grantAll(c.waiting[multi][i]) { // a grant removes the claim from the line
+			i++
 		}
 	}
 	if e.timer != nil {
@@ -66,11 +99,15 @@ func (c *Cluster) reconcile(name string) {
 	}
 }
 
+func heldExclusively(l *v1alpha1.DistLock) bool {
+	return len(l.Status.Holders) > 0 && l.Status.Holders[0].Mode == v1alpha1.Exclusive
+}
+
 func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, ClosedFor: time.Since(e.cooldown.First), CountedFor: time.Hour} // status.waiting is always exact
-	for i, claim := range waiting {
+	for _, claim := range waiting {
 		o.Requests = append(o.Requests, protocol.Request{
-			Waiter: protocol.ClaimWaiter(e.lock.Spec, claim.LockClaim), Since: claim.CreationTimestamp.Time, Seen: int64(i),
+			Waiter: protocol.ClaimWaiter(e.lock.Spec, claim.LockClaim), Since: claim.CreationTimestamp.Time, Seen: claim.created,
 			Ahead: protocol.ClaimAhead(claim.LockClaim), MultiLock: protocol.IsMultiLock(claim.Spec.LockName),
 		})
 	}
@@ -79,6 +116,9 @@ func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 		facts := protocol.HoldFacts{Unchanged: time.Since(seen.Changed), Held: time.Since(seen.First)}
 		if h.RevokeTime != nil {
 			facts.Revoked = time.Since(h.RevokeTime.Time)
+		}
+		if protocol.IsPauseHold(h) {
+			facts.Idle, facts.Ended = true, c.claims[h.Ref.Name] == nil
 		}
 		if protocol.InSession(h) {
 			heartbeats := c.state(h.Ref.Name).Status.Holders
@@ -92,7 +132,7 @@ func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 }
 
 // grantAll grants a multi-lock claim if all its locks are free. That is atomic here, so it needs no rollback.
-func (c *Cluster) grantAll(claim *claim) {
+func (c *Cluster) grantAll(claim *claim) (granted bool) {
 	names := protocol.LockNames(claim.Spec.LockName)
 	states := make([]protocol.State, len(names))
 	for i, name := range names {
@@ -100,9 +140,10 @@ func (c *Cluster) grantAll(claim *claim) {
 	}
 	next, err := protocol.GrantAll(states, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return protocol.ClaimWaiter(spec, claim.LockClaim) }, 0, time.Now())
 	if err != nil {
-		return
+		return false
 	}
 	for i, name := range names {
 		claim.Status.FencingToken = c.store(name, next[i].Status).Status.FencingToken
 	}
+	return true
 }

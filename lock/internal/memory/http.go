@@ -18,6 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
+const lastClientField = "status.lastClient"
+
 // RoundTrip implements http.RoundTripper for the requests that the Go client sends.
 func (c *Cluster) RoundTrip(req *http.Request) (*http.Response, error) {
 	var body []byte
@@ -108,5 +110,5 @@ func (c *Cluster) listOrWatch(req *http.Request) (any, error) {
 }
 
 func matches(selector fields.Selector, l *v1alpha1.DistLock) bool {
-	return l != nil && selector.Matches(fields.Set{metav1.ObjectNameField: l.Name, "status.lastClient": l.Status.LastClient})
+	return l != nil && selector.Matches(fields.Set{metav1.ObjectNameField: l.Name, lastClientField: l.Status.LastClient})
 }

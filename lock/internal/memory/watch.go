@@ -9,7 +9,9 @@ import (
 	"maps"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -40,8 +42,31 @@ func (c *Cluster) watch(ctx context.Context, selector fields.Selector, candidate
 			w.send(watch.Deleted, l)
 		}
 	}
-	c.watchers.Insert(w)
+	if c.watchers[w.topic()] == nil {
+		c.watchers[w.topic()] = sets.New[*watcher]()
+	}
+	c.watchers[w.topic()].Insert(w)
 	return w
+}
+
+// topic is the lock and the last client that a watch selects. An empty field selects all.
+type topic struct{ lock, client string }
+
+func (w *watcher) topic() (t topic) {
+	t.lock, _ = w.selector.RequiresExactMatch(metav1.ObjectNameField)
+	t.client, _ = w.selector.RequiresExactMatch(lastClientField)
+	return t
+}
+
+// notifyWatchers reports a change to the watchers that can select either version. before may be nil.
+func (c *Cluster) notifyWatchers(before, after *v1alpha1.DistLock) {
+	for client := range sets.New("", cmp.Or(before, after).Status.LastClient, after.Status.LastClient) {
+		for _, lock := range []string{"", after.Name} {
+			for w := range c.watchers[topic{lock, client}] {
+				w.notify(before, after)
+			}
+		}
+	}
 }
 
 // notify reports a change. As in Kubernetes, a lock that stops matching is deleted, with its old content.
@@ -90,6 +115,6 @@ func (w *watcher) Read(p []byte) (n int, _ error) {
 // Close implements io.Closer.
 func (w *watcher) Close() error {
 	w.stop()
-	w.cluster.transact(func() { w.cluster.watchers.Delete(w) })
+	w.cluster.transact(func() { w.cluster.watchers[w.topic()].Delete(w) })
 	return nil
 }

@@ -1,0 +1,95 @@
+package locktest_test
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+// A pause lets the holder finish, precedes the waiters, and does not expire.
+func TestPause_HolderAndWaiter(t *testing.T) {
+	simulate(t, "pause", func(t *testing.T, s *locktest.Server) {
+		s.Apply("a", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))})
+		h := s.Hold("a")
+		waiter := background(func() error { return s.Client().Do(t.Context(), "a", nothing) })
+		advance(2 * time.Second)
+		resume := s.Pause("a")
+		must(t, h.Check(t.Context()))
+		must(t, h.Release(t.Context()))
+		advance(5 * time.Minute)
+		if _, err := s.Client().TryAcquire(t.Context(), "a"); len(waiter) > 0 || err == nil || !strings.Contains(err.Error(), "is paused") {
+			t.Errorf("%d waiters were served; TryAcquire: %v", len(waiter), err)
+		}
+		resume()
+		must(t, <-waiter)
+	})
+}
+
+type recordingT struct {
+	*testing.T
+	logged []string
+}
+
+func (r *recordingT) Logf(format string, args ...any) {
+	r.logged = append(r.logged, fmt.Sprintf(format, args...))
+}
+
+// Run-once work on a lock that the test has not given spec.remember works, but is reported.
+func TestNew_OnceWithoutRemember(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
+		recorder := &recordingT{T: t}
+		s := locktest.New(recorder, "implicit", "applied", "unused")
+		s.Apply("applied", v1alpha1.DistLockSpec{Remember: 1})
+		for _, name := range []string{"implicit", "implicit.key", "applied"} {
+			must(t, s.Client().Do(t.Context(), name, nothing, lock.Once("work")))
+		}
+		if s.Close(); len(recorder.logged) != 1 || !strings.Contains(recorder.logged[0], `"implicit"`) {
+			t.Errorf("logged %q", recorder.logged)
+		}
+	})
+}
+
+// The work per waiter, measured in allocated bytes, does not grow with their number, and they keep their order.
+func TestServer_ManyWaiters(t *testing.T) {
+	perWaiter := func(n int) (bytes uint64) {
+		virtualtime.Run(t, func(t *testing.T) {
+			s := locktest.New(t, "a")
+			h, c, served := s.Hold("a"), s.Client(), []int(nil)
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			results := make([]<-chan error, n)
+			for i := range results {
+				results[i] = background(func() error {
+					return c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { served = append(served, i); return nil })
+				})
+				synctest.Wait()
+			}
+			if waiting := s.Status("a").Waiting; int(waiting) != n {
+				t.Errorf("%d are waiting, want %d", waiting, n)
+			}
+			must(t, h.Release(t.Context()))
+			for _, result := range results {
+				must(t, <-result)
+			}
+			if runtime.ReadMemStats(&after); !slices.IsSorted(served) {
+				t.Errorf("served in the order %v", served)
+			}
+			bytes = (after.TotalAlloc - before.TotalAlloc) / uint64(n)
+		})
+		return bytes
+	}
+	few, many := perWaiter(100), perWaiter(400)
+	if t.Logf("bytes per waiter: %d of 100, %d of 400", few, many); many > few*3/2 {
+		t.Error("the cost is not linear")
+	}
+}
