@@ -54,7 +54,7 @@ func (c *Client) DoAll(ctx context.Context, names []string, f func(ctx context.C
 func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Context, h *Hold) error, opts ...Option) error {
 	o, _ := resolve(opts) // Acquire reports invalid options
 	if o.Has(lockerr.Shared) || o.Has(lockerr.Permits) {
-		c.config.Log.WarnContext(ctx, "Lead with a Shared hold allows several leaders; remove lock.Shared and lock.Permits", "lock", name)
+		c.config.Log.WarnContext(ctx, "Lead with a Shared hold allows several leaders; remove lock.Shared and lock.Permits", "lock", lockerr.LockName(name))
 	} else {
 		opts = append(slices.Clip(opts), Exclusive())
 	}

@@ -57,6 +57,8 @@ type HeldError struct {
 	// Holder is the owner of the first hold. It is empty if the lock is in cooldown or only
 	// has waiters.
 	Holder string
+	// HolderName is that holder's [Holder.Name], such as Pod/worker-0.
+	HolderName string
 	// Token is the holder's fencing token.
 	Token int64
 	// Since is the time of the grant, on the granting process's clock.
@@ -72,7 +74,7 @@ func (e *HeldError) Error() string {
 	if e.cause != nil {
 		return e.cause.Error()
 	}
-	return (&lockerr.HeldError{Lock: e.Lock, Holder: e.Holder, Token: e.Token, Since: e.Since, Waiting: e.Waiting}).Error()
+	return (&lockerr.HeldError{Lock: e.Lock, Holder: e.Holder, HolderName: e.HolderName, Token: e.Token, Since: e.Since, Waiting: e.Waiting}).Error()
 }
 
 // Is reports whether target is [ErrHeld].
@@ -84,7 +86,7 @@ func (e *HeldError) Unwrap() error { return e.cause }
 // exported converts an error that matches ErrHeld to a *HeldError.
 func exported(err error) error {
 	if e, ok := errors.AsType[*lockerr.HeldError](err); ok {
-		return &HeldError{Lock: e.Lock, Holder: e.Holder, Token: e.Token, Since: e.Since, Waiting: e.Waiting, cause: err}
+		return &HeldError{Lock: e.Lock, Holder: e.Holder, HolderName: e.HolderName, Token: e.Token, Since: e.Since, Waiting: e.Waiting, cause: err}
 	}
 	return err
 }

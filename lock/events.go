@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/acquire"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 )
@@ -59,7 +61,9 @@ var discard = slog.New(slog.DiscardHandler)
 // observe reports the events of one acquisition and of its hold.
 func (c *Client) observe(ctx context.Context, name string, obtain func(*acquire.Progress) (*hold.Hold, error)) (*Hold, error) {
 	began := time.Now()
-	granted, err := obtain(&acquire.Progress{OnQueued: func() { c.emit(ctx, Event{Kind: EventWaiting, Lock: name}) }})
+	progress := &acquire.Progress{}
+	progress.OnQueued = func() { c.emit(ctx, Event{Kind: EventWaiting, Lock: name}, holderAttribute(progress.Holder())) }
+	granted, err := obtain(progress)
 	if err = exported(err); err != nil {
 		c.emit(ctx, Event{Kind: EventAcquireFailed, Lock: name, Duration: time.Since(began), Err: err})
 		return nil, err
@@ -102,10 +106,10 @@ func (c *Client) renewalFailed(h *hold.Hold, err error) {
 	c.emit(h.Context(), Event{Kind: EventRenewalFailed, Lock: h.Name, Err: err})
 }
 
-func (c *Client) emit(ctx context.Context, e Event) {
+func (c *Client) emit(ctx context.Context, e Event, extra ...slog.Attr) {
 	ctx = context.WithoutCancel(ctx)
 	if level, message := e.logLine(); c.config.Log.Enabled(ctx, level) {
-		c.config.Log.LogAttrs(ctx, level, message, e.attributes(c.config.Namespace)...)
+		c.config.Log.LogAttrs(ctx, level, message, append(e.attributes(c.config.Namespace), extra...)...)
 	}
 	for _, f := range c.observers {
 		c.callHook(ctx, f, e)
@@ -115,7 +119,7 @@ func (c *Client) emit(ctx context.Context, e Event) {
 func (c *Client) callHook(ctx context.Context, f func(context.Context, Event), e Event) {
 	defer func() {
 		if value := recover(); value != nil {
-			c.config.Log.ErrorContext(ctx, "OnEvent hook panicked", "lock", e.Lock, "panic", value)
+			c.config.Log.ErrorContext(ctx, "OnEvent hook panicked", "lock", lockerr.LockName(e.Lock), "panic", value)
 		}
 	}()
 	f(ctx, e)
@@ -145,7 +149,10 @@ func (e Event) logLine() (slog.Level, string) {
 }
 
 func (e Event) attributes(namespace string) []slog.Attr {
-	attrs := []slog.Attr{slog.String("namespace", namespace), slog.String("lock", e.Lock)}
+	attrs := []slog.Attr{slog.String("namespace", namespace), slog.String("lock", lockerr.LockName(e.Lock))}
+	if key, encoded := protocol.OriginalKey(e.Lock); encoded {
+		attrs = append(attrs[:1], slog.String("lock", protocol.ParentOf(e.Lock)), slog.String("key", key))
+	}
 	if e.Hold != nil {
 		attrs = append(attrs, slog.Int64("token", e.Hold.Token()))
 	}
@@ -156,4 +163,12 @@ func (e Event) attributes(namespace string) []slog.Attr {
 		attrs = append(attrs, slog.Any("err", e.Err))
 	}
 	return attrs
+}
+
+// holderAttribute returns the empty attribute, which handlers ignore, if the holder is unknown.
+func holderAttribute(name string) slog.Attr {
+	if name == "" {
+		return slog.Attr{}
+	}
+	return slog.String("holder", name)
 }

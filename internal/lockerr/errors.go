@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -56,22 +57,24 @@ func Unavailable(err error) error {
 // NoLock returns ErrNoLock with its remedy.
 func NoLock(namespace, name string) error {
 	if parent := protocol.ParentOf(name); parent != "" {
-		return fmt.Errorf("%w: DistLock %s in namespace %s; for a per-key lock, check that DistLock %s exists and has spec.perKey; otherwise check the name, or create it", ErrNoLock, name, namespace, parent)
+		return fmt.Errorf("%w: DistLock %s in namespace %s; for a per-key lock, check that DistLock %s exists and has spec.perKey; otherwise check the name, or create it", ErrNoLock, LockName(name), namespace, parent)
 	}
 	return fmt.Errorf("%w: DistLock %s in namespace %s; create it with kubectl distlock create", ErrNoLock, name, namespace)
 }
 
 // NotMade returns an error that matches ErrNotMade and ErrNoController.
 func NotMade(name string) error {
-	return &usageError{"the controller has not created DistLock %s; check that it is running", []any{name}, []error{ErrNotMade, ErrNoController}}
+	return &usageError{"the controller has not created DistLock %s; check that it is running", []any{LockName(name)}, []error{ErrNotMade, ErrNoController}}
 }
 
 // HeldError is the observation that a lock could not be granted. It matches ErrHeld.
 type HeldError struct {
 	Lock, Holder string
-	Token        int64
-	Since        time.Time
-	Waiting      int
+	// HolderName is shown instead of Holder if it is set.
+	HolderName string
+	Token      int64
+	Since      time.Time
+	Waiting    int
 	// Reason is the protocol's reason for not granting the lock.
 	Reason error
 
@@ -85,7 +88,7 @@ func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 	if len(l.Status.Holders) > 0 && (errors.Is(reason, protocol.ErrHeld) || errors.Is(reason, protocol.ErrQueued)) {
 		h := l.Status.Holders[0]
 		e.Holder, e.Token, e.Since = h.Owner, h.FencingToken, h.AcquireTime.Time
-		e.paused = protocol.IsPauseHold(h)
+		e.HolderName, e.paused = HolderName(h), protocol.IsPauseHold(h)
 	}
 	return e
 }
@@ -93,13 +96,13 @@ func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 // Error names the lock, its holder and the number of waiters.
 func (e *HeldError) Error() string {
 	if e.paused {
-		return fmt.Sprintf("DistLock %s is paused (kubectl distlock describe shows why); %d waiting", e.Lock, e.Waiting)
+		return fmt.Sprintf("DistLock %s is paused (kubectl distlock describe shows why); %d waiting", LockName(e.Lock), e.Waiting)
 	}
 	if e.Holder == "" {
-		return fmt.Sprintf("DistLock %s: %v; %d waiting", e.Lock, cmp.Or(e.Reason, ErrHeld), e.Waiting)
+		return fmt.Sprintf("DistLock %s: %v; %d waiting", LockName(e.Lock), cmp.Or(e.Reason, ErrHeld), e.Waiting)
 	}
 	return fmt.Sprintf("DistLock %s is held by %s with fencing token %d since %s; %d waiting",
-		e.Lock, e.Holder, e.Token, e.Since.UTC().Format(time.RFC3339), e.Waiting)
+		LockName(e.Lock), printable.Line(cmp.Or(e.HolderName, e.Holder)), e.Token, e.Since.UTC().Format(time.RFC3339), e.Waiting)
 }
 
 // Is reports whether target is ErrHeld.

@@ -44,7 +44,7 @@ func Invalid(format string, args ...any) error { return &usageError{format, args
 func Nested(held *HeldError, token int64) error {
 	return &usageError{
 		"%v: the caller already holds DistLock %s with fencing token %d; release it first; %s helps only if that hold covers all requested locks, the mode and the permits",
-		[]any{ErrNested, held.Lock, token, Reentrant},
+		[]any{ErrNested, LockName(held.Lock), token, Reentrant},
 		[]error{ErrNested, held},
 	}
 }

@@ -37,11 +37,11 @@ func (t *target) decide(lock *v1alpha1.DistLock) decision {
 	case denied == nil:
 		return decision{next: &granted, expired: expired}
 	case errors.Is(denied, protocol.ErrTooManyPermits):
-		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or raise its capacity", lockerr.Permits, w.Permits, lock.Name, *lock.Spec.Permits())
+		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or raise its capacity", lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits())
 	case errors.Is(denied, protocol.ErrAtHub):
-		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", lock.Name, lock.Spec.Hub.Name)
+		denied = lockerr.Invalid("DistLock %s is managed by hub %s: connect to that cluster to acquire it", lockerr.LockName(lock.Name), lock.Spec.Hub.Name)
 	case errors.Is(denied, protocol.ErrDeleted):
-		denied = fmt.Errorf("%w: DistLock %s is being deleted", lockerr.ErrNoLock, lock.Name)
+		denied = fmt.Errorf("%w: DistLock %s is being deleted", lockerr.ErrNoLock, lockerr.LockName(lock.Name))
 	case IsContention(denied):
 		if state = state.HandOver(now); state.Differs(before) {
 			return decision{&state, expired, denied}
@@ -55,9 +55,9 @@ func (t *target) checkOptions(s protocol.State) error {
 	switch o := t.request.options; {
 	case protocol.PermitsWithoutCapacity(s.Spec, o.Mode, o.Permits):
 		return lockerr.Invalid("%s: %d: DistLock %s has no spec.capacity: set one, or remove %[1]s for an exclusive hold, or add %[4]s for an unlimited shared hold",
-			lockerr.Permits, *o.Permits, t.view.Name, lockerr.Shared)
+			lockerr.Permits, *o.Permits, lockerr.LockName(t.view.Name), lockerr.Shared)
 	case o.Once != "" && s.Spec.Remember == 0 && s.Spec.Hub == nil:
-		return lockerr.Invalid("%s: %s: DistLock %s has no spec.remember: set it to the number of run-once records to keep", lockerr.Once, o.Once, t.view.Name)
+		return lockerr.Invalid("%s: %s: DistLock %s has no spec.remember: set it to the number of run-once records to keep", lockerr.Once, o.Once, lockerr.LockName(t.view.Name))
 	case s.HasDone(o.Once):
 		return t.alreadyDone()
 	}
@@ -65,5 +65,5 @@ func (t *target) checkOptions(s protocol.State) error {
 }
 
 func (t *target) alreadyDone() error {
-	return fmt.Errorf("%w: DistLock %s has a record of %s", lockerr.ErrAlreadyDone, t.view.Name, t.request.options.Once)
+	return fmt.Errorf("%w: DistLock %s has a record of %s", lockerr.ErrAlreadyDone, lockerr.LockName(t.view.Name), t.request.options.Once)
 }

@@ -69,7 +69,7 @@ func (m *multi) obtain(ctx context.Context) error {
 			return err
 		}
 		if err != nil || !t.findGrant(read.Lock) {
-			return fmt.Errorf("DistLock %s: %w: it ended before the client observed it", t.view.Name, lockerr.ErrLost)
+			return fmt.Errorf("DistLock %s: %w: it ended before the client observed it", lockerr.LockName(t.view.Name), lockerr.ErrLost)
 		}
 	}
 	return nil
@@ -100,7 +100,7 @@ func (m *multi) survey(ctx context.Context) error {
 		m.progress.BlockedBy(held)
 		return held
 	case !missing && (m.contended == nil || now.Observed(*m.contended) > max(controllerDelay, 2*m.interval())):
-		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", m.name(), lockerr.ErrNoController))
+		m.progress.BlockedBy(fmt.Errorf("DistLocks %s are free but were not granted: %w", lockerr.LockName(m.name()), lockerr.ErrNoController))
 	}
 	return errPending
 }

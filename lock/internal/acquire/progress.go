@@ -47,6 +47,16 @@ func (p *Progress) BlockedBy(blocker error) {
 	p.blocker, p.failure = blocker, nil
 }
 
+// Holder returns the name of the holder that the request is waiting for, or "".
+func (p *Progress) Holder() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if held, ok := errors.AsType[*lockerr.HeldError](p.blocker); ok {
+		return held.HolderName
+	}
+	return ""
+}
+
 // recordRequest records the result of an API request, unless the caller aborted it.
 func (p *Progress) recordRequest(ctx context.Context, err error) {
 	p.mu.Lock()
@@ -65,7 +75,7 @@ func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string,
 	defer p.mu.Unlock()
 	switch {
 	case b.Open.Err() != nil:
-		return fmt.Errorf("acquiring DistLock %s: %w: %w", name, lockerr.ErrClosed, context.Canceled)
+		return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), lockerr.ErrClosed, context.Canceled)
 	case ctx.Err() == nil, errors.Is(err, lockerr.ErrUnavailable) && errors.Is(err, ctx.Err()), !lockerr.IsContext(err) && !lockerr.IsLoss(err):
 		return err
 	case p.failure != nil:
@@ -75,5 +85,5 @@ func (p *Progress) Explain(ctx context.Context, b *backend.Backend, name string,
 	case p.blocker != nil && (errors.Is(p.blocker, lockerr.ErrHeld) || !b.Requests.Queue.Busy()): // a busy client cannot blame the controller
 		return fmt.Errorf("%w: %w", p.blocker, ctx.Err())
 	}
-	return fmt.Errorf("acquiring DistLock %s: %w: %w", name, b.Requests.WhyLate(), ctx.Err())
+	return fmt.Errorf("acquiring DistLock %s: %w: %w", lockerr.LockName(name), b.Requests.WhyLate(), ctx.Err())
 }

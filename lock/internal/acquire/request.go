@@ -159,7 +159,7 @@ func (r *request) refreshClaim(ctx context.Context) error {
 		r.claim = claim
 	}
 	if c := meta.FindStatusCondition(r.claim.Status.Conditions, v1alpha1.GrantedCondition); c != nil && c.Reason == v1alpha1.ReasonTooManyKeys {
-		return fmt.Errorf("DistLock %s: %w: %s", r.name(), lockerr.ErrTooManyKeys, c.Message)
+		return fmt.Errorf("DistLock %s: %w: %s", lockerr.LockName(r.name()), lockerr.ErrTooManyKeys, c.Message)
 	}
 	return nil
 }

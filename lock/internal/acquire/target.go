@@ -141,7 +141,7 @@ func (t *target) write(ctx context.Context, lock *v1alpha1.DistLock, next protoc
 	case t.outcomeUnknown:
 		r.progress.BlockedBy(nil)
 		if ctx.Err() == nil {
-			r.progress.BlockedBy(fmt.Errorf("writing DistLock %s: %w", lock.Name, lockerr.Unavailable(err)))
+			r.progress.BlockedBy(fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(lock.Name), lockerr.Unavailable(err)))
 		}
 		return false, nil
 	case apierrors.IsNotFound(err):
@@ -156,7 +156,7 @@ func (t *target) write(ctx context.Context, lock *v1alpha1.DistLock, next protoc
 		err = protocol.WhyInvalid(next.Status, err)
 	}
 	if err != nil {
-		return true, fmt.Errorf("writing DistLock %s: %w", lock.Name, err)
+		return true, fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(lock.Name), err)
 	}
 	t.view.Observe(stored)
 	t.leaseStart = sent // the replaced version did not have the hold

@@ -50,7 +50,7 @@ func (b *Backend) stopCallbacks(ctx context.Context) error {
 		return nil
 	}
 	if h, running := b.inUse().PopAny(); running {
-		return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", h.Name, ctx.Err())
+		return fmt.Errorf("a callback is still running, so DistLock %s stays held until its lease expires: %w", lockerr.LockName(h.Name), ctx.Err())
 	}
 	return nil
 }

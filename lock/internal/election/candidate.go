@@ -124,7 +124,7 @@ func (c *Candidate) Resign(ctx context.Context) error {
 	mustExpire := c.failing && c.lease > 0
 	c.mu.Unlock()
 	if mustExpire {
-		return fmt.Errorf("DistLock %s stays held until its lease expires, because the leader might still be running", c.view.Name)
+		return fmt.Errorf("DistLock %s stays held until its lease expires, because the leader might still be running", lockerr.LockName(c.view.Name))
 	}
 	return c.write(ctx, c.release)
 }

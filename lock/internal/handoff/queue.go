@@ -158,7 +158,7 @@ func (q *queue) requeue(ctx context.Context, last *turn) (*lease.Lease, error) {
 // serve runs turns under one lease, and returns the turn that must release it. It also returns when
 // the lease is lost, without waiting for the current turn.
 func (q *queue) serve(l *lease.Lease, w *waiter) *turn {
-	q.progress.BlockedBy(&lockerr.HeldError{Lock: q.key.lock, Holder: l.Hold.Owner, Token: l.Hold.Token, Since: l.Acquired.Wall})
+	q.progress.BlockedBy(&lockerr.HeldError{Lock: q.key.lock, Holder: l.Hold.Owner, HolderName: l.HolderName(), Token: l.Hold.Token, Since: l.Acquired.Wall})
 	defer q.progress.BlockedBy(nil)
 	for sliceStart := l.Acquired; ; {
 		t := startTurn(q.backend, l, w)

@@ -56,7 +56,7 @@ func (t *turn) Release(ctx context.Context) error {
 		<-t.decided
 		_ = t.releaseLease(t.backend.Lifetime) // the lease keeps retrying
 	})
-	return fmt.Errorf("releasing DistLock %s: %w: %w", t.From.Name, lockerr.ErrNoResponse, context.Cause(ctx))
+	return fmt.Errorf("releasing DistLock %s: %w: %w", lockerr.LockName(t.From.Name), lockerr.ErrNoResponse, context.Cause(ctx))
 }
 
 func (t *turn) releaseLease(ctx context.Context) error {

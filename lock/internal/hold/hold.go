@@ -178,7 +178,9 @@ type endError struct {
 	cause error
 }
 
-func (e *endError) Error() string { return fmt.Sprintf("DistLock %s: %v", e.lock, e.cause) }
+func (e *endError) Error() string {
+	return fmt.Sprintf("DistLock %s: %v", lockerr.LockName(e.lock), e.cause)
+}
 
 func (e *endError) Unwrap() error { return e.cause }
 

@@ -41,7 +41,7 @@ func (h *Hold) Release(ctx context.Context) error {
 func (h *Hold) ReleaseWithin(ctx context.Context) error {
 	_ = h.End(ErrReleased)
 	if !h.lockRelease(ctx) {
-		return fmt.Errorf("releasing DistLock %s: %w: %w", h.Name, lockerr.ErrNoResponse, context.Cause(ctx))
+		return fmt.Errorf("releasing DistLock %s: %w: %w", lockerr.LockName(h.Name), lockerr.ErrNoResponse, context.Cause(ctx))
 	}
 	defer func() { <-h.releasing }()
 	if h.isReleased() {

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/lockerr"
 )
 
 // serviceAccountDir has a pod's namespace and token.
@@ -131,7 +132,7 @@ func (id Identity) NewClaimName(lock string) string {
 	if id.uid != "" {
 		unique = unique[24:] + "-" + string(id.uid)
 	}
-	return fmt.Sprintf("%s-%s-%s", strings.TrimRight(fmt.Sprintf("%.130s", strings.ReplaceAll(lock, ",", "-")), "-."), id.Label(), unique)
+	return strings.TrimRight(fmt.Sprintf("%.130s", strings.ReplaceAll(lock, ",", "-")), "-.") + lockerr.ClaimantSeparator + id.Label() + "-" + unique
 }
 
 // NewClientID returns a unique value for status.lastClient. The hold ownership policies require it to

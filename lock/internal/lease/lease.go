@@ -59,6 +59,7 @@ type Lease struct {
 	// Acquired is when the client observed the grant.
 	Acquired clock.Instant
 
+	granted      v1alpha1.Hold
 	backend      *backend.Backend
 	claim        *v1alpha1.LockClaim
 	renewing     chan struct{} // held while a renewal is in flight
@@ -82,7 +83,7 @@ func Start(ctx context.Context, b *backend.Backend, g Grant) (*Lease, error) {
 		return nil, lockerr.ErrRevoked
 	}
 	duration := protocol.Lease(g.Stored)
-	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), backend: b, claim: g.Claim, start: g.Start, stored: duration, renewing: make(chan struct{}, 1)}
+	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), granted: g.Stored, backend: b, claim: g.Claim, start: g.Start, stored: duration, renewing: make(chan struct{}, 1)}
 	if g.Stored.Mode == v1alpha1.Exclusive {
 		l.sessions = g.Sessions
 	}
@@ -124,6 +125,9 @@ func (l *Lease) Follow(sub *watches.Subscription) {
 func (l *Lease) LossIn(lock *v1alpha1.DistLock) error {
 	return view.LossOf(lock, l.Hold.Owner, l.Hold.Token)
 }
+
+// HolderName returns the name under which others see the holder.
+func (l *Lease) HolderName() string { return lockerr.HolderName(l.granted) }
 
 // RenewedAt returns when the last successful renewal was sent.
 func (l *Lease) RenewedAt() clock.Instant {

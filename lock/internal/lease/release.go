@@ -18,7 +18,7 @@ import (
 func (l *Lease) Release(ctx context.Context) error {
 	b := l.backend
 	if b.Renewals.Closed() {
-		return fmt.Errorf("releasing DistLock %s: %w", l.View.Name, lockerr.ErrClosed)
+		return fmt.Errorf("releasing DistLock %s: %w", lockerr.LockName(l.View.Name), lockerr.ErrClosed)
 	}
 	l.renewing <- struct{}{} // the end of the hold has canceled the renewal
 	<-l.renewing
@@ -65,7 +65,7 @@ func (l *Lease) release(ctx context.Context) error {
 	}
 	switch {
 	case errors.Is(err, protocol.ErrNotHeld):
-		return fmt.Errorf("DistLock %s: %w: the hold had expired or was removed", l.View.Name, lockerr.ErrNotHeld)
+		return fmt.Errorf("DistLock %s: %w: the hold had expired or was removed", lockerr.LockName(l.View.Name), lockerr.ErrNotHeld)
 	case err == nil || ctx.Err() == nil:
 		return l.describe("releasing", err)
 	case lockerr.IsContext(err), errors.Is(err, lockerr.ErrNoResponse):

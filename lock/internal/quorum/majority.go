@@ -142,7 +142,7 @@ func (m *majority) Verify(ctx context.Context) error {
 	if confirmed >= m.needed {
 		return nil
 	}
-	return fmt.Errorf("DistLock %s: %w: no majority confirmed the hold: %v", m.hold.Name, lockerr.ErrUnavailable, errors.Join(errs...)) //nolint:errorlint // a loss in one cluster must not match
+	return fmt.Errorf("DistLock %s: %w: no majority confirmed the hold: %v", lockerr.LockName(m.hold.Name), lockerr.ErrUnavailable, errors.Join(errs...)) //nolint:errorlint // a loss in one cluster must not match
 }
 
 // Release implements hold.Backing.

@@ -135,7 +135,7 @@ func (v *View) Read(ctx context.Context, after clock.Instant) (*Snapshot, error)
 		v.ObserveMissing(known)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading DistLock %s: %w", v.Name, err)
+		return nil, fmt.Errorf("reading DistLock %s: %w", lockerr.LockName(v.Name), err)
 	}
 	v.Observe(lock)
 	read := &Snapshot{lock, sent}
@@ -204,7 +204,7 @@ func (v *View) Verify(ctx context.Context, owner string, token int64) error {
 		err = fmt.Errorf("%w: %w", v.conn.WhyLate(), ctx.Err())
 	}
 	if err != nil {
-		return fmt.Errorf("reading DistLock %s: %w", v.Name, retry.Classify(err))
+		return fmt.Errorf("reading DistLock %s: %w", lockerr.LockName(v.Name), retry.Classify(err))
 	}
 	v.Observe(lock)
 	return LossOf(lock, owner, token)

@@ -1,0 +1,133 @@
+package locktest_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
+	"github.com/distlock-dev/distlock/lock"
+	"github.com/distlock-dev/distlock/lock/locktest"
+)
+
+func inPod(t *testing.T, name string) {
+	t.Setenv("POD_NAMESPACE", "default")
+	t.Setenv("POD_NAME", name)
+	t.Setenv("POD_UID", "5d0c3f1e-0000-4000-8000-000000000001")
+}
+
+// Errors, logs and Holders show the pod and the original key, however the hold was acquired.
+func TestHolderName_EachKindOfHold(t *testing.T) {
+	inPod(t, "worker-0")
+	key := lock.Key("a", "pi_3MtwBw")
+	for kind, names := range map[string][]string{"direct": {"b"}, "claim": {key}, "multi-lock": {key, "b"}, "session": {"b"}, "session and claim": {key}} {
+		t.Run(kind, func(t *testing.T) {
+			virtualtime.Run(t, func(t *testing.T) {
+				s := locktest.New(t, "a", "b", "sessions")
+				var opts []lock.ClientOption
+				if strings.HasPrefix(kind, "session") {
+					opts = append(opts, lock.Sessions("sessions"))
+				}
+				h, err := s.Client(opts...).AcquireAll(t.Context(), names)
+				must(t, err)
+				advance(20 * time.Second)
+				var logged bytes.Buffer
+				c := s.Client(lock.Logger(slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+				holders, err := c.Holders(t.Context(), names[0])
+				if err != nil || len(holders) != 1 || !strings.HasSuffix(holders[0].Name, "worker-0") || holders[0].Token != h.Token() || holders[0].Owner != h.Owner() {
+					t.Fatalf("got %+v, %v", holders, err)
+				}
+				err = c.Do(t.Context(), names[0], nothing, lock.Wait(time.Second))
+				s.Revoke(names[0])
+				text := err.Error() + logged.String() + causeOf(h).Error()
+				if !strings.Contains(err.Error(), "held by "+holders[0].Name) || !strings.Contains(text, "holder="+holders[0].Name) ||
+					strings.Contains(text, "b32--") || strings.Contains(text, "claim/") || strings.Contains(err.Error(), `"pi_3MtwBw"`) != (names[0] == key) {
+					t.Errorf("got %s", text)
+				}
+			})
+		})
+	}
+}
+
+// Holders distinguishes a free lock, including an unused key, from a missing lock and from an outage.
+func TestHolders_NoHolder(t *testing.T) {
+	simulate(t, "errors", func(t *testing.T, s *locktest.Server) {
+		s.Apply("plain", v1alpha1.DistLockSpec{})
+		c := s.Client()
+		for name, want := range map[string]error{"a": nil, "a.unused": nil, "missing": lock.ErrNoLock, "missing.key": lock.ErrNoLock, "plain.key": lock.ErrNoLock, "a,b": lock.ErrInvalid} {
+			if holders, err := c.Holders(t.Context(), name); !errors.Is(err, want) || len(holders) > 0 {
+				t.Errorf("%s: got %v, %v", name, holders, err)
+			}
+		}
+		s.Outage()
+		_, err := c.Holders(t.Context(), "a")
+		wantIs(t, err, lock.ErrUnavailable)
+	})
+}
+
+// Observe yields each change of leader once, catches up after an outage, and ends when the client is closed.
+func TestObserve_LeaderChanges(t *testing.T) {
+	for _, name := range []string{"a", "a.key"} {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) {
+			c, seen := s.Client(), make(chan []lock.Holder, 100)
+			ended := background(func() error {
+				for holders, err := range c.Observe(t.Context(), name) {
+					if err != nil {
+						return err
+					}
+					seen <- holders
+				}
+				return nil
+			})
+			want := func(leader *lock.Hold) {
+				t.Helper()
+				if synctest.Wait(); len(seen) != 1 {
+					t.Fatalf("%d changes, want 1", len(seen))
+				}
+				if got := <-seen; leader == nil && len(got) > 0 || leader != nil && (len(got) != 1 || got[0].Token != leader.Token()) {
+					t.Fatalf("got %+v", got)
+				}
+			}
+			want(nil)
+			first := s.Hold(name)
+			want(first)
+			advance(time.Minute) // renewals are not changes
+			restore := s.Partition(c)
+			must(t, first.Release(t.Context()))
+			second := s.Hold(name)
+			advance(time.Minute)
+			restore()
+			advance(5 * time.Second)
+			want(second)
+			must(t, c.Close(t.Context()))
+			wantIs(t, <-ended, lock.ErrClosed)
+		})
+	}
+}
+
+// Observe stops when its caller does, and yields one error for a missing lock or an ended context.
+func TestObserve_Ends(t *testing.T) {
+	simulate(t, "ends", func(t *testing.T, s *locktest.Server) {
+		c := s.Client()
+		for range c.Observe(t.Context(), "a") {
+			break
+		}
+		for name, want := range map[string]error{"missing": lock.ErrNoLock, "a": context.DeadlineExceeded} {
+			var errs []error
+			for _, err := range c.Observe(within(t, time.Minute), name) {
+				if err != nil {
+					errs = append(errs, err)
+				}
+			}
+			if len(errs) != 1 || !errors.Is(errs[0], want) {
+				t.Errorf("%s: got %v", name, errs)
+			}
+		}
+	})
+}
