@@ -17,6 +17,9 @@ import java.util.regex.Pattern;
 public class Ledger {
   static final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 
+  /** The work named by the option "once" has already succeeded, so the lock was not acquired. */
+  static class AlreadyDone extends Exception {}
+
   /** Acquires a lock and holds it until closed. Stop working when lost() returns true. */
   static class Hold implements AutoCloseable {
     final String token;
@@ -24,7 +27,7 @@ public class Ledger {
     private final BufferedReader lines;
     private volatile long validUntil;
 
-    Hold(String lock, String options) throws IOException, InterruptedException {
+    Hold(String lock, String options) throws IOException, InterruptedException, AlreadyDone {
       String agent = System.getenv().getOrDefault("DISTLOCK_AGENT", "127.0.0.1:7717");
       String secret = System.getenv().getOrDefault("DISTLOCK_AGENT_SECRET", "");
       var request = HttpRequest.newBuilder(URI.create("http://" + agent + "/v1/locks/" + lock))
@@ -32,6 +35,7 @@ public class Ledger {
           .POST(BodyPublishers.ofString(options))
           .build();
       var response = http.send(request, BodyHandlers.ofInputStream()); // blocks until the lock is acquired
+      if (response.statusCode() == 204) throw new AlreadyDone();
       body = response.body();
       lines = new BufferedReader(new InputStreamReader(body));
       String first = lines.readLine();
@@ -87,6 +91,8 @@ public class Ledger {
         if (hold.lost()) throw new IllegalStateException("the lock was lost");
         book(entry, hold.token);
       }
+    } catch (AlreadyDone e) {
+      // nothing to do
     }
   }
 }

@@ -9,6 +9,7 @@ const agent = process.env.DISTLOCK_AGENT ?? "127.0.0.1:7717";
 const secret = process.env.DISTLOCK_AGENT_SECRET ?? "";
 
 // hold acquires a lock and holds it until release is called. Stop working when the signal `lost` is aborted.
+// The result is null if the work named by the option `once` has already succeeded.
 function hold(lock, options = {}) {
   return new Promise((resolve, reject) => {
     const request = http.request(`http://${agent}/v1/locks/${lock}`, {
@@ -20,7 +21,11 @@ function hold(lock, options = {}) {
     request.on("error", reject);
     request.on("timeout", () => request.destroy()); // the agent has stopped sending heartbeats
     request.on("response", (response) => { // the lock is acquired, or the request failed
-      response.on("close", () => lost.abort());
+      if (response.statusCode === 204) return resolve(null);
+      response.on("close", () => {
+        lost.abort();
+        reject(new Error("the agent closed the connection")); // no effect once the lock is acquired
+      });
       const lines = readline.createInterface({ input: response });
       lines.on("error", () => {}); // handled by the close event
       lines.on("line", (text) => {
@@ -42,6 +47,7 @@ async function book(entry, token) {
 }
 
 const held = await hold("ledger", { waitSeconds: 600 });
+if (!held) process.exit(0); // already done
 try {
   for (const entry of process.argv.slice(2)) {
     if (held.lost.aborted) throw new Error("the lock was lost");

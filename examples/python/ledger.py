@@ -13,6 +13,10 @@ import threading
 import urllib.request
 
 
+class AlreadyDone(Exception):
+    """The work named by the option `once` has already succeeded, so the lock was not acquired."""
+
+
 class Hold:
     """Acquires a lock and holds it until the with block ends. Stop working when `lost` is set."""
 
@@ -22,6 +26,8 @@ class Hold:
         secret = os.environ.get("DISTLOCK_AGENT_SECRET", "")
         self._connection.request("POST", "/v1/locks/" + lock, json.dumps(options), {"Authorization": "Bearer " + secret})
         self._response = self._connection.getresponse()  # blocks until the lock is acquired
+        if self._response.status == 204:
+            raise AlreadyDone(options["once"])
         if self._response.status != 200:
             raise RuntimeError(self._response.read().decode())
         first = json.loads(self._response.readline())
@@ -52,7 +58,7 @@ def book(entry, token):
 
 
 if __name__ == "__main__":
-    with Hold("ledger", waitSeconds=600) as hold:
+    with contextlib.suppress(AlreadyDone), Hold("ledger", waitSeconds=600) as hold:
         for entry in sys.argv[1:]:
             if hold.lost.is_set():
                 sys.exit("the lock was lost")

@@ -17,6 +17,9 @@ const (
 	maxLineInterval = 3 * time.Second
 )
 
+// retryWindow is how long a client can retry a DELETE that has failed, at least.
+const retryWindow = 5 * time.Minute
+
 const shuttingDown = "the agent is shutting down"
 
 // line is one line of the response to a holder. Only the first line has the constant fields.
@@ -96,9 +99,12 @@ func (a *Agent) hold(ctx context.Context, w http.ResponseWriter, h *held) {
 	promised := a.stream(ctx, w, h)
 	h.releasing <- struct{}{}
 	defer func() { <-h.releasing }()
-	if err := h.Release(context.WithoutCancel(ctx)); err != nil && !errors.Is(err, lock.ErrNotHeld) {
+	if err := h.Release(context.WithoutCancel(ctx)); mayRetry(err) {
 		a.Logf("%v; the hold ends when its lease expires", err)
-		time.AfterFunc(max(time.Until(promised), time.Minute), forget) // the client can retry its DELETE
+		h.unsettled = true
+	}
+	if h.unsettled { // the client can retry its DELETE, also after the release has succeeded
+		time.AfterFunc(max(time.Until(promised), retryWindow), forget)
 		return
 	}
 	forget()
@@ -108,9 +114,10 @@ func (a *Agent) hold(ctx context.Context, w http.ResponseWriter, h *held) {
 // deadline that the client was given.
 func (a *Agent) stream(connected context.Context, w http.ResponseWriter, h *held) (promised time.Time) {
 	w.Header().Set("Content-Type", "application/jsonl")
+	var longest time.Duration // validity
 	send := func(l line) {
 		if until := h.ValidUntil(); until.After(promised) {
-			promised = until
+			promised, longest = until, max(longest, time.Until(until))
 		}
 		writeJSON(w, l)
 		_ = http.NewResponseController(w).Flush()
@@ -130,7 +137,9 @@ func (a *Agent) stream(connected context.Context, w http.ResponseWriter, h *held
 		case <-h.Context().Done():
 			if cause := context.Cause(h.Context()); !errors.Is(cause, lock.ErrNotHeld) { //nolint:contextcheck // the hold's cause
 				send(line{Lost: cause.Error(), ValidForSeconds: h.validFor()})
-				waitFor(connected, time.Until(promised))
+				// The client needs the margin between its deadline and the expiry, which is a fifth of the lease.
+				// A hold starts with at least two fifths left, so this outlasts it.
+				waitFor(connected, time.Until(promised)+longest/2)
 			}
 		}
 		return promised

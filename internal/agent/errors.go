@@ -53,6 +53,7 @@ func rejectAcquisition(w http.ResponseWriter, err error) {
 func rejectHold(w http.ResponseWriter, err error) {
 	status := http.StatusBadGateway
 	switch {
+	case errors.Is(err, lock.ErrNotRecorded) && errors.Is(err, lock.ErrUnavailable): // a retry can still record it
 	case lockerr.IsLoss(err), errors.Is(err, lock.ErrNotHeld):
 		status = http.StatusGone
 	case apierrors.IsForbidden(err):

@@ -20,6 +20,7 @@ type held struct {
 	id        string
 	once      bool
 	releasing chan struct{} // held during a release, so that a DELETE gets its own result
+	unsettled bool          // the last release has failed and can be retried; guarded by releasing
 }
 
 func newHeld(h *lock.Hold, req request) *held {
@@ -95,7 +96,7 @@ func (a *Agent) finish(ctx context.Context, w http.ResponseWriter, h *held, rele
 	h.releasing <- struct{}{}
 	defer func() { <-h.releasing }()
 	err := release(ctx)
-	if err == nil || errors.Is(err, lock.ErrNotHeld) { // otherwise the client can retry
+	if h.unsettled = mayRetry(err); !h.unsettled {
 		a.holds.Delete(h.id)
 	}
 	if err != nil {
@@ -103,4 +104,9 @@ func (a *Agent) finish(ctx context.Context, w http.ResponseWriter, h *held, rele
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
+}
+
+// mayRetry reports whether a release has failed with an unknown outcome.
+func mayRetry(err error) bool {
+	return err != nil && (errors.Is(err, lock.ErrUnavailable) || !errors.Is(err, lock.ErrNotHeld))
 }

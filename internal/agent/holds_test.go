@@ -1,0 +1,82 @@
+package agent
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// untilLost acquires the lock a during the start of an outage, and returns when the agent has sent lost.
+func (s *served) untilLost(body string) (conn net.Conn, id string, restore func()) {
+	conn = s.dial(fmt.Sprintf("POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil) //nolint:bodyclose // the connection is the hold
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	restore = s.Outage()
+	for lines, l := json.NewDecoder(response.Body), (line{}); l.Lost == ""; id = l.ID {
+		if err := lines.Decode(&l); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	return conn, id, restore
+}
+
+// After lost, the agent leaves a connected client the time until the lease expires.
+func TestLost_ClientStillConnected(t *testing.T) {
+	serve(t, func(s *served) {
+		_, _, restore := s.untilLost("")
+		restore()
+		told := time.Now()
+		if _, err := s.Client().Acquire(s.t.Context(), "a"); err != nil || time.Since(told) < 3*time.Second {
+			s.t.Errorf("the next holder started %s after lost: %v", time.Since(told), err)
+		}
+	})
+}
+
+// After lost, a disconnect releases the lock immediately.
+func TestLost_ClientDisconnects(t *testing.T) {
+	serve(t, func(s *served) {
+		conn, _, restore := s.untilLost("")
+		restore()
+		_ = conn.Close()
+		if synctest.Wait(); s.Held("a") {
+			s.t.Error("the lock is still held")
+		}
+	})
+}
+
+// After lost, done=true is recorded for as long as the lock stores the hold.
+func TestLost_ClientReportsSuccess(t *testing.T) {
+	serve(t, func(s *served) {
+		s.StopController() // nothing expires the hold
+		_, id, restore := s.untilLost(`{"once":"work"}`)
+		s.want(502, "DELETE /v1/holds/"+id+"?done=true", "")
+		restore()
+		s.want(204, "DELETE /v1/holds/"+id+"?done=true", "")
+		s.want(204, "POST /v1/locks/a", `{"once":"work"}`)
+	})
+}
+
+// A DELETE that is retried after a 502 gets the release's result, whenever that was stored.
+func TestRelease_RetriedAfter502(t *testing.T) {
+	serve(t, func(s *served) {
+		for _, delay := range []time.Duration{0, 8 * time.Second, 2 * time.Minute} {
+			work := fmt.Sprint("after-", delay)
+			release := "DELETE /v1/holds/" + s.want(200, "POST /v1/locks/a", `{"leaseSeconds":60,"once":"`+work+`"}`).ID + "?done=true"
+			restore := s.Outage()
+			s.want(502, release, "")
+			restore()
+			<-time.After(delay)
+			if s.want(204, release, ""); !slices.Contains(s.Status("a").Done, work) {
+				s.t.Errorf("%s is not recorded", work)
+			}
+		}
+	})
+}
