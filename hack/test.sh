@@ -29,6 +29,8 @@ all)
   # make faults and make e2e run the two suites that need the whole machine.
   flags=(-skip=WhileEverythingFails "${flags[@]}")
   suites=$(go list -C test ./... | grep -v '/e2e/containers$')
+  # gotestsum reports any other output as an error.
+  output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
   # Compile first: real-time tests miss their leases while the compiler occupies every core.
   for module in . test examples; do go list -C $module -export -test ./... >/dev/null; done
   if [[ -n ${RACE:-} ]]; then
