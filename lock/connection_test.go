@@ -7,7 +7,9 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"k8s.io/client-go/rest"
 
@@ -128,4 +130,38 @@ func TestARequestThatHasTimeDoesNotHoldUpOneThatHasNone(t *testing.T) {
 		t.Error(context.Cause(short.Context()))
 	}
 	must(t, <-released)
+}
+
+// Renewals that are due together are all in flight at once, on one connection per hundred.
+func TestRenewal_ConnectionsForABurst(t *testing.T) {
+	t.Parallel()
+	const n = 150
+	ns, clock := controlPlane.Namespace(t), &lock.Clock{}
+	var dials atomic.Int32
+	p := newProgramWith(t, ns, clock, func(c *rest.Config) {
+		c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			dials.Add(1)
+			return (&net.Dialer{}).DialContext(ctx, network, address)
+		}
+	})
+	for i := range n {
+		holdOn(t, p.Client, lockIn(t, ns, fmt.Sprint("ledger-", i), v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}).Name)
+	}
+	sent, proceed := make(chan struct{}, 100*n), make(chan struct{})
+	defer close(proceed)
+	began := time.Now()
+	p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+		response, err := next.RoundTrip(req)
+		sent <- struct{}{}
+		<-proceed
+		return response, err
+	})
+	clock.Jump(20*time.Minute, 20*time.Minute)
+	for range n {
+		<-sent
+	}
+	// Each five seconds without a response replace the connections. One more is for the acquisitions.
+	if most := 1 + 2*int32(1+time.Since(began)/(5*time.Second)); dials.Load() < 3 || dials.Load() > most {
+		t.Errorf("%d connections, want 3 to %d", dials.Load(), most)
+	}
 }

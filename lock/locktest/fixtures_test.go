@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"regexp"
+	"runtime/pprof"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
@@ -53,6 +57,24 @@ func background(f func() error) <-chan error {
 	result := make(chan error, 1)
 	go func() { result <- f() }()
 	return result
+}
+
+// wantNoGoroutines fails if the caller's bubble has other goroutines.
+func wantNoGoroutines(t *testing.T, of string) {
+	t.Helper()
+	synctest.Wait()
+	var dump strings.Builder
+	must(t, pprof.Lookup("goroutine").WriteTo(&dump, 2))
+	stacks := strings.Split(dump.String(), "\n\n") // the caller's is first
+	bubble := regexp.MustCompile(`synctest bubble \d+\b`).FindString(stacks[0])
+	if bubble == "" {
+		t.Fatalf("no bubble in %s", stacks[0])
+	}
+	for _, stack := range stacks[1:] {
+		if header, _, _ := strings.Cut(stack, "\n"); strings.Contains(header, bubble+"]") && !strings.Contains(stack, "testing/synctest.") {
+			t.Fatalf("%s have leaked %s", of, stack)
+		}
+	}
 }
 
 type network func(*http.Request) (*http.Response, error)

@@ -46,20 +46,36 @@ var features = []struct {
 var invalidPairs = strings.Fields(`Exclusive+Permits Shared+Once Permits+Once Reentrant+Once Shared+LocalTurns Permits+LocalTurns
 	LocalTurns+Once OnWait+LocalTurns Permits+All OnWait+All LocalTurns+All Once+All`)
 
-// A seed determines the workload and the faults. The client's jitter and Go's scheduler still vary.
-func TestEveryPairOfOptionsIsSafeUnderRandomFaults(t *testing.T) {
-	for i, a := range features {
-		for j, b := range features[i+1:] {
-			for seed := range *seeds {
-				pair := a.name + "+" + b.name
-				simulate(t, fmt.Sprint(pair, "/", seed), func(t *testing.T, s *locktest.Server) {
-					w := &workload{t: t, server: s, pair: pair, seed: seed<<16 | uint64(i<<8|j), working: map[*lock.Hold]int{}, done: map[string]bool{}}
-					w.options = slices.DeleteFunc([]lock.Option{a.option, b.option}, func(o lock.Option) bool { return o == nil })
-					w.run()
-				})
+// eachPair calls f with a workload for every pair of features and every seed. A seed determines the
+// workload and the faults. The client's jitter and Go's scheduler still vary.
+func eachPair(f func(name string, w *workload)) {
+	for seed := range *seeds {
+		for i, a := range features {
+			for j, b := range features[i+1:] {
+				w := &workload{pair: a.name + "+" + b.name, seed: seed<<16 | uint64(i<<8|j)}
+				w.options = slices.DeleteFunc([]lock.Option{a.option, b.option}, func(o lock.Option) bool { return o == nil })
+				f(fmt.Sprint(w.pair, "/", seed), w)
 			}
 		}
 	}
+}
+
+func TestEveryPairOfOptionsIsSafeUnderRandomFaults(t *testing.T) {
+	eachPair(func(name string, w *workload) {
+		simulate(t, name, func(t *testing.T, s *locktest.Server) { w.run(t, s, 0) })
+	})
+}
+
+// The same holds while the clients serve 2,000 concurrent calls on other locks. That takes seconds, so
+// each seed tests another pair.
+func TestOptionPairs_ThousandsOfCalls_Slow(t *testing.T) {
+	pairs, n := len(features)*(len(features)-1)/2, 0
+	eachPair(func(name string, w *workload) {
+		if seed := n / pairs; n%pairs == (seed*37+10)%pairs { // 37 is coprime with the number of pairs
+			simulate(t, name, func(t *testing.T, s *locktest.Server) { w.run(t, s, 2000) })
+		}
+		n++
+	})
 }
 
 const capacity = 3
@@ -72,6 +88,7 @@ type workload struct {
 	options []lock.Option
 	seed    uint64
 	lock    string
+	second  string // for a multi-lock acquisition
 	calm    atomic.Bool
 
 	mu      sync.Mutex
@@ -90,12 +107,31 @@ func (w *workload) random(stream int) *rand.Rand {
 
 func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
 
-func (w *workload) run() {
-	t, s := w.t, w.server
-	s.Apply("a", v1alpha1.DistLockSpec{PerKey: true, Remember: 100, Capacity: new(int32(capacity)), MaxHoldSeconds: new(int32(18))})
-	if w.lock = "a"; w.has("Key") {
-		w.lock = lock.Key("a", "user:42")
+// createLocks creates the locks of a workload.
+func (w *workload) createLocks(t *testing.T, s *locktest.Server, name string) {
+	w.t, w.server, w.working, w.done = t, s, map[*lock.Hold]int{}, map[string]bool{}
+	s.Apply(name, v1alpha1.DistLockSpec{PerKey: true, Remember: 100, Capacity: new(int32(capacity)), MaxHoldSeconds: new(int32(18))})
+	if w.lock, w.second = name, name+"-second"; w.has("Key") {
+		w.lock = lock.Key(name, "user:42")
 	}
+	s.Apply(w.second, v1alpha1.DistLockSpec{})
+}
+
+// startCrowd starts concurrent calls, four on each lock, and returns their workloads.
+func (w *workload) startCrowd(workers *sync.WaitGroup, clients []*lock.Client, calls int) (crowd []*workload) {
+	for i := range calls / 4 {
+		other := &workload{pair: w.pair, options: w.options}
+		other.createLocks(w.t, w.server, fmt.Sprint("crowd-", i))
+		crowd = append(crowd, other)
+		for j := range 4 {
+			workers.Go(func() { other.attempt(w.random(100+4*i+j), clients[j%len(clients)], true, "work") })
+		}
+	}
+	return crowd
+}
+
+func (w *workload) run(t *testing.T, s *locktest.Server, crowdCalls int) {
+	w.createLocks(t, s, "a")
 	if slices.Contains(invalidPairs, w.pair) {
 		_, err := w.acquire(t.Context(), s.Client(), "work")
 		wantIs(t, err, lock.ErrInvalid)
@@ -111,6 +147,7 @@ func (w *workload) run() {
 			}
 		})
 	}
+	crowd := w.startCrowd(&workers, clients, crowdCalls)
 	r := w.random(20)
 	for _, fault := range []func() func(){s.StopController, s.Outage} {
 		advance(upTo(r, 40*time.Second))
@@ -121,17 +158,24 @@ func (w *workload) run() {
 	workers.Wait()
 	w.calm.Store(true)
 	advance(time.Minute)
-	if s.Held(w.lock) || s.Held("b") || s.Status(w.lock).Waiting > 0 {
-		t.Errorf("left behind: %+v", s.Status(w.lock))
+	for _, each := range append(crowd, w) {
+		if s.Held(each.lock) || s.Held(each.second) || s.Status(each.lock).Waiting > 0 {
+			t.Errorf("left behind on %s: %+v", each.lock, s.Status(each.lock))
+		}
+	}
+	advance(time.Minute)
+	if !w.has("Sessions") { // a session keeps renewing
+		wantNoGoroutines(t, "idle clients")
 	}
 	for i, c := range clients {
 		h, err := w.acquire(within(t, time.Minute), c, fmt.Sprint("last-", i))
 		must(t, err)
 		must(t, errors.Join(h.Complete(t.Context()), c.Close(t.Context())))
 	}
+	wantNoGoroutines(t, "closed clients")
 }
 
-// client returns a client whose requests are delayed, lost before or after they are stored, or partitioned.
+// client returns a client whose requests are delayed, throttled, lost before or after they are stored, or partitioned.
 func (w *workload) client(n int) *lock.Client {
 	var opts []lock.ClientOption
 	if w.has("Sessions") {
@@ -139,24 +183,31 @@ func (w *workload) client(n int) *lock.Client {
 	}
 	var mu sync.Mutex
 	r := w.random(n)
-	partition := time.Now().Add(upTo(r, 2*time.Minute))
+	during := func(d time.Duration) func() bool {
+		start := time.Now().Add(upTo(r, 2*time.Minute))
+		return func() bool { return time.Since(start) > 0 && time.Since(start) < d }
+	}
+	partitioned, throttled := during(20*time.Second), during(5*time.Second)
+	latency := []time.Duration{80 * time.Millisecond, 80 * time.Millisecond, 600 * time.Millisecond}[r.IntN(3)]
 	return faultyClient(w.t, w.server, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 		mu.Lock()
-		delay, fault := upTo(r, 80*time.Millisecond), r.IntN(40)
+		delay, fault := upTo(r, latency), r.IntN(40)
 		mu.Unlock()
 		select {
 		case <-time.After(delay):
 		case <-req.Context().Done():
 		}
-		switch since := time.Since(partition); {
+		switch {
 		case w.calm.Load():
-		case fault == 0, since > 0 && since < 20*time.Second:
+		case fault == 0, partitioned():
 			return outages["silent"](req)
 		case fault == 1:
 			if response, err := next.RoundTrip(req); err == nil {
 				_ = response.Body.Close()
 			}
 			return outages["reset"](req)
+		case fault == 2, throttled():
+			return respond(http.StatusTooManyRequests, 1)(req)
 		}
 		return next.RoundTrip(req)
 	}, opts...)
@@ -169,7 +220,7 @@ func (w *workload) acquire(ctx context.Context, c *lock.Client, work string) (*l
 	}
 	switch {
 	case w.has("All"):
-		return c.AcquireAll(ctx, []string{w.lock, "b"}, opts...)
+		return c.AcquireAll(ctx, []string{w.lock, w.second}, opts...)
 	case w.has("Try"):
 		return c.TryAcquire(ctx, w.lock, opts...)
 	}
