@@ -35,7 +35,8 @@
 // # Errors and deadlines
 //
 // [ErrHeld] means that the client observed the lock to be held. [ErrUnavailable] means that the lock's
-// state is unknown, so do not assume that another process is doing the work.
+// state is unknown, so do not assume that another process is doing the work. From Do, both mean that the
+// callback did not run, except within [ErrNotRecorded]; see [CallbackError].
 //
 // Every call returns within about half a second of its context's deadline, except that Do and Lead wait for
 // their callback. The call uses that time to leave the queue or release the lock. If the API server is

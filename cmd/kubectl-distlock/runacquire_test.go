@@ -1,0 +1,26 @@
+//go:build linux
+
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+// With --wait, run reports an outage at its start and outlasts it, also in the checks for --once.
+func TestRun_WaitDuringOutage(t *testing.T) {
+	t.Parallel()
+	down := newProxy(t, testEnv.Config().Host)
+	down.close()
+	cmd := process(t, rememberingLedger(t), "run", "ledger", "--server", down.url, "--wait", "10m", "--once", "work", "--", "true")
+	messages, w, err := os.Pipe()
+	must(t, err)
+	defer func() { _ = messages.Close() }()
+	cmd.Stderr = w
+	r := start(t, cmd)
+	must(t, w.Close())
+	newLineReader(messages).until(t, "waiting for ledger", "unavailable")
+	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(down.url, "https://"))
+	r.exits(t, 0)
+}
