@@ -68,7 +68,8 @@ func (c *Client) Lead(ctx context.Context, name string, f func(ctx context.Conte
 			}
 			sleeping, cancel := retry.Either(ctx, c.backend.Open)
 			retry.Sleep(sleeping, loop.Delay(err))
-			if cancel(); ctx.Err() != nil {
+			cancel()
+			if ctx.Err() != nil {
 				return fmt.Errorf("%w: %w", err, ctx.Err())
 			}
 			continue

@@ -52,7 +52,8 @@ func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 		} else {
 			must(t, r.Process.Signal(sig))
 		}
-		if r.exits(t, code); !strings.Contains(r.errs.String(), "was not recorded") {
+		r.exits(t, code)
+		if !strings.Contains(r.errs.String(), "was not recorded") {
 			t.Errorf("%v: reported %q", sig, r.errs)
 		}
 		wantNotRecorded(t, ns)

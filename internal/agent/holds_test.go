@@ -46,7 +46,8 @@ func TestLost_ClientDisconnects(t *testing.T) {
 		conn, _, restore := s.untilLost("")
 		restore()
 		_ = conn.Close()
-		if synctest.Wait(); s.Held("a") {
+		synctest.Wait()
+		if s.Held("a") {
 			s.t.Error("the lock is still held")
 		}
 	})
@@ -74,7 +75,8 @@ func TestRelease_RetriedAfter502(t *testing.T) {
 			s.want(502, release, "")
 			restore()
 			<-time.After(delay)
-			if s.want(204, release, ""); !slices.Contains(s.Status("a").Done, work) {
+			s.want(204, release, "")
+			if !slices.Contains(s.Status("a").Done, work) {
 				s.t.Errorf("%s is not recorded", work)
 			}
 		}

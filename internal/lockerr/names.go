@@ -42,9 +42,11 @@ func HolderName(h v1alpha1.Hold) string {
 		}
 		h.Ref = nil
 	case h.Ref != nil && h.Ref.Kind == "LockClaim":
-		if m := claimant.FindStringSubmatch(h.Ref.Name); m != nil && m[2] != "" {
+		switch m := claimant.FindStringSubmatch(h.Ref.Name); {
+		case len(m) == 0:
+		case m[2] != "":
 			return "Pod/" + m[1]
-		} else if m != nil {
+		default:
 			return m[1]
 		}
 	}

@@ -193,7 +193,8 @@ func awaitConfirmation(ctx context.Context, h Hold, reserve time.Duration) bool 
 // its own command, because it has its own hold to confirm.
 func (s *Supervisor) thaw() {
 	if !s.mayContinue() {
-		if s.job.enter(confirming); s.why == nil { // otherwise it is killed while stopped
+		s.job.enter(confirming)
+		if s.why == nil { // otherwise it is killed while stopped
 			s.confirm()
 		}
 		return

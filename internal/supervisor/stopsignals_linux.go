@@ -58,7 +58,8 @@ func catchStops(c chan<- os.Signal, signals ...syscall.Signal) (restore func()) 
 		catchers.Lock()
 		defer catchers.Unlock()
 		signal.Stop(c)
-		if catchers.n--; catchers.n == 0 {
+		catchers.n--
+		if catchers.n == 0 {
 			for sig, usual := range original {
 				sigaction(sig, &usual)
 			}

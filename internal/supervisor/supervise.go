@@ -178,7 +178,8 @@ func (s *Supervisor) forward(sig syscall.Signal) {
 			_ = syscall.Kill(s.pid, sig)
 		}
 	default:
-		if s.pollCommand(); s.status == nil {
+		s.pollCommand()
+		if s.status == nil {
 			s.interrupted = cmp.Or(s.interrupted, sig)
 		}
 		if sig == syscall.SIGTERM { // an interactive command can survive the others on purpose

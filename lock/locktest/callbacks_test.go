@@ -46,7 +46,8 @@ func TestCallbackForms_Protection(t *testing.T) {
 			time.AfterFunc(time.Second, func() { _ = c.Close(t.Context()) })
 			wantIs(t, do(t.Context(), c, func(ctx context.Context, _ *lock.Hold) error {
 				<-ctx.Done()
-				if advance(time.Minute); !s.Held("b") {
+				advance(time.Minute)
+				if !s.Held("b") {
 					t.Error("Close has released the lock under the callback")
 				}
 				return nil

@@ -34,15 +34,18 @@ func TestElectionLock_SlowCandidate(t *testing.T) {
 			c, w := wiredClient(t, s)
 			w.delay(latency)
 			terms := campaign(t, c)
-			if advance(2 * time.Minute); len(terms) == 0 {
+			advance(2 * time.Minute)
+			if len(terms) == 0 {
 				t.Fatalf("nobody leads; the lock is held: %v", s.Held("a"))
 			}
 			term, successor := <-terms, campaign(t, s.Client())
-			if advance(time.Minute); term.Err() != nil || len(successor) > 0 {
+			advance(time.Minute)
+			if term.Err() != nil || len(successor) > 0 {
 				t.Fatal("the slow leader was replaced")
 			}
 			w.fail(outages["silent"])
-			if <-successor; term.Err() == nil {
+			<-successor
+			if term.Err() == nil {
 				t.Error("there are two leaders")
 			}
 		})

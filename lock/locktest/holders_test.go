@@ -87,7 +87,8 @@ func TestObserve_LeaderChanges(t *testing.T) {
 			})
 			want := func(leader *lock.Hold) {
 				t.Helper()
-				if synctest.Wait(); len(seen) != 1 {
+				synctest.Wait()
+				if len(seen) != 1 {
 					t.Fatalf("%d changes, want 1", len(seen))
 				}
 				if got := <-seen; leader == nil && len(got) > 0 || leader != nil && (len(got) != 1 || got[0].Token != leader.Token()) {
@@ -115,7 +116,8 @@ func TestObserve_LeaderChanges(t *testing.T) {
 func TestObserve_Ends(t *testing.T) {
 	simulate(t, "ends", func(t *testing.T, s *locktest.Server) {
 		c := s.Client()
-		for range c.Observe(t.Context(), "a") {
+		for _, err := range c.Observe(t.Context(), "a") {
+			must(t, err)
 			break
 		}
 		for name, want := range map[string]error{"missing": lock.ErrNoLock, "a": context.DeadlineExceeded} {

@@ -167,7 +167,8 @@ func TestWithdrawal_DuringBurst(t *testing.T) {
 		advance(2 * time.Second)
 		names := createLocks(s, "l", 1000)
 		go concurrently(names, func(name string) error { return c.Do(t.Context(), name, nothing) })
-		if advance(2 * time.Second); len(s.Status("a").Queue) > 0 {
+		advance(2 * time.Second)
+		if len(s.Status("a").Queue) > 0 {
 			t.Error("the canceled request is still queued")
 		}
 	})
@@ -182,7 +183,8 @@ func TestRenewal_Backoff(t *testing.T) {
 			var failed atomic.Int64
 			w.failIf(func(*http.Request) network { failed.Add(1); return respond(c.code, c.retryAfter) })
 			advance(time.Until(h.ValidUntil()) - 600*time.Millisecond)
-			if w.fail(nil); failed.Load() > int64(c.most) {
+			w.fail(nil)
+			if failed.Load() > int64(c.most) {
 				t.Errorf("%d requests, want at most %d", failed.Load(), c.most)
 			}
 			advance(time.Minute)

@@ -41,13 +41,15 @@ func TestOnce_CallbackToldToStop(t *testing.T) {
 				}[by]
 				err := c.Do(ctx, "a", func(ctx context.Context, h *lock.Hold) error {
 					stop()
-					if <-ctx.Done(); explicit {
+					<-ctx.Done()
+					if explicit {
 						_ = h.Complete(ctx) // Do must report a failure too
 					}
 					return nil
 				}, lock.Once("work"))
 				recorded := explicit && by != "expiry"
-				if wantRecorded(t, s, recorded); errors.Is(err, lock.ErrNotRecorded) == recorded {
+				wantRecorded(t, s, recorded)
+				if errors.Is(err, lock.ErrNotRecorded) == recorded {
 					t.Errorf("Do returned %v", err)
 				}
 			})
@@ -125,7 +127,8 @@ func TestRelease_LostButStillStored(t *testing.T) {
 		<-h.Context().Done()
 		board.down.Store(false)
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
-		if advance(time.Second); s.Held("a") {
+		advance(time.Second)
+		if s.Held("a") {
 			t.Error("the lock is still held")
 		}
 	})
@@ -159,7 +162,8 @@ func TestAcquire_WaitDuringOutage(t *testing.T) {
 		board.down.Store(true)
 		began := time.Now()
 		_, err := h.acquire(t.Context(), lock.Wait(time.Minute))
-		if wantIs(t, err, lock.ErrUnavailable, context.DeadlineExceeded); time.Since(began).Truncate(time.Second) != time.Minute {
+		wantIs(t, err, lock.ErrUnavailable, context.DeadlineExceeded)
+		if time.Since(began).Truncate(time.Second) != time.Minute {
 			t.Errorf("returned after %s", time.Since(began))
 		}
 		time.AfterFunc(time.Minute, func() { board.down.Store(false) })

@@ -53,7 +53,8 @@ func TestNew_OnceWithoutRemember(t *testing.T) {
 		for _, name := range []string{"implicit", "implicit.key", "applied"} {
 			must(t, s.Client().Do(t.Context(), name, nothing, lock.Once("work")))
 		}
-		if s.Close(); len(recorder.logged) != 1 || !strings.Contains(recorder.logged[0], `"implicit"`) {
+		s.Close()
+		if len(recorder.logged) != 1 || !strings.Contains(recorder.logged[0], `"implicit"`) {
 			t.Errorf("logged %q", recorder.logged)
 		}
 	})
@@ -81,7 +82,8 @@ func TestServer_ManyWaiters(t *testing.T) {
 			for _, result := range results {
 				must(t, <-result)
 			}
-			if runtime.ReadMemStats(&after); !slices.IsSorted(served) {
+			runtime.ReadMemStats(&after)
+			if !slices.IsSorted(served) {
 				t.Errorf("served in the order %v", served)
 			}
 			bytes = (after.TotalAlloc - before.TotalAlloc) / uint64(n)
@@ -89,7 +91,8 @@ func TestServer_ManyWaiters(t *testing.T) {
 		return bytes
 	}
 	few, many := perWaiter(100), perWaiter(400)
-	if t.Logf("bytes per waiter: %d of 100, %d of 400", few, many); many > few*3/2 {
+	t.Logf("bytes per waiter: %d of 100, %d of 400", few, many)
+	if many > few*3/2 {
 		t.Error("the cost is not linear")
 	}
 }

@@ -46,6 +46,8 @@ func (h *Hold) Run(ctx context.Context, f func(context.Context) error) (o Outcom
 
 // conclude releases the hold of a callback that has returned nil. It infers success only if the callback
 // had not been told to stop. An explicit Complete always counts (rule: once).
+//
+//nolint:contextcheck // the hold's context is only inspected
 func (h *Hold) conclude(ctx context.Context) (unrecorded error) {
 	stopped := cmp.Or(h.Err(), context.Cause(h.work), ctx.Err())
 	if stopped == nil || h.succeeded.Load() {

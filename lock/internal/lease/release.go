@@ -87,7 +87,8 @@ func (l *Lease) sendRelease(ctx context.Context) error {
 		if err == nil || errors.Is(err, protocol.ErrNotHeld) || loop.Permanent(err, began.Mono) {
 			return err
 		}
-		if retry.Sleep(ctx, l.retryDelay(loop, err)); ctx.Err() != nil {
+		retry.Sleep(ctx, l.retryDelay(loop, err))
+		if ctx.Err() != nil {
 			return err
 		}
 	}

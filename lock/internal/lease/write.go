@@ -55,7 +55,7 @@ func (l *Lease) hedge(ctx context.Context, delays wait.Backoff, attempt func(con
 			}
 			start(max(delays.Step(), retry.After(err)))
 		case <-time.After(l.HedgeDelay()):
-			l.backend.Renewals.Replace(last.Load())
+			l.backend.Renewals.Replace(last.Load()) //nolint:contextcheck // a connection outlives the request
 			start(0)
 		case <-ctx.Done():
 			return l.backend.Renewals.WhyLate(nil)

@@ -40,7 +40,7 @@ func read(ctx context.Context, b *backend.Backend, name string) (*v1alpha1.DistL
 	found, err := b.View(name).Read(ctx, b.Now())
 	if parent := protocol.ParentOf(name); apierrors.IsNotFound(err) && parent != "" {
 		if found, err = b.View(parent).Read(ctx, b.Now()); err == nil {
-			if key := protocol.LockForKey(found.Lock, name); key != nil {
+			if protocol.LockForKey(found.Lock, name) != nil {
 				return &v1alpha1.DistLock{}, nil
 			}
 			return nil, lockerr.NoLock(b.Namespace, name)

@@ -82,7 +82,7 @@ func (c *credentials) outside(next http.RoundTripper) http.RoundTripper {
 		p := &passage{sync.OnceFunc(func() { leave(); <-c.turn })}
 		req = req.Clone(context.WithValue(ctx, passageKey{}, p))
 		go func() {
-			response, err := next.RoundTrip(req) //nolint:bodyclose // the receiver closes it
+			response, err := next.RoundTrip(req)
 			p.leave()
 			select {
 			case results <- result{response, err}:
