@@ -134,7 +134,7 @@ func TestAcquire_Burst(t *testing.T) {
 	simulate(t, "enough time", func(t *testing.T, s *locktest.Server) {
 		c, w := wiredClient(t, s)
 		w.delay(300 * time.Millisecond)
-		wantNoErrors(t, concurrently(createLocks(s, "l", 2000), func(name string) error { return c.Do(t.Context(), name, nothing) }))
+		wantNoErrors(t, concurrently(createLocks(s, "l", crowdSize), func(name string) error { return c.Do(t.Context(), name, nothing) }))
 	})
 	simulate(t, "too little time", func(t *testing.T, s *locktest.Server) {
 		c, w := wiredClient(t, s)
@@ -196,7 +196,7 @@ func TestRenewal_Backoff(t *testing.T) {
 // One client with 2,000 holds and 2,000 waiters at 300 ms of latency loses no hold and reports no outage.
 func TestLoad_HoldsAndWaiters_Slow(t *testing.T) {
 	simulate(t, "individual renewals", func(t *testing.T, s *locktest.Server) {
-		const n = 2000
+		const n = crowdSize
 		var failures atomic.Int64
 		c, w := wiredClient(t, s, lock.OnEvent(func(_ context.Context, e lock.Event) {
 			if e.Err != nil && failures.Add(1) == 1 {
@@ -218,7 +218,7 @@ func TestLoad_HoldsAndWaiters_Slow(t *testing.T) {
 		must(t, other.Close(t.Context()))
 		released := time.Now()
 		wantNoErrors(t, <-waited)
-		t.Logf("served all waiters in %s; %d requests and %d failures in total", time.Since(released), w.requests.Load(), failures.Load())
+		t.Logf("served %d waiters in %s; %d requests and %d failures in total", n, time.Since(released), w.requests.Load(), failures.Load())
 		must(t, c.Close(t.Context()))
 	})
 }

@@ -72,7 +72,7 @@ func TestOptionPairs_ThousandsOfCalls_Slow(t *testing.T) {
 	pairs, n := len(features)*(len(features)-1)/2, 0
 	eachPair(func(name string, w *workload) {
 		if seed := n / pairs; n%pairs == (seed*37+10)%pairs { // 37 is coprime with the number of pairs
-			simulate(t, name, func(t *testing.T, s *locktest.Server) { w.run(t, s, 2000) })
+			simulate(t, name, func(t *testing.T, s *locktest.Server) { w.run(t, s, crowdSize) })
 		}
 		n++
 	})
