@@ -41,7 +41,7 @@ func rejectAcquisition(w http.ResponseWriter, err error) {
 		if errors.Is(err, context.DeadlineExceeded) {
 			message = held.Error() + ": not granted within waitSeconds"
 		}
-	case errors.Is(err, lockerr.ErrNoController), errors.Is(err, lock.ErrTooManyKeys), errors.Is(err, lock.ErrClosed):
+	case errors.Is(err, lockerr.ErrNoController), errors.Is(err, lock.ErrBusy), errors.Is(err, lock.ErrTooManyKeys), errors.Is(err, lock.ErrClosed):
 		status = http.StatusServiceUnavailable
 	case apierrors.IsForbidden(err):
 		status = http.StatusForbidden
@@ -53,6 +53,7 @@ func rejectAcquisition(w http.ResponseWriter, err error) {
 func rejectHold(w http.ResponseWriter, err error) {
 	status := http.StatusBadGateway
 	switch {
+	case errors.Is(err, lock.ErrNotRecorded) && errors.Is(err, lock.ErrUnavailable): // a retry can still record it
 	case lockerr.IsLoss(err), errors.Is(err, lock.ErrNotHeld):
 		status = http.StatusGone
 	case apierrors.IsForbidden(err):

@@ -2,8 +2,6 @@ package lease
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
@@ -53,7 +52,7 @@ func Inherit(ctx context.Context, b *backend.Backend, read *view.Snapshot, store
 
 func (i *inherited) monitor() {
 	for i.hold.Err() == nil {
-		ctx, cancel := context.WithTimeout(i.hold.Lifetime(), i.Remaining())
+		ctx, cancel := context.WithTimeout(transport.Urgent(i.hold.Lifetime()), i.Remaining())
 		retry.Sleep(ctx, i.validity/5)
 		_ = i.hold.Check(ctx) // a loss ends the hold, and a failure is retried
 		cancel()
@@ -65,7 +64,7 @@ func (i *inherited) Remaining() time.Duration {
 	return clock.Remaining(i.validity, *i.verified.Load(), i.backend.Now())
 }
 
-// Verify implements hold.Backing. Any hold with the token counts, because the environment names no owner.
+// Verify implements hold.Backing. If the environment names no owner, any hold with the token counts.
 func (i *inherited) Verify(ctx context.Context) error {
 	read, err := i.view.Read(ctx, i.backend.Now())
 	if apierrors.IsNotFound(err) {
@@ -76,7 +75,7 @@ func (i *inherited) Verify(ctx context.Context) error {
 	}
 	err = lockerr.ErrLost
 	for _, h := range read.Lock.Status.Holders {
-		if h.FencingToken == i.hold.Token && err != nil {
+		if h.FencingToken == i.hold.Token && i.backend.Inherited.Include(read.Lock, h) && err != nil {
 			err = view.LossOf(read.Lock, h.Owner, h.FencingToken)
 		}
 	}
@@ -89,9 +88,6 @@ func (i *inherited) Verify(ctx context.Context) error {
 // Release implements hold.Backing.
 func (i *inherited) Release(context.Context) error {
 	i.backend.Untrack(i.hold)
-	if err := i.hold.Err(); errors.Is(err, lockerr.ErrLost) {
-		return fmt.Errorf("%w: %w", lockerr.ErrNotHeld, err)
-	}
 	return nil
 }
 

@@ -59,13 +59,15 @@ type Lease struct {
 	// Acquired is when the client observed the grant.
 	Acquired clock.Instant
 
+	granted      v1alpha1.Hold
 	backend      *backend.Backend
 	claim        *v1alpha1.LockClaim
 	renewing     chan struct{} // held while a renewal is in flight
 	staleVersion atomic.Value  // the resourceVersion of the last failed write
 
-	unconfirmedReleases       atomic.Int32 // attempts that might have been stored
-	deleteClaim, retryRelease sync.Once
+	unconfirmedReleases        atomic.Int32 // attempts that might have been stored
+	releaseClaim, retryRelease sync.Once
+	deletingClaim, claimGone   atomic.Bool
 
 	mu       sync.Mutex
 	start    clock.Instant // when the last successful renewal was sent
@@ -81,7 +83,7 @@ func Start(ctx context.Context, b *backend.Backend, g Grant) (*Lease, error) {
 		return nil, lockerr.ErrRevoked
 	}
 	duration := protocol.Lease(g.Stored)
-	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), backend: b, claim: g.Claim, start: g.Start, stored: duration, renewing: make(chan struct{}, 1)}
+	l := &Lease{View: g.View, Duration: duration, Acquired: b.Now(), granted: g.Stored, backend: b, claim: g.Claim, start: g.Start, stored: duration, renewing: make(chan struct{}, 1)}
 	if g.Stored.Mode == v1alpha1.Exclusive {
 		l.sessions = g.Sessions
 	}
@@ -124,6 +126,9 @@ func (l *Lease) LossIn(lock *v1alpha1.DistLock) error {
 	return view.LossOf(lock, l.Hold.Owner, l.Hold.Token)
 }
 
+// HolderName returns the name under which others see the holder.
+func (l *Lease) HolderName() string { return lockerr.HolderName(l.granted) }
+
 // RenewedAt returns when the last successful renewal was sent.
 func (l *Lease) RenewedAt() clock.Instant {
 	l.mu.Lock()
@@ -155,7 +160,13 @@ func (l *Lease) RaiseToken(ctx context.Context, token int64) error {
 	if l.Hold.Token == token {
 		return nil
 	}
-	return l.describe("raising the token of", l.hedge(ctx, retry.Backoff(), func(ctx context.Context, conn *transport.Conn) error {
-		return l.update(ctx, conn, func(s protocol.State) (protocol.State, error) { return s.Mark(l.Hold.Owner, l.Hold.Token, token) })
-	}))
+	for loop := retry.NewLoop(); ; {
+		err := l.hedge(ctx, retry.Backoff(), func(ctx context.Context, conn *transport.Conn) error {
+			return l.update(ctx, conn, func(s protocol.State) (protocol.State, error) { return s.Mark(l.Hold.Owner, l.Hold.Token, token) })
+		})
+		if retry.After(err) == 0 { // only a throttled write is retried
+			return l.describe("raising the token of", err)
+		}
+		retry.Sleep(ctx, l.retryDelay(loop, err))
+	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/hold"
 	"github.com/distlock-dev/distlock/lock/internal/lease"
 	"github.com/distlock-dev/distlock/lock/internal/retry"
+	"github.com/distlock-dev/distlock/lock/internal/transport"
 	"github.com/distlock-dev/distlock/lock/internal/view"
 )
 
@@ -168,7 +169,7 @@ func (r *request) nextMember(ctx context.Context, errs []error) (int, error) {
 	case ctx.Err() != nil:
 		return 0, r.explain(ctx, failed)
 	case permanent > tolerated || !r.queued && len(failed) > tolerated:
-		return 0, fmt.Errorf("acquiring DistLock %s failed in %d of %d clusters: %w", r.name, len(failed), len(errs), errors.Join(failed...))
+		return 0, fmt.Errorf("acquiring DistLock %s failed in %d of %d clusters: %w", lockerr.LockName(r.name), len(failed), len(errs), errors.Join(failed...))
 	case held >= 0:
 		return held, nil
 	}
@@ -176,7 +177,7 @@ func (r *request) nextMember(ctx context.Context, errs []error) (int, error) {
 }
 
 func isTransient(err error) bool {
-	return !errors.Is(err, lockerr.ErrClosed) && (errors.Is(err, lockerr.ErrUnavailable) || lockerr.IsContext(err) || lockerr.IsLoss(err))
+	return !errors.Is(err, lockerr.ErrClosed) && !retry.Rejected(err) && (errors.Is(err, lockerr.ErrUnavailable) || lockerr.IsContext(err) || lockerr.IsLoss(err))
 }
 
 // explain returns the error for a request whose context has ended.
@@ -189,7 +190,7 @@ func (r *request) explain(ctx context.Context, failed []error) error {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return ctx.Err()
 	}
-	return fmt.Errorf("DistLock %s: %w in a majority of the clusters: %w", r.name, lockerr.ErrUnavailable, errors.Join(append(failed, ctx.Err())...))
+	return fmt.Errorf("DistLock %s: %w in a majority of the clusters: %w", lockerr.LockName(r.name), lockerr.ErrUnavailable, errors.Join(append(failed, ctx.Err())...))
 }
 
 // waitAt waits in one cluster's queue. It leaves if that cluster is unresponsive, and also, without an
@@ -226,7 +227,7 @@ func (res result) discard(ctx context.Context) {
 
 // probe reads the lock in all clusters, which also starts measuring the leases of dead holders.
 func (r *request) probe(ctx context.Context, at int) (responsive, freeElsewhere bool) {
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	ctx, cancel := context.WithTimeout(transport.Urgent(ctx), memberTimeout)
 	defer cancel()
 	var reads sync.WaitGroup
 	var free atomic.Int32
