@@ -26,9 +26,9 @@ compat)
   run test ./integration/policy ./integration/jobs
   ;;
 all)
-  # make faults and make e2e run the two suites that need the whole machine.
+  # make faults, make e2e and make test-ecosystem run the other suites.
   flags=(-skip=WhileEverythingFails "${flags[@]}")
-  suites=$(go list -C test ./... | grep -v '/e2e/containers$')
+  suites=$(go list -C test ./... | grep -v -e '/e2e/containers$' -e '/ecosystem$')
   # gotestsum reports any other output as an error.
   output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
   # Compile first: real-time tests miss their leases while the compiler occupies every core.
