@@ -20,9 +20,10 @@ data:
     local behind = status.lastScheduleTime and status.lastSuccessfulTime and status.lastSuccessfulTime < status.lastScheduleTime
     if not behind or obj.spec.suspend or #(status.active or {}) > 0 then return {status = "Healthy"} end
     -- A CronJob's status does not distinguish a skipped run from a failed one. The string library is disabled by default.
-    local request = (obj.spec.jobTemplate.metadata or {}).annotations or {}
+    local own, jobs = obj.metadata.annotations or {}, (obj.spec.jobTemplate.metadata or {}).annotations or {}
+    local function request(key) return own["distlock.dev/" .. key] or jobs["distlock.dev/" .. key] end
     local waits = {Wait = true, wait = true, WAIT = true}
-    if request["distlock.dev/once"] or not waits[request["distlock.dev/if-held"] or "Wait"] then
+    if request("once") or not waits[request("if-held") or "Wait"] then
       return {status = "Healthy", message = "The last run was skipped by DistLock, or failed; check its Jobs"}
     end
     return {status = "Degraded", message = "The last run did not succeed"}

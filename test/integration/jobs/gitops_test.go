@@ -95,10 +95,13 @@ func TestASkippedRunDoesNotDegradeACronJobInArgoCD_Slow(t *testing.T) {
 		{nil, batchv1.CronJobStatus{LastScheduleTime: &earlier, LastSuccessfulTime: &now}, "Healthy"},
 		{nil, batchv1.CronJobStatus{LastScheduleTime: &now, LastSuccessfulTime: &earlier, Active: []corev1.ObjectReference{{Name: "run"}}}, "Healthy"},
 	} {
-		cron := &batchv1.CronJob{Status: c.status}
-		cron.Spec.JobTemplate.Annotations = c.request
-		if got := health(t, "CronJob", cron); got != c.want {
-			t.Errorf("%v, %+v: got %s, want %s", c.request, c.status, got, c.want)
+		inMetadata, inTemplate := &batchv1.CronJob{Status: c.status}, &batchv1.CronJob{Status: c.status}
+		inMetadata.Name, inTemplate.Name = "in-metadata", "in-template"
+		inMetadata.Annotations, inTemplate.Spec.JobTemplate.Annotations = c.request, c.request
+		for _, cron := range []*batchv1.CronJob{inMetadata, inTemplate} {
+			if got := health(t, "CronJob", cron); got != c.want {
+				t.Errorf("%s with %v, %+v: got %s, want %s", cron.Name, c.request, c.status, got, c.want)
+			}
 		}
 	}
 }
