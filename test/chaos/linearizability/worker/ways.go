@@ -109,7 +109,7 @@ func (l leased) release(ctx context.Context, done bool) string {
 		release = l.h.Complete
 	}
 	switch err := release(ctx); {
-	case errors.Is(err, lock.ErrNotHeld):
+	case errors.Is(err, lock.ErrNotHeld) && !errors.Is(err, lock.ErrLost): // a hold that was lost locally can still be stored
 		return history.Taken
 	case err != nil:
 		return err.Error()
