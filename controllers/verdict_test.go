@@ -163,7 +163,8 @@ func TestRunOnce_EvictedWhileASidecarStops(t *testing.T) {
 	a, pod, _ := holderAndWaiter(t, runsOnce("schema-42"))
 	setStatus(t, pod, corev1.PodRunning, corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}})
 	must(t, admin.Delete(t.Context(), pod))
-	if setPhase(t, pod, corev1.PodSucceeded); pod.Status.Phase != corev1.PodSucceeded {
+	setPhase(t, pod, corev1.PodSucceeded)
+	if pod.Status.Phase != corev1.PodSucceeded {
 		t.Fatalf("the pod is marked as %s", pod.Status.Phase)
 	}
 	untilSkippedAsDone(t, a.Namespace, "b")

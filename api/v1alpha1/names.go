@@ -127,7 +127,7 @@ const (
 	// Job has it in its own metadata, until its pod template can be changed.
 	RetryInterruptedAnnotation = "gate.distlock.dev/retry-interrupted"
 	// BypassesKueueAnnotation is "true" on a Job that Kueue has tried to suspend for lack of quota.
-	BypassesKueueAnnotation = "gate.distlock.dev/bypasses-kueue"
+	BypassesKueueAnnotation = "gate.distlock.dev/bypasses-kueue" //nolint:gosec // the name of an annotation
 	// RevokedTokenAnnotation is the decimal fencing token of the Job's last revoked hold.
 	RevokedTokenAnnotation = "distlock.dev/revoked-token" //nolint:gosec // the name of an annotation
 )

@@ -150,8 +150,9 @@ func TestRevokeNow_OrphanedPod(t *testing.T) {
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
 	must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
+	hold := untilLock(t, ns, "ledger", "held", heldBy("first")).Status.Holders[0]
 	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
-		holder, err := inspect.Client{Client: admin}.Observe(ctx, ns, untilLock(t, ns, "ledger", "held", heldBy("first")).Status.Holders[0])
+		holder, err := inspect.Client{Client: admin}.Observe(ctx, ns, hold)
 		return holder.Job == nil && len(holder.Pods[0].OwnerReferences) == 0, err
 	}))
 	distlock(t, ns, "describe", "ledger").ends(t, 0, "the Job was deleted and left its pod first-")

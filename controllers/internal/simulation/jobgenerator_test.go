@@ -80,7 +80,8 @@ func (g *generator) revokeLockOf(r *request) {
 	if !r.cluster.holds(r) || r.cluster.lock(name) == nil {
 		return
 	}
-	if r.cluster.revoke(name); g.use("fail", 0.5) {
+	r.cluster.revoke(name)
+	if g.use("fail", 0.5) {
 		r.cluster.failJobs(name)
 	}
 }

@@ -162,7 +162,8 @@ func (s *jobSync) managePods() {
 		template.Finalizers = []string{batchv1.JobTrackingFinalizer}
 		created := s.createPod(template, index)
 		s.active, missing = append(s.active, created.stored), missing-1
-		if s.run(created); missing > 0 {
+		s.run(created)
+		if missing > 0 {
 			s.world.sleep(s.world.upTo(50 * time.Millisecond))
 		}
 	}
@@ -177,7 +178,8 @@ func (s *jobSync) completeOrSuspend() {
 	case !suspend: // the gate drops the condition instead of storing it as False
 		status.Conditions = slices.DeleteFunc(status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobSuspended })
 	default:
-		if s.addCondition(batchv1.JobSuspended, "JobSuspended"); !s.world.keepsStartTime {
+		s.addCondition(batchv1.JobSuspended, "JobSuspended")
+		if !s.world.keepsStartTime {
 			status.StartTime = nil
 		}
 	}

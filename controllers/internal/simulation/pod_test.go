@@ -34,7 +34,8 @@ func (p *pod) edit(actor string, edit func(*corev1.Pod)) {
 		return
 	}
 	next := clone(p.stored)
-	switch edit(next); {
+	edit(next)
+	switch {
 	case p.released && len(next.Finalizers) == 0:
 		p.stored = nil
 		p.cluster.commit(actor, change{next, true})
@@ -141,12 +142,14 @@ func (p *pod) runKubelet(c container) {
 	}
 	w.spawn(nil, func() {
 		code := c.exitCode
-		if sleep(c.duration, true); p.interrupted {
+		sleep(c.duration, true)
+		if p.interrupted {
 			code = c.stopCode
 			sleep(w.upTo(8*time.Second), false)
 		}
 		ended = true
-		if c.exited(); code == 0 && !p.interrupted {
+		c.exited()
+		if code == 0 && !p.interrupted {
 			p.reportedAt = w.now
 		}
 		if c.sidecarStop > 0 {

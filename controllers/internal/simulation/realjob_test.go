@@ -86,7 +86,8 @@ func (r *realJob) apply(ctx context.Context, step jobStep) error {
 		return err
 	}
 	if edit := editFor(step); edit != nil {
-		if edit(r.job); step == failJob {
+		edit(r.job)
+		if step == failJob {
 			return r.Status().Update(ctx, r.job)
 		}
 		return r.Update(ctx, r.job)

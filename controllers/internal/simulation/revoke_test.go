@@ -129,7 +129,8 @@ func TestRevocation_PodsKeepSucceeding(t *testing.T) {
 		busy := w.local.start(request{kind: job, locks: "a", duration: 50 * time.Millisecond, jobShape: jobShape{parallelism: 3, completions: 90}})
 		next := w.local.submit(request{kind: claim, locks: "a"})
 		w.local.revoke("a")
-		if w.within(20*time.Second, "the next waiter starts", next.started); busy.ended() {
+		w.within(20*time.Second, "the next waiter starts", next.started)
+		if busy.ended() {
 			w.failf("the revoked Job ran to its end")
 		}
 	})
