@@ -64,7 +64,7 @@ func TestTheControllerMayDoWhatItDoesAndNothingElse(t *testing.T) {
 	metrics := startController(t, e)
 	until(t, log, func(used map[string]bool) bool { return used["distlock-manager-role: create events.k8s.io/events"] }) // it has created an event
 	run(`kubectl apply --server-side -k config/policy
-		kubectl wait --for=jsonpath='{.spec.jobTemplate.metadata.annotations}' cronjob/cron --timeout=1m
+		kubectl wait --for=jsonpath='{.spec.jobTemplate.spec.template.metadata.annotations}' cronjob/cron --timeout=1m
 		kubectl wait --for=jsonpath='{.metadata.labels.distlock\.dev/gated}'=true job/early --timeout=1m`)
 
 	t.Log("Jobs wait, hold, end, are revoked and deleted; one names a lock that is not there, and one a lock that is made for it")

@@ -165,3 +165,19 @@ func TestWorkloadsFromBeforeTheGateAreBroughtUpToDate_Slow(t *testing.T) {
 	})
 	untilJob(t, ns, "typed", func(j *batchv1.Job) bool { return hasCondition(j, batchv1.JobFailed) })
 }
+
+func TestBackupRecipe_LimitsJobsAcrossNamespaces(t *testing.T) {
+	const job = `{"apiVersion": "batch/v1", "kind": "Job", "metadata": {"generateName": "backup-", "annotations": {"distlock.dev/lock": "locks/backups"}},
+		"spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "x", "command": ["sleep", "600"]}]}}}}`
+	testEnv.RunController(t)
+	must(t, testEnv.AwaitGate(t.Context()))
+	out := testEnv.Shell(t, t.TempDir(), testEnv.Namespace(t), `kubectl create namespace team-a; kubectl create namespace team-b
+`+env.Commands(t, "docs/tasks/integrations.md", "backups")+`
+		for namespace in team-a team-b team-b; do echo '`+job+`' | kubectl create -n $namespace -f -; done
+		kubectl wait -n locks distlock/backups --for=jsonpath='{.status.waiting}'=1 --timeout=2m
+		kubectl get -n locks distlock/backups -o jsonpath='{.status.holders[*].mode}'
+		kubectl delete namespace team-a team-b --wait=false >/dev/null`)
+	if !strings.HasSuffix(out, "Shared Shared") {
+		t.Errorf("want two holders and one waiter, got: %s", out)
+	}
+}
