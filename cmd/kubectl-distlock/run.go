@@ -34,6 +34,7 @@ type runOptions struct {
 	once      string
 	lease     time.Duration
 	grace     time.Duration
+	hasGrace  bool // --grace was given
 
 	contexts []string // the clusters of a quorum lock
 }
@@ -62,6 +63,7 @@ func (p *plugin) runCommand() *cobra.Command {
 		Args:              checkRunArguments,
 		ValidArgsFunction: p.completeLocks(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			o.hasGrace = cmd.Flags().Changed("grace")
 			if cmd.Flags().Changed("contexts") { // even if empty, as with an unset shell variable
 				return withRunCode(o.runQuorum(p, cmd, args))
 			}
@@ -80,7 +82,7 @@ func (p *plugin) runCommand() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("once", "shared")
 	cmd.MarkFlagsMutuallyExclusive("once", "permits")
 	durationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds.")
-	durationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM, including a forwarded one, and SIGKILL. The remaining lease can shorten it.")
+	durationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM and SIGKILL. The remaining lease can shorten it. If you set it, it also applies to a forwarded SIGTERM.")
 	restrict(cmd, "lease", "must be whole seconds with their unit, from 3s to 1h", func() bool {
 		return o.lease == 0 || o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
 	})
@@ -154,7 +156,7 @@ func (o *runOptions) run(ctx context.Context, c *cluster, args []string) error {
 	if err != nil {
 		return err
 	}
-	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, Logf: c.say, ObserveKeyboard: o.once != ""}
+	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, LimitsForwarded: o.hasGrace, Logf: c.say, ObserveKeyboard: o.once != ""}
 	err = o.runUnderLock(ctx, c, locks, name, command, s)
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
 	defer cancel()

@@ -79,7 +79,7 @@ func (o *runOptions) runQuorum(p *plugin, cmd *cobra.Command, args []string) err
 	if err != nil {
 		return usageError("--contexts: %s: %w", strings.Join(o.contexts, ","), err)
 	}
-	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, Logf: p.say}
+	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, LimitsForwarded: o.hasGrace, Logf: p.say}
 	err = o.runUnderQuorum(cmd.Context(), q, name, scopes, command, s)
 	o.closeClients(context.WithoutCancel(cmd.Context()), p, clients, !errors.Is(err, lock.ErrHeld))
 	s.PropagateCtrlC()

@@ -133,6 +133,7 @@ func (s *Supervisor) finishStopping(elapsed time.Duration) {
 		s.job.enter(running)
 		if s.killAt.IsZero() {
 			go s.Logf("the command needs the terminal, and no shell can move it to the foreground: terminating it")
+			s.killAfter(s.Grace)
 			s.forward(syscall.SIGTERM)
 		}
 	}

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	}
 	signals := make(chan os.Signal, 64)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGCONT)
-	s := &Supervisor{Signals: signals, Grace: timeout, Logf: func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }}
+	s := &Supervisor{Signals: signals, Grace: timeout, LimitsForwarded: true, Logf: func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }}
 	h := &remoteHold{}
 	h.ctx, h.end = context.WithCancelCause(context.Background())
 	path, _ := exec.LookPath(os.Args[1])

@@ -50,6 +50,8 @@ type Supervisor struct {
 	Signals <-chan os.Signal
 	// Grace is the maximum time between SIGTERM and SIGKILL.
 	Grace time.Duration
+	// LimitsForwarded applies Grace to a forwarded SIGTERM too. Otherwise its sender decides when to kill.
+	LimitsForwarded bool
 	// Logf reports why the command is being stopped. It may block.
 	Logf func(format string, args ...any)
 	// ObserveKeyboard keeps the terminal's foreground until the command needs it, so that
@@ -182,7 +184,7 @@ func (s *Supervisor) forward(sig syscall.Signal) {
 		if s.status == nil {
 			s.interrupted = cmp.Or(s.interrupted, sig)
 		}
-		if sig == syscall.SIGTERM { // an interactive command can survive the others on purpose
+		if sig == syscall.SIGTERM && s.LimitsForwarded { // an interactive command can survive the others on purpose
 			s.killAfter(s.Grace)
 		}
 		s.signalGroup(sig)
