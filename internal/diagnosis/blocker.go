@@ -170,10 +170,10 @@ func (h Holder) starting(now time.Time) Blocker {
 		}
 	}
 	switch {
-	case len(h.Pods) > 0 || j.Status.Active > 0:
+	case len(h.Pods) > 0 || j.Status.Active > 0 || ptr.Deref(j.Status.Terminating, 0) > 0:
 		return Blocker{Reason: ForHolder}
 	case ptr.Deref(j.Spec.Parallelism, 1) == 0:
-		b.Detail = "the Job has no pod because spec.parallelism is 0"
+		b.Detail, b.Lasts = "the Job has no pod because spec.parallelism is 0", h.Held
 	case h.Held < Grace:
 		return Blocker{Reason: ForHolder}
 	case IsWaiting(j):
@@ -183,7 +183,7 @@ func (h Holder) starting(now time.Time) Blocker {
 	default:
 		b.Detail = "the Job has no pod"
 	}
-	if jobstate.Successes(j) == 0 && j.Status.Failed == 0 { // otherwise it may be between two pods
+	if jobstate.Successes(j) == 0 && j.Status.Failed == 0 && !jobstate.AwaitsFinalizerRemoval(j) { // otherwise it may be between two pods
 		b.Lasts = h.Held
 	}
 	return b

@@ -28,13 +28,14 @@ func TestAHolderIsStuckOnlyIfItsJobCannotRun(t *testing.T) {
 		pods   []corev1.Pod
 		want   string
 	}{
-		"image pull":              {batchv1.JobStatus{Active: 1}, waiting("ImagePullBackOff"), "ImagePullBackOff"},
-		"unschedulable":           {batchv1.JobStatus{Active: 1}, unschedulable, "Unschedulable: no nodes"},
-		"no pod":                  {batchv1.JobStatus{}, nil, "the Job has no pod"},
-		"starting":                {batchv1.JobStatus{Active: 1}, waiting("ContainerCreating"), ""},
-		"succeeded, not Complete": {batchv1.JobStatus{Succeeded: 1, Conditions: decided(batchv1.JobSuccessCriteriaMet, 0)}, nil, ""},
-		"succeeded, not counted":  {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobSuccessCriteriaMet, 0)}, nil, ""},
-		"finalizer not removed":   {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobFailureTarget, Grace)}, nil, batchv1.JobTrackingFinalizer},
+		"image pull":                    {batchv1.JobStatus{Active: 1}, waiting("ImagePullBackOff"), "ImagePullBackOff"},
+		"unschedulable":                 {batchv1.JobStatus{Active: 1}, unschedulable, "Unschedulable: no nodes"},
+		"no pod":                        {batchv1.JobStatus{}, nil, "the Job has no pod"},
+		"an evicted pod is not counted": {batchv1.JobStatus{Terminating: new(int32(1))}, nil, ""},
+		"starting":                      {batchv1.JobStatus{Active: 1}, waiting("ContainerCreating"), ""},
+		"succeeded, not Complete":       {batchv1.JobStatus{Succeeded: 1, Conditions: decided(batchv1.JobSuccessCriteriaMet, 0)}, nil, ""},
+		"succeeded, not counted":        {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobSuccessCriteriaMet, 0)}, nil, ""},
+		"finalizer not removed":         {batchv1.JobStatus{UncountedTerminatedPods: uncounted, Conditions: decided(batchv1.JobFailureTarget, Grace)}, nil, batchv1.JobTrackingFinalizer},
 	} {
 		b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Held: time.Hour, Job: &batchv1.Job{Status: c.status}, Pods: c.pods}.Blocker(time.Now())
 		if stuck := len((&Usage{}).Stuck(b)) > 0; stuck != (c.want != "") || stuck != (b.Detail != "") || !strings.Contains(b.Detail, c.want) {
@@ -62,5 +63,13 @@ func TestAnEventIdentifiesItsHoldByAnnotationOrByAnOlderMessage(t *testing.T) {
 		if got := HoldOf(e); got != want {
 			t.Errorf("%v: got %#v", e, got)
 		}
+	}
+}
+
+func TestBlocker_ScaledToZeroAfterAFailure(t *testing.T) {
+	job := &batchv1.Job{Spec: batchv1.JobSpec{Parallelism: new(int32(0))}, Status: batchv1.JobStatus{Failed: 1}}
+	b := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Held: time.Hour, Job: job}.Blocker(time.Now())
+	if len((&Usage{}).Stuck(b)) == 0 {
+		t.Errorf("got %+v, want a stuck holder", b)
 	}
 }

@@ -180,7 +180,7 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 	switch {
 	case holds && jobstate.Outcome(j) != nil && late(jobstate.Outcome(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
 		return "has finished but still holds the lock"
-	case h.RevokeTime != nil && late(h.RevokeTime.Time) && IsActive(j) && !IsWaiting(j) && !jobstate.Verdict(j).Decided:
+	case h.RevokeTime != nil && late(h.RevokeTime.Add(jobstate.TimeToStop(&j.Spec.Template.Spec))) && IsActive(j) && !IsWaiting(j) && !jobstate.Verdict(j).Decided:
 		return "was revoked but has not been stopped"
 	case !IsWaiting(j) || r.MultiLock:
 		return ""

@@ -19,7 +19,7 @@ func Verdict(job *batchv1.Job, pods ...corev1.Pod) protocol.JobVerdict {
 		Deleted: job.DeletionTimestamp != nil, Suspended: ptr.Deref(job.Spec.Suspend, false),
 		HasSuspendedCondition: Condition(job, batchv1.JobSuspended) != nil, HasStartTime: job.Status.StartTime != nil,
 		Final: Outcome(job) != nil, Completions: job.Spec.Completions,
-		Active: job.Status.Active, Succeeded: Successes(job), Uncounted: uncounted(job, pods),
+		Active: job.Status.Active, Succeeded: Successes(job), Uncounted: uncounted(job, pods), StopsWithin: stopsWithin(pods),
 	}
 	if c := Decision(job); c != nil {
 		if s.Outcome, s.Reason = protocol.Failure, c.Reason; c.Type == batchv1.JobSuccessCriteriaMet || c.Type == batchv1.JobComplete {

@@ -94,7 +94,7 @@ func TestVerdict_UncountedPods(t *testing.T) {
 		"the last two indexes":   {indexed, []corev1.Pod{succeededPod(indexed, "1"), succeededPod(indexed, "4")}, true, true},
 	} {
 		v := jobstate.Verdict(c.job, c.pods...)
-		if v.Counting != c.counting || v.Completing != c.completing || v.DefersStop(0) != c.counting || v.DefersStop(time.Minute) != c.completing {
+		if v.Counting != c.counting || v.Completing != c.completing || v.DefersStop(0) != c.counting || v.DefersStop(4*time.Second) != c.completing {
 			t.Errorf("%s: got %+v", name, v)
 		}
 	}

@@ -2,9 +2,11 @@ package jobstate
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -22,6 +24,27 @@ func WorkHasEnded(pod *corev1.Pod) bool {
 	return len(statuses) > 0 && len(statuses) == len(pod.Spec.Containers) && !slices.ContainsFunc(statuses, func(c corev1.ContainerStatus) bool {
 		return c.State.Terminated == nil || c.State.Terminated.ExitCode != 0
 	})
+}
+
+// sandboxStop allows for the kubelet's own work after a pod's last container has ended.
+const sandboxStop = 5 * time.Second
+
+// TimeToStop returns how long a pod can take to terminate after its main containers have ended.
+func TimeToStop(pod *corev1.PodSpec) time.Duration {
+	if !slices.ContainsFunc(pod.InitContainers, func(c corev1.Container) bool { return c.RestartPolicy != nil }) {
+		return sandboxStop
+	}
+	seconds := min(ptr.Deref(pod.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds), math.MaxInt32)
+	return sandboxStop + time.Duration(seconds)*time.Second
+}
+
+func stopsWithin(pods []corev1.Pod) (longest time.Duration) {
+	for i := range pods {
+		if pods[i].Status.Phase == corev1.PodRunning && WorkHasEnded(&pods[i]) {
+			longest = max(longest, TimeToStop(&pods[i].Spec))
+		}
+	}
+	return longest
 }
 
 // uncounted returns the number of completions that the Job controller is about to add.

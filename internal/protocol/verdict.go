@@ -35,6 +35,8 @@ type JobState struct {
 	// Uncounted is the number of pods whose work has succeeded, and that the Job controller tracks but
 	// has yet to record. It is zero unless the pods were read.
 	Uncounted int32
+	// StopsWithin is how long those pods can take to terminate, or zero if all of them have.
+	StopsWithin time.Duration
 }
 
 // PodOutlook says whether the Job controller can still create a pod for a Job.
@@ -69,6 +71,8 @@ type JobVerdict struct {
 	// Counting reports whether a pod's success has yet to be recorded, and Completing whether that
 	// would complete the Job. Both only ever delay a decision, because the success can still be lost.
 	Counting, Completing bool
+	// StopsWithin is as in JobState.
+	StopsWithin time.Duration
 }
 
 // Verdict decides whether a Job can still start a pod, and whether its work has succeeded. It
@@ -86,7 +90,7 @@ func (j JobState) Verdict() JobVerdict {
 	v.Succeeded = v.Decided && !gaveUp && j.hasDoneItsWork()
 	v.NeedsStartTime = v.Decided && !v.Finished && !j.Deleted && j.Suspended && !j.HasStartTime
 	v.Counting = !v.Decided && j.Uncounted > 0
-	v.Completing = v.Counting && j.wouldComplete()
+	v.Completing, v.StopsWithin = v.Counting && j.wouldComplete(), j.StopsWithin
 	v.Pods = j.outlook(v)
 	return v
 }
@@ -122,6 +126,8 @@ const countingGrace = 3 * time.Second
 
 // DefersStop reports whether to wait before suspending or failing a Job, which could discard a pod's
 // success. A Job with other work is stopped after countingGrace, because its pods may keep succeeding.
+// A pod that doesn't terminate in time, as on a lost node, is not waited for.
 func (v JobVerdict) DefersStop(revokedFor time.Duration) bool {
-	return v.Decided || v.Completing || v.Counting && revokedFor < countingGrace
+	inTime := v.StopsWithin == 0 || revokedFor < v.StopsWithin+countingGrace
+	return v.Decided || v.Completing && inTime || v.Counting && revokedFor < countingGrace
 }

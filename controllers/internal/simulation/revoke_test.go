@@ -164,3 +164,16 @@ func TestJobRelease_PodWithoutTheLockAnnotation(t *testing.T) {
 		w.within(130*time.Second, "the next waiter starts", w.local.submit(request{kind: claim, locks: "a"}).started)
 	})
 }
+
+// The node is lost after the work has ended, so the pod never terminates.
+func TestRevocation_SidecarNeverStops(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{}, "a")
+		holder := w.local.start(request{kind: job, locks: "a", duration: time.Second, jobShape: jobShape{sidecarStop: 2 * time.Minute}})
+		w.runFor(5 * time.Second)
+		holder.controller.pods[0].reportedAt = 0 // no invariant can expect this work to count
+		w.local.revoke("a")
+		w.within(15*time.Second, "the Job is suspended", func() bool { return *latest(w.local, holder.controller.job).Spec.Suspend })
+		holder.deleteJob(false)
+	})
+}
