@@ -1700,10 +1700,16 @@ spec:
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+    name: scheduled
+  - expression: |
+      'distlock.dev/lock' in variables.own && 'cronjob.distlock.dev/lock' in variables.pods && variables.own['distlock.dev/lock'].replace(' ', '') != variables.pods['cronjob.distlock.dev/lock'].replace(' ', '') && variables.own[?'distlock.dev/lock'] != variables.pods[?'cronjob.distlock.dev/overrides.lock']
+    name: otherLock
+  - expression: |
+      variables.otherLock && !variables.scheduled ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
 
-        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
-          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
+        .filter(k, !(k in variables.own) || k == 'distlock.dev/lock' && variables.otherLock
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == variables.own[?k])
     name: inherited
   - expression: |
       !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
@@ -1753,10 +1759,13 @@ spec:
 
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
-      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
+
+        ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
+      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
     name: marks
   - expression: |
-      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1')) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
+      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
     name: obsolete
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1798,10 +1807,16 @@ spec:
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+    name: scheduled
+  - expression: |
+      'distlock.dev/lock' in variables.own && 'cronjob.distlock.dev/lock' in variables.pods && variables.own['distlock.dev/lock'].replace(' ', '') != variables.pods['cronjob.distlock.dev/lock'].replace(' ', '') && variables.own[?'distlock.dev/lock'] != variables.pods[?'cronjob.distlock.dev/overrides.lock']
+    name: otherLock
+  - expression: |
+      variables.otherLock && !variables.scheduled ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
 
-        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
-          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
+        .filter(k, !(k in variables.own) || k == 'distlock.dev/lock' && variables.otherLock
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == variables.own[?k])
     name: inherited
   - expression: |
       !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
@@ -1851,10 +1866,13 @@ spec:
 
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
-      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
+
+        ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
+      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
     name: marks
   - expression: |
-      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1')) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
+      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
     name: obsolete
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1867,12 +1885,12 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({}) && (has(oldObject.metadata.deletionTimestamp)
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
 
-        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
-          && object.status.?conditions.orValue([]).exists(c,
-            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
-      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && 'gate.distlock.dev/retry-interrupted' in object.metadata.?annotations.orValue({}) && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+        retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
+        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   matchConstraints:
     objectSelector:
@@ -1891,7 +1909,11 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        object.status.phase == 'Running' ? [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}] : [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
+        object.status.phase == 'Running' ? (object.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
+
+          ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted', value: 'ByKubelet'}]
+          : [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}])
+        : [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
 
            JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
            JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
@@ -1989,7 +2011,7 @@ spec:
         + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
 
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
-        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -2031,9 +2053,15 @@ spec:
         .flatten()).flatten().filter(m, m.keys.size() > 0)
     name: emptied
   - expression: |
+      oldObject == null ? [] : variables.known.filter(k, k in oldObject.metadata.annotations && object.metadata.?annotations[?k].hasValue()
+
+        && object.metadata.?annotations[?k] == variables.podsBefore[?('cronjob.' + k.replace('/', '/overrides.'))])
+    name: overridden
+  - expression: |
       oldObject == null || !('gate.distlock.dev/queue' in variables.podsBefore) ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k,
 
-        object.metadata.?labels[?k].hasValue() && object.metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
+        object.metadata.?labels[?k].hasValue()
+        && (object.metadata.labels[k] == 'default' || object.metadata.labels[?k] == oldObject.spec.template.?metadata.?labels[?k]))
     name: forKueue
   - expression: |
       oldObject == null ? [] : ['containers', 'initContainers'].map(field,
@@ -2259,9 +2287,9 @@ spec:
   - expression: |
       'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}) && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))
     name: has-a-token
-  - expression: '!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind !=
-      ''Job'' && o.?controller.orValue(false))'
-    name: has-no-other-controller
+  - expression: '!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind ==
+      ''Service'' && o.?controller.orValue(false))'
+    name: not-of-a-virtual-cluster
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -2277,8 +2305,8 @@ spec:
       request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'] || object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) == ['kube-controller-manager']
     message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
       a gated Job''s pod and would run without the lock; restore or recreate the Job
-      instead, which creates new pods when it acquires the lock. With kubectl debug,
-      omit --keep-annotations'
+      instead, which creates new pods when it acquires the lock. With kubectl debug
+      --copy-to, pass --profile=general and --image or --container, and omit --keep-annotations'
     reason: Forbidden
   - expression: |
       object.metadata.annotations[?'gate.distlock.dev/queue'].orValue('') == '' || 'kueue.x-k8s.io/managed' in object.metadata.?labels.orValue({})
@@ -2621,7 +2649,7 @@ spec:
     message: 'spec.containers[].env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock
       gate. Check that the gate covers this namespace. After a rollback of DistLock,
       recreate the Job. After an uninstall, delete the ValidatingAdmissionPolicy distlock-check-skew'
-  - expression: variables.overridden.size() == 0
+  - expression: variables.overridden.size() == 0 || object.metadata.?annotations[?'gate.distlock.dev/overridden'].hasValue()
     messageExpression: |
       'metadata.annotations[distlock.dev/' + variables.overridden[0].split('overrides.')[1] + ']: the gate did not apply the value in the' + ' metadata of the CronJob; retry when the upgrade or rollback of DistLock has finished'
   variables:
@@ -3108,7 +3136,7 @@ spec:
   - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
+      object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
     name: may-be-rejected
   matchConstraints:
     objectSelector:
@@ -3127,7 +3155,7 @@ spec:
       - pods/status
   validations:
   - expression: '!variables.interrupted || oldObject.metadata.annotations[''gate.distlock.dev/retry-interrupted'']
-      != ''Always'''
+      == ''BestEffort'''
     message: 'status.phase: an interrupted pod with run-once work must not succeed,
       and the DistLock gate did not mark it as Failed; check that the DistLock controller
       is running'
@@ -3152,11 +3180,11 @@ spec:
         .map(k, m.at + '[' + k + ']'))
     name: changed
   - expression: |
-      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({}) && (has(oldObject.metadata.deletionTimestamp)
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
 
-        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
-          && object.status.?conditions.orValue([]).exists(c,
-            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+        retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
+        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
     name: interrupted
 ---
 apiVersion: admissionregistration.k8s.io/v1

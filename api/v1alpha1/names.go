@@ -123,7 +123,8 @@ const (
 	// inactive, and that the gate would have rejected.
 	RejectedAnnotation = "distlock.dev/rejected"
 	// RetryInterruptedAnnotation is on the pod template and pods of a Job whose interrupted pods count as
-	// failed, whatever their exit code. It is Always for run-once work, and otherwise BestEffort. An adopted
+	// failed, whatever their exit code. It is Always for run-once work, and otherwise BestEffort. On a pod
+	// whose work has ended, Always becomes ByKubelet, which ignores a deletion. An adopted
 	// Job has it in its own metadata, until its pod template can be changed.
 	RetryInterruptedAnnotation = "gate.distlock.dev/retry-interrupted"
 	// BypassesKueueAnnotation is "true" on a Job that Kueue has tried to suspend for lack of quota.

@@ -18,8 +18,8 @@ spec:
       'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({})
       && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))
   # A virtual cluster's Service owns the host's copies of its pods.
-  - name: has-no-other-controller
-    expression: "!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind != 'Job' && o.?controller.orValue(false))"
+  - name: not-of-a-virtual-cluster
+    expression: "!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'Service' && o.?controller.orValue(false))"
   validations:
   # The field manager identifies a controller manager that runs under another username.
   - expression: >
@@ -27,8 +27,8 @@ spec:
       || object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) == ['kube-controller-manager']
     message: >-
       metadata.annotations[distlock.dev/fencing-token]: this is a copy of a gated Job's pod and would run without the lock;
-      restore or recreate the Job instead, which creates new pods when it acquires the lock. With kubectl debug, omit
-      --keep-annotations
+      restore or recreate the Job instead, which creates new pods when it acquires the lock. With kubectl debug --copy-to, pass
+      --profile=general and --image or --container, and omit --keep-annotations
     reason: Forbidden
   # Without Kueue's pod integration, the Job would escape its quota.
   - expression: >

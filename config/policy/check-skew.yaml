@@ -24,7 +24,6 @@ spec:
       operations: [CREATE]
       resources: [jobs]
   variables:
-  # The gate removes these as it applies them.
   - name: overridden
     expression: >
       dyn(object).spec.?template.?metadata.?annotations.orValue({}).filter(k, k.startsWith('cronjob.distlock.dev/overrides.'))
@@ -36,7 +35,7 @@ spec:
     message: >-
       spec.containers[].env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock gate. Check that the gate covers this namespace.
       After a rollback of DistLock, recreate the Job. After an uninstall, delete the ValidatingAdmissionPolicy distlock-check-skew
-  - expression: variables.overridden.size() == 0
+  - expression: variables.overridden.size() == 0 || object.metadata.?annotations[?'gate.distlock.dev/overridden'].hasValue()
     messageExpression: >
       'metadata.annotations[distlock.dev/' + variables.overridden[0].split('overrides.')[1] + ']: the gate did not apply the value in the'
       + ' metadata of the CronJob; retry when the upgrade or rollback of DistLock has finished'

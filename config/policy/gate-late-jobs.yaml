@@ -27,11 +27,21 @@ spec:
     expression: object.metadata.?annotations.orValue({})
   - name: pods
     expression: object.spec.template.?metadata.?annotations.orValue({})
+  - name: scheduled
+    expression: >
+      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own
+      && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+  - name: otherLock
+    expression: >
+      'distlock.dev/lock' in variables.own && 'cronjob.distlock.dev/lock' in variables.pods
+      && variables.own['distlock.dev/lock'].replace(' ', '') != variables.pods['cronjob.distlock.dev/lock'].replace(' ', '')
+      && variables.own[?'distlock.dev/lock'] != variables.pods[?'cronjob.distlock.dev/overrides.lock']
   - name: inherited
     expression: >
-      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
-        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
-          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
+      variables.otherLock && !variables.scheduled ? []
+      : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+        .filter(k, !(k in variables.own) || k == 'distlock.dev/lock' && variables.otherLock
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == variables.own[?k])
   - name: manual
     expression: >
       !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
@@ -83,6 +93,9 @@ spec:
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
       + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]])
       + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : [])
+      + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : [])
+      + (variables.otherLock && !variables.scheduled
+        ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
       + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]])
       + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]])
       + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
@@ -91,7 +104,6 @@ spec:
       ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k)
       + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k)
       + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
-      + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
   mutations:
   - patchType: JSONPatch
     jsonPatch:

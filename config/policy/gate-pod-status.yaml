@@ -3,7 +3,8 @@
 # only when the kubelet reports termination, so the replacement cannot overlap the pod.
 #
 # Work that ends before the deletion counts, even if sidecars are still terminating. The policy then removes its own annotation
-# from the pod, so the order of the two writes decides, and no clocks are compared.
+# from the pod, so the order of the two writes decides, and no clocks are compared. The kubelet stops a pod without deleting it,
+# and says so only in the last write. For run-once work, the annotation therefore becomes ByKubelet instead.
 #
 # A failure is ignored, so that an unavailable webhook does not block node drains. For run-once work, distlock-guard-pods then
 # rejects the write, and the kubelet retries it.
@@ -27,20 +28,21 @@ spec:
   - name: interrupted-or-finished
     expression: > # generated: interrupted-or-finished
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
-      && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({})
-      && (has(oldObject.metadata.deletionTimestamp)
-        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
-          && object.status.?conditions.orValue([]).exists(c,
-            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+      && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
+        retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
+        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
       || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)
-      && 'gate.distlock.dev/retry-interrupted' in object.metadata.?annotations.orValue({})
+      && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort']
       && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
       && !object.spec.containers.exists(c, has(c.restartPolicy))
   mutations:
   - patchType: JSONPatch
     jsonPatch:
       expression: >
-        object.status.phase == 'Running' ? [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}]
+        object.status.phase == 'Running' ? (object.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
+          ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted', value: 'ByKubelet'}]
+          : [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}])
         : [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
            JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
            JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]

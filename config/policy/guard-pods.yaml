@@ -20,7 +20,7 @@ spec:
   - name: may-be-rejected # skips routine updates
     expression: >
       object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
-      || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
+      || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
   variables:
   - name: maps
     expression: >
@@ -37,13 +37,12 @@ spec:
   - name: interrupted
     expression: > # generated: interrupted
       object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
-      && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({})
-      && (has(oldObject.metadata.deletionTimestamp)
-        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
-          && object.status.?conditions.orValue([]).exists(c,
-            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+      && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
+        retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
+        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
   validations:
-  - expression: "!variables.interrupted || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] != 'Always'"
+  - expression: "!variables.interrupted || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'BestEffort'"
     message: >-
       status.phase: an interrupted pod with run-once work must not succeed, and the DistLock gate did not mark it as Failed;
       check that the DistLock controller is running

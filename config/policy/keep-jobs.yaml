@@ -61,12 +61,18 @@ spec:
               || k == 'cronjob.kubernetes.io/instantiate' && 'cronjob.distlock.dev/lock' in variables.podsBefore
               || k in ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'] && at != '/metadata/' && 'gate.distlock.dev/queue' in variables.podsBefore)))}))
         .flatten()).flatten().filter(m, m.keys.size() > 0)
+  # The values in a run's manifest that its CronJob's metadata has overridden.
+  - name: overridden
+    expression: >
+      oldObject == null ? [] : variables.known.filter(k, k in oldObject.metadata.annotations && object.metadata.?annotations[?k].hasValue()
+        && object.metadata.?annotations[?k] == variables.podsBefore[?('cronjob.' + k.replace('/', '/overrides.'))])
   # The labels that distlock-gate-jobs has moved to the pod template.
   - name: forKueue
     expression: >
       oldObject == null || !('gate.distlock.dev/queue' in variables.podsBefore) ? []
       : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k,
-        object.metadata.?labels[?k].hasValue() && object.metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
+        object.metadata.?labels[?k].hasValue()
+        && (object.metadata.labels[k] == 'default' || object.metadata.labels[?k] == oldObject.spec.template.?metadata.?labels[?k]))
   # Only a Job that an older version stored has the variables in its template.
   - name: environments
     expression: >
@@ -120,6 +126,7 @@ spec:
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
         + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : [])
         + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
+        + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]})
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]

@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -37,17 +38,23 @@ func CopiedRequest(spec *batchv1.JobSpec) map[string]string {
 
 // WithInheritedRequest returns a Job that the gate missed with the annotations that it would have
 // inherited from its CronJob, as in config/policy/gate-jobs.yaml. It returns any other Job as it is.
-// The result shares memory with job.
+// A Job's own lock always counts, because the copy can be stale while the gate is missing. The result shares memory with job.
 func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 	if job.Labels[v1alpha1.GatedLabel] != "" {
 		return job
 	}
+	copied := CopiedRequest(&job.Spec)
+	isOverridden := func(key string) bool {
+		value, found := job.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+prefix+"overrides."+key[len(prefix):]]
+		return found && value == job.Annotations[key]
+	}
+	if own := grammar.CanonicalList(request.LockOf(job)); own != "" && own != grammar.CanonicalList(copied[v1alpha1.LockAnnotation]) && !isOverridden(v1alpha1.LockAnnotation) {
+		return job
+	}
 	heir := *job
 	heir.Annotations = maps.Clone(job.Annotations)
-	for key, value := range CopiedRequest(&job.Spec) {
-		own, hasOwn := job.Annotations[key]
-		overridden, overrides := job.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+prefix+"overrides."+key[len(prefix):]]
-		if !hasOwn && request.LockOf(job) == "" || overrides && own == overridden {
+	for key, value := range copied {
+		if !metav1.HasAnnotation(job.ObjectMeta, key) || isOverridden(key) {
 			metav1.SetMetaDataAnnotation(&heir.ObjectMeta, key, value)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
@@ -256,5 +257,37 @@ func TestTheLockOfACronJobCannotBeChangedThroughItsStatus(t *testing.T) {
 			err := author.Status().Patch(t.Context(), cron.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(r.patch)), client.DryRunAll)
 			expect(t, err, r.want)
 		})
+	}
+}
+
+// Kustomize or another policy can give a run a lock before the gate sees it.
+func TestGateJobs_RunThatAlreadyNamesALock(t *testing.T) {
+	cron := newCronJob(newNamespace(t))
+	cron.Annotations = prefixed(annotations{"lock": "a", "once": "bill"})
+	must(t, author.Create(t.Context(), cron))
+	if got := runOf(t, cron, func(j *batchv1.JobTemplateSpec) { j.Annotations = prefixed(annotations{"lock": "a"}) }); !maps.Equal(got, requestIn(cron.Annotations)) {
+		t.Errorf("a manual run with the same lock requests %v", got)
+	}
+	scheduled := newJob(cron.Namespace, lock("default"), annotate(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T00:00:00Z"))
+	scheduled.Spec, scheduled.OwnerReferences = cron.Spec.JobTemplate.Spec, []metav1.OwnerReference{*metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
+	must(t, author.Create(t.Context(), scheduled, client.DryRunAll))
+	if got := requestIn(scheduled.Annotations); !maps.Equal(got, requestIn(cron.Annotations)) {
+		t.Errorf("a scheduled run with a default lock requests %v", got)
+	}
+}
+
+func TestKeepJobs_RunOfASplitCronJobIsWrittenBack(t *testing.T) {
+	cron := newCronJob(newNamespace(t), lock("b"))
+	cron.Annotations = prefixed(annotations{"lock": "a", "wait-timeout": "1h"})
+	must(t, author.Create(t.Context(), cron))
+	template := cron.Spec.JobTemplate.DeepCopy()
+	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+	job.Namespace, job.Name = cron.Namespace, "run"
+	must(t, author.Create(t.Context(), job))
+	again := job.DeepCopy()
+	again.ResourceVersion, again.Annotations, again.Spec.Template.Annotations = "", cron.Spec.JobTemplate.Annotations, cron.Spec.JobTemplate.Spec.Template.Annotations
+	must(t, author.Update(t.Context(), again))
+	if !maps.Equal(again.Annotations, job.Annotations) || !maps.Equal(again.Spec.Template.Annotations, job.Spec.Template.Annotations) {
+		t.Errorf("got %v and %v, want %v and %v", again.Annotations, again.Spec.Template.Annotations, job.Annotations, job.Spec.Template.Annotations)
 	}
 }

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -158,7 +159,7 @@ func TestGateJobs_KueueLabelsMoveToThePods(t *testing.T) {
 				}
 			}
 			check("on creation")
-			job.ResourceVersion, job.Labels = "", map[string]string{queue: "q", priority: "high"}
+			job.ResourceVersion, job.Labels = "", map[string]string{queue: cmp.Or(newTemplate(edits...).Labels[queue], "q"), priority: "high"}
 			delete(job.Spec.Template.Labels, queue)
 			must(t, author.Update(t.Context(), job))
 			check("after the manifest was written back")

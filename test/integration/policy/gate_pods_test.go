@@ -77,6 +77,7 @@ func TestCheckSkew_PodWithoutItsToken(t *testing.T) {
 func TestCheckPods_Copies(t *testing.T) {
 	original := podsOf(t, runningJob(t, newNamespace(t)))[0]
 	service := []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: "tenant", UID: "1", Controller: new(true)}}
+	replicaSet := []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: "copies", UID: "1", Controller: new(true)}}
 	for name, c := range map[string]struct {
 		metav1.ObjectMeta
 		want string
@@ -85,6 +86,7 @@ func TestCheckPods_Copies(t *testing.T) {
 		"with managedFields":               {metav1.ObjectMeta{Labels: original.Labels, Annotations: original.Annotations, OwnerReferences: original.OwnerReferences, ManagedFields: original.ManagedFields}, copyOfAPod},
 		"kubectl debug --keep-annotations": {metav1.ObjectMeta{Annotations: original.Annotations}, "omit --keep-annotations"},
 		"kubectl debug, without a token":   {metav1.ObjectMeta{}, ""},
+		"another controller's pod":         {metav1.ObjectMeta{Annotations: original.Annotations, OwnerReferences: replicaSet}, copyOfAPod},
 		"a virtual cluster's host pod":     {metav1.ObjectMeta{Labels: original.Labels, Annotations: original.Annotations, OwnerReferences: service}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -112,13 +112,14 @@ func TestOnlyAnInterruptedPodIsMarkedAsFailed(t *testing.T) {
 		exited            string // when the main container was reported to have exited with code 0, while a sidecar was running
 		want              corev1.PodPhase
 	}{
-		"undisturbed":                   {[]edit{once}, false, false, "", corev1.PodSucceeded},
-		"deleted":                       {nil, true, false, "", corev1.PodFailed},
-		"the author's own policy":       {[]edit{ownPolicy}, true, false, "", corev1.PodSucceeded},
-		"the same with run-once work":   {[]edit{ownPolicy, once}, true, false, "", corev1.PodFailed},
-		"exited before the deletion":    {[]edit{once}, true, false, "before", corev1.PodSucceeded},
-		"exited after the deletion":     {[]edit{once}, true, false, "after", corev1.PodFailed},
-		"run-once work, node shut down": {[]edit{once}, false, true, "", corev1.PodFailed},
+		"undisturbed":                               {[]edit{once}, false, false, "", corev1.PodSucceeded},
+		"deleted":                                   {nil, true, false, "", corev1.PodFailed},
+		"the author's own policy":                   {[]edit{ownPolicy}, true, false, "", corev1.PodSucceeded},
+		"the same with run-once work":               {[]edit{ownPolicy, once}, true, false, "", corev1.PodFailed},
+		"exited before the deletion":                {[]edit{once}, true, false, "before", corev1.PodSucceeded},
+		"exited after the deletion":                 {[]edit{once}, true, false, "after", corev1.PodFailed},
+		"exit reported before the kubelet's reason": {[]edit{once}, false, true, "before", corev1.PodFailed},
+		"run-once work, node shut down":             {[]edit{once}, false, true, "", corev1.PodFailed},
 	} {
 		job := newJob(ns, append(c.edits, locked)...)
 		must(t, author.Create(t.Context(), job, client.DryRunAll))

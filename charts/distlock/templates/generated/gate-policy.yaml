@@ -197,10 +197,16 @@ spec:
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+    name: scheduled
+  - expression: |
+      'distlock.dev/lock' in variables.own && 'cronjob.distlock.dev/lock' in variables.pods && variables.own['distlock.dev/lock'].replace(' ', '') != variables.pods['cronjob.distlock.dev/lock'].replace(' ', '') && variables.own[?'distlock.dev/lock'] != variables.pods[?'cronjob.distlock.dev/overrides.lock']
+    name: otherLock
+  - expression: |
+      variables.otherLock && !variables.scheduled ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
 
-        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
-          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
+        .filter(k, !(k in variables.own) || k == 'distlock.dev/lock' && variables.otherLock
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == variables.own[?k])
     name: inherited
   - expression: |
       !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
@@ -250,10 +256,13 @@ spec:
 
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
-      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
+
+        ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
+      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
     name: marks
   - expression: |
-      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1')) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
+      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
     name: obsolete
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -295,10 +304,16 @@ spec:
   - expression: object.spec.template.?metadata.?annotations.orValue({})
     name: pods
   - expression: |
-      variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
+      'batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+    name: scheduled
+  - expression: |
+      'distlock.dev/lock' in variables.own && 'cronjob.distlock.dev/lock' in variables.pods && variables.own['distlock.dev/lock'].replace(' ', '') != variables.pods['cronjob.distlock.dev/lock'].replace(' ', '') && variables.own[?'distlock.dev/lock'] != variables.pods[?'cronjob.distlock.dev/overrides.lock']
+    name: otherLock
+  - expression: |
+      variables.otherLock && !variables.scheduled ? [] : variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/') && !k.contains('/overrides.')).map(k, k.substring(size('cronjob.')))
 
-        .filter(k, !('distlock.dev/lock' in variables.own) && !(k in variables.own)
-          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == optional.of(variables.own[?k].orValue('')))
+        .filter(k, !(k in variables.own) || k == 'distlock.dev/lock' && variables.otherLock
+          || variables.pods[?('cronjob.' + k.replace('/', '/overrides.'))] == variables.own[?k])
     name: inherited
   - expression: |
       !('batch.kubernetes.io/cronjob-scheduled-timestamp' in variables.own) && (variables.inherited.size() > 0
@@ -348,10 +363,13 @@ spec:
 
        ['/spec/template/metadata/labels/distlock.dev~1gated', variables.gated],
        ['/spec/template/metadata/annotations/distlock.dev~1lock', string(variables.lock)]]
-      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
+      + (variables.retry == '' ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1retry-interrupted', variables.retry]]) + (variables.manual ? [['/metadata/annotations/cronjob.kubernetes.io~1instantiate', 'manual']] : []) + (variables.pods.exists(k, k.startsWith('cronjob.distlock.dev/overrides.')) ? [['/metadata/annotations/gate.distlock.dev~1overridden', 'true']] : []) + (variables.otherLock && !variables.scheduled
+
+        ? [['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(variables.pods['cronjob.distlock.dev/lock'])]] : [])
+      + variables.forKueue.map(l, ['/spec/template/metadata/labels/' + l[0].replace('/', '~1'), l[1]]) + (variables.forKueue.size() == 0 ? [] : [['/spec/template/metadata/annotations/gate.distlock.dev~1queue', variables.forKueue[0][1]]]) + variables.locks.filter(l, l != variables.lock).map(l, ['/metadata/annotations/gate.distlock.dev~1replaced-lock', string(l)])
     name: marks
   - expression: |
-      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1')) + variables.pods.filter(k, k.startsWith('cronjob.distlock.dev/overrides.')).map(k, '/spec/template/metadata/annotations/' + k.replace('/', '~1'))
+      ['queued-at', 'queue-order', 'revoked-token', 'sequence'].filter(k, 'distlock.dev/' + k in variables.own).map(k, '/metadata/annotations/distlock.dev~1' + k) + ['fencing-token', 'slot'].filter(k, 'distlock.dev/' + k in variables.pods).map(k, '/spec/template/metadata/annotations/distlock.dev~1' + k) + variables.forKueue.map(l, '/metadata/labels/' + l[0].replace('/', '~1'))
     name: obsolete
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -364,12 +382,12 @@ spec:
   failurePolicy: Ignore
   matchConditions:
   - expression: |
-      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({}) && (has(oldObject.metadata.deletionTimestamp)
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
 
-        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
-          && object.status.?conditions.orValue([]).exists(c,
-            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
-      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && 'gate.distlock.dev/retry-interrupted' in object.metadata.?annotations.orValue({}) && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
+        retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
+        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
+      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp) && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort'] && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size() && !object.spec.containers.exists(c, has(c.restartPolicy))
     name: interrupted-or-finished
   matchConstraints:
     objectSelector:
@@ -388,7 +406,11 @@ spec:
   mutations:
   - jsonPatch:
       expression: |
-        object.status.phase == 'Running' ? [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}] : [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
+        object.status.phase == 'Running' ? (object.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
+
+          ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted', value: 'ByKubelet'}]
+          : [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}])
+        : [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
 
            JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
            JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
@@ -486,7 +508,7 @@ spec:
         + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
 
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
-        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -528,9 +550,15 @@ spec:
         .flatten()).flatten().filter(m, m.keys.size() > 0)
     name: emptied
   - expression: |
+      oldObject == null ? [] : variables.known.filter(k, k in oldObject.metadata.annotations && object.metadata.?annotations[?k].hasValue()
+
+        && object.metadata.?annotations[?k] == variables.podsBefore[?('cronjob.' + k.replace('/', '/overrides.'))])
+    name: overridden
+  - expression: |
       oldObject == null || !('gate.distlock.dev/queue' in variables.podsBefore) ? [] : ['kueue.x-k8s.io/queue-name', 'kueue.x-k8s.io/priority-class'].filter(k,
 
-        object.metadata.?labels[?k].hasValue() && object.metadata.?labels[?k] == oldObject.spec.template.?metadata.?labels[?k])
+        object.metadata.?labels[?k].hasValue()
+        && (object.metadata.labels[k] == 'default' || object.metadata.labels[?k] == oldObject.spec.template.?metadata.?labels[?k]))
     name: forKueue
   - expression: |
       oldObject == null ? [] : ['containers', 'initContainers'].map(field,

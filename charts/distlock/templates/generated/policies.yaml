@@ -110,9 +110,9 @@ spec:
   - expression: |
       'distlock.dev/fencing-token' in object.metadata.?annotations.orValue({}) && ('distlock.dev/lock' in object.metadata.annotations || 'distlock.dev/gated' in object.metadata.?labels.orValue({}))
     name: has-a-token
-  - expression: '!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind !=
-      ''Job'' && o.?controller.orValue(false))'
-    name: has-no-other-controller
+  - expression: '!object.metadata.?ownerReferences.orValue([]).exists(o, o.kind ==
+      ''Service'' && o.?controller.orValue(false))'
+    name: not-of-a-virtual-cluster
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -128,8 +128,8 @@ spec:
       request.userInfo.username in ['system:serviceaccount:kube-system:job-controller', 'system:kube-controller-manager'] || object.metadata.?managedFields.orValue([]).map(m, m.?manager.orValue('')) == ['kube-controller-manager']
     message: 'metadata.annotations[distlock.dev/fencing-token]: this is a copy of
       a gated Job''s pod and would run without the lock; restore or recreate the Job
-      instead, which creates new pods when it acquires the lock. With kubectl debug,
-      omit --keep-annotations'
+      instead, which creates new pods when it acquires the lock. With kubectl debug
+      --copy-to, pass --profile=general and --image or --container, and omit --keep-annotations'
     reason: Forbidden
   - expression: |
       object.metadata.annotations[?'gate.distlock.dev/queue'].orValue('') == '' || 'kueue.x-k8s.io/managed' in object.metadata.?labels.orValue({})
@@ -472,7 +472,7 @@ spec:
     message: 'spec.containers[].env[DISTLOCK_FENCING_TOKEN]: was not set by the DistLock
       gate. Check that the gate covers this namespace. After a rollback of DistLock,
       recreate the Job. After an uninstall, delete the ValidatingAdmissionPolicy distlock-check-skew'
-  - expression: variables.overridden.size() == 0
+  - expression: variables.overridden.size() == 0 || object.metadata.?annotations[?'gate.distlock.dev/overridden'].hasValue()
     messageExpression: |
       'metadata.annotations[distlock.dev/' + variables.overridden[0].split('overrides.')[1] + ']: the gate did not apply the value in the' + ' metadata of the CronJob; retry when the upgrade or rollback of DistLock has finished'
   variables:
@@ -959,7 +959,7 @@ spec:
   - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') == 'Always'
+      object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
     name: may-be-rejected
   matchConstraints:
     objectSelector:
@@ -978,7 +978,7 @@ spec:
       - pods/status
   validations:
   - expression: '!variables.interrupted || oldObject.metadata.annotations[''gate.distlock.dev/retry-interrupted'']
-      != ''Always'''
+      == ''BestEffort'''
     message: 'status.phase: an interrupted pod with run-once work must not succeed,
       and the DistLock gate did not mark it as Failed; check that the DistLock controller
       is running'
@@ -1003,11 +1003,11 @@ spec:
         .map(k, m.at + '[' + k + ']'))
     name: changed
   - expression: |
-      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && 'gate.distlock.dev/retry-interrupted' in oldObject.metadata.?annotations.orValue({}) && (has(oldObject.metadata.deletionTimestamp)
+      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded' && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
 
-        || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
-          && object.status.?conditions.orValue([]).exists(c,
-            c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))
+        retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
+        || retry != 'BestEffort' && object.status.?conditions.orValue([]).exists(c,
+          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet')).orValue(false)
     name: interrupted
 ---
 apiVersion: admissionregistration.k8s.io/v1
