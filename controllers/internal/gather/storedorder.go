@@ -15,13 +15,13 @@ func (rs *requestMaker) confirmStoredOrder(ctx context.Context) error {
 		if w.Ref == nil || rs.made[w.Ref.UID] == nil || rs.made[w.Ref.UID].Running {
 			continue
 		}
-		request := rs.made[w.Ref.UID]
-		if previous != nil && request.JoinedBefore(*previous) {
-			if err := rs.rereadPositions(ctx, previous, request); err != nil {
+		made := rs.made[w.Ref.UID]
+		if previous != nil && made.JoinedBefore(*previous) {
+			if err := rs.rereadPositions(ctx, previous, made); err != nil {
 				return err
 			}
 		}
-		previous = request
+		previous = made
 	}
 	return nil
 }
