@@ -109,7 +109,8 @@ func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	skewed := s.checksItsToken(t, "skewed")
 	stop := s.startController(t, "old", s.manager)
 	for _, job := range []*batchv1.Job{stored, skewed} {
-		if s.until(t, job, func() bool { return faults.Ended(job) }); job.Status.Succeeded != 1 {
+		s.until(t, job, func() bool { return faults.Ended(job) })
+		if job.Status.Succeeded != 1 {
 			t.Errorf("%s had no token: %+v", job.Name, job.Status)
 		}
 	}

@@ -177,7 +177,7 @@ func TestBackupRecipe_LimitsJobsAcrossNamespaces(t *testing.T) {
 		kubectl wait -n locks distlock/backups --for=jsonpath='{.status.waiting}'=1 --timeout=2m
 		kubectl get -n locks distlock/backups -o jsonpath='{.status.holders[*].mode}'
 		kubectl delete namespace team-a team-b --wait=false >/dev/null`)
-	if !strings.HasSuffix(out, "Shared Shared") {
+	if strings.Count(out, "Shared") != 2 {
 		t.Errorf("want two holders and one waiter, got: %s", out)
 	}
 }

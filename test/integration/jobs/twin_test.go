@@ -105,11 +105,14 @@ func (p *twins) do(operation string) {
 // compare waits until the twin without a lock is at rest, and the other one equals it.
 func (p *twins) compare(after string, atRest func(job *batchv1.Job, running int) bool) {
 	var differences []string
-	err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	equalAtRest := func() bool {
 		plain, ready := p.observe(p.plain, atRest)
 		locked, _ := p.observe(p.locked, atRest)
 		differences = difference(locked, plain)
-		return ready && len(differences) == 0, nil
+		return ready && len(differences) == 0
+	}
+	err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+		return equalAtRest(), nil
 	})
 	if err != nil {
 		p.Fatalf("after %q, the twins differ or are not at rest:\n%s", after, strings.Join(differences, "\n"))

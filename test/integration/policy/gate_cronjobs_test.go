@@ -49,9 +49,9 @@ func requestIn(all annotations) annotations {
 	return found
 }
 
-func prefixed(request annotations) annotations {
+func prefixed(short annotations) annotations {
 	all := annotations{}
-	for name, value := range request {
+	for name, value := range short {
 		all["distlock.dev/"+name] = value
 	}
 	return all

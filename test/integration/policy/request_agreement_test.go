@@ -74,7 +74,7 @@ func TestRequests_TheCRDAgreesWithThePolicy(t *testing.T) {
 			}
 			must(t, author.Create(t.Context(), job, client.DryRunAll))
 			job.CreationTimestamp = claim.CreationTimestamp
-			if fromJob, fromClaim := request.FromJob(job), request.FromClaim(claim); !reflect.DeepEqual(fromJob, fromClaim) {
+			if fromJob, fromClaim := request.FromJob(job), request.FromClaim(claim); !reflect.DeepEqual(fromJob, fromClaim) { //nolint:govet // the errors of valid requests are nil
 				t.Errorf("the Job requests %+v, and the claim %+v", fromJob, fromClaim)
 			}
 		})
