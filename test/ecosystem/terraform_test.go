@@ -54,7 +54,7 @@ func documentedSettings(t *testing.T) map[string]string {
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "integrations.md"))
 	must(t, err)
 	settings := map[string]string{}
-	for _, block := range regexp.MustCompile(`(?s)\nresource "(\w+)" "\w+" \{\n  # \.\.\.\n(.*?\n)\}`).FindAllStringSubmatch(string(page), -1) {
+	for _, block := range regexp.MustCompile(`(?s)\nresource "(\w+)" "\w+" \{\n {2}# \.{3}\n(.*?\n)\}`).FindAllStringSubmatch(string(page), -1) {
 		settings[block[1]] = block[2]
 	}
 	return settings
