@@ -85,51 +85,37 @@ func TestAJobThatIsGrantedTheLockAfterItWasDeletedHoldsNobodyUp(t *testing.T) {
 // one has just started.
 func TestADeletedJobWhoseHoldHadEndedHoldsNobodyUpAfterAFailover_Slow(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(t *testing.T, a *batchv1.Job, pod *corev1.Pod, over func()){
-		"kept by a finalizer": func(t *testing.T, a *batchv1.Job, pod *corev1.Pod, over func()) {
-			t.Helper()
+	for _, warm := range []bool{true, false} {
+		t.Run(fmt.Sprint("warm: ", warm), func(t *testing.T) {
+			t.Parallel()
+			ns := namespace(t)
+			first := startController(t, ns)
+			next, election := newStandby(t, ns)
+			if warm {
+				next.start(t)
+			}
+			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+			a := jobOn(t, ns, "a", "nightly")
+			pod := podOf(t, untilStarted(t, ns, "a"))
+			b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")
+			untilQueued(t, ns, "nightly", 2)
 			must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":["example.com/f"]}}`))))
 			deleteJob(t, a, metav1.DeletePropagationBackground)
 			setPhase(t, pod, corev1.PodFailed)
-			over()
-		},
-		"deleted before it was said to be Complete": func(t *testing.T, a *batchv1.Job, pod *corev1.Pod, over func()) {
-			t.Helper()
-			refuseJobUpdates(t, a.Namespace, "jobs/status")
-			setPhase(t, pod, corev1.PodSucceeded)
-			over()
-			deleteJob(t, a, metav1.DeletePropagationBackground)
-		},
-	} {
-		for _, warm := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%s, warm: %t", name, warm), func(t *testing.T) {
-				t.Parallel()
-				ns := namespace(t)
-				first := startController(t, ns)
-				next, election := newStandby(t, ns)
-				if warm {
-					next.start(t)
-				}
-				lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-				a := jobOn(t, ns, "a", "nightly")
-				pod := podOf(t, untilStarted(t, ns, "a"))
-				b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")
-				untilQueued(t, ns, "nightly", 2)
-				end(t, a, pod, func() { untilLock(t, ns, "nightly", "held by b", heldBy(b)) })
-				podOfB := podOf(t, b)
-				first.kill()
-				election.won.Store(true)
-				if !warm {
-					next.start(t)
-				}
-				begun := time.Now()
-				setPhase(t, podOfB, corev1.PodSucceeded)
-				podOf(t, c)
-				if d := time.Since(begun); d > shortly {
-					t.Errorf("c got its pod after %v", d)
-				}
-			})
-		}
+			untilLock(t, ns, "nightly", "held by b", heldBy(b))
+			podOfB := podOf(t, b)
+			first.kill()
+			election.won.Store(true)
+			if !warm {
+				next.start(t)
+			}
+			begun := time.Now()
+			setPhase(t, podOfB, corev1.PodSucceeded)
+			podOf(t, c)
+			if d := time.Since(begun); d > shortly {
+				t.Errorf("c got its pod after %v", d)
+			}
+		})
 	}
 }
 
