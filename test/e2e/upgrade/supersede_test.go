@@ -30,6 +30,8 @@ func TestAReplicaThatIgnoresGroupsKeepsTheirOrderAndStartsNoSupersededJob(t *tes
 	s.until(t, holder, func() bool { return holder.Status.Active == 1 })
 	backup := create("backup", nil)
 	old := create("old", annotations{v1alpha1.SupersedeAnnotation: "deploy", v1alpha1.AheadAnnotation: "10m"})
+	// A replica that is still starting orders the Jobs of one second by their last update.
+	s.until(t, old, func() bool { return len(old.Status.Conditions) > 0 })
 	newest := create("newest", annotations{v1alpha1.SupersedeAnnotation: "deploy"})
 	s.until(t, old, func() bool { return faults.Ended(old) })
 	stopNew()
