@@ -30,8 +30,8 @@ const (
   podReplacementPolicy: TerminatingOrFailed, template: {spec: {restartPolicy: Never, containers: [{name: main, image: example.com/main%s}]}}}}`
 	emptyFile = `---
 {apiVersion: batch/v1, kind: Job, metadata: {name: again, labels: , annotations: {distlock.dev/lock: nightly}}, spec: {template: {
-  metadata: {annotations: }, spec: {restartPolicy: Never, initContainers: [{name: init, image: example.com/init, command: ["true"], env: }],
-  containers: [{name: main, image: example.com/main, env: %s}]}}}}`
+  metadata: {annotations: }, spec: {restartPolicy: Never, initContainers: [{name: init, image: example.com/init, command: ["true"]}],
+  containers: [{name: main, image: example.com/main%s}]}}}}`
 )
 
 // ways has the ways in which people apply a file. Helm and Argo CD use the first, and Flux
