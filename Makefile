@@ -170,7 +170,7 @@ verify: generate manifests install-yaml reference ## Check that generated files 
 	@echo "verify: generated files are up to date"
 
 .PHONY: apidiff
-apidiff: $(APIDIFF) ## Check that the Go API is compatible with the released commits.
+apidiff: $(APIDIFF) ## Check that the Go API is compatible with the earlier versions.
 	@hack/apidiff.sh
 
 .PHONY: test-tools

@@ -1,22 +1,22 @@
 #!/usr/bin/env bash
-# Fails if the public Go API is incompatible with a released commit, apart from the changes
+# Fails if the public Go API is incompatible with an earlier version, apart from the changes
 # in hack/apidiff-allowed.txt. Run it with `make apidiff`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 apidiff=$PWD/bin/apidiff module=$(go list -m) work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-for commit in 258756c 9352f44 66168af; do
-  git cat-file -e "$commit^{commit}" || { echo "apidiff: commit $commit is missing: run git fetch --unshallow" >&2; exit 1; }
+grep '^[0-9]' internal/testing/compat/versions.txt | while read -r version commit; do
+  git cat-file -e "$commit^{commit}" || { echo "apidiff: version $version (commit $commit) is missing: run git fetch --unshallow" >&2; exit 1; }
   git archive --prefix="$commit/" "$commit" | tar -x -C "$work"
   for package in api/v1alpha1 lock lock/locktest fence controllers; do
-    [[ -d $work/$commit/$package ]] || continue # not in this release yet
+    [[ -d $work/$commit/$package ]] || continue # not in this version yet
     (cd "$work/$commit" && "$apidiff" -w "$work/old" "$module/$package")
-    "$apidiff" -incompatible "$work/old" "$module/$package" | sed "s|^- |$commit $package: |"
+    "$apidiff" -incompatible "$work/old" "$module/$package" | sed "s|^- |$version $package: |"
   done
 done >"$work/found"
 if ! diff <(grep -v '^#' hack/apidiff-allowed.txt | sort) <(sort "$work/found"); then
   echo "apidiff: restore the API in the lines marked >, and remove the lines marked < from hack/apidiff-allowed.txt" >&2
   exit 1
 fi
-echo "apidiff: compatible with the released commits"
+echo "apidiff: compatible with the earlier versions"

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs the benchmarks with a released commit as the baseline. Its client is copied under another import path and linked into the
+# Runs the benchmarks with the previous version as the baseline. Its client is copied under another import path and linked into the
 # same program, so that the same code measures both versions. Arguments are passed on.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=66168af
+commit=$(awk '/^[0-9]/ { commit = $2 } END { print commit }' internal/testing/compat/versions.txt)
 module=github.com/distlock-dev/distlock
 baseline=bin/_baseline # patterns such as ./... skip a directory that starts with _
 flags=()

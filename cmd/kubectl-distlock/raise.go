@@ -31,8 +31,8 @@ docs/operations/backup.md.
 
 By default, the token becomes the current Unix time in milliseconds, so this machine's clock must be
 correct. If existing tokens are larger, microseconds or nanoseconds are used. If the old cluster used
-nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. Clients built from commit
-258756c cannot acquire locks with tokens above %d.
+nanosecond resourceVersions and all locks were recreated, pass --nanoseconds. Clients of version 0.1.0
+cannot acquire locks with tokens above %d.
 
 Current holders keep their tokens. The maximum token is %d.
 

@@ -7,15 +7,15 @@ import (
 
 	"k8s.io/client-go/rest"
 
+	"github.com/distlock-dev/distlock/internal/testing/compat"
 	"github.com/distlock-dev/distlock/lock"
 )
 
-const (
-	// baselineCommit is the release that hack/bench.sh checks out.
-	baselineCommit = "66168af"
-	// baselineSuffix ends the name of each figure that was measured with baselineCommit.
-	baselineSuffix = "-baseline"
-)
+// baselineCommit is the name, such as 0.3.0, of the version that hack/bench.sh checks out.
+var baselineCommit = compat.Latest().Name
+
+// baselineSuffix ends the name of each figure that was measured with that version.
+const baselineSuffix = "-baseline"
 
 // product is a version of DistLock: its manifests, controller and client.
 type product struct {

@@ -61,8 +61,8 @@ var lockTypes = map[string]lockType{
 
 func TestEveryLockTypeSurvivesARollingUpgrade(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	for _, commit := range []string{secondRelease, thirdRelease} {
-		t.Run(commit, func(t *testing.T) { upgradeEveryLockType(t, newStage(t, commit), newStage(t, commit)) })
+	for _, version := range []string{secondRelease, thirdRelease} {
+		t.Run(version, func(t *testing.T) { upgradeEveryLockType(t, newStage(t, version), newStage(t, version)) })
 	}
 }
 

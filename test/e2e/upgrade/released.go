@@ -13,11 +13,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// Every later version must stay compatible with these commits.
+// The versions of package compat that individual tests depend on.
 const (
-	firstRelease  = "258756c"
-	secondRelease = "9352f44"
-	thirdRelease  = "66168af"
+	firstRelease  = "0.1.0"
+	secondRelease = "0.2.0"
+	thirdRelease  = "0.3.0"
 )
 
 // errNoHistory means that a released commit is missing, as in a shallow clone.

@@ -23,6 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/compat"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 	"github.com/distlock-dev/distlock/internal/testing/process"
@@ -33,10 +34,14 @@ import (
 
 const patience = 2 * time.Minute
 
-// releases builds each released commit once for all tests.
-var releases = map[string]func() (*release, error){
-	firstRelease: buildOnce(firstRelease), secondRelease: buildOnce(secondRelease), thirdRelease: buildOnce(thirdRelease),
-}
+// releases builds each earlier version once for all tests.
+var releases = func() map[string]func() (*release, error) {
+	byName := map[string]func() (*release, error){}
+	for _, v := range compat.Versions() {
+		byName[v.Name] = buildOnce(v.Commit)
+	}
+	return byName
+}()
 
 func buildOnce(commit string) func() (*release, error) {
 	return sync.OnceValues(func() (*release, error) {
@@ -48,11 +53,11 @@ func buildOnce(commit string) func() (*release, error) {
 	})
 }
 
-func released(t *testing.T, commit string) *release {
+func released(t *testing.T, version string) *release {
 	t.Helper()
-	old, err := releases[commit]()
+	old, err := releases[version]()
 	if errors.Is(err, errNoHistory) {
-		suite.MissingTool(t, "commit "+commit, "run `git fetch --unshallow`")
+		suite.MissingTool(t, "version "+version, "run `git fetch --unshallow`")
 	}
 	must(t, err)
 	return old
@@ -69,8 +74,8 @@ type stage struct {
 
 func TestHoldersAndWaitersSurviveAnUpgrade(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	for commit := range releases {
-		t.Run(commit, func(t *testing.T) { upgradeWithHoldersAndWaiters(t, newStage(t, commit)) })
+	for version := range releases {
+		t.Run(version, func(t *testing.T) { upgradeWithHoldersAndWaiters(t, newStage(t, version)) })
 	}
 }
 
@@ -195,9 +200,9 @@ func TestHelmTakesOverTheFirstRelease(t *testing.T) {
 	})
 }
 
-func newStage(t *testing.T, commit string) *stage {
+func newStage(t *testing.T, version string) *stage {
 	t.Helper()
-	old := released(t, commit)
+	old := released(t, version)
 	c, err := cluster.Start(t.Context(), cluster.Options{})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Stop()) })
