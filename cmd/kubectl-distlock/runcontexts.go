@@ -24,7 +24,7 @@ import (
 // addContexts adds the flag for quorum locks.
 func (o *runOptions) addContexts(p *plugin, cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&o.contexts, "contexts", nil,
-		"Hold a quorum lock across 3, 5 or 7 kubeconfig contexts, such as east,west,north. See docs/tasks/multi-cluster.md.")
+		"Hold a quorum lock across 3, 5 or 7 kubeconfig contexts, such as east,west,north. See docs/advanced/quorum.md.")
 	for _, other := range []string{"once", "permits", "shared", "exclusive", "ahead", "no-wait", "reentrant"} {
 		cmd.MarkFlagsMutuallyExclusive("contexts", other)
 	}

@@ -35,7 +35,7 @@ func (c *member) restore(t *testing.T, backup string) {
 
 func (c *member) data() string { return filepath.Join(c.Dir(), "etcd") }
 
-// This is a limit, and not a promise: docs/tasks/multi-cluster.md says what to do before such a cluster comes back. If this test fails,
+// This is a limit, and not a promise: docs/advanced/quorum.md says what to do before such a cluster comes back. If this test fails,
 // because a restore is found out by itself, change that page.
 func TestWithoutTheProcedureARestoredClusterLetsASecondHolderIn(t *testing.T) {
 	// not parallel: it restores a cluster
