@@ -17,6 +17,9 @@ func TestEveryGuaranteeNamesItsTests(t *testing.T) {
 		if !strings.Contains(guarantee, "<!-- tests: Test") {
 			t.Errorf("no <!-- tests: NAME --> comment in: %s", guarantee)
 		}
+		if text, _, _ := strings.Cut(guarantee, "<!--"); len(matches(text, `\.\s`, "$0")) != 1 {
+			t.Errorf("not one sentence; split it, or move its exceptions to the end of the section: %s", text)
+		}
 	}
 }
 

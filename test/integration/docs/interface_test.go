@@ -4,7 +4,6 @@ import (
 	"flag"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,8 +23,7 @@ var update = flag.Bool("update", false, "add new flags, exit codes, metrics and 
 // Scripts, dashboards and alerts depend on each line of the golden file, so -update only adds lines.
 func TestFlagsExitCodesMetricsAndReasonsAreStable(t *testing.T) {
 	t.Parallel()
-	plugin := filepath.Join(t.TempDir(), "kubectl-distlock")
-	output(t, "go", "build", "-C", env.Root(t), "-ldflags=-s -w", "-o", plugin, "./cmd/kubectl-distlock")
+	plugin := buildPlugin(t)
 	_, global, _ := strings.Cut(output(t, plugin, "list", "--help"), "Global Flags:")
 	current := slices.Concat(
 		matches(output(t, env.BuildController(t), "--help"), `^  -([\w-]+)( \w+)?$`, "flag manager --$1$2"),

@@ -18,11 +18,6 @@ import (
 func TestAStuckLockIsFreedInOrder(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	t.Log("the README's first steps")
-	first := namespace(t)
-	shell(t, first, env.Commands(t, "docs/getting-started/quickstart.md", "steps"))
-	until(t, first, "kubectl describe job second | grep -c 'Waiting for DistLock ledger'", "1")
-
 	ns := namespace(t, lock, job("stuck"))
 	until(t, ns, holder+`; kubectl get pods -o jsonpath=' {.items[*].status.phase}'`, "stuck Running")
 	apply(t, ns, job("next"))

@@ -1,0 +1,148 @@
+package docs
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+const (
+	quickstart = "docs/getting-started/quickstart.md"
+	// The test replaces the end of each schedule, so that it sees no scheduled run.
+	nightly, yearly = " 3 * * *", " 3 1 1 *"
+)
+
+// The quickstart's commands print what the page shows. Instead of sleeping, the backup runs
+// until the test has compared the output that shows it as the holder.
+func TestQuickstart_Output(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	until(t, namespace(t, lock, claim), holder, "migration") // the controller has started
+	ns, finish := namespace(t), filepath.Join(t.TempDir(), "finish")
+	waiting, finished, _ := strings.Cut(read(t, path(t, quickstart)), "<!-- wait:")
+	create := strings.NewReplacer(
+		"sleep 60", "sh -c 'until [ -e "+finish+" ]; do sleep 0.1; done'", "sleep 10", "sleep 1",
+		nightly, yearly,
+	).Replace(env.Commands(t, quickstart, "create"))
+
+	shell(t, ns, withPlugin(t, create+env.Commands(t, quickstart, "start")))
+	wantSamples(t, ns, waiting)
+	must(t, os.WriteFile(finish, nil, 0o600))
+	shell(t, ns, env.Commands(t, quickstart, "wait"))
+	wantSamples(t, ns, finished)
+	until(t, ns, `kubectl get distlock database -o jsonpath='{.status.holders}'`, "")
+	shell(t, ns, env.Commands(t, quickstart, "clean"))
+}
+
+// The README's output is an excerpt of the quickstart's, and its installation is that of the install page.
+func TestREADME_MatchesTheManual(t *testing.T) {
+	tested := samples(t, read(t, path(t, quickstart)))
+	for _, s := range samples(t, read(t, path(t, "README.md"))) {
+		if !slices.Contains(tested, s) {
+			t.Errorf("%s does not show this output of %s:\n%s", quickstart, s.command, s.output)
+		}
+	}
+	if env.Commands(t, "README.md", "install") != env.Commands(t, "docs/getting-started/install.md", "install") {
+		t.Error("the README and the install page have different installation commands")
+	}
+}
+
+// Each example in the README puts its workload under the lock that it creates.
+func TestREADME_Examples(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	for name, tc := range map[string]struct{ before, check, want string }{
+		"cronjobs": {
+			before: "for name in backup cleanup; do kubectl create cronjob $name --schedule='0 3 1 1 *' --image=example.com/work; done",
+			check:  `kubectl create job now --from=cronjob/cleanup --dry-run=server -o jsonpath='{.spec.suspend}'`,
+			want:   "true",
+		},
+		"semaphore": {
+			before: "kubectl create job export --image=example.com/work --dry-run=client -o yaml >job.yaml",
+			check:  `kubectl get distlock exports -o jsonpath='{.status.holders[*].ref.name} {.status.holders[*].mode}'`,
+			want:   "export Shared",
+		},
+		"environment": {
+			before: `printf '#!/bin/sh\nkubectl create configmap "deployed-under-$DISTLOCK_NAME"\n' >deploy.sh; chmod +x deploy.sh`,
+			check:  "kubectl get configmap deployed-under-staging -o name",
+			want:   "configmap/deployed-under-staging",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ns := namespace(t)
+			shell(t, ns, withPlugin(t, tc.before+"\n"+env.Commands(t, "README.md", name)))
+			until(t, ns, tc.check, tc.want)
+		})
+	}
+}
+
+// sample is a command in a console block, with the output that the page shows.
+type sample struct{ command, output string }
+
+func samples(t *testing.T, page string) (all []sample) {
+	t.Helper()
+	for _, block := range matches(page, "(?s)^```console\n(.*?)^```", "$1") {
+		for _, text := range strings.Split("\n"+block, "\n$ ")[1:] {
+			command, output, _ := strings.Cut(text, "\n")
+			all = append(all, sample{command, output})
+		}
+	}
+	if len(all) == 0 {
+		t.Fatal("the page has no console block")
+	}
+	return all
+}
+
+// wantSamples repeats each command of a page's console blocks until it prints what the page shows.
+func wantSamples(t *testing.T, ns, page string) {
+	t.Helper()
+	for _, s := range samples(t, page) {
+		var got string
+		err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+			got = strings.NewReplacer(ns, "default", yearly, nightly).Replace(shell(t, ns, withPlugin(t, s.command)))
+			return stable(got) == stable(s.output), nil
+		})
+		if err != nil {
+			t.Fatalf("%s prints\n%s\nbut the page shows\n%s", s.command, got, s.output)
+		}
+	}
+}
+
+// varying matches what differs between runs, in the order in which stable replaces it.
+var varying = []struct {
+	pattern *regexp.Regexp
+	with    string
+}{
+	{regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}`), "UID"},
+	{regexp.MustCompile(`backup-1-\w{5}`), "POD"},
+	{regexp.MustCompile(`\d{4}-\d\d-\d\d`), "DATE"},
+	{regexp.MustCompile(`\d\d:\d\d:\d\d`), "TIME"},
+	{regexp.MustCompile(`\b(\d+(ms|m|s))+\b`), "DURATION"},
+	{regexp.MustCompile(`\b\d{3,}\b`), "TOKEN"},
+	{regexp.MustCompile(`\|[.# ]+\|`), "BAR"},
+	{regexp.MustCompile(` +`), " "},
+	{regexp.MustCompile(`(?m)^Job/backup-1 TIME DURATION TIME`), "Job/backup-1 TIME"}, // a slow grant appears as a wait
+}
+
+// stable returns output without its generated names, times, tokens and column widths.
+func stable(output string) string {
+	for _, v := range varying {
+		output = v.pattern.ReplaceAllString(output, v.with)
+	}
+	return strings.TrimSpace(output)
+}
+
+// withPlugin returns a script in which kubectl finds the plugin.
+func withPlugin(t *testing.T, script string) string {
+	t.Helper()
+	return "PATH='" + filepath.Dir(buildPlugin(t)) + "':$PATH\n" + script
+}
