@@ -219,6 +219,7 @@ type DistLockStatus struct {
 	// seconds.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=2147483647
 	Waiting int32 `json:"waiting,omitempty"`
 	// The owner of the most recently granted hold. Waiters watch this selectable field for
 	// notification only; holders is authoritative.
@@ -270,7 +271,12 @@ type DistLockStatus struct {
 	// minFencingToken or hub.
 	// +optional
 	// +kubebuilder:validation:Minimum=2
+	// +kubebuilder:validation:Maximum=2147483647
 	Rules int32 `json:"rules,omitempty"`
+
+	// Malformed names a stored value that decoding had to normalize, or is empty. An earlier schema
+	// accepted such values, and older programs can't read them. Any update of the status repairs it.
+	Malformed string `json:"-"`
 }
 
 // FailingJob identifies a revoked Job that must fail.
@@ -316,7 +322,8 @@ type HeldSlot struct {
 }
 
 // Hold records one acquisition of a lock. A leased hold has leaseDurationSeconds and expires
-// unless it is renewed. A bound hold has no lease and ends with the object in ref.
+// unless it is renewed. A bound hold has no lease and ends with the object in ref. Its times have
+// exactly six fractional digits, as in 2026-01-02T15:04:05.000000Z.
 //
 // +structType=atomic
 // +kubebuilder:validation:XValidation:rule="self.fencingToken != oldSelf.fencingToken || (self.mode == oldSelf.mode && self.permits == oldSelf.permits)",message="the mode and permits of a hold are immutable"
@@ -344,14 +351,20 @@ type Hold struct {
 	FencingToken int64 `json:"fencingToken"`
 	// The time of the grant, on the granting process's clock. Informational.
 	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	AcquireTime metav1.MicroTime `json:"acquireTime"`
 	// The time of the last renewal or the grant. It increases with each renewal. Observers check
 	// only whether it has changed.
 	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	RenewTime metav1.MicroTime `json:"renewTime"`
 	// renewTime plus the lease duration; unset for a bound hold. Informational: a hold expires
 	// when an observer has seen no renewal for the lease duration plus a margin.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	ExpiryTime *metav1.MicroTime `json:"expiryTime,omitempty"`
 	// The lease duration in seconds, from 3 to 3600; unset for a bound hold.
 	// +optional
@@ -361,6 +374,8 @@ type Hold struct {
 	// The time at which the controller or an administrator revoked the hold. A revoked hold cannot
 	// be renewed.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$`
 	RevokeTime *metav1.MicroTime `json:"revokeTime,omitempty"`
 	// The Job, LockClaim or Pod that holds the lock. It is in the lock's namespace, or in
 	// NAMESPACE if apiVersion is distlock.dev/namespace/NAMESPACE.
@@ -417,6 +432,8 @@ type ObjectRef struct {
 	Name string `json:"name"`
 	// UID of the object.
 	// +required
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=128
 	UID types.UID `json:"uid"`
 }
 

@@ -37,6 +37,7 @@ const (
 	ControllerStalled = "ControllerStalled"
 	HolderStuck       = "HolderStuck"
 	QuotaBypassed     = "QuotaBypassed"
+	StatusMalformed   = "StatusMalformed"
 )
 
 // ControllerRemedy is the first step if the controller doesn't act.
@@ -82,6 +83,7 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 	if u.Lock == nil {
 		return append(found, u.missingLock(now)...)
 	}
+	found = append(found, MalformedStatus(u.Lock)...)
 	_, unqueued := u.Queue()
 	rejected := map[string][]string{}
 	for _, c := range u.CronJobs {
@@ -101,6 +103,17 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 		})
 	}
 	return found
+}
+
+// MalformedStatus returns the problem with a lock whose stored status older programs can't decode, if it has one.
+func MalformedStatus(l *v1alpha1.DistLock) []Problem {
+	if l.Status.Malformed == "" {
+		return nil
+	}
+	return []Problem{{
+		StatusMalformed, fmt.Sprintf("DistLock %s/%s has a value that older versions can't read: %s", l.Namespace, l.Name, l.Status.Malformed),
+		fmt.Sprintf("A running controller repairs it. Otherwise correct it: kubectl edit -n %s distlock %s --subresource=status", l.Namespace, l.Name),
+	}}
 }
 
 func (u *Usage) missingLock(now time.Time) []Problem {
