@@ -22,7 +22,7 @@ HELM           := bin/helm
 KUEUE          := bin/kueue
 
 # generated is what `generate` and `manifests` write, and `verify` compares.
-generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/rbac/role.yaml config/older/policy/webhook.yaml docs/reference/api.md docs/reference/cli.md dist charts/distlock/files charts/distlock/templates/generated
+generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/scope config/rbac/role.yaml config/older/policy/webhook.yaml docs/reference/api.md docs/reference/cli.md dist charts/distlock/files charts/distlock/templates/generated
 
 # with_control_plane exports the binaries of KUBERNETES: 1.32 to 1.35, or newest. The default is the newest prebuilt version.
 with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(KUBERNETES)') && export KUBEBUILDER_ASSETS

@@ -278,18 +278,21 @@ spec:
                 items:
                   description: |-
                     Hold records one acquisition of a lock. A leased hold has leaseDurationSeconds and expires
-                    unless it is renewed. A bound hold has no lease and ends with the object in ref.
+                    unless it is renewed. A bound hold has no lease and ends with the object in ref. Its times have
+                    exactly six fractional digits, as in 2026-01-02T15:04:05.000000Z.
                   properties:
                     acquireTime:
                       description: The time of the grant, on the granting process's
                         clock. Informational.
                       format: date-time
+                      pattern: ^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     expiryTime:
                       description: |-
                         renewTime plus the lease duration; unset for a bound hold. Informational: a hold expires
                         when an observer has seen no renewal for the lease duration plus a margin.
                       format: date-time
+                      pattern: ^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     fencingToken:
                       description: |-
@@ -348,6 +351,7 @@ spec:
                           type: string
                         uid:
                           description: UID of the object.
+                          maxLength: 128
                           type: string
                       required:
                       - apiVersion
@@ -360,12 +364,14 @@ spec:
                         The time of the last renewal or the grant. It increases with each renewal. Observers check
                         only whether it has changed.
                       format: date-time
+                      pattern: ^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     revokeTime:
                       description: |-
                         The time at which the controller or an administrator revoked the hold. A revoked hold cannot
                         be renewed.
                       format: date-time
+                      pattern: ^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                   required:
                   - acquireTime
@@ -493,6 +499,7 @@ spec:
                           type: string
                         uid:
                           description: UID of the object.
+                          maxLength: 128
                           type: string
                       required:
                       - apiVersion
@@ -519,6 +526,7 @@ spec:
                   they do not know, so their writes are rejected on locks with spec.remember, slots,
                   minFencingToken or hub.
                 format: int32
+                maximum: 2147483647
                 minimum: 2
                 type: integer
               slots:
@@ -550,6 +558,7 @@ spec:
                   The total number of waiters, including those beyond the stored queue. It can lag by a few
                   seconds.
                 format: int32
+                maximum: 2147483647
                 minimum: 0
                 type: integer
             type: object
@@ -1131,6 +1140,7 @@ rules:
 - apiGroups:
   - ""
   resources:
+  - namespaces
   - pods
   verbs:
   - list
@@ -1401,6 +1411,15 @@ spec:
     app.kubernetes.io/component: controller-manager
     app.kubernetes.io/name: distlock
 ---
+apiVersion: scheduling.k8s.io/v1
+description: The DistLock controller.
+kind: PriorityClass
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-controller
+value: 1000000000
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -1469,6 +1488,7 @@ spec:
         - mountPath: /etc/distlock/hubs
           name: hubs
           readOnly: true
+      priorityClassName: distlock-controller
       securityContext:
         runAsNonRoot: true
         seccompProfile:
@@ -1573,14 +1593,15 @@ spec:
       [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
 
         [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
-          [own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+          (own.size() + jobs.size() + pods.size() <= 256 || 'distlock.dev/lock' in own || 'distlock.dev/lock' in jobs || 'cronjob.distlock.dev/lock' in pods)
+          && ([own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
             || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
               ? optional.of(jobs[?k].orValue('')) : optional.none()))))
           || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
           || oldObject != null && has(object.metadata.managedFields) && jobs.exists(k, k.startsWith('distlock.dev/')
             && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
             && !object.metadata.managedFields.exists(m,
-              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue())))))
+              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
     name: copies-are-stale
   matchConstraints:
     resourceRules:
@@ -2214,9 +2235,9 @@ spec:
 
         || object.spec.jobTemplate.spec.template.?metadata.?annotations[?('cronjob.' + k)] == object.metadata.annotations[?k])
     message: 'spec.jobTemplate.spec.template.metadata.annotations: must have the gate''s
-      copy of the distlock.dev/ annotations in metadata.annotations. Check that the
-      gate covers this namespace and that no other webhook or policy removes the copy.
-      If DistLock was just installed, retry'
+      copy of the distlock.dev/ annotations in metadata.annotations. Check that this
+      namespace is in the scope of DistLock and that no other webhook or policy removes
+      the copy. If DistLock was just installed, retry'
   variables:
   - expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
     name: copied
@@ -2332,7 +2353,9 @@ spec:
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?annotations,
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?labels,
        dyn(object).spec.?template.?metadata.?annotations, dyn(object).spec.?template.?metadata.?labels]
-      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/') || k == 'cronjob.distlock.dev/lock'))
+      .exists(m, m.hasValue() && ('distlock.dev/lock' in m.value() || 'cronjob.distlock.dev/lock' in m.value()
+
+        || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
     name: marked
   matchConstraints:
     resourceRules:
@@ -2475,10 +2498,10 @@ spec:
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; remove it'
   - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
     message: 'metadata.labels[distlock.dev/gated]: must be set by the DistLock gate.
-      Check that the gate is installed and covers this namespace, and that no other
-      webhook or policy removes the label. If one adds distlock.dev/lock, label the
-      namespace with distlock.dev/injected-locks=true. If DistLock was just installed,
-      retry'
+      Check that the gate is installed and this namespace is in the scope of DistLock,
+      and that no other webhook or policy removes the label. If one adds distlock.dev/lock,
+      label the namespace with distlock.dev/injected-locks=true. If DistLock was just
+      installed, retry'
   - expression: variables.isCronJob || !('kueue.x-k8s.io/queue-name' in variables.labels)
     message: 'metadata.labels[kueue.x-k8s.io/queue-name]: the gate did not move this
       label to the pod template, so two controllers would manage spec.suspend; move
@@ -2738,6 +2761,9 @@ metadata:
   name: distlock-guard-cronjobs
 spec:
   failurePolicy: Fail
+  matchConditions:
+  - expression: object.metadata.?annotations != oldObject.metadata.?annotations
+    name: annotations-change
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -2781,18 +2807,85 @@ spec:
       apiVersions:
       - v1
       operations:
+      - UPDATE
       - DELETE
       resources:
       - jobs
+      - jobs/status
+      - cronjobs
+    - apiGroups:
+      - admissionregistration.k8s.io
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - mutatingwebhookconfigurations
   validations:
   - expression: |
-      (oldObject.metadata.?annotations['distlock.dev/if-held'].orValue('') == 'Skip'
+      variables.write != 'DELETE Job' || (variables.annotations[?'distlock.dev/if-held'].orValue('') == 'Skip'
 
-        || ['distlock.dev/once', 'distlock.dev/supersede'].exists(k, k in oldObject.metadata.?annotations.orValue({})))
-      && oldObject.spec.?suspend.orValue(false) && !has(oldObject.status.startTime) && !('distlock.dev/fencing-token' in oldObject.spec.template.?metadata.?annotations.orValue({}))
+        || ['distlock.dev/once', 'distlock.dev/supersede'].exists(k, k in variables.annotations))
+      && variables.old.spec.?suspend.orValue(false) && !has(variables.old.status.startTime) && !variables.old.spec.template.?metadata.?annotations[?'distlock.dev/fencing-token'].hasValue()
     message: DistLock deletes only Jobs that have distlock.dev/if-held Skip, once
       or supersede, and have never held their lock
     reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE Job' || variables.gated || 'distlock.dev/lock' in variables.annotations || ['distlock.dev/lock', 'cronjob.distlock.dev/lock'].exists(k, variables.old.spec.template.?metadata.?annotations[?k].hasValue())
+    message: DistLock changes only Jobs that request a lock
+    reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE Job' || (variables.gated && variables.new.metadata.?labels[?'distlock.dev/gated']
+
+          == variables.old.metadata.labels[?'distlock.dev/gated'] ? variables.known : [])
+        .all(k, variables.new.metadata.?annotations[?k] == variables.annotations[?k])
+      && ['parallelism', 'completions', 'activeDeadlineSeconds', 'backoffLimit', 'maxFailedIndexes', 'ttlSecondsAfterFinished']
+
+        .all(f, !variables.old.spec[?f].hasValue() || variables.new.spec[?f] == variables.old.spec[?f])
+    message: DistLock suspends and resumes a Job, and changes neither its request
+      nor its limits
+    reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE CronJob' || [variables.old, variables.old.spec.jobTemplate, variables.old.spec.jobTemplate.spec.template]
+
+        .exists(o, variables.known.exists(k, o.?metadata.?annotations[?k].hasValue() || o.?metadata.?annotations[?('cronjob.' + k)].hasValue()))
+    message: DistLock changes only CronJobs that request a lock, or have a copy of
+      a request
+    reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE CronJob' || [[variables.old.spec, variables.new.spec], [variables.old.spec.jobTemplate.spec, variables.new.spec.jobTemplate.spec]]
+
+        .all(s, s[0].size() == s[1].size() && s[0].all(f, f in ['jobTemplate', 'template'] || s[1][?f] == s[0][?f]))
+      && variables.new.spec.jobTemplate.spec.template.spec == variables.old.spec.jobTemplate.spec.template.spec && variables.new.spec.jobTemplate.spec.template.?metadata.?labels == variables.old.spec.jobTemplate.spec.template.?metadata.?labels && variables.known.all(k, variables.new.metadata.?annotations[?k] == variables.annotations[?k])
+    message: DistLock changes only the annotations in the templates of a CronJob.
+      If another policy or webhook has changed more, apply the CronJob again
+    reason: Forbidden
+  - expression: |
+      request.operation != 'UPDATE' || variables.new.metadata.?ownerReferences == variables.old.metadata.?ownerReferences
+    message: 'metadata.ownerReferences: DistLock does not change the owners of an
+      object'
+    reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE MutatingWebhookConfiguration' || variables.new.?webhooks.orValue([]).size() == variables.old.?webhooks.orValue([]).size() && variables.old.?webhooks.orValue([]).all(old, variables.new.webhooks.exists(new, new.size() == old.size()
+
+        && old.all(f, f in ['clientConfig', 'namespaceSelector'] || new[?f] == old[?f])
+        && new.clientConfig.?url == old.clientConfig.?url && new.clientConfig.?service == old.clientConfig.?service))
+    message: 'webhooks: DistLock changes only clientConfig.caBundle'
+    reason: Forbidden
+  variables:
+  - expression: dyn(oldObject)
+    name: old
+  - expression: dyn(object)
+    name: new
+  - expression: request.operation + ' ' + request.kind.kind
+    name: write
+  - expression: variables.old.metadata.?annotations.orValue({})
+    name: annotations
+  - expression: variables.old.metadata.?labels[?'distlock.dev/gated'].hasValue()
+    name: gated
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+    name: known
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -2979,19 +3072,60 @@ kind: ValidatingAdmissionPolicy
 metadata:
   labels:
     app.kubernetes.io/name: distlock
+  name: distlock-guard-job-status
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+    name: unfinished-and-metadata-changes
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
+    resourceRules:
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - jobs/status
+  validations:
+  - expression: variables.changed.size() == 0
+    messageExpression: |
+      variables.changed.map(c, c.join(', ')).join(', ') + ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
+    reason: Forbidden
+  variables:
+  - expression: |
+      [{'at': dyn('metadata.annotations'), 'old': dyn(oldObject.metadata.?annotations.orValue({})), 'new': dyn(object.metadata.?annotations.orValue({}))},
+
+       {'at': dyn('metadata.labels'), 'old': dyn(oldObject.metadata.?labels.orValue({})), 'new': dyn(object.metadata.?labels.orValue({}))}]
+      .map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
+
+        .filter(k, (k.startsWith('distlock.dev/') || k in ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name']) && m.old[?k] != m.new[?k])
+        .map(k, m.at + '[' + k + ']')).filter(c, c.size() > 0)
+    name: changed
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
   name: distlock-guard-jobs
 spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      (request.?subResource.orValue('') != 'status'
-
-        || object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
-      && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
+      !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
 
        object.spec.template.?metadata.?annotations, object.spec.template.?metadata.?labels,
        oldObject.spec.template.?metadata.?annotations, oldObject.spec.template.?metadata.?labels]
-      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/')))
+      .exists(m, m.hasValue() && ('distlock.dev/lock' in m.value() || 'distlock.dev/gated' in m.value()
+
+        || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
     name: marked-and-unfinished
   - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
@@ -3005,7 +3139,6 @@ spec:
       - UPDATE
       resources:
       - jobs
-      - jobs/status
   validations:
   - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: |
@@ -3224,8 +3357,8 @@ spec:
   - expression: |
       has(object.metadata.deletionTimestamp) || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock
     message: 'spec.jobTemplate.spec.template: the gate did not update its copy of
-      the request, so a run triggered from a dashboard can start unlocked; apply again
-      when the DistLock installation or upgrade has finished'
+      the request, so a run triggered from a dashboard can start without its lock;
+      apply again when the DistLock installation or upgrade has finished'
   - expression: |
       object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || ![variables.own, variables.jobs].exists(m, 'distlock.dev/supersede' in m)
     message: 'spec.concurrencyPolicy: Forbid creates no run while one is waiting,
@@ -3332,7 +3465,16 @@ spec:
       || dyn(object).?spec.?maxHoldSeconds.hasValue()
     message: 'spec.maxHoldPolicy: has no effect without spec.maxHoldSeconds; set a
       limit, or remove the policy'
+  - expression: |
+      request.operation == 'DELETE' || dyn(object).metadata.?annotations[?'distlock.dev/alert-after'].optMap(after,
+
+        after == 'never' || after.matches('[1-9]') && after.matches(variables.durationPattern)).orValue(true)
+    messageExpression: |
+      'metadata.annotations[distlock.dev/alert-after]: ' + strings.quote(string(dyn(object).metadata.annotations['distlock.dev/alert-after'])) + ' is ignored; use a positive duration, such as 48h or 7d, or never'
   variables:
+  - expression: |
+      '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
+    name: durationPattern
   - expression: request.operation == 'DELETE' && !dyn(oldObject).?spec.?hub.hasValue()
     name: losesTokens
   - expression: dyn(oldObject).?spec.?perKey.orValue(false)
@@ -3416,7 +3558,7 @@ spec:
         : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
 
-        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
+        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.hasValue() && m.value().size() <= 256 && m.value().exists(k, k.matches('(?i)^d[ist]{2}')
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy))
           || k == 'gate.distlock.dev/replaced-lock'))
     name: may-refer-to-distlock
@@ -3428,9 +3570,16 @@ spec:
       - v1
       operations:
       - CREATE
-      - UPDATE
       resources:
       - pods
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
       - replicationcontrollers
     - apiGroups:
       - batch
@@ -3667,6 +3816,17 @@ metadata:
   name: distlock-guard-holds
 spec:
   policyName: distlock-guard-holds
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-guard-job-status
+spec:
+  policyName: distlock-guard-job-status
   validationActions:
   - Deny
 ---

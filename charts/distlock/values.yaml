@@ -13,6 +13,10 @@ imagePullSecrets: [] # such as [{name: registry}]
 # the controller's pods. `auto` selects `policy` where it is known to be available.
 gate: auto
 
+# The namespaces that DistLock serves; by default all. In any other, a Job or CronJob that requests a lock is rejected.
+# See docs/operations/shared-clusters.md.
+namespaceSelector: {} # such as {matchLabels: {locks: enabled}}
+
 # Use the node's network if the API server cannot reach pod addresses, as on EKS with an overlay CNI. Each replica then
 # needs its own node, on which these ports are free.
 hostNetwork: false
@@ -27,7 +31,7 @@ resources:
 nodeSelector: {}
 tolerations: []
 affinity: {}
-priorityClassName: ""
+priorityClassName: distlock-controller
 topologySpreadConstraints: # the labelSelector is added
 - topologyKey: kubernetes.io/hostname
   maxSkew: 1
@@ -48,6 +52,9 @@ serviceMonitor:
   tokenSecret: false
 alerts:
   enabled: false
+  # The annotation distlock.dev/alert-after overrides both for one lock.
+  waitingLongSeconds: 21600
+  heldLongSeconds: 86400
 # A ConfigMap for the sidecar of Grafana's chart.
 dashboard:
   enabled: false

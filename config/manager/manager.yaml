@@ -22,6 +22,7 @@ spec:
         kubectl.kubernetes.io/default-container: manager
     spec:
       serviceAccountName: distlock-controller-manager
+      priorityClassName: distlock-controller
       terminationGracePeriodSeconds: 10
       securityContext:
         runAsNonRoot: true

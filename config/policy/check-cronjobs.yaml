@@ -34,7 +34,7 @@ spec:
         || object.spec.jobTemplate.spec.template.?metadata.?annotations[?('cronjob.' + k)] == object.metadata.annotations[?k])
     message: >-
       spec.jobTemplate.spec.template.metadata.annotations: must have the gate's copy of the distlock.dev/ annotations in
-      metadata.annotations. Check that the gate covers this namespace and that no other webhook or policy removes the copy. If
+      metadata.annotations. Check that this namespace is in the scope of DistLock and that no other webhook or policy removes the copy. If
       DistLock was just installed, retry
 ---
 apiVersion: admissionregistration.k8s.io/v1

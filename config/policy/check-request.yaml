@@ -21,6 +21,7 @@ spec:
   matchConditions:
   - name: not-being-deleted
     expression: "!has(object.metadata.deletionTimestamp)"
+  # A loop in CEL takes quadratic time, so a large map is searched only for the lock itself.
   - name: marked
     expression: >
       [object.metadata.?annotations, object.metadata.?labels,
@@ -28,7 +29,8 @@ spec:
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?annotations,
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?labels,
        dyn(object).spec.?template.?metadata.?annotations, dyn(object).spec.?template.?metadata.?labels]
-      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/') || k == 'cronjob.distlock.dev/lock'))
+      .exists(m, m.hasValue() && ('distlock.dev/lock' in m.value() || 'cronjob.distlock.dev/lock' in m.value()
+        || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
   variables:
   - name: isCronJob
     expression: has(dyn(object).spec.jobTemplate)
@@ -283,8 +285,8 @@ spec:
   # distlock-check-gated verifies the gate's other changes, on Jobs that have this label.
   - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
     message: >-
-      metadata.labels[distlock.dev/gated]: must be set by the DistLock gate. Check that the gate is installed and covers this
-      namespace, and that no other webhook or policy removes the label. If one adds distlock.dev/lock, label the namespace
+      metadata.labels[distlock.dev/gated]: must be set by the DistLock gate. Check that the gate is installed and this namespace is in
+      the scope of DistLock, and that no other webhook or policy removes the label. If one adds distlock.dev/lock, label the namespace
       with distlock.dev/injected-locks=true. If DistLock was just installed, retry
   - expression: variables.isCronJob || !('kueue.x-k8s.io/queue-name' in variables.labels)
     message: >-

@@ -7,17 +7,18 @@ import (
 	"strings"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
 // Differences returns the spec fields in which an installed policy or binding differs from the shipped one.
-// Labels and annotations don't count: they belong to the installation.
-func Differences(want, have runtime.Object) ([]string, error) {
+// Labels and annotations don't count: they belong to the installation. Neither does its scope.
+func Differences(want, have runtime.Object, scope *metav1.LabelSelector) ([]string, error) {
 	a, err := specOf(want)
 	if err != nil {
 		return nil, err
 	}
-	b, err := specOf(have)
+	b, err := specOf(withoutScope(have, scope))
 	if err != nil {
 		return nil, err
 	}

@@ -20,19 +20,21 @@ spec:
   matchConditions:
   - name: not-being-deleted # the garbage collector still has to update it
     expression: "!has(object.metadata.deletionTimestamp)"
-  # An up-to-date CronJob does not match, so it can be suspended while the webhook is unavailable.
+  # An up-to-date CronJob does not match, so it can be suspended while the webhook is unavailable. A loop in CEL takes
+  # quadratic time, so large maps are searched only if they name a lock.
   - name: copies-are-stale
     expression: >
       [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
         [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
-          [own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+          (own.size() + jobs.size() + pods.size() <= 256 || 'distlock.dev/lock' in own || 'distlock.dev/lock' in jobs || 'cronjob.distlock.dev/lock' in pods)
+          && ([own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
             || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
               ? optional.of(jobs[?k].orValue('')) : optional.none()))))
           || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
           || oldObject != null && has(object.metadata.managedFields) && jobs.exists(k, k.startsWith('distlock.dev/')
             && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
             && !object.metadata.managedFields.exists(m,
-              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue())))))
+              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
   variables:
   - name: own
     expression: object.metadata.?annotations.orValue({})

@@ -11,6 +11,9 @@ spec:
       apiVersions: [v1]
       operations: [UPDATE]
       resources: [cronjobs/status]
+  matchConditions:
+  - name: annotations-change
+    expression: object.metadata.?annotations != oldObject.metadata.?annotations
   variables:
   - name: annotations
     expression: object.metadata.?annotations.orValue({})

@@ -1,5 +1,5 @@
 # Only the controller can resume a gated Job or change its distlock.dev/ metadata. Otherwise, removing the annotation and then
-# resuming the Job would bypass the lock. jobs/status is included because a status write can also change metadata.
+# resuming the Job would bypass the lock. distlock-guard-job-status covers status writes.
 #
 # A finished Job is exempt: Complete and Failed are irreversible, and remaining pods keep the lock until they terminate.
 apiVersion: admissionregistration.k8s.io/v1
@@ -13,18 +13,17 @@ spec:
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [UPDATE]
-      resources: [jobs, jobs/status]
+      resources: [jobs]
   matchConditions:
-  # A status write cannot change the spec, and rarely changes metadata.
+  # A loop in CEL takes quadratic time, so a large map is searched only for the lock itself.
   - name: marked-and-unfinished
     expression: >
-      (request.?subResource.orValue('') != 'status'
-        || object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
-      && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+      !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
       && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
        object.spec.template.?metadata.?annotations, object.spec.template.?metadata.?labels,
        oldObject.spec.template.?metadata.?annotations, oldObject.spec.template.?metadata.?labels]
-      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/')))
+      .exists(m, m.hasValue() && ('distlock.dev/lock' in m.value() || 'distlock.dev/gated' in m.value()
+        || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
   - name: not-the-controller
     expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
   variables:

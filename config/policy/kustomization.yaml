@@ -17,6 +17,7 @@ resources:
 - check-pods.yaml
 - check-skew.yaml
 - guard-jobs.yaml
+- guard-job-status.yaml
 - guard-pods.yaml
 - guard-deletes.yaml
 - guard-keys.yaml

@@ -18,6 +18,9 @@ spec:
   - name: not-the-controller
     expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
   variables:
+  - name: durationPattern
+    expression: > # generated: duration-pattern
+      '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
   - name: losesTokens
     expression: request.operation == 'DELETE' && !dyn(oldObject).?spec.?hub.hasValue()
   - name: hasKeys
@@ -50,6 +53,12 @@ spec:
       + ' can run again; if a deployment tool recreates the lock, configure it to keep the lock'
   - expression: request.operation == 'DELETE' || !dyn(object).?spec.?maxHoldPolicy.hasValue() || dyn(object).?spec.?maxHoldSeconds.hasValue()
     message: "spec.maxHoldPolicy: has no effect without spec.maxHoldSeconds; set a limit, or remove the policy"
+  - expression: >
+      request.operation == 'DELETE' || dyn(object).metadata.?annotations[?'distlock.dev/alert-after'].optMap(after,
+        after == 'never' || after.matches('[1-9]') && after.matches(variables.durationPattern)).orValue(true)
+    messageExpression: >
+      'metadata.annotations[distlock.dev/alert-after]: ' + strings.quote(string(dyn(object).metadata.annotations['distlock.dev/alert-after']))
+      + ' is ignored; use a positive duration, such as 48h or 7d, or never'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -10,8 +10,12 @@ spec:
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+    - apiGroups: [""]
+      apiVersions: [v1]
       operations: [CREATE, UPDATE]
-      resources: [pods, replicationcontrollers]
+      resources: [replicationcontrollers]
     - apiGroups: [batch]
       apiVersions: [v1]
       operations: [CREATE]
@@ -34,13 +38,14 @@ spec:
       resources: [lockclaims]
   matchConditions:
   # A cheap superset of lookalikePattern. Warnings about a controller's pods would reach only that controller's log. A Job
-  # that only names a lock needs no warning, unless it has a podFailurePolicy.
+  # that only names a lock needs no warning, unless it has a podFailurePolicy. A loop in CEL takes quadratic time, so large maps are
+  # left to kubectl distlock doctor.
   - name: may-refer-to-distlock
     expression: >
       (request.kind.kind == 'LockClaim' ? has(object.metadata.annotations)
         : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
-        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
+        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.hasValue() && m.value().size() <= 256 && m.value().exists(k, k.matches('(?i)^d[ist]{2}')
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy))
           || k == 'gate.distlock.dev/replaced-lock'))
   variables:

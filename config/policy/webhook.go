@@ -40,7 +40,7 @@ func Webhooks(namespace string) (*admissionregistrationv1.MutatingWebhookConfigu
 
 func webhookOf(p *admissionregistrationv1.MutatingAdmissionPolicy, namespace string) admissionregistrationv1.MutatingWebhook {
 	w := admissionregistrationv1.MutatingWebhook{
-		Name: strings.TrimPrefix(p.Name, "distlock-") + "." + v1alpha1.GroupVersion.Group,
+		Name: webhookName(p.Name),
 		ClientConfig: admissionregistrationv1.WebhookClientConfig{Service: &admissionregistrationv1.ServiceReference{
 			Namespace: namespace, Name: WebhookName, Path: ptr.To(WebhookPath(p.Name)),
 		}},
@@ -57,6 +57,10 @@ func webhookOf(p *admissionregistrationv1.MutatingAdmissionPolicy, namespace str
 		w.Rules = append(w.Rules, rule.RuleWithOperations)
 	}
 	return w
+}
+
+func webhookName(policy string) string {
+	return strings.TrimPrefix(policy, "distlock-") + "." + v1alpha1.GroupVersion.Group
 }
 
 // WebhookPath returns the URL path at which the named policy is served.

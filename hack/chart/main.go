@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/config/policy"
 )
 
 const chart = "charts/distlock"
@@ -123,6 +124,18 @@ func template(document string) string {
     {{- else }}
 $0
     {{- end }}`)
+	case "ValidatingAdmissionPolicyBinding", "MutatingAdmissionPolicyBinding":
+		if slices.Contains(policy.Scoped, regexp.MustCompile(`(?m)^  policyName: (.*)$`).FindStringSubmatch(t)[1]) {
+			t += "  {{- with .Values.namespaceSelector }}\n  matchResources: {namespaceSelector: {{ toJson . }}}\n  {{- end }}\n"
+		}
+	case "MutatingWebhookConfiguration":
+		for _, name := range policy.ScopedWebhooks() {
+			line := "  name: " + name + "\n"
+			t = strings.Replace(t, line, line+"  {{- with .Values.namespaceSelector }}\n  namespaceSelector: {{ toJson . }}\n  {{- end }}\n", 1)
+		}
+	case "PrometheusRule": // helm upgrade --reuse-values omits the defaults of new values
+		t = strings.Replace(t, "> 6 * 3600", "> {{ int (.Values.alerts.waitingLongSeconds | default 21600) }}", 1)
+		t = strings.Replace(t, "> 24 * 3600", "> {{ int (.Values.alerts.heldLongSeconds | default 86400) }}", 1)
 	case "Service":
 		t = strings.Replace(t, "targetPort: 9443", "targetPort: {{ .Values.webhook.port }}", 1)
 	}

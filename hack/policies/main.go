@@ -42,7 +42,7 @@ var environment string
 var marked = regexp.MustCompile(`(?m)^( {4}expression: > # generated: (\S+)\n)(?: {6}.*\n)*`)
 
 func main() {
-	if err := cmp.Or(rewrite(), writeLateGate()); err != nil {
+	if err := cmp.Or(rewrite(), writeLateGate(), writeScopeComponent()); err != nil {
 		fmt.Fprintln(os.Stderr, "policies:", err)
 		os.Exit(1)
 	}

@@ -1,7 +1,9 @@
 package chart
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -11,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
+	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
@@ -158,5 +161,36 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// The chart and the Kustomize component must put the scope on the same objects.
+func TestChart_ScopeMatchesKustomize(t *testing.T) {
+	helm, dir := env.Helm(t, nil), t.TempDir()
+	programs, err := assets.Find(t.Context())
+	must(t, errors.Join(err, os.CopyFS(filepath.Join(dir, "config"), os.DirFS(filepath.Join(env.Root(t), "config")))))
+	script, _, _ := strings.Cut(env.Commands(t, "docs/operations/shared-clusters.md", "scope"), "kubectl apply")
+	for version, base := range map[string]string{"v1.36.1": "config/default", "v1.35.9": "config/older"} {
+		build := exec.CommandContext(t.Context(), "sh", "-euc", strings.ReplaceAll(script, "config/default", base)+`"$0"/kubectl kustomize scoped`, programs)
+		build.Dir = dir
+		text, err := build.Output()
+		must(t, err)
+		want := objects(t, string(text))
+		delete(want, "Namespace/distlock-system")
+		rendered, err := helm(t.Context(), "template", "any", env.Chart(t), "--namespace=distlock-system", "--kube-version="+version, "--set=namespaceSelector.matchLabels.locks=enabled")
+		must(t, err)
+		if !reflect.DeepEqual(objects(t, rendered), want) || strings.Count(string(text), "locks: enabled") < 9 {
+			t.Errorf("%s: the chart and the kustomization differ, or lack the scope", version)
+		}
+	}
+}
+
+func TestChart_AlertThresholds(t *testing.T) {
+	rendered, err := env.Helm(t, nil)(t.Context(), "template", "any", env.Chart(t), "--set=alerts.enabled=true,alerts.heldLongSeconds=2592000")
+	must(t, err)
+	for _, want := range []string{"held_since_timestamp_seconds > 2592000 unless", "waiting_since_timestamp_seconds > 21600 unless"} {
+		if !strings.Contains(rendered, want) {
+			t.Errorf("the alerts lack %q", want)
+		}
 	}
 }

@@ -43,7 +43,7 @@ spec:
           {{ `{{` }} $value {{ `}}` }} of DistLock's policies or bindings are missing, modified or invalid. New Jobs can start without their lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockpoliciesmissing
     - alert: DistLockStalled
-      expr: (distlock_waiting > 0 and distlock_holds == 0) unless distlock_closed_seconds unless ignoring(reason) distlock_waiting_for{reason="hub"}
+      expr: (distlock_waiting > 0 and distlock_holds == 0) unless distlock_closed_seconds unless ignoring(reason) distlock_waiting_for{reason=~"hub|repair"}
       for: 5m
       labels:
         severity: critical
@@ -72,23 +72,37 @@ spec:
         description: >-
           Check the name for a typo before you create the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlocknotfound
-    - alert: DistLockWaitingLong
-      expr: time() - distlock_waiting_since_timestamp_seconds > 6 * 3600
+    - alert: DistLockProblem
+      expr: distlock_lock_problem or distlock_waiting_for{reason="repair"}
       for: 5m
       labels:
         severity: warning
       annotations:
-        summary: The first waiter for DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has waited for hours.
+        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has the problem {{ `{{` }} $labels.reason {{ `}}` }}.
+        description: >-
+          Run kubectl distlock doctor -n {{ `{{` }} $labels.namespace {{ `}}` }} for the remedy.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockproblem
+    - alert: DistLockWaitingLong
+      expr: >-
+        time() - distlock_waiting_since_timestamp_seconds > distlock_alert_after_seconds
+        or (time() - distlock_waiting_since_timestamp_seconds > {{ int (.Values.alerts.waitingLongSeconds | default 21600) }} unless distlock_alert_after_seconds)
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: The first waiter for DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has waited too long.
         description: >-
           It has waited for {{ `{{` }} $value | humanizeDuration {{ `}}` }} and was not granted the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockwaitinglong
     - alert: DistLockHeldLong
-      expr: time() - distlock_held_since_timestamp_seconds > 24 * 3600
+      expr: >-
+        time() - distlock_held_since_timestamp_seconds > distlock_alert_after_seconds
+        or (time() - distlock_held_since_timestamp_seconds > {{ int (.Values.alerts.heldLongSeconds | default 86400) }} unless distlock_alert_after_seconds)
       for: 5m
       labels:
         severity: warning
       annotations:
-        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has been held for more than a day.
+        summary: DistLock {{ `{{` }} $labels.namespace {{ `}}` }}/{{ `{{` }} $labels.lock {{ `}}` }} has been held too long.
         description: >-
           Its oldest hold is {{ `{{` }} $value | humanizeDuration {{ `}}` }} old.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockheldlong

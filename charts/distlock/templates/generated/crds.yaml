@@ -272,18 +272,21 @@ spec:
                 items:
                   description: |-
                     Hold records one acquisition of a lock. A leased hold has leaseDurationSeconds and expires
-                    unless it is renewed. A bound hold has no lease and ends with the object in ref.
+                    unless it is renewed. A bound hold has no lease and ends with the object in ref. Its times have
+                    exactly six fractional digits, as in 2026-01-02T15:04:05.000000Z.
                   properties:
                     acquireTime:
                       description: The time of the grant, on the granting process's
                         clock. Informational.
                       format: date-time
+                      pattern: ^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     expiryTime:
                       description: |-
                         renewTime plus the lease duration; unset for a bound hold. Informational: a hold expires
                         when an observer has seen no renewal for the lease duration plus a margin.
                       format: date-time
+                      pattern: ^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     fencingToken:
                       description: |-
@@ -342,6 +345,7 @@ spec:
                           type: string
                         uid:
                           description: UID of the object.
+                          maxLength: 128
                           type: string
                       required:
                       - apiVersion
@@ -354,12 +358,14 @@ spec:
                         The time of the last renewal or the grant. It increases with each renewal. Observers check
                         only whether it has changed.
                       format: date-time
+                      pattern: ^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                     revokeTime:
                       description: |-
                         The time at which the controller or an administrator revoked the hold. A revoked hold cannot
                         be renewed.
                       format: date-time
+                      pattern: ^.{10}T.{8}[.][0-9]{6}(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                   required:
                   - acquireTime
@@ -487,6 +493,7 @@ spec:
                           type: string
                         uid:
                           description: UID of the object.
+                          maxLength: 128
                           type: string
                       required:
                       - apiVersion
@@ -513,6 +520,7 @@ spec:
                   they do not know, so their writes are rejected on locks with spec.remember, slots,
                   minFencingToken or hub.
                 format: int32
+                maximum: 2147483647
                 minimum: 2
                 type: integer
               slots:
@@ -544,6 +552,7 @@ spec:
                   The total number of waiters, including those beyond the stored queue. It can lag by a few
                   seconds.
                 format: int32
+                maximum: 2147483647
                 minimum: 0
                 type: integer
             type: object

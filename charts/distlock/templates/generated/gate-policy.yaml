@@ -70,14 +70,15 @@ spec:
       [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
 
         [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
-          [own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+          (own.size() + jobs.size() + pods.size() <= 256 || 'distlock.dev/lock' in own || 'distlock.dev/lock' in jobs || 'cronjob.distlock.dev/lock' in pods)
+          && ([own, jobs].exists(m, m.exists(k, k.startsWith('distlock.dev/') && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
             || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
               ? optional.of(jobs[?k].orValue('')) : optional.none()))))
           || pods.exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
           || oldObject != null && has(object.metadata.managedFields) && jobs.exists(k, k.startsWith('distlock.dev/')
             && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
             && !object.metadata.managedFields.exists(m,
-              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue())))))
+              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
     name: copies-are-stale
   matchConstraints:
     resourceRules:
@@ -610,6 +611,9 @@ metadata:
   name: distlock-gate-claims
 spec:
   policyName: distlock-gate-claims
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding
@@ -619,6 +623,9 @@ metadata:
   name: distlock-gate-cronjobs
 spec:
   policyName: distlock-gate-cronjobs
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding
@@ -637,6 +644,9 @@ metadata:
   name: distlock-gate-jobs
 spec:
   policyName: distlock-gate-jobs
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding
@@ -646,6 +656,9 @@ metadata:
   name: distlock-gate-late-jobs
 spec:
   policyName: distlock-gate-late-jobs
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding
@@ -673,4 +686,7 @@ metadata:
   name: distlock-keep-jobs
 spec:
   policyName: distlock-keep-jobs
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 {{- end }}

@@ -37,9 +37,9 @@ spec:
 
         || object.spec.jobTemplate.spec.template.?metadata.?annotations[?('cronjob.' + k)] == object.metadata.annotations[?k])
     message: 'spec.jobTemplate.spec.template.metadata.annotations: must have the gate''s
-      copy of the distlock.dev/ annotations in metadata.annotations. Check that the
-      gate covers this namespace and that no other webhook or policy removes the copy.
-      If DistLock was just installed, retry'
+      copy of the distlock.dev/ annotations in metadata.annotations. Check that this
+      namespace is in the scope of DistLock and that no other webhook or policy removes
+      the copy. If DistLock was just installed, retry'
   variables:
   - expression: object.metadata.?annotations.orValue({}).filter(k, k.startsWith('distlock.dev/'))
     name: copied
@@ -155,7 +155,9 @@ spec:
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?annotations,
        dyn(object).spec.?jobTemplate.?spec.?template.?metadata.?labels,
        dyn(object).spec.?template.?metadata.?annotations, dyn(object).spec.?template.?metadata.?labels]
-      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/') || k == 'cronjob.distlock.dev/lock'))
+      .exists(m, m.hasValue() && ('distlock.dev/lock' in m.value() || 'cronjob.distlock.dev/lock' in m.value()
+
+        || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
     name: marked
   matchConstraints:
     resourceRules:
@@ -298,10 +300,10 @@ spec:
       variables.at + 'spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock in every container; remove it'
   - expression: variables.isCronJob || 'distlock.dev/gated' in variables.labels
     message: 'metadata.labels[distlock.dev/gated]: must be set by the DistLock gate.
-      Check that the gate is installed and covers this namespace, and that no other
-      webhook or policy removes the label. If one adds distlock.dev/lock, label the
-      namespace with distlock.dev/injected-locks=true. If DistLock was just installed,
-      retry'
+      Check that the gate is installed and this namespace is in the scope of DistLock,
+      and that no other webhook or policy removes the label. If one adds distlock.dev/lock,
+      label the namespace with distlock.dev/injected-locks=true. If DistLock was just
+      installed, retry'
   - expression: variables.isCronJob || !('kueue.x-k8s.io/queue-name' in variables.labels)
     message: 'metadata.labels[kueue.x-k8s.io/queue-name]: the gate did not move this
       label to the pod template, so two controllers would manage spec.suspend; move
@@ -561,6 +563,9 @@ metadata:
   name: distlock-guard-cronjobs
 spec:
   failurePolicy: Fail
+  matchConditions:
+  - expression: object.metadata.?annotations != oldObject.metadata.?annotations
+    name: annotations-change
   matchConstraints:
     resourceRules:
     - apiGroups:
@@ -604,18 +609,85 @@ spec:
       apiVersions:
       - v1
       operations:
+      - UPDATE
       - DELETE
       resources:
       - jobs
+      - jobs/status
+      - cronjobs
+    - apiGroups:
+      - admissionregistration.k8s.io
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - mutatingwebhookconfigurations
   validations:
   - expression: |
-      (oldObject.metadata.?annotations['distlock.dev/if-held'].orValue('') == 'Skip'
+      variables.write != 'DELETE Job' || (variables.annotations[?'distlock.dev/if-held'].orValue('') == 'Skip'
 
-        || ['distlock.dev/once', 'distlock.dev/supersede'].exists(k, k in oldObject.metadata.?annotations.orValue({})))
-      && oldObject.spec.?suspend.orValue(false) && !has(oldObject.status.startTime) && !('distlock.dev/fencing-token' in oldObject.spec.template.?metadata.?annotations.orValue({}))
+        || ['distlock.dev/once', 'distlock.dev/supersede'].exists(k, k in variables.annotations))
+      && variables.old.spec.?suspend.orValue(false) && !has(variables.old.status.startTime) && !variables.old.spec.template.?metadata.?annotations[?'distlock.dev/fencing-token'].hasValue()
     message: DistLock deletes only Jobs that have distlock.dev/if-held Skip, once
       or supersede, and have never held their lock
     reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE Job' || variables.gated || 'distlock.dev/lock' in variables.annotations || ['distlock.dev/lock', 'cronjob.distlock.dev/lock'].exists(k, variables.old.spec.template.?metadata.?annotations[?k].hasValue())
+    message: DistLock changes only Jobs that request a lock
+    reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE Job' || (variables.gated && variables.new.metadata.?labels[?'distlock.dev/gated']
+
+          == variables.old.metadata.labels[?'distlock.dev/gated'] ? variables.known : [])
+        .all(k, variables.new.metadata.?annotations[?k] == variables.annotations[?k])
+      && ['parallelism', 'completions', 'activeDeadlineSeconds', 'backoffLimit', 'maxFailedIndexes', 'ttlSecondsAfterFinished']
+
+        .all(f, !variables.old.spec[?f].hasValue() || variables.new.spec[?f] == variables.old.spec[?f])
+    message: DistLock suspends and resumes a Job, and changes neither its request
+      nor its limits
+    reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE CronJob' || [variables.old, variables.old.spec.jobTemplate, variables.old.spec.jobTemplate.spec.template]
+
+        .exists(o, variables.known.exists(k, o.?metadata.?annotations[?k].hasValue() || o.?metadata.?annotations[?('cronjob.' + k)].hasValue()))
+    message: DistLock changes only CronJobs that request a lock, or have a copy of
+      a request
+    reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE CronJob' || [[variables.old.spec, variables.new.spec], [variables.old.spec.jobTemplate.spec, variables.new.spec.jobTemplate.spec]]
+
+        .all(s, s[0].size() == s[1].size() && s[0].all(f, f in ['jobTemplate', 'template'] || s[1][?f] == s[0][?f]))
+      && variables.new.spec.jobTemplate.spec.template.spec == variables.old.spec.jobTemplate.spec.template.spec && variables.new.spec.jobTemplate.spec.template.?metadata.?labels == variables.old.spec.jobTemplate.spec.template.?metadata.?labels && variables.known.all(k, variables.new.metadata.?annotations[?k] == variables.annotations[?k])
+    message: DistLock changes only the annotations in the templates of a CronJob.
+      If another policy or webhook has changed more, apply the CronJob again
+    reason: Forbidden
+  - expression: |
+      request.operation != 'UPDATE' || variables.new.metadata.?ownerReferences == variables.old.metadata.?ownerReferences
+    message: 'metadata.ownerReferences: DistLock does not change the owners of an
+      object'
+    reason: Forbidden
+  - expression: |
+      variables.write != 'UPDATE MutatingWebhookConfiguration' || variables.new.?webhooks.orValue([]).size() == variables.old.?webhooks.orValue([]).size() && variables.old.?webhooks.orValue([]).all(old, variables.new.webhooks.exists(new, new.size() == old.size()
+
+        && old.all(f, f in ['clientConfig', 'namespaceSelector'] || new[?f] == old[?f])
+        && new.clientConfig.?url == old.clientConfig.?url && new.clientConfig.?service == old.clientConfig.?service))
+    message: 'webhooks: DistLock changes only clientConfig.caBundle'
+    reason: Forbidden
+  variables:
+  - expression: dyn(oldObject)
+    name: old
+  - expression: dyn(object)
+    name: new
+  - expression: request.operation + ' ' + request.kind.kind
+    name: write
+  - expression: variables.old.metadata.?annotations.orValue({})
+    name: annotations
+  - expression: variables.old.metadata.?labels[?'distlock.dev/gated'].hasValue()
+    name: gated
+  - expression: |
+      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running']
+    name: known
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -802,19 +874,60 @@ kind: ValidatingAdmissionPolicy
 metadata:
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-guard-job-status
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+    name: unfinished-and-metadata-changes
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: distlock.dev/gated
+        operator: Exists
+    resourceRules:
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - jobs/status
+  validations:
+  - expression: variables.changed.size() == 0
+    messageExpression: |
+      variables.changed.map(c, c.join(', ')).join(', ') + ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
+    reason: Forbidden
+  variables:
+  - expression: |
+      [{'at': dyn('metadata.annotations'), 'old': dyn(oldObject.metadata.?annotations.orValue({})), 'new': dyn(object.metadata.?annotations.orValue({}))},
+
+       {'at': dyn('metadata.labels'), 'old': dyn(oldObject.metadata.?labels.orValue({})), 'new': dyn(object.metadata.?labels.orValue({}))}]
+      .map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
+
+        .filter(k, (k.startsWith('distlock.dev/') || k in ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name']) && m.old[?k] != m.new[?k])
+        .map(k, m.at + '[' + k + ']')).filter(c, c.size() > 0)
+    name: changed
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-guard-jobs
 spec:
   failurePolicy: Fail
   matchConditions:
   - expression: |
-      (request.?subResource.orValue('') != 'status'
-
-        || object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
-      && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
+      !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True') && [object.metadata.?annotations, object.metadata.?labels, oldObject.metadata.?annotations, oldObject.metadata.?labels,
 
        object.spec.template.?metadata.?annotations, object.spec.template.?metadata.?labels,
        oldObject.spec.template.?metadata.?annotations, oldObject.spec.template.?metadata.?labels]
-      .exists(m, m.orValue({}).exists(k, k.startsWith('distlock.dev/')))
+      .exists(m, m.hasValue() && ('distlock.dev/lock' in m.value() || 'distlock.dev/gated' in m.value()
+
+        || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
     name: marked-and-unfinished
   - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
@@ -828,7 +941,6 @@ spec:
       - UPDATE
       resources:
       - jobs
-      - jobs/status
   validations:
   - expression: variables.changed.all(c, c.size() == 0)
     messageExpression: |
@@ -1047,8 +1159,8 @@ spec:
   - expression: |
       has(object.metadata.deletionTimestamp) || object.spec.jobTemplate.spec.template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].orValue('') == variables.lock
     message: 'spec.jobTemplate.spec.template: the gate did not update its copy of
-      the request, so a run triggered from a dashboard can start unlocked; apply again
-      when the DistLock installation or upgrade has finished'
+      the request, so a run triggered from a dashboard can start without its lock;
+      apply again when the DistLock installation or upgrade has finished'
   - expression: |
       object.spec.?concurrencyPolicy.orValue('') != 'Forbid' || ![variables.own, variables.jobs].exists(m, 'distlock.dev/supersede' in m)
     message: 'spec.concurrencyPolicy: Forbid creates no run while one is waiting,
@@ -1155,7 +1267,16 @@ spec:
       || dyn(object).?spec.?maxHoldSeconds.hasValue()
     message: 'spec.maxHoldPolicy: has no effect without spec.maxHoldSeconds; set a
       limit, or remove the policy'
+  - expression: |
+      request.operation == 'DELETE' || dyn(object).metadata.?annotations[?'distlock.dev/alert-after'].optMap(after,
+
+        after == 'never' || after.matches('[1-9]') && after.matches(variables.durationPattern)).orValue(true)
+    messageExpression: |
+      'metadata.annotations[distlock.dev/alert-after]: ' + strings.quote(string(dyn(object).metadata.annotations['distlock.dev/alert-after'])) + ' is ignored; use a positive duration, such as 48h or 7d, or never'
   variables:
+  - expression: |
+      '^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$'
+    name: durationPattern
   - expression: request.operation == 'DELETE' && !dyn(oldObject).?spec.?hub.hasValue()
     name: losesTokens
   - expression: dyn(oldObject).?spec.?perKey.orValue(false)
@@ -1239,7 +1360,7 @@ spec:
         : !(has(object.metadata.ownerReferences) && request.kind.kind in ['Pod', 'ReplicaSet']))
       && [dyn(object).metadata.?annotations, dyn(object).?spec.?template.?metadata.?annotations, dyn(object).?spec.?jobTemplate.?metadata.?annotations,
 
-        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.orValue({}).exists(k, k.matches('(?i)^d[ist]{2}')
+        dyn(object).?spec.?jobTemplate.?spec.?template.?metadata.?annotations].exists(m, m.hasValue() && m.value().size() <= 256 && m.value().exists(k, k.matches('(?i)^d[ist]{2}')
           && (k != 'distlock.dev/lock' || request.kind.kind != 'Job' || has(dyn(object).spec.podFailurePolicy))
           || k == 'gate.distlock.dev/replaced-lock'))
     name: may-refer-to-distlock
@@ -1251,9 +1372,16 @@ spec:
       - v1
       operations:
       - CREATE
-      - UPDATE
       resources:
       - pods
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
       - replicationcontrollers
     - apiGroups:
       - batch
@@ -1411,6 +1539,9 @@ spec:
   policyName: distlock-check-pods
   validationActions:
   - Deny
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1470,6 +1601,9 @@ spec:
   policyName: distlock-guard-cronjobs
   validationActions:
   - Deny
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1490,6 +1624,17 @@ metadata:
   name: distlock-guard-holds
 spec:
   policyName: distlock-guard-holds
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-guard-job-status
+spec:
+  policyName: distlock-guard-job-status
   validationActions:
   - Deny
 ---
@@ -1547,6 +1692,9 @@ spec:
   policyName: distlock-warn-cronjobs
   validationActions:
   - Warn
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1580,6 +1728,9 @@ spec:
   policyName: distlock-warn-once
   validationActions:
   - Warn
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1591,3 +1742,6 @@ spec:
   policyName: distlock-warn-workloads
   validationActions:
   - Warn
+  {{- with .Values.namespaceSelector }}
+  matchResources: {namespaceSelector: {{ toJson . }}}
+  {{- end }}

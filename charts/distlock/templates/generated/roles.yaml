@@ -110,6 +110,7 @@ rules:
 - apiGroups:
   - ""
   resources:
+  - namespaces
   - pods
   verbs:
   - list
@@ -379,6 +380,15 @@ spec:
   selector:
     app.kubernetes.io/component: controller-manager
     app.kubernetes.io/name: distlock
+---
+apiVersion: scheduling.k8s.io/v1
+description: The DistLock controller.
+kind: PriorityClass
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-controller
+value: 1000000000
 ---
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: FlowSchema

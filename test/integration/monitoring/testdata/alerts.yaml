@@ -173,7 +173,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: books, lock: ledger}
       exp_annotations:
-        summary: The first waiter for DistLock books/ledger has waited for hours.
+        summary: The first waiter for DistLock books/ledger has waited too long.
         description: It has waited for 6h 6m 0s and was not granted the lock.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockwaitinglong
 
@@ -189,7 +189,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: books, lock: ledger}
       exp_annotations:
-        summary: DistLock books/ledger has been held for more than a day.
+        summary: DistLock books/ledger has been held too long.
         description: Its oldest hold is 1d 0h 20m 0s old.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockheldlong
 
@@ -253,3 +253,47 @@ tests:
         summary: The DistLock controller is failing repeatedly.
         description: For 15 minutes, 0.10 reconciles per second have failed. Check the controller log.
         runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockreconcileerrors
+
+- name: a singleton disables the alerts, and another lock lowers their threshold
+  interval: 1m
+  input_series:
+  - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="singleton"}', values: 0x1500}
+  - {series: 'distlock_waiting_since_timestamp_seconds{namespace="books", lock="singleton"}', values: 0x1500}
+  - {series: 'distlock_alert_after_seconds{namespace="books", lock="singleton"}', values: +Infx1500}
+  - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="quick"}', values: 0x60}
+  - {series: 'distlock_alert_after_seconds{namespace="books", lock="quick"}', values: 600x60}
+  alert_rule_test:
+  - {eval_time: 24h20m, alertname: DistLockHeldLong}
+  - {eval_time: 24h20m, alertname: DistLockWaitingLong}
+  - eval_time: 20m
+    alertname: DistLockHeldLong
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: books, lock: quick}
+      exp_annotations:
+        summary: DistLock books/quick has been held too long.
+        description: Its oldest hold is 20m 0s old.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockheldlong
+
+- name: a tenant misspells a hub, and another has exhausted its tokens
+  interval: 1m
+  input_series:
+  - {series: 'distlock_lock_problem{namespace="books", lock="ledger", reason="UnknownHub"}', values: 1x20}
+  - {series: 'distlock_waiting_for{namespace="shop", lock="orders", reason="repair"}', values: 1x20}
+  - {series: 'distlock_waiting{namespace="shop", lock="orders"}', values: 1x20}
+  - {series: 'distlock_holds{namespace="shop", lock="orders"}', values: 0x20}
+  alert_rule_test:
+  - {eval_time: 4m, alertname: DistLockProblem}
+  - {eval_time: 10m, alertname: DistLockStalled}
+  - eval_time: 10m
+    alertname: DistLockProblem
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: books, lock: ledger, reason: UnknownHub}
+      exp_annotations:
+        summary: DistLock books/ledger has the problem UnknownHub.
+        description: Run kubectl distlock doctor -n books for the remedy.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockproblem
+    - exp_labels: {severity: warning, namespace: shop, lock: orders, reason: repair}
+      exp_annotations:
+        summary: DistLock shop/orders has the problem repair.
+        description: Run kubectl distlock doctor -n shop for the remedy.
+        runbook_url: https://github.com/distlock-dev/distlock/blob/main/docs/operations.md#distlockproblem

@@ -1,0 +1,43 @@
+# A status write can also change a Job's metadata. This policy protects a gated Job's request and label from that. Other Jobs'
+# status writes are too frequent to check, so kubectl distlock doctor reports a lock that one of them has added.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: distlock-guard-job-status
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [batch]
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [jobs/status]
+    objectSelector: # matches when the Job has the label before or after the write
+      matchExpressions:
+      - {key: distlock.dev/gated, operator: Exists}
+  matchConditions:
+  - name: unfinished-and-metadata-changes
+    expression: >
+      (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
+      && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
+  variables:
+  - name: changed
+    expression: >
+      [{'at': dyn('metadata.annotations'), 'old': dyn(oldObject.metadata.?annotations.orValue({})), 'new': dyn(object.metadata.?annotations.orValue({}))},
+       {'at': dyn('metadata.labels'), 'old': dyn(oldObject.metadata.?labels.orValue({})), 'new': dyn(object.metadata.?labels.orValue({}))}]
+      .map(m, (m.old.map(k, k) + m.new.filter(k, !(k in m.old)))
+        .filter(k, (k.startsWith('distlock.dev/') || k in ['kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name']) && m.old[?k] != m.new[?k])
+        .map(k, m.at + '[' + k + ']')).filter(c, c.size() > 0)
+  validations:
+  - expression: variables.changed.size() == 0
+    messageExpression: >
+      variables.changed.map(c, c.join(', ')).join(', ') + ': cannot be changed while the Job is waiting or running; delete and recreate the Job'
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: distlock-guard-job-status
+spec:
+  policyName: distlock-guard-job-status
+  validationActions: [Deny]

@@ -1,0 +1,75 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+)
+
+// ScopeBinding is the ValidatingAdmissionPolicyBinding whose namespace selector defines the scope of an
+// installation. It exists with both gates.
+const ScopeBinding = "distlock-check-pods"
+
+// Scoped lists the policies whose bindings and webhooks have the scope as their namespace selector. The others
+// apply everywhere. They select gated objects, which must stay protected if their namespace leaves the scope,
+// confine the controller, or reject a request for a lock that nothing would serve.
+var Scoped = []string{
+	"distlock-gate-jobs", "distlock-gate-late-jobs", "distlock-gate-cronjobs", "distlock-gate-claims", "distlock-keep-jobs",
+	ScopeBinding, "distlock-guard-cronjobs", "distlock-warn-cronjobs", "distlock-warn-once", "distlock-warn-workloads",
+}
+
+// IsMutating reports whether the named policy is part of the gate.
+func IsMutating(name string) bool {
+	return strings.HasPrefix(name, "distlock-gate-") || strings.HasPrefix(name, "distlock-keep-")
+}
+
+// ScopedWebhooks returns the names of the webhooks that have the scope as their namespace selector. That of
+// distlock-gate-late-jobs keeps its own, because a webhook can have only one.
+func ScopedWebhooks() (names []string) {
+	for _, name := range Scoped {
+		if IsMutating(name) && name != "distlock-gate-late-jobs" {
+			names = append(names, webhookName(name))
+		}
+	}
+	return names
+}
+
+// ScopeOf returns the namespace selector of a binding. An empty one selects every namespace.
+func ScopeOf(binding *admissionregistrationv1.ValidatingAdmissionPolicyBinding) *metav1.LabelSelector {
+	if match := binding.Spec.MatchResources; match != nil && match.NamespaceSelector != nil {
+		return match.NamespaceSelector
+	}
+	return &metav1.LabelSelector{}
+}
+
+// withoutScope returns a binding without a namespace selector that is allowed: the scope on a scoped binding, or
+// any selector on one that only warns.
+func withoutScope(o runtime.Object, scope *metav1.LabelSelector) runtime.Object {
+	var match **admissionregistrationv1.MatchResources
+	o = o.DeepCopyObject()
+	switch binding := o.(type) {
+	case *admissionregistrationv1.ValidatingAdmissionPolicyBinding:
+		match = &binding.Spec.MatchResources
+	case *admissionregistrationv1.MutatingAdmissionPolicyBinding:
+		match = &binding.Spec.MatchResources
+	}
+	if match == nil || *match == nil {
+		return o
+	}
+	switch name := o.(metav1.Object).GetName(); {
+	case strings.HasPrefix(name, "distlock-warn-"):
+		scope = (*match).NamespaceSelector
+	case !slices.Contains(Scoped, name):
+		return o
+	}
+	if equality.Semantic.DeepEqual(*match, &admissionregistrationv1.MatchResources{
+		NamespaceSelector: scope, ObjectSelector: &metav1.LabelSelector{}, MatchPolicy: new(admissionregistrationv1.Equivalent),
+	}) {
+		*match = nil
+	}
+	return o
+}
