@@ -81,7 +81,7 @@ func main() {
 	flag.StringVar(&o.webhookAddr, "webhook-bind-address", "",
 		"Address of the webhook, if it is installed (Kubernetes 1.32 to 1.35). Defaults to :9443, or to the URL in the webhook configuration; 0 disables it.")
 	flag.StringVar(&o.hubs, "hubs", "/etc/distlock/hubs", "Directory with one kubeconfig per hub cluster, named after the hub.")
-	flag.IntVar(&o.maxKeys, "max-keys", controllers.DefaultMaxKeys, "Number of per-key locks in the cluster at which new keys are rejected.")
+	flag.IntVar(&o.maxKeys, "max-keys", controllers.DefaultMaxKeys, "Maximum number of per-key locks in the cluster. One namespace can use 95% of what the others leave.")
 	flag.DurationVar(&o.keyRetention, "key-retention", controllers.DefaultKeyRetention, "How long an idle per-key lock is kept. With many keys, idle ones are deleted sooner.")
 	showVersion := flag.Bool("version", false, "Print the version and exit.")
 	o.zap.StacktraceLevel = zapcore.PanicLevel // --zap-stacktrace-level enables stack traces for errors

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
 	"github.com/distlock-dev/distlock/controllers/internal/keys"
+	"github.com/distlock-dev/distlock/controllers/internal/scope"
 	"github.com/distlock-dev/distlock/controllers/internal/sweep"
 )
 
@@ -51,6 +52,7 @@ type Reconciler struct {
 	KeyRetention time.Duration
 
 	engine    *engine.Engine
+	scope     *scope.Scope
 	histories *history.Recorder
 	sweeper   *sweep.Sweeper // nil without WatchPolicies
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/history"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/policies"
+	"github.com/distlock-dev/distlock/controllers/internal/scope"
 	"github.com/distlock-dev/distlock/controllers/internal/sweep"
 )
 
@@ -50,7 +51,8 @@ func (r *Reconciler) initialize() {
 		r.Clock = clock.RealClock{}
 	}
 	r.Cluster = &gather.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
-	r.engine = engine.New(r.Cluster)
+	r.engine, r.scope = engine.New(r.Cluster), &scope.Scope{}
+	r.engine.InScope = r.scope.Contains
 }
 
 // Metrics returns the metrics of this process. Register them once.
@@ -68,10 +70,11 @@ func (r *Reconciler) CacheOptions() cache.Options {
 	if marked, err := labels.NewRequirement(v1alpha1.GatedLabel, selection.Exists, nil); err == nil { // it is valid
 		gated = gated.Add(*marked)
 	}
-	return cache.Options{DefaultTransform: policies.StripOther, ByObject: map[client.Object]cache.ByObject{
+	return cache.Options{NewInformer: r.scope.NewInformer, DefaultTransform: policies.StripOther, ByObject: map[client.Object]cache.ByObject{
 		&batchv1.Job{}:        {Label: gated, Transform: r.engine.Transform},
 		&corev1.Pod{}:         {Label: gated, Transform: r.engine.Transform},
 		&v1alpha1.LockClaim{}: {Transform: r.engine.Transform},
+		&v1alpha1.DistLock{}:  {Transform: r.engine.Transform},
 	}}
 }
 
@@ -151,7 +154,8 @@ type PolicyWatch = policies.Watch
 
 // WatchPolicies adds two things to a manager that was made with CacheOptions: a watch on
 // the policies, and a sweep that puts the Jobs that they missed behind their lock.
-// Reconcile then waits for the sweep. The events are about the given object, which should
+// Reconcile then waits for the sweep, and serves only the namespaces that the policies select.
+// The events are about the given object, which should
 // be one that an operator looks at. If it is an ObjectReference, it also says in which
 // namespace the controller runs. Otherwise, this is v1alpha1.ControllerNamespace.
 func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about runtime.Object) (*PolicyWatch, error) {
@@ -164,6 +168,6 @@ func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about 
 	if err != nil {
 		return nil, err
 	}
-	r.sweeper = s
-	return s.Policies, mgr.Add(s)
+	r.sweeper, r.scope.OnEnter = s, s.Rescan
+	return s.Policies, errors.Join(r.scope.Follow(ctx, mgr.GetConfig()), mgr.Add(s))
 }

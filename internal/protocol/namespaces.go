@@ -28,3 +28,15 @@ func NamespaceOf(ref *v1alpha1.ObjectRef, lock string) string {
 func Allows(spec v1alpha1.DistLockSpec, lock, from string) bool {
 	return from == lock || slices.Contains(spec.AllowedNamespaces, from)
 }
+
+// RefsIn returns the references of a lock's holds and stored waiters. They point into status.
+func RefsIn(status v1alpha1.DistLockStatus) []*v1alpha1.ObjectRef {
+	refs := make([]*v1alpha1.ObjectRef, 0, len(status.Holders)+len(status.Queue))
+	for _, h := range status.Holders {
+		refs = append(refs, h.Ref)
+	}
+	for _, w := range status.Queue {
+		refs = append(refs, w.Ref)
+	}
+	return slices.DeleteFunc(refs, func(ref *v1alpha1.ObjectRef) bool { return ref == nil })
+}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -63,10 +64,10 @@ func (a *Applier) Apply(ctx context.Context, g gather.Facts, effects protocol.Ef
 	}
 	for _, w := range effects.Abandoned {
 		a.Contenders.Note(g.Key, w.Ref.UID, queue.Done) // the watch may lag
-		errs = append(errs, a.deleteClaim(ctx, g.Key.Namespace, w.Ref))
+		errs = append(errs, a.deleteClaim(ctx, g.Claims[w.Ref.UID]))
 	}
 	for _, c := range g.ClaimsToDelete {
-		errs = append(errs, a.deleteClaim(ctx, g.Key.Namespace, protocol.ClaimRef(c.Name, c.UID)))
+		errs = append(errs, a.deleteClaim(ctx, c))
 	}
 	for _, c := range g.ClaimsExpired {
 		errs = append(errs, a.expireClaim(ctx, &g, c))
@@ -151,9 +152,8 @@ func (a *Applier) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hold,
 			return err
 		}
 	}
-	return a.PatchJob(ctx, job, append(objects.Unchanged(job, true),
-		objects.SetHoldOfPods(job, objects.TokenText(h), slots), objects.MarkPodsGated(job),
-		objects.Set("/spec/suspend", false)))
+	return a.PatchJob(ctx, job, slices.Concat(objects.Unchanged(job, true), objects.SetHoldOfPods(job, objects.TokenText(h), slots),
+		objects.JobPatch{objects.MarkPodsGated(job), objects.Set("/spec/suspend", false)}))
 }
 
 // suspendThoseWithoutLock suspends the Jobs that run without the lock. They are the first
@@ -247,7 +247,7 @@ func (a *Applier) tellClaimsWhy(ctx context.Context, g *gather.Facts, effects pr
 			lost, errs = err == nil, append(errs, err)
 		}
 		if lost && c.Spec.LeaseDurationSeconds != nil && protocol.IsMultiLock(c.Spec.LockName) {
-			errs = append(errs, a.deleteClaim(ctx, c.Namespace, protocol.ClaimRef(c.Name, c.UID)))
+			errs = append(errs, a.deleteClaim(ctx, c))
 		} else if lost {
 			errs = append(errs, a.refuseClaim(ctx, c, v1alpha1.ReasonLost, "the hold ended: stop, then delete this LockClaim"))
 		}

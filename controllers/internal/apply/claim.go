@@ -104,9 +104,9 @@ func (a *Applier) deleteClaimFirst(ctx context.Context, g *gather.Facts, h v1alp
 	if !holds || now.FencingToken != h.FencingToken || !now.RenewTime.Equal(&h.RenewTime) {
 		return gather.ErrChanged
 	}
-	err := a.deleteClaim(ctx, g.Key.Namespace, h.Ref)
 	claim := g.Claims[h.Ref.UID]
-	if err == nil || claim == nil || a.Seen.DeletedFor(claim.UID) < gather.GraceOfClaim {
+	err := a.deleteClaim(ctx, claim)
+	if err == nil || a.Seen.DeletedFor(claim.UID) < gather.GraceOfClaim {
 		return err
 	}
 	next := claim.DeepCopy()
@@ -114,17 +114,15 @@ func (a *Applier) deleteClaimFirst(ctx context.Context, g *gather.Facts, h v1alp
 	return errors.Join(err, a.writeGrantedCondition(ctx, next, metav1.ConditionFalse, v1alpha1.ReasonLost, "the hold ended, and this LockClaim could not be deleted"))
 }
 
-func (a *Applier) deleteClaim(ctx context.Context, namespace string, ref *v1alpha1.ObjectRef) error {
-	namespace = protocol.NamespaceOf(ref, namespace)
-	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: ref.Name}}
-	// Don't wait until the cache shows the deletion. The cache may never have had this
-	// claim, and then every later list would wait in vain.
-	err := a.Client.Delete(ctx, claim, client.Preconditions{UID: &ref.UID}, client.DisableReadYourWritesConsistency)
-	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+// deleteClaim deletes a claim that was read for this lock. nil stands for one that is gone.
+func (a *Applier) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) error {
+	if c == nil {
 		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("deleting LockClaim %s/%s: %w", namespace, ref.Name, err)
+	// The cache may never have had this claim, and then every later list would wait for its deletion in vain.
+	err := a.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
+	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
+		return fmt.Errorf("deleting LockClaim %s/%s: %w", c.Namespace, c.Name, err)
 	}
 	return nil
 }

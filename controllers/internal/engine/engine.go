@@ -11,7 +11,6 @@ import (
 	"golang.org/x/time/rate"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
@@ -19,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/apply"
 	"github.com/distlock-dev/distlock/controllers/internal/gather"
+	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/keys"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/tell"
@@ -40,7 +40,7 @@ type Engine struct {
 	// Wake queues a reconcile of a lock without delay. It must not block.
 	Wake func(lock types.NamespacedName)
 
-	hubWorkers hubWorkers
+	hubWorkers *hubWorkers
 	teller     *tell.Teller
 	unwanted   *rate.Limiter // for locks without waiters whose session has ended
 }
@@ -53,17 +53,29 @@ func New(cluster *gather.Cluster) *Engine {
 		Reader: reader, Metrics: collector, teller: teller, Keys: keys.NewIndex(),
 		Applier:    &apply.Applier{Reader: reader, Tell: teller, Metrics: collector},
 		Backoff:    func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
-		hubWorkers: hubWorkers{admitted: sets.New[types.NamespacedName]()},
+		hubWorkers: newHubWorkers(),
 		unwanted:   rate.NewLimiter(unwantedInASecond, 1),
 	}
 }
 
 // Reconcile serves one lock. It returns the time until the next deadline, or zero if there is none.
 func (r *Engine) Reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
-	if r.needsHub(ctx, key) && !r.hubWorkers.admit(key) {
+	inScope := r.InScope(key.Namespace)
+	if inScope && r.needsHub(ctx, key) && !r.hubWorkers.admit(key) {
 		return 0, nil
 	}
 	defer r.hubWorkers.release(key, r.Wake)
+	if !inScope {
+		r.Metrics.SetMissingLock(key, 0)
+		r.Pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
+		return 0, nil
+	}
+	after, err := r.reconcile(ctx, key)
+	r.Metrics.SetProblem(key, metrics.ReconcileFailing, err != nil)
+	return after, err
+}
+
+func (r *Engine) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	g, effects, err := r.decide(ctx, r.Client, key)
 	for retries := afterConflict; mustDecideAgain(err) && retries.Steps > 0; {
 		r.Backoff(retries.Step())
@@ -76,6 +88,7 @@ func (r *Engine) Reconcile(ctx context.Context, key types.NamespacedName) (time.
 		return 0, err
 	}
 	r.Metrics.SetMissingLock(key, g.MissingLockWaiters(effects))
+	r.Metrics.SetProblem(key, metrics.UnknownHub, errors.Is(g.AtHub.Trouble, hub.ErrUnknown))
 	elsewhere, err := r.Applier.ReleaseAtFormerHubs(ctx, &g)
 	if err != nil {
 		log.FromContext(ctx).Error(err, "can't delete this cluster's claims at a hub; retrying soon")
@@ -151,8 +164,9 @@ func mustDecideAgain(err error) bool {
 
 // store is the controller's only writer of a lock's status. It fails if the lock has changed since it
 // was read (rule: one way to write). It returns the stored lock, or read itself if nothing was written.
+// It also rewrites a malformed status, which older replicas and clients can't decode.
 func (r *Engine) store(ctx context.Context, read *v1alpha1.DistLock, next protocol.State) (*v1alpha1.DistLock, error) {
-	if !next.Differs(protocol.State{Status: read.Status}) {
+	if !next.Differs(protocol.State{Status: read.Status}) && read.Status.Malformed == "" {
 		return read, nil
 	}
 	lock := read.DeepCopy()

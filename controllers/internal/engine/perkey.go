@@ -36,7 +36,11 @@ func (r *Engine) createKey(ctx context.Context, g gather.Facts) (gather.Facts, e
 		}
 		return r.leaveMissing(ctx, g)
 	}
-	switch err := r.Client.Create(ctx, g.Make); {
+	err := r.Client.Create(ctx, g.Make)
+	if err != nil {
+		r.Keys.Cancel(g.Key)
+	}
+	switch {
 	case err == nil:
 		log.FromContext(ctx).V(1).Info("created a per-key lock", "lock", g.Key.String())
 		if g, err = r.Gather(ctx, justCreated{r.Live, g.Make}, g.Key); err == nil && g.Make != nil {
@@ -116,7 +120,7 @@ func (r *Engine) followParent(ctx context.Context, g *gather.Facts, planned prot
 	if len(g.Lock.Status.Holders) > 0 && !equality.Semantic.DeepEqual(next.Spec.Hub, g.Lock.Spec.Hub) {
 		return true, nil
 	}
-	switch err := r.Client.Update(ctx, next); {
+	switch err := r.updateKey(ctx, next); {
 	case apply.IsRejection(err):
 		log.FromContext(ctx).Error(err, "can't update a per-key lock from its parent; retrying soon", "lock", g.Key.String())
 		g.LookAgainIn = protocol.Soonest(g.LookAgainIn, gather.UnwatchedPause)
@@ -125,6 +129,20 @@ func (r *Engine) followParent(ctx context.Context, g *gather.Facts, planned prot
 		return false, fmt.Errorf("updating DistLock %s from its parent: %w", g.Key, err)
 	}
 	return false, gather.ErrChanged
+}
+
+// updateKey stores what a key inherits. next comes from the cache, which lacks most of its metadata.
+func (r *Engine) updateKey(ctx context.Context, next *v1alpha1.DistLock) error {
+	stored := &v1alpha1.DistLock{}
+	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(next), stored); err != nil {
+		return err
+	}
+	stored.ResourceVersion, stored.Spec = next.ResourceVersion, next.Spec
+	delete(stored.Annotations, v1alpha1.InheritedHubAnnotation)
+	if hub := next.Annotations[v1alpha1.InheritedHubAnnotation]; hub != "" {
+		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, v1alpha1.InheritedHubAnnotation, hub)
+	}
+	return r.Client.Update(ctx, stored)
 }
 
 // inherit reads the parent of a per-key lock, and returns the result of protocol.FollowParent.
@@ -184,10 +202,4 @@ func (r *Engine) keepToken(ctx context.Context, parent types.NamespacedName, tok
 	}
 	_, err = r.store(ctx, lock, before.Raise(token))
 	return err
-}
-
-// IsUrgent reports whether a lock is reconciled before the others. That includes evicted keys, because
-// a steady stream of new keys would otherwise starve their deletion.
-func (r *Engine) IsUrgent(lock types.NamespacedName) bool {
-	return r.IsWanted(lock) || r.Keys.Evicting(lock)
 }

@@ -189,6 +189,10 @@ func (r *Engine) OnJobs() handler.EventHandler {
 		r.Seen.ObserveJob(now.UID, f)
 		wakeAll(q, objects.LocksOf(now))
 	}, func(q workQueue, last *batchv1.Job, known bool) {
+		if !r.InScope(last.Namespace) {
+			r.forgetJob(q, last)
+			return
+		}
 		var f objects.JobFacts
 		if known {
 			f = objects.FactsOf(last)
@@ -201,6 +205,16 @@ func (r *Engine) OnJobs() handler.EventHandler {
 		r.Told.Forget(last.UID)
 		wakeAll(q, objects.LocksOf(last))
 	})
+}
+
+// forgetJob removes a Job whose namespace has left the scope. It was not deleted, so no grace period begins.
+func (r *Engine) forgetJob(q workQueue, job *batchv1.Job) {
+	for _, lock := range objects.LocksOf(job) {
+		r.Contenders.Remove(lock, job.UID)
+		wake(q, lock)
+	}
+	r.Seen.ForgetJob(job.UID)
+	r.Told.Forget(job.UID)
 }
 
 func wakeAll(q workQueue, locks []types.NamespacedName) {

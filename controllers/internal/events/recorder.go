@@ -23,10 +23,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
-// Recorder implements client-go's EventRecorder. It stores the events one after the other.
+// Recorder implements client-go's EventRecorder. It stores one event at a time, and namespaces take turns.
 // The recorder in client-go sends them all at once. When thousands of Jobs arrive together,
 // the leader can then not renew its lease, and some events are lost. That recorder also
 // takes two events for the same one if only their notes differ, as with another token. It
@@ -36,13 +37,18 @@ type Recorder struct {
 	scheme *runtime.Scheme
 	clock  clock.PassiveClock
 	host   string
+	order  *fair.Queue[*eventsv1.Event]
 	queue  workqueue.TypedInterface[*eventsv1.Event]
 }
+
+// maxBacklog is the number of a namespace's unsent events at which further ones are dropped.
+const maxBacklog = 10_000
 
 // NewRecorder returns a Recorder. It stores the events when it is started.
 func NewRecorder(api eventsclient.EventsV1Interface, scheme *runtime.Scheme, clk clock.PassiveClock) *Recorder {
 	host, _ := os.Hostname()
-	return &Recorder{api: api, scheme: scheme, clock: clk, host: host, queue: workqueue.NewTyped[*eventsv1.Event]()}
+	order := &fair.Queue[*eventsv1.Event]{Classify: func(e *eventsv1.Event) fair.Class { return fair.Class{Namespace: e.Namespace} }}
+	return &Recorder{api: api, scheme: scheme, clock: clk, host: host, order: order, queue: order.WorkQueue()}
 }
 
 // Eventf implements events.EventRecorder. It returns at once, and the event is stored
@@ -83,7 +89,9 @@ func (r *Recorder) Eventf(regarding, related runtime.Object, eventtype, reason, 
 	if e.Namespace == "" {
 		e.Namespace = metav1.NamespaceDefault
 	}
-	r.queue.Add(e)
+	if r.order.Backlog(e.Namespace) < maxBacklog {
+		r.queue.Add(e)
+	}
 }
 
 // isOfHold reports whether events with this reason tell what became of a hold. Their note has its

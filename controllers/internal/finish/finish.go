@@ -33,7 +33,7 @@ func AddTo(mgr ctrl.Manager, recorder clientevents.EventRecorder) error {
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("finished-jobs").
 		For(&batchv1.Job{}, builder.WithPredicates(predicate.NewPredicateFuncs(func(o client.Object) bool { return EndedSuspended(o.(*batchv1.Job)) }))).
-		Complete(reconcile.AsReconciler(mgr.GetClient(), Reconciler{mgr.GetClient(), recorder}))
+		Complete(reconcile.AsReconciler(mgr.GetClient(), Reconciler{Client: mgr.GetClient(), Live: mgr.GetAPIReader(), Events: recorder}))
 }
 
 // EndedSuspended reports whether the Reconciler has to act on a Job.
@@ -44,11 +44,19 @@ func EndedSuspended(job *batchv1.Job) bool {
 // Reconciler unsuspends finished Jobs.
 type Reconciler struct {
 	Client client.Client
+	Live   client.Reader
 	Events clientevents.EventRecorder
 }
 
 // Reconcile implements reconcile.ObjectReconciler.
 func (f Reconciler) Reconcile(ctx context.Context, job *batchv1.Job) (reconcile.Result, error) {
+	if objects.IsTruncated(job) {
+		key := client.ObjectKeyFromObject(job)
+		job = &batchv1.Job{}
+		if err := f.Live.Get(ctx, key, job); err != nil {
+			return reconcile.Result{}, client.IgnoreNotFound(err)
+		}
+	}
 	if !EndedSuspended(job) {
 		return reconcile.Result{}, nil
 	}

@@ -4,6 +4,7 @@ package gather
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -80,11 +81,13 @@ type Reader struct {
 	Pods       *PodEnds
 	Server     *ServerClock
 	Hubs       *hub.Hubs
+	// InScope reports whether the controller serves a namespace.
+	InScope func(namespace string) bool
 }
 
 // NewReader returns a Reader that has seen nothing yet.
 func NewReader(c *Cluster) *Reader {
-	return &Reader{Cluster: c, Contenders: queue.New(), Seen: seen.New(c.Clock), Told: events.NewTold(c.Leads)}
+	return &Reader{Cluster: c, Contenders: queue.New(), Seen: seen.New(c.Clock), Told: events.NewTold(c.Leads), InScope: func(string) bool { return true }}
 }
 
 // Facts is what one reconcile has read. It reads Jobs and claims before it writes the lock.
@@ -195,6 +198,8 @@ func (r *Reader) Gather(ctx context.Context, locks client.Reader, key types.Name
 		return g, err
 	}
 	r.judgeRenewals(&g)
+	// A status can name any Job. Without its request, the controller neither changes nor describes it.
+	maps.DeleteFunc(g.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, key) })
 	r.findUnusedGrants(ctx, &g)
 	err := r.gatherMultiLocks(ctx, &g)
 	return g, err

@@ -22,6 +22,9 @@ func (r *Reader) jobHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (protoc
 	if err != nil {
 		return protocol.HoldFacts{}, err
 	}
+	if !canExist(h.Ref, g.Key.Namespace) || job != nil && isUnrelated(job, g.Key) {
+		return protocol.HoldFacts{Ended: true, Idle: true}, nil
+	}
 	holder := r.jobHolder(g, h, job)
 	pin, store := r.pinnedRequest(g, h, holder)
 	holder.Work = pin.Once
@@ -31,6 +34,17 @@ func (r *Reader) jobHold(ctx context.Context, g *Facts, h v1alpha1.Hold) (protoc
 	}
 	facts.Ended, err = r.checkPods(ctx, g, h, check, facts.Ended)
 	return facts, err
+}
+
+// requestsLock reports whether a Job requests a lock. Its pod template still shows that if the annotation was
+// removed while the policies were missing.
+func requestsLock(job *batchv1.Job, lock types.NamespacedName) bool {
+	return slices.Contains(objects.LocksOf(job), lock) || slices.Contains(objects.LocksIn(job.Namespace, request.LockOf(&job.Spec.Template)), lock)
+}
+
+// isUnrelated reports whether a Job can't have run under a lock, so that its hold was written manually.
+func isUnrelated(job *batchv1.Job, lock types.NamespacedName) bool {
+	return !requestsLock(job, lock) && (job.Namespace != lock.Namespace || job.Labels[v1alpha1.GatedLabel] == "")
 }
 
 // checkPods reports whether a hold has ended. ended is the result if no check is needed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -12,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -27,12 +29,16 @@ var ErrChanged = errors.New("it changed meanwhile")
 
 // read reads an object from the cache, once that shows this process's own writes of the
 // object. If a watch is stuck, that may take too long. Then this reconcile reads at the API
-// server from now on.
+// server from now on. It also does so for an object that is too large to be cached whole.
 func (r *Reader) read(ctx context.Context, g *Facts, key types.NamespacedName, o client.Object) error {
 	if !g.lagging {
 		cached, cancel := context.WithTimeout(ctx, cacheLag)
 		defer cancel()
 		err := r.Client.Get(cached, key, o)
+		if err == nil && objects.IsTruncated(o) {
+			reflect.ValueOf(o).Elem().SetZero() // decoding merges maps
+			return r.Live.Get(ctx, key, o)
+		}
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
@@ -46,6 +52,9 @@ func (r *Reader) read(ctx context.Context, g *Facts, key types.NamespacedName, o
 // it changes or goes. So the lock is looked at again after a pause.
 func (r *Reader) find(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, g.Key.Namespace), Name: ref.Name}
+	if !canExist(ref, g.Key.Namespace) {
+		return false, nil
+	}
 	err := r.read(ctx, g, key, o)
 	if apierrors.IsNotFound(err) || (err == nil && o.GetUID() != ref.UID) {
 		found, err := r.findLive(ctx, g.Key.Namespace, ref, o)
@@ -58,6 +67,12 @@ func (r *Reader) find(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef, o 
 		return false, fmt.Errorf("reading %s %s: %w", ref.Kind, key, err)
 	}
 	return true, nil
+}
+
+// canExist reports whether a reference is well formed. A lock's status can be written manually.
+func canExist(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
+	return ref.UID != "" && len(validation.IsValidLabelValue(string(ref.UID))) == 0 &&
+		len(validation.IsDNS1123Label(protocol.NamespaceOf(ref, lockNamespace))) == 0
 }
 
 // findLive reads an object at the API server, and reports whether it exists with this uid.
@@ -78,9 +93,14 @@ func (r *Reader) findJob(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef)
 	return findOnce(ctx, r, g, g.Jobs, ref)
 }
 
-// findClaim returns the claim that a ref names, or nil if there is none with this uid.
+// findClaim returns the claim that a ref names, or nil if there is none with this uid that requests the lock.
 func (r *Reader) findClaim(ctx context.Context, g *Facts, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
-	return findOnce(ctx, r, g, g.Claims, ref)
+	claim, err := findOnce(ctx, r, g, g.Claims, ref)
+	if claim != nil && !slices.Contains(objects.LocksOfClaim(claim), g.Key) {
+		delete(g.Claims, claim.UID)
+		return nil, nil
+	}
+	return claim, err
 }
 
 // findOnce looks for an object only if it was not found before.

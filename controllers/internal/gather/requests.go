@@ -1,11 +1,13 @@
 package gather
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -83,6 +85,7 @@ type requestMaker struct {
 	g         *Facts
 	made      map[types.UID]*protocol.Request // by Job or claim; nil: it doesn't want the lock
 	counted   int                             // how many of made the queue counts as waiting
+	barred    int                             // waiters from namespaces that the lock doesn't allow
 	contested map[types.UID]bool              // the Jobs in Observed.Groups, which may leave the queue
 }
 
@@ -98,6 +101,9 @@ func (r *Reader) gatherRequests(ctx context.Context, g *Facts) error {
 		return err
 	}
 	for _, a := range r.Contenders.NeedingCheck(g.Key) {
+		if rs.postpones(a) {
+			continue
+		}
 		if _, err := rs.requestOf(ctx, a); err != nil {
 			return err
 		}
@@ -120,14 +126,7 @@ func (r *Reader) gatherRequests(ctx context.Context, g *Facts) error {
 // addHoldersAndQueue makes the requests of the holders and of the stored queue. A holder
 // whose hold ends may want the lock again.
 func (rs *requestMaker) addHoldersAndQueue(ctx context.Context) error {
-	refs := make([]*v1alpha1.ObjectRef, 0, len(rs.g.Lock.Status.Queue)+1)
-	for _, h := range rs.g.Lock.Status.Holders {
-		refs = append(refs, h.Ref)
-	}
-	for _, w := range rs.g.Lock.Status.Queue {
-		refs = append(refs, w.Ref)
-	}
-	for _, ref := range refs {
+	for _, ref := range protocol.RefsIn(rs.g.Lock.Status) {
 		kind := queue.KindOf(ref)
 		if kind == queue.Other {
 			continue
@@ -189,6 +188,22 @@ func (rs *requestMaker) addFirstWaiting(ctx context.Context) error {
 	return nil
 }
 
+// maxBarred is how many waiters from namespaces that a lock doesn't allow one reconcile reports to. Anyone can
+// create those, and each report is a write that the lock's next handover would wait for.
+const maxBarred = 2
+
+// postpones reports whether to leave a waiter to a later reconcile, which it schedules.
+func (rs *requestMaker) postpones(a queue.Contender) bool {
+	if _, made := rs.made[a.UID]; made || a.Phase != queue.Waiting || a.Found != queue.Nothing || rs.allows(a) {
+		return false
+	}
+	if rs.barred++; rs.barred <= maxBarred {
+		return false
+	}
+	rs.g.LookAgainIn = protocol.Soonest(rs.g.LookAgainIn, 100*time.Millisecond)
+	return true
+}
+
 // allows reports whether the lock may be taken from the namespace of a Job or claim.
 func (rs *requestMaker) allows(a queue.Contender) bool {
 	return a.From == "" || rs.g.State.Missing || protocol.Allows(rs.g.Lock.Spec, rs.g.Key.Namespace, a.From)
@@ -212,6 +227,9 @@ func (rs *requestMaker) requestOf(ctx context.Context, a queue.Contender) (*prot
 	}
 	if err == nil && request == nil && rs.g.Jobs[a.UID] == nil && rs.g.Claims[a.UID] == nil {
 		rs.Contenders.ObjectDeleted(rs.g.Key, a.UID) // the API server says that it is gone
+	}
+	if request != nil && !request.Running && !rs.InScope(cmp.Or(a.From, rs.g.Key.Namespace)) {
+		request = nil // its namespace has left the scope, so it leaves the stored queue
 	}
 	if request != nil {
 		request.Seen, request.Barred = a.Seen, rs.g.WhyBarred(*request) != nil

@@ -24,6 +24,9 @@ func (rs *requestMaker) addGivingUp(ctx context.Context) error {
 		rs.g.LookAgainIn = protocol.Soonest(rs.g.LookAgainIn, next.Sub(now)+time.Millisecond)
 	}
 	for _, a := range due {
+		if rs.postpones(a) {
+			continue
+		}
 		request, err := rs.requestOf(ctx, a)
 		if err != nil {
 			return err

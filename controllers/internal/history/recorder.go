@@ -26,6 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -41,8 +42,8 @@ const (
 	// writesInASecond bounds the writes of all histories together. etcd keeps old versions for some
 	// minutes: at this rate, they need about 30 MB.
 	writesInASecond = 10
-	// maxLocks is how many locks can have turns that have yet to be written. What happens to more
-	// of them is shown as a gap.
+	// maxLocks is how many locks can have holds that have yet to be written. Those of further locks
+	// are shown as a gap.
 	maxLocks = 20_000
 	// lastTime is how long the last writes of a replica that ends may take. The process ends five
 	// seconds after it was told to.
@@ -62,6 +63,7 @@ type Recorder struct {
 
 	mu      sync.Mutex
 	batches map[types.NamespacedName]*batch // also those that were written less than a pause ago
+	counts  map[string]int                  // of batches, by namespace
 
 	rest sync.WaitGroup // the last writes
 
@@ -81,7 +83,10 @@ func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Record
 	}
 	r := &Recorder{
 		api: api, locks: mgr.GetCache(), clock: clk, leads: leads,
-		queue: workqueue.NewTypedDelayingQueue[types.NamespacedName](), batches: map[types.NamespacedName]*batch{},
+		batches: map[types.NamespacedName]*batch{}, counts: map[string]int{},
+		queue: workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[types.NamespacedName]{
+			Queue: (&fair.Queue[types.NamespacedName]{Classify: fair.ByNamespace}).WorkQueue(),
+		}),
 	}
 	return r, mgr.Add(r)
 }
@@ -96,11 +101,12 @@ func (r *Recorder) Observe(before, now *v1alpha1.DistLock, changes []metrics.Hol
 	defer r.mu.Unlock()
 	b := r.batches[key]
 	if b == nil {
-		if len(r.batches) >= maxLocks || protocol.MadeFor(now) != nil && !anyWaited(changes) {
+		if !fair.HasShare(r.counts[key.Namespace], maxLocks-len(r.batches)) || protocol.MadeFor(now) != nil && !anyWaited(changes) {
 			return // there may be a lock for every order, and mostly nobody waits for it
 		}
 		b = &batch{isFirst: true}
 		r.batches[key] = b
+		r.counts[key.Namespace]++
 		r.queue.AddAfter(key, firstPause)
 	} else if b.isSecond && b.lock == nil {
 		r.queue.AddAfter(key, firstPause)
@@ -168,8 +174,12 @@ func (r *Recorder) take(key types.NamespacedName) *batch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	b := r.batches[key]
-	if b == nil || b.lock == nil {
+	if b == nil {
+		return nil
+	}
+	if b.lock == nil {
 		delete(r.batches, key)
+		fair.Decrement(r.counts, key.Namespace)
 		return nil
 	}
 	r.batches[key] = &batch{isSecond: b.isFirst}

@@ -95,7 +95,8 @@ func TestAHubIsAwayOnlyAfterAWhile(t *testing.T) {
 	}
 }
 
-func TestAHubWithoutAUsableKubeconfigIsUnreachableIfALockNamesIt(t *testing.T) {
+// An invalid kubeconfig is a fault of the installation. A misspelled hub name is not.
+func TestReachable_UnusableKubeconfig(t *testing.T) {
 	scheme, dir := runtime.NewScheme(), t.TempDir()
 	if err := v1alpha1.AddToScheme(scheme); err != nil {
 		t.Fatal(err)
@@ -112,7 +113,7 @@ func TestAHubWithoutAUsableKubeconfigIsUnreachableIfALockNamesIt(t *testing.T) {
 	for _, name := range []string{"missing", "invalid"} {
 		locks.WithObjects(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: name}}})
 	}
-	if got, want := hubs.Reachable(t.Context(), locks.Build()), map[string]bool{"missing": false, "invalid": false}; !maps.Equal(got, want) {
+	if got, want := hubs.Reachable(t.Context(), locks.Build()), map[string]bool{"invalid": false}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -38,6 +38,9 @@ type Hubs struct {
 	hubs map[string]*Hub
 }
 
+// ErrUnknown means that no kubeconfig has the name of a hub.
+var ErrUnknown = errors.New("has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs in the controller's namespace")
+
 // readEvery is how often the kubeconfigs are read.
 const readEvery = time.Second
 
@@ -120,7 +123,7 @@ func (h *Hubs) Of(name string) (*Hub, error) {
 		delete(h.hubs, name)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("hub %s has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs in the controller's namespace", name)
+		return nil, fmt.Errorf("hub %s %w", name, ErrUnknown)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the kubeconfig of hub %s: %w", name, err)
@@ -170,25 +173,25 @@ func (h *Hubs) newHub(name string, c Connection, wake func(context.Context, type
 	}
 }
 
-// Reachable reports whether each hub responds. A hub that one of the cached locks names is
-// unreachable if its kubeconfig is missing or invalid.
+// Reachable reports whether each hub responds. One that a cached lock names is unreachable if its kubeconfig is
+// invalid. A name without a kubeconfig is a problem of that lock, and is left out.
 func (h *Hubs) Reachable(ctx context.Context, cache client.Reader) map[string]bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var locks v1alpha1.DistLockList
 	_ = cache.List(ctx, &locks, client.UnsafeDisableDeepCopy) // fails only until the cache has synced
-	answers := map[string]bool{}
+	configured, reachable := h.names(), map[string]bool{}
 	for i := range locks.Items {
-		if hub := locks.Items[i].Spec.Hub; hub != nil {
-			answers[hub.Name] = false
+		if hub := locks.Items[i].Spec.Hub; hub != nil && slices.Contains(configured, hub.Name) {
+			reachable[hub.Name] = false
 		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for name, hub := range h.hubs {
-		answers[name] = hub.Trouble() == nil
+		reachable[name] = hub.Trouble() == nil
 	}
-	return answers
+	return reachable
 }
 
 func (h *Hubs) wake(ctx context.Context, lock types.NamespacedName) {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -28,13 +29,11 @@ const (
 	evictionDelay = 2 * time.Second
 	// backlogEvictions is how many evictions at a time work off a backlog, so that it does not delay grants.
 	backlogEvictions = 16
-	// reservedShare is the fraction of Max that each parent can use even at the limit.
-	reservedShare = 100
 )
 
 // Limits configures an Index. Zero values select the defaults.
 type Limits struct {
-	// Max is the number of keys at which new keys are rejected.
+	// Max is the number of keys in the cluster. A namespace and a parent can each use only a share of it.
 	Max int
 	// Retention is how long an idle key is kept without pressure.
 	Retention time.Duration
@@ -42,21 +41,28 @@ type Limits struct {
 
 func (l Limits) maxKeys() int { return cmp.Or(l.Max, DefaultMax) }
 
-// Index tracks the per-key locks that the watch has shown. It is safe for concurrent use.
+// Index tracks the per-key locks that the watch has shown, and those that are being created. It is safe for
+// concurrent use.
 type Index struct {
 	// Limits must be set before the first use.
 	Limits
 
-	mu        sync.Mutex
-	keys      map[types.NamespacedName]*list.Element // the element in idle, or nil
-	perParent map[types.NamespacedName]int
-	idle      list.List // of names that are not being evicted, least recently used first
-	evictions sets.Set[types.NamespacedName]
+	mu           sync.Mutex
+	keys         map[types.NamespacedName]*list.Element // the element in idle, or nil
+	pending      sets.Set[types.NamespacedName]         // admitted, and not yet shown by the watch
+	perParent    map[types.NamespacedName]int
+	perNamespace map[string]int
+	excess       int                   // keys that users have created beyond their namespace's share
+	idle         map[string]*list.List // by namespace: the names that are not being evicted, least recently used first
+	evictions    sets.Set[types.NamespacedName]
 }
 
 // NewIndex returns an empty Index.
 func NewIndex() *Index {
-	return &Index{keys: map[types.NamespacedName]*list.Element{}, perParent: map[types.NamespacedName]int{}, evictions: sets.New[types.NamespacedName]()}
+	return &Index{
+		keys: map[types.NamespacedName]*list.Element{}, perParent: map[types.NamespacedName]int{}, perNamespace: map[string]int{},
+		idle: map[string]*list.List{}, pending: sets.New[types.NamespacedName](), evictions: sets.New[types.NamespacedName](),
+	}
 }
 
 func parentOf(key types.NamespacedName) types.NamespacedName {
@@ -69,14 +75,17 @@ func (x *Index) Observe(l *v1alpha1.DistLock) []types.NamespacedName {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	_, known := x.keys[key]
+	known = known && !x.pending.Has(key)
 	x.remove(key)
 	if protocol.MadeFor(l) == nil {
 		return nil
 	}
-	x.perParent[parentOf(key)]++
-	x.keys[key] = nil
+	x.add(key)
 	if s, err := protocol.StateOf(l); err == nil && s.IsIdle() {
-		x.keys[key] = x.idle.PushBack(key)
+		if x.idle[key.Namespace] == nil {
+			x.idle[key.Namespace] = list.New()
+		}
+		x.keys[key] = x.idle[key.Namespace].PushBack(key)
 	}
 	if known || l.Status.FencingToken != 0 { // not just created
 		return x.evict(backlogEvictions)
@@ -94,13 +103,23 @@ func (x *Index) Forget(key types.NamespacedName) []types.NamespacedName {
 
 // evict selects idle keys while there is pressure and fewer than limit evictions are pending.
 func (x *Index) evict(limit int) (evicted []types.NamespacedName) {
-	for len(x.keys)-len(x.evictions) > min(pressureThreshold, x.maxKeys()/2) && x.idle.Len() > 0 && len(x.evictions) < limit {
-		oldest := x.idle.Remove(x.idle.Front()).(types.NamespacedName)
-		x.keys[oldest] = nil
+	for len(x.keys)-len(x.evictions) > min(pressureThreshold, x.maxKeys()/2) && len(x.idle) > 0 && len(x.evictions) < limit {
+		oldest := x.mostIdle().Front().Value.(types.NamespacedName)
+		x.markBusy(oldest)
 		x.evictions.Insert(oldest)
 		evicted = append(evicted, oldest)
 	}
 	return evicted
+}
+
+// mostIdle returns the idle keys of the namespace that has the most.
+func (x *Index) mostIdle() (most *list.List) {
+	for _, idle := range x.idle {
+		if most == nil || idle.Len() > most.Len() {
+			most = idle
+		}
+	}
+	return most
 }
 
 // Evicting reports whether a key is selected for early deletion.
@@ -110,21 +129,37 @@ func (x *Index) Evicting(key types.NamespacedName) bool {
 	return x.evictions.Has(key)
 }
 
+func (x *Index) add(key types.NamespacedName) {
+	x.keys[key] = nil
+	x.perParent[parentOf(key)]++
+	x.perNamespace[key.Namespace]++
+	if x.perNamespace[key.Namespace] > fair.MaxShare(x.maxKeys()) {
+		x.excess++
+	}
+}
+
 func (x *Index) remove(key types.NamespacedName) {
-	element, known := x.keys[key]
-	if !known {
+	if _, known := x.keys[key]; !known {
 		return
 	}
-	if element != nil {
-		x.idle.Remove(element)
+	if x.perNamespace[key.Namespace] > fair.MaxShare(x.maxKeys()) {
+		x.excess--
 	}
+	x.markBusy(key)
 	delete(x.keys, key)
+	delete(x.pending, key)
 	delete(x.evictions, key)
-	parent := parentOf(key)
-	x.perParent[parent]--
-	if x.perParent[parent] == 0 {
-		delete(x.perParent, parent)
+	fair.Decrement(x.perParent, parentOf(key))
+	fair.Decrement(x.perNamespace, key.Namespace)
+}
+
+func (x *Index) markBusy(key types.NamespacedName) {
+	if idle := x.idle[key.Namespace]; x.keys[key] != nil {
+		if idle.Remove(x.keys[key]); idle.Len() == 0 {
+			delete(x.idle, key.Namespace)
+		}
 	}
+	x.keys[key] = nil
 }
 
 // RetentionOf returns how long a key must be unused before it is deleted.
@@ -136,15 +171,31 @@ func (x *Index) RetentionOf(key types.NamespacedName) time.Duration {
 	return retention
 }
 
-// Admit returns why a new key must not be created, or nil. Keys that the watch has not shown yet can
-// exceed the limit slightly.
+// Admit counts a new key, or returns why it must not be created. Call Cancel if the creation fails. A parent
+// gets half the share of a namespace, which leaves room for the namespace's other parents.
 func (x *Index) Admit(key types.NamespacedName) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if len(x.keys) < x.maxKeys() || x.perParent[parentOf(key)] < x.maxKeys()/reservedShare {
+	if _, counted := x.keys[key]; counted {
 		return nil
 	}
-	return fmt.Errorf("its limit of %d per-key locks is reached; retry later, delete keys whose run-once records are obsolete, or raise --max-keys", x.maxKeys())
+	free, used := x.maxKeys()-len(x.keys)+x.excess, x.perNamespace[key.Namespace]
+	if !fair.HasShare(max(used, 2*x.perParent[parentOf(key)]), free) {
+		return fmt.Errorf("its limit of %d per-key locks leaves no more for this lock, whose namespace has %d; "+
+			"retry later, delete keys whose run-once records are obsolete, or raise --max-keys", x.maxKeys(), used)
+	}
+	x.add(key)
+	x.pending.Insert(key)
+	return nil
+}
+
+// Cancel undoes Admit, unless the watch has shown the key.
+func (x *Index) Cancel(key types.NamespacedName) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.pending.Has(key) {
+		x.remove(key)
+	}
 }
 
 // Usage returns the number of keys and the limit.

@@ -58,22 +58,50 @@ func TestABacklogIsEvictedGraduallyButEachNewKeyEvictsOne(t *testing.T) {
 	}
 }
 
-func TestOneParentCannotTakeEveryKey(t *testing.T) {
+// fill admits keys, without waiting for the watch, until one is rejected.
+func fill(x *Index, namespace string, parent func(n int) string) (n int) {
+	for n < 1000 && x.Admit(types.NamespacedName{Namespace: namespace, Name: fmt.Sprint(parent(n), ".", n)}) == nil {
+		n++
+	}
+	return n
+}
+
+func TestAdmit_Shares(t *testing.T) {
 	x := NewIndex()
 	x.Max = 200
-	fill := func(parent string) (n int) {
-		for ; n < 1000 && x.Admit(types.NamespacedName{Name: parent + ".new"}) == nil; n++ {
-			x.Observe(key(parent, n, "charge"))
-		}
-		return n
+	one := fill(x, "a", func(int) string { return "orders" })
+	many := fill(x, "a", func(n int) string { return fmt.Sprint("p", n) })
+	others := fill(x, "b", func(n int) string { return fmt.Sprint("p", n) })
+	if one != 181 || many != 9 || others != 10 {
+		t.Errorf("admitted %d keys of one parent, %d of other parents and %d in another namespace", one, many, others)
 	}
-	if a, b := fill("a"), fill("b"); a != 200 || b != 2 {
-		t.Errorf("admitted %d and %d keys", a, b)
+	x.Cancel(types.NamespacedName{Namespace: "b", Name: "p0.0"})
+	if last := fill(x, "c", func(int) string { return "orders" }); last != 1 {
+		t.Errorf("admitted %d keys after one creation failed", last)
 	}
-	for n := range 200 {
-		x.Forget(types.NamespacedName{Name: key("a", n).Name})
+}
+
+func TestAdmit_KeysThatUsersCreated(t *testing.T) {
+	x := NewIndex()
+	x.Max = 200
+	for n := range 500 {
+		x.Observe(key("a", n, "charge"))
 	}
-	if c := fill("c"); c != 198 {
-		t.Errorf("admitted %d keys after the deletions", c)
+	if own, other := fill(x, "", func(int) string { return "b" }), fill(x, "other", func(int) string { return "b" }); own != 0 || other != 10 {
+		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
+	}
+}
+
+func TestEvict_LargestNamespaceFirst(t *testing.T) {
+	x := NewIndex()
+	x.Max = 20
+	quiet := key("a", 0)
+	quiet.Namespace = "quiet"
+	evicted := x.Observe(quiet)
+	for n := range 100 {
+		evicted = append(evicted, x.Observe(key("a", n))...)
+	}
+	if len(evicted) == 0 || slices.ContainsFunc(evicted, func(k types.NamespacedName) bool { return k.Namespace == "quiet" }) {
+		t.Errorf("evicted %v", evicted)
 	}
 }

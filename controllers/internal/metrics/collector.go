@@ -42,14 +42,14 @@ type Collector struct {
 	wait, hold                          *prometheus.HistogramVec
 	conflicts, jobsWithoutLock, refused prometheus.Counter
 
-	mu           sync.Mutex
-	locks        map[types.NamespacedName]*lockFigures
-	series       seriesIndex
-	namespaces   map[string]int               // their locks
-	since        map[types.UID]time.Time      // when a Job or claim was first seen to wait
-	missingLocks map[types.NamespacedName]int // their waiters
-	countedJobs  map[types.UID]bool           // Jobs that ran without their lock and are already counted
-	missing      int                          // missing policies; negative: not known yet
+	mu          sync.Mutex
+	locks       map[types.NamespacedName]*lockFigures
+	series      seriesIndex
+	namespaces  map[string]int             // their locks
+	since       map[types.UID]time.Time    // when a Job or claim was first seen to wait
+	problems    map[string]map[problem]int // by namespace
+	countedJobs map[types.UID]bool         // Jobs that ran without their lock and are already counted
+	missing     int                        // missing policies; negative: not known yet
 }
 
 // buckets reach from some milliseconds, for a handover, to a day.
@@ -75,7 +75,7 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		series:          seriesIndex{byLabel: map[types.NamespacedName]*series{}, namedKeys: map[types.NamespacedName]int{}},
 		namespaces:      map[string]int{},
 		since:           map[types.UID]time.Time{},
-		missingLocks:    map[types.NamespacedName]int{},
+		problems:        map[string]map[problem]int{},
 		countedJobs:     map[types.UID]bool{},
 		missing:         -1,
 	}
@@ -187,9 +187,9 @@ func (m *Collector) RecordDecision(d Decision) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f := m.figures(d.Lock); f != nil {
-		f.waiting, f.waitingSince, f.waitingFor = len(e.Waiting)+d.MoreWaiting, time.Time{}, ""
-		if len(e.Waiting) > 0 {
-			f.waitingFor = d.WaitingFor
+		f.waiting, f.waitingSince, f.waitingFor = 0, time.Time{}, ""
+		if len(e.Waiting) > 0 { // otherwise the others are from namespaces that the lock doesn't allow
+			f.waiting, f.waitingFor = len(e.Waiting)+d.MoreWaiting, d.WaitingFor
 		}
 		if i := slices.IndexFunc(e.Waiting, func(w protocol.Request) bool { return !w.Running }); i >= 0 {
 			f.waitingSince = e.Waiting[i].Since

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -8,6 +9,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
+	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
@@ -19,6 +22,7 @@ type lockFigures struct {
 	waitingSince time.Time // when the first waiter joined; zero without waiters
 	waitingFor   string    // what blocks the first waiter; empty without waiters
 	closed       int32     // closedSeconds
+	alertAfter   float64   // in seconds; zero selects the default
 
 	*series
 	namedKey bool // a per-key lock with its own series
@@ -86,6 +90,7 @@ type HoldChange struct {
 
 // lockChanged notes a version of a lock, and tells OnHolds what has changed.
 func (m *Collector) lockChanged(before, now *v1alpha1.DistLock, atStart bool) {
+	m.SetProblem(client.ObjectKeyFromObject(now), MalformedStatus, now.Status.Malformed != "")
 	if changes := m.observeLock(now, atStart); len(changes) > 0 && !atStart && m.OnHolds != nil {
 		m.OnHolds(before, now, changes)
 	}
@@ -126,8 +131,21 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 		}
 		holds[h.Owner] = hold
 	}
-	f.holds, f.closed = holds, l.Status.ClosedSeconds
+	f.holds, f.closed, f.alertAfter = holds, l.Status.ClosedSeconds, alertAfter(l)
 	return changes
+}
+
+// alertAfter returns a lock's alert threshold in seconds, or zero if it has no valid one.
+func alertAfter(l *v1alpha1.DistLock) float64 {
+	switch text := l.Annotations[v1alpha1.AlertAfterAnnotation]; text {
+	case "":
+		return 0
+	case "never":
+		return math.Inf(1)
+	default:
+		d, _ := grammar.ParseDuration(text)
+		return seconds(d)
+	}
 }
 
 // expired reports whether a hold that has ended now was not renewed for a whole lease.
@@ -191,6 +209,9 @@ func (m *Collector) addLock(l *v1alpha1.DistLock) *lockFigures {
 
 // forgetLock removes a deleted lock's metrics, and its namespace's if it was the last lock there.
 func (m *Collector) forgetLock(o client.Object) {
+	for _, p := range []Problem{MalformedStatus, UnknownHub, ReconcileFailing} {
+		m.SetProblem(client.ObjectKeyFromObject(o), p, false)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := client.ObjectKeyFromObject(o)
@@ -200,16 +221,18 @@ func (m *Collector) forgetLock(o client.Object) {
 	}
 	delete(m.locks, key)
 	m.series.unassign(f.series, f.namedKey)
-	if decrement(m.namespaces, key.Namespace) {
+	if fair.Decrement(m.namespaces, key.Namespace) {
 		m.wait.DeleteLabelValues(key.Namespace)
 		m.hold.DeleteLabelValues(key.Namespace)
 	}
 }
 
-// WaitsSince returns since when a Job or claim has waited, according to what is written in
-// it.
+// WaitsSince returns when a Job or claim joined the queue, according to what is stored in it.
 func WaitsSince(o client.Object) time.Time {
-	return request.FromJob(o).Since // a claim has no queued-at annotation, so its creation counts
+	if claim, ok := o.(*v1alpha1.LockClaim); ok {
+		return request.FromClaim(claim).Since
+	}
+	return request.FromJob(o).Since
 }
 
 // seconds returns a duration in seconds. It may be negative if another machine's clock is

@@ -25,6 +25,7 @@ var (
 	waitingSinceDesc = newDesc("waiting_since_timestamp_seconds", "When the first waiter joined the queue. Absent without waiters.", "namespace", "lock")
 	waitingForDesc   = newDesc("waiting_for", "1 for the reason that blocks the first waiter. Absent without waiters.", "namespace", "lock", "reason")
 	closedDesc       = newDesc("closed_seconds", "Length of the current cooldown. Absent otherwise.", "namespace", "lock")
+	alertAfterDesc   = newDesc("alert_after_seconds", "The annotation distlock.dev/alert-after; +Inf for never. Absent without it.", "namespace", "lock")
 	grantsDesc       = newDesc("grants_total", "Holds granted.", "namespace", "lock")
 	releasesDesc     = newDesc("releases_total", "Holds that ended other than by lease expiry.", "namespace", "lock")
 	expiriesDesc     = newDesc("expiries_total", "Holds whose lease expired.", "namespace", "lock")
@@ -38,7 +39,7 @@ func (m *Collector) Describe(ch chan<- *prometheus.Desc) {
 		c.Describe(ch)
 	}
 	for _, d := range []*prometheus.Desc{
-		missingDesc, missingLockDesc, hubDesc, holdsDesc, waitingDesc, heldSinceDesc, waitingSinceDesc, waitingForDesc, closedDesc,
+		missingDesc, missingLockDesc, problemDesc, alertAfterDesc, hubDesc, holdsDesc, waitingDesc, heldSinceDesc, waitingSinceDesc, waitingForDesc, closedDesc,
 		grantsDesc, releasesDesc, expiriesDesc, revocationsDesc, givenUpDesc, keysDesc, keysLimitDesc,
 	} {
 		ch <- d
@@ -70,7 +71,9 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	m.wait.Collect(ch)
 	m.hold.Collect(ch)
-	m.collectMissingLocks(ch)
+	for _, p := range m.problemMetrics() {
+		ch <- p
+	}
 	for _, r := range rows {
 		r.show(ch)
 	}
@@ -84,6 +87,7 @@ type row struct {
 	since, waitingSince time.Time // the oldest hold and waiter; zero if there is none
 	waitingFor          []string
 	closed              int32
+	alertAfter          float64
 }
 
 func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
@@ -101,6 +105,7 @@ func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
 
 func (r *row) add(f *lockFigures) {
 	r.held, r.waiting, r.closed = r.held+len(f.holds), r.waiting+f.waiting, max(r.closed, f.closed)
+	r.alertAfter = max(r.alertAfter, f.alertAfter)
 	r.waitingSince = earliest(r.waitingSince, f.waitingSince)
 	for _, h := range f.holds {
 		r.since = earliest(r.since, h.acquired)
@@ -136,6 +141,9 @@ func (r *row) show(ch chan<- prometheus.Metric) {
 	}
 	if r.closed > 0 {
 		send(closedDesc, prometheus.GaugeValue, float64(r.closed))
+	}
+	if r.alertAfter > 0 {
+		send(alertAfterDesc, prometheus.GaugeValue, r.alertAfter)
 	}
 	send(grantsDesc, prometheus.CounterValue, float64(r.grants))
 	send(releasesDesc, prometheus.CounterValue, float64(r.releases))

@@ -4,6 +4,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -69,16 +70,6 @@ func (x *seriesIndex) unassign(s *series, namedKey bool) {
 	}
 	if namedKey {
 		x.allNamedKeys--
-		decrement(x.namedKeys, parentOf(s.label))
+		fair.Decrement(x.namedKeys, parentOf(s.label))
 	}
-}
-
-// decrement lowers a count, and reports whether it reached zero and was removed.
-func decrement[K comparable](counts map[K]int, key K) bool {
-	counts[key]--
-	if counts[key] > 0 {
-		return false
-	}
-	delete(counts, key)
-	return true
 }

@@ -4,94 +4,17 @@ import (
 	"math"
 	"strconv"
 	"time"
-	"unique"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
-	"github.com/distlock-dev/distlock/internal/diagnosis"
-	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
-
-// Strip removes from an object, before it is cached, what the controller doesn't read.
-func Strip(o any) {
-	switch o := o.(type) {
-	case *batchv1.Job:
-		stripJob(o)
-	case *v1alpha1.LockClaim:
-		o.ManagedFields = nil
-	case *corev1.Pod:
-		stripPod(o)
-	}
-}
-
-// stripJob keeps the fields that FactsOf, and others that get a cached Job, read. They must
-// come to the same result as with the whole Job.
-func stripJob(job *batchv1.Job) {
-	job.ObjectMeta = metaOf(job)
-	job.Spec = batchv1.JobSpec{
-		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
-		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: withSharedKeys(job.Spec.Template.Annotations)}},
-	}
-	if !jobstate.AwaitsFinalizerRemoval(job) {
-		job.Status.UncountedTerminatedPods = nil
-	}
-	for i := range job.Status.Conditions {
-		c := &job.Status.Conditions[i]
-		c.Type, c.Status, c.Reason, c.Message = shared(c.Type), shared(c.Status), shared(c.Reason), shared(c.Message)
-	}
-}
-
-func stripPod(pod *corev1.Pod) {
-	pod.ObjectMeta = metaOf(pod)
-	pod.Spec = corev1.PodSpec{}
-	pod.Status = corev1.PodStatus{Phase: shared(pod.Status.Phase), Reason: diagnosis.PodProblem(pod)}
-}
-
-// metaOf returns the metadata that is read of a Job or a pod.
-func metaOf(o client.Object) metav1.ObjectMeta {
-	return metav1.ObjectMeta{
-		Namespace: shared(o.GetNamespace()), Name: o.GetName(), UID: o.GetUID(), ResourceVersion: o.GetResourceVersion(),
-		CreationTimestamp: o.GetCreationTimestamp(), DeletionTimestamp: o.GetDeletionTimestamp(), OwnerReferences: o.GetOwnerReferences(),
-		Labels: gatedLabel(o.GetLabels()[v1alpha1.GatedLabel]), Annotations: withSharedKeys(o.GetAnnotations()),
-	}
-}
-
-// gatedLabels has the labels of almost all cached objects, which share them.
-var gatedLabels = map[string]string{v1alpha1.GatedLabel: v1alpha1.GatedValue("")}
-
-// gatedLabel returns the only label that is read, with this value.
-func gatedLabel(value string) map[string]string {
-	switch value {
-	case gatedLabels[v1alpha1.GatedLabel]:
-		return gatedLabels
-	case "":
-		return nil
-	}
-	return map[string]string{v1alpha1.GatedLabel: value}
-}
-
-// withSharedKeys returns the same annotations in less memory.
-func withSharedKeys(annotations map[string]string) map[string]string {
-	if annotations == nil {
-		return nil
-	}
-	same := make(map[string]string, len(annotations))
-	for key, value := range annotations {
-		same[shared(key)] = value
-	}
-	return same
-}
-
-// shared returns the same text in memory that all others with this text share. Use it for what many have.
-func shared[T ~string](text T) T { return unique.Make(text).Value() }
 
 // LocksOfClaim returns the names of the locks that a claim wants.
 func LocksOfClaim(c *v1alpha1.LockClaim) []types.NamespacedName {

@@ -35,7 +35,7 @@ func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
 			"lock":    objects.LocksOf(j),
 			"made by": metav1.GetControllerOfNoCopy(j),
 			"owner":   objects.JobOwner(j),
-			"patch":   append(objects.Unchanged(j, true), objects.SetHoldOfPods(j, "1", "red"), objects.MarkPodsGated(j)),
+			"patch":   append(append(objects.Unchanged(j, true), objects.SetHoldOfPods(j, "1", "red")...), objects.MarkPodsGated(j)),
 			"ref":     protocol.JobRef(j.Name, j.UID),
 			"mode":    ptr.Deref(j.Spec.CompletionMode, ""),
 			"stuck":   jobstate.AwaitsFinalizerRemoval(j),

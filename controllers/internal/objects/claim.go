@@ -2,6 +2,7 @@ package objects
 
 import (
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -37,9 +38,11 @@ func ClaimReason(c *v1alpha1.LockClaim) string {
 // lock.
 func PodOfClaim(c *v1alpha1.LockClaim) *v1alpha1.ObjectRef {
 	for _, o := range c.OwnerReferences {
-		if o.Kind == "Pod" && o.APIVersion == "v1" {
+		if isPod(o) {
 			return &v1alpha1.ObjectRef{APIVersion: o.APIVersion, Kind: o.Kind, Name: o.Name, UID: o.UID}
 		}
 	}
 	return nil
 }
+
+func isPod(o metav1.OwnerReference) bool { return o.Kind == "Pod" && o.APIVersion == "v1" }

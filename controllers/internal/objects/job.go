@@ -3,8 +3,8 @@
 package objects
 
 import (
+	"slices"
 	"strconv"
-	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
@@ -51,16 +51,9 @@ func FactsOf(job *batchv1.Job) JobFacts {
 	return f
 }
 
-// SameAnnotations reports whether two versions of a Job have the same DistLock annotations.
+// SameAnnotations reports whether two versions of a Job agree in the annotations that the controller reads.
 func SameAnnotations(a, b *batchv1.Job) bool {
-	for _, job := range []*batchv1.Job{a, b} {
-		for key := range job.Annotations {
-			if a.Annotations[key] != b.Annotations[key] && strings.Contains(key, v1alpha1.GroupVersion.Group+"/") {
-				return false
-			}
-		}
-	}
-	return true
+	return !slices.ContainsFunc(jobAnnotations, func(key string) bool { return a.Annotations[key] != b.Annotations[key] })
 }
 
 // HasCondition reports whether this condition of a Job is true.

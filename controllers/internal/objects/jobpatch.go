@@ -2,7 +2,7 @@ package objects
 
 import (
 	"encoding/json"
-	"maps"
+	"slices"
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -32,16 +32,31 @@ func (JobPatch) Type() types.PatchType { return types.JSONPatchType }
 // Data implements client.Patch.
 func (p JobPatch) Data(client.Object) ([]byte, error) { return json.Marshal(p) }
 
-// Unchanged returns tests that a Job is still the one that was read, and that since then
-// nobody has resumed it, suspended it or put it back into the queue. Each of these changes
-// spec.suspend, or an annotation of the Job or of its pod template.
+// Unchanged returns tests that a Job is still the one that was read, and has not been resumed, suspended
+// or requeued since. Each of these changes spec.suspend, or one of DistLock's annotations. The other
+// annotations are not cached.
 func Unchanged(job *batchv1.Job, suspended bool) JobPatch {
-	return JobPatch{
-		Test("/metadata/uid", job.UID),
-		Test("/metadata/annotations", job.Annotations),
-		Test("/spec/suspend", suspended),
-		Test("/spec/template/metadata/annotations", nullIfEmpty(job.Spec.Template.Annotations)),
+	return slices.Concat(JobPatch{Test("/metadata/uid", job.UID), Test("/spec/suspend", suspended)},
+		testAnnotations("/metadata/annotations", job.Annotations, jobAnnotations),
+		testAnnotations(templatePath, job.Spec.Template.Annotations, templateAnnotations))
+}
+
+const templatePath = "/spec/template/metadata/annotations"
+
+// testAnnotations tests the value or the absence of each key. An adopted Job has no annotations on its pod
+// template until it is granted the lock.
+func testAnnotations(path string, annotations map[string]string, keys []string) JobPatch {
+	if annotations == nil {
+		return JobPatch{Test(path, nil)}
 	}
+	tests := make(JobPatch, len(keys))
+	for i, key := range keys {
+		tests[i] = Test(path+"/"+pointerEscape.Replace(key), nil)
+		if value, found := annotations[key]; found {
+			tests[i].Value = value
+		}
+	}
+	return tests
 }
 
 // TestConditions returns a test that the conditions of a Job have not changed.
@@ -50,16 +65,6 @@ func TestConditions(job *batchv1.Job) PatchOp {
 		return Test("/status/conditions", nil)
 	}
 	return Test("/status/conditions", job.Status.Conditions)
-}
-
-// nullIfEmpty turns the test for an empty map into a test that there is none. A Job that
-// was put behind its lock while it ran has no annotations on its pod template until it is
-// granted the lock.
-func nullIfEmpty(m map[string]string) any {
-	if len(m) == 0 {
-		return nil
-	}
-	return m
 }
 
 // Test makes the whole patch fail if the Job has another value.
@@ -81,23 +86,24 @@ func SetLabel(key, value string) PatchOp {
 	return Set("/metadata/labels/"+pointerEscape.Replace(key), value)
 }
 
-// SetHoldOfPods tells the pods of a Job the token and the slots of their hold, by annotations
-// of the pod template. It writes the whole map, because there may be none yet. It also adds the
-// gate's annotations, which an adopted Job lacks: its template was immutable while it was running.
-func SetHoldOfPods(job *batchv1.Job, token, slots string) PatchOp {
-	annotations := map[string]string{}
-	maps.Copy(annotations, job.Spec.Template.Annotations)
-	annotations[v1alpha1.TokenAnnotation], annotations[v1alpha1.LockAnnotation] = token, request.LockOf(job)
+// SetHoldOfPods passes the token and the slots of a hold to a Job's pods, as annotations of the pod template.
+// It also adds the gate's annotations, which an adopted Job lacks: its template was immutable while it was running.
+func SetHoldOfPods(job *batchv1.Job, token, slots string) (ops JobPatch) {
+	if job.Spec.Template.Annotations == nil {
+		ops = JobPatch{Set(templatePath, map[string]string{})}
+	}
+	path := func(key string) string { return templatePath + "/" + pointerEscape.Replace(key) }
+	ops = append(ops, Set(path(v1alpha1.TokenAnnotation), token), Set(path(v1alpha1.LockAnnotation), request.LockOf(job)), Set(path(v1alpha1.SlotAnnotation), slots))
+	if slots == "" {
+		ops = append(ops, Remove(path(v1alpha1.SlotAnnotation))) // a removal needs the key, which may not have existed
+	}
 	if request.IsRunOnce(job) {
-		annotations[v1alpha1.RetryInterruptedAnnotation] = "Always"
-	} else if retry := job.Annotations[v1alpha1.RetryInterruptedAnnotation]; retry != "" {
-		annotations[v1alpha1.RetryInterruptedAnnotation] = retry
+		return append(ops, Set(path(v1alpha1.RetryInterruptedAnnotation), "Always"))
 	}
-	delete(annotations, v1alpha1.SlotAnnotation)
-	if slots != "" {
-		annotations[v1alpha1.SlotAnnotation] = slots
+	if retry := job.Annotations[v1alpha1.RetryInterruptedAnnotation]; retry != "" {
+		return append(ops, Set(path(v1alpha1.RetryInterruptedAnnotation), retry))
 	}
-	return Set("/spec/template/metadata/annotations", annotations)
+	return ops
 }
 
 // MarkPodsGated sets the label that puts a Job's pods under the policies. The template already has
@@ -111,6 +117,5 @@ var pointerEscape = strings.NewReplacer("~", "~0", "/", "~1")
 // SameForPatch reports whether the tests of a patch have the same result for both Jobs.
 func SameForPatch(a, b *batchv1.Job) bool {
 	return FactsOf(a) == FactsOf(b) && (a.Status.StartTime == nil) == (b.Status.StartTime == nil) &&
-		equality.Semantic.DeepEqual(a.Status.Conditions, b.Status.Conditions) && maps.Equal(a.Annotations, b.Annotations) &&
-		maps.Equal(a.Spec.Template.Annotations, b.Spec.Template.Annotations)
+		equality.Semantic.DeepEqual(a.Status.Conditions, b.Status.Conditions) && slices.Equal(Unchanged(a, true), Unchanged(b, true))
 }

@@ -90,6 +90,10 @@ func shippedPolicies(namespace string) (gate, others []client.Object, err error)
 // fingerprint changes whenever one of them changes.
 func findFaults(ctx context.Context, cluster client.Reader, shipped []client.Object) (faults []string, fingerprint string, err error) {
 	var fingerprints strings.Builder
+	scope := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}
+	if err := cluster.Get(ctx, client.ObjectKey{Name: policy.ScopeBinding}, scope); client.IgnoreNotFound(err) != nil {
+		return nil, "", fmt.Errorf("reading the namespace scope: %w", err)
+	}
 	for _, want := range shipped {
 		have := reflect.New(reflect.TypeOf(want).Elem()).Interface().(client.Object)
 		name := want.GetObjectKind().GroupVersionKind().Kind + " " + want.GetName()
@@ -102,7 +106,7 @@ func findFaults(ctx context.Context, cluster client.Reader, shipped []client.Obj
 			return nil, "", fmt.Errorf("reading %s: %w", name, err)
 		}
 		fmt.Fprintf(&fingerprints, "%s/%d ", have.GetUID(), have.GetGeneration())
-		differ, err := policy.Differences(want, have)
+		differ, err := policy.Differences(want, have, policy.ScopeOf(scope))
 		if err != nil {
 			return nil, "", fmt.Errorf("comparing %s: %w", name, err)
 		}

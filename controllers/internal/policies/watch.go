@@ -88,8 +88,8 @@ func (p *Watch) observe(ctx context.Context, kinds []client.Object) error {
 			obj = gone.Obj
 		}
 		if o, ok := obj.(client.Object); ok && strings.HasPrefix(o.GetName(), policyPrefix) {
-			p.changed.ring()
-			p.options.Changed.ring()
+			p.changed.Ring()
+			p.options.Changed.Ring()
 		}
 	}
 	for _, kind := range kinds {
@@ -240,7 +240,8 @@ type Bell chan struct{}
 // NewBell returns a Bell that has not rung yet.
 func NewBell() Bell { return make(Bell, 1) }
 
-func (b Bell) ring() {
+// Ring wakes the receiver without blocking.
+func (b Bell) Ring() {
 	select {
 	case b <- struct{}{}:
 	default:

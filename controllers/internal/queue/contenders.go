@@ -280,6 +280,18 @@ func (s *Contenders) AnyFrom(lock types.NamespacedName, wanted func(namespace st
 	return l != nil && (len(l.multiLock) > 0 || slices.ContainsFunc(l.waiting, func(a *Contender) bool { return wanted(cmp.Or(a.From, lock.Namespace)) }))
 }
 
+// Requester returns the namespace on whose behalf a lock is reconciled: its own, unless all its waiters are
+// in other namespaces. Anyone can name a lock in another namespace, even one that doesn't exist.
+func (s *Contenders) Requester(lock types.NamespacedName) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.locks[lock]
+	if l == nil || len(l.waiting) == 0 || slices.ContainsFunc(l.waiting, func(a *Contender) bool { return a.From == "" }) {
+		return lock.Namespace
+	}
+	return l.waiting[0].From
+}
+
 // LastJoined returns when the last in the queue of a lock joined it. It is zero if nobody
 // waits for the lock or holds it.
 func (s *Contenders) LastJoined(lock types.NamespacedName) time.Time {

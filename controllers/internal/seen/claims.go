@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
 // renewalSeen is the value with which a claim was last renewed, and when that was first seen.
@@ -48,7 +49,7 @@ func (o *Observations) ObserveHubClaims(lock types.UID, claims map[types.UID]*v1
 }
 
 func (o *Observations) unrenewedFor(renewals map[types.UID]renewalSeen, c *v1alpha1.LockClaim) time.Duration {
-	value := c.Annotations[v1alpha1.RenewedAnnotation]
+	value := objects.RenewalOf(c)
 	seen, known := renewals[c.UID]
 	if !known || seen.value != value {
 		seen = renewalSeen{value, o.clock.Now()}

@@ -62,7 +62,7 @@ func kindOf(o client.Object) string {
 	return "Job"
 }
 
-// each calls f for each object of a kind that is not being deleted. It reads the objects
+// each calls f for each object of a kind that is in scope and not being deleted. It reads the objects
 // at the API server, page by page. A cache of all Jobs would need memory for every Job that
 // wants no lock.
 func (s *Sweeper) each(ctx context.Context, empty client.ObjectList, f func(runtime.Object)) error {
@@ -70,9 +70,12 @@ func (s *Sweeper) each(ctx context.Context, empty client.ObjectList, f func(runt
 		page := empty.DeepCopyObject().(client.ObjectList)
 		return page, s.Live.List(ctx, page, client.Limit(o.Limit), client.Continue(o.Continue))
 	})
-	pages.PageBufferSize = 0 // to save memory
+	pages.PageSize, pages.PageBufferSize, pages.FullListIfExpired = objects.PageSize, 0, false // to save memory
+	if _, metadata := empty.(*metav1.PartialObjectMetadataList); metadata {
+		pages.PageSize *= 4
+	}
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
-		if o.(client.Object).GetDeletionTimestamp() == nil {
+		if m := o.(client.Object); m.GetDeletionTimestamp() == nil && s.InScope(m.GetNamespace()) {
 			f(o)
 		}
 		return nil

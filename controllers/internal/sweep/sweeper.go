@@ -32,6 +32,7 @@ type Sweeper struct {
 	*apply.Applier
 	Policies *policies.Watch
 	bell     policies.Bell // rings when the policies have changed
+	rescan   policies.Bell // rings when the scope has changed
 
 	// Only Start uses these.
 	fingerprint string // of the policies when they were last looked at; empty: they had faults
@@ -50,12 +51,22 @@ type Sweeper struct {
 // in the given namespace. The events about the policies are on the given object, which should
 // be one that an operator looks at.
 func New(ctx context.Context, mgr ctrl.Manager, a *apply.Applier, namespace string, about runtime.Object) (*Sweeper, error) {
-	s := &Sweeper{Applier: a, bell: policies.NewBell(), untilAllowed: make(chan struct{})}
+	s := &Sweeper{Applier: a, bell: policies.NewBell(), rescan: policies.NewBell(), untilAllowed: make(chan struct{})}
 	var err error
 	s.Policies, err = policies.NewWatch(ctx, mgr, policies.Options{
 		Namespace: namespace, Events: a.Events, About: about, Count: a.Metrics.SetMissingPolicies, Changed: s.bell, Failure: s.failure,
 	})
 	return s, err
+}
+
+// Rescan schedules a sweep for a namespace that has entered the scope, and optionally pauses grants until
+// then. It does not block.
+func (s *Sweeper) Rescan(pauseGrants bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.rescan.Ring(); pauseGrants && s.grantsAllowed {
+		s.untilAllowed, s.grantsAllowed = make(chan struct{}), false
+	}
 }
 
 // NeedLeaderElection implements manager.LeaderElectionRunnable.
@@ -74,6 +85,8 @@ func (s *Sweeper) Start(ctx context.Context) error {
 			return nil
 		case <-s.bell:
 		case <-timer:
+		case <-s.rescan:
+			s.due, s.sweeps = s.Clock.Now(), 0
 		case <-elected: // there may be some that it has only looked at
 			elected, s.due = nil, s.Clock.Now()
 		}
@@ -169,6 +182,8 @@ func (s *Sweeper) setGrantsAllowed(allowed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
+	case allowed && len(s.rescan) > 0:
+		return // the sweep has missed a namespace, and the next one is due
 	case allowed && !s.grantsAllowed:
 		close(s.untilAllowed)
 	case !allowed && s.grantsAllowed:

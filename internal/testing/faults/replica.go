@@ -74,8 +74,7 @@ func Leader(ctx context.Context, replicas []*Replica) *Replica {
 	return nil
 }
 
-// Gauges returns the metrics without labels. Of metrics with labels, it returns only the
-// first series.
+// Gauges returns the value of each series. A metric's name alone also stands for its first series.
 func (r *Replica) Gauges(ctx context.Context) (map[string]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -90,9 +89,10 @@ func (r *Replica) Gauges(ctx context.Context) (map[string]float64, error) {
 	defer func() { _ = response.Body.Close() }()
 	found := map[string]float64{}
 	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
-		name, value, _ := strings.Cut(lines.Text(), " ")
-		name, _, _ = strings.Cut(name, "{")
+		series, value, _ := strings.Cut(lines.Text(), " ")
+		name, _, _ := strings.Cut(series, "{")
 		if v, err := strconv.ParseFloat(value, 64); err == nil {
+			found[series] = v
 			if _, ok := found[name]; !ok {
 				found[name] = v
 			}

@@ -10,21 +10,50 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 )
 
 const (
 	// Workers is the number of concurrent reconciles to run.
-	Workers = 8
+	Workers = 16
+	// WorkersPerNamespace is how many of them one namespace may occupy.
+	WorkersPerNamespace = 8
 	// maxHubWorkers is how many of them may wait for hubs. The rest stay available for local locks.
 	maxHubWorkers = 4
 )
 
-// hubWorkers is a non-blocking FIFO semaphore for reconciles that send requests to a hub.
+// Classify places a lock in the work queue. A lock with a hub permit goes first, because other namespaces
+// wait for that permit. Requested locks are next. So are evicted keys, because a steady stream of new keys
+// would otherwise starve their deletion.
+func (r *Engine) Classify(lock types.NamespacedName) fair.Class {
+	class := fair.Class{Namespace: r.Contenders.Requester(lock)}
+	switch {
+	case r.hubWorkers.isAdmitted(lock):
+		class.Priority = 2
+	case r.IsWanted(lock) || r.Keys.Evicting(lock):
+		class.Priority = 1
+	}
+	return class
+}
+
+// hubWorkers is a non-blocking semaphore for reconciles that send requests to a hub.
 type hubWorkers struct {
 	mu       sync.Mutex
 	admitted sets.Set[types.NamespacedName]
-	waiting  []types.NamespacedName
+	waiting  fair.Queue[types.NamespacedName]
+}
+
+func newHubWorkers() *hubWorkers {
+	h := &hubWorkers{admitted: sets.New[types.NamespacedName]()}
+	h.waiting.Classify = fair.ByNamespace
+	return h
+}
+
+func (h *hubWorkers) isAdmitted(lock types.NamespacedName) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.admitted.Has(lock)
 }
 
 // admit reports whether a lock has a permit. If not, the lock is queued for one.
@@ -35,21 +64,19 @@ func (h *hubWorkers) admit(lock types.NamespacedName) bool {
 		h.admitted.Insert(lock)
 		return true
 	}
-	if !slices.Contains(h.waiting, lock) {
-		h.waiting = append(h.waiting, lock)
-	}
+	h.waiting.Push(lock)
 	return false
 }
 
-// release passes a lock's permit, if it has one, to the first waiting lock, and wakes that lock.
+// release passes a lock's permit, if it has one, to the next waiting lock, and wakes that lock.
 func (h *hubWorkers) release(lock types.NamespacedName, wake func(types.NamespacedName)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.admitted.Delete(lock)
-	if len(h.admitted) < maxHubWorkers && len(h.waiting) > 0 {
-		h.admitted.Insert(h.waiting[0])
-		wake(h.waiting[0])
-		h.waiting = h.waiting[1:]
+	if len(h.admitted) < maxHubWorkers && h.waiting.Len() > 0 {
+		next := h.waiting.Pop()
+		h.admitted.Insert(next)
+		wake(next)
 	}
 }
 

@@ -1,0 +1,78 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+var (
+	missingLockDesc = newDesc("missing_lock_waiters", "Jobs and LockClaims waiting for a lock that does not exist.", "namespace", "lock")
+	problemDesc     = newDesc("lock_problem", "1 for each problem that affects only this lock.", "namespace", "lock", "reason")
+)
+
+// Problem is the reason label of distlock_lock_problem.
+type Problem string
+
+// The values of Problem.
+const (
+	// MalformedStatus means that older programs can't decode the lock, and that it is not yet repaired.
+	MalformedStatus Problem = "MalformedStatus"
+	// UnknownHub means that spec.hub names a hub without a kubeconfig.
+	UnknownHub Problem = "UnknownHub"
+	// ReconcileFailing means that the last reconcile of the lock failed.
+	ReconcileFailing Problem = "ReconcileFailing"
+)
+
+// maxProblems bounds the series of both metrics in each namespace.
+const maxProblems = 100
+
+// problem identifies a series in a namespace. A missing lock has no reason.
+type problem struct {
+	lock   string
+	reason Problem
+}
+
+// SetMissingLock sets the number of waiters for a lock that does not exist. Zero removes the series.
+func (m *Collector) SetMissingLock(lock types.NamespacedName, waiters int) {
+	m.setProblem(lock, "", waiters)
+}
+
+// SetProblem records whether a lock has a problem.
+func (m *Collector) SetProblem(lock types.NamespacedName, reason Problem, present bool) {
+	value := 0
+	if present {
+		value = 1
+	}
+	m.setProblem(lock, reason, value)
+}
+
+func (m *Collector) setProblem(lock types.NamespacedName, reason Problem, value int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	key := problem{lock.Name, reason}
+	if delete(m.problems[lock.Namespace], key); len(m.problems[lock.Namespace]) == 0 {
+		delete(m.problems, lock.Namespace)
+	}
+	if value == 0 || len(m.problems[lock.Namespace]) >= maxProblems {
+		return
+	}
+	if m.problems[lock.Namespace] == nil {
+		m.problems[lock.Namespace] = map[problem]int{}
+	}
+	m.problems[lock.Namespace][key] = value
+}
+
+func (m *Collector) problemMetrics() (all []prometheus.Metric) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for namespace, problems := range m.problems {
+		for p, value := range problems {
+			if p.reason == "" {
+				all = append(all, prometheus.MustNewConstMetric(missingLockDesc, prometheus.GaugeValue, float64(value), namespace, p.lock))
+			} else {
+				all = append(all, prometheus.MustNewConstMetric(problemDesc, prometheus.GaugeValue, float64(value), namespace, p.lock, string(p.reason)))
+			}
+		}
+	}
+	return all
+}

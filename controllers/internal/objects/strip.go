@@ -1,0 +1,224 @@
+package objects
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"unique"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// The maximum sizes of cached objects, in bytes of JSON, without escaping. A lock's status is kept
+// whole, so its limit follows from the schema.
+const (
+	MaxCachedObject = 24 << 10 // a Job, pod or claim
+	MaxCachedLock   = 768 << 10
+)
+
+// PageSize is how many whole objects to read at a time. Each can have more than a megabyte.
+const PageSize = 25
+
+// Limits of the parts of a cached object.
+const (
+	maxText       = 512  // bytes
+	maxLockList   = 2048 // bytes, for eight names
+	maxUID        = 128  // bytes
+	maxConditions = 6
+	maxUncounted  = 16
+)
+
+// truncatedLabel marks a cached copy that lacks more than the fields that the controller never reads.
+const truncatedLabel = "cache.distlock.dev/truncated"
+
+// The annotations that the controller reads.
+var (
+	jobAnnotations = append(slices.Clone(v1alpha1.RequestAnnotations),
+		v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation, v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation,
+		v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation, v1alpha1.BypassesKueueAnnotation,
+		batchv1.CronJobScheduledTimestampAnnotation, "cronjob.kubernetes.io/instantiate")
+	templateAnnotations = []string{v1alpha1.TokenAnnotation, v1alpha1.LockAnnotation}
+	podAnnotations      = []string{v1alpha1.LockAnnotation}
+	claimAnnotations    = []string{
+		v1alpha1.RenewedAnnotation, v1alpha1.DoneAnnotation, v1alpha1.ForAnnotation, v1alpha1.SlotCountAnnotation, v1alpha1.PauseAnnotation,
+	}
+	lockAnnotations = []string{v1alpha1.InheritedHubAnnotation, v1alpha1.AlertAfterAnnotation}
+)
+
+// Strip reduces an object to what the controller reads, and bounds its size. It is idempotent. If it has
+// to cut something that the controller reads or writes back, IsTruncated reports that.
+func Strip(o any) {
+	s := &stripper{}
+	switch o := o.(type) {
+	case *batchv1.Job:
+		s.job(o)
+	case *v1alpha1.LockClaim:
+		s.claim(o)
+	case *v1alpha1.DistLock:
+		s.lock(o)
+	case *corev1.Pod:
+		s.pod(o)
+	}
+}
+
+// IsTruncated reports whether a cached Job or claim must be read from the API server before it is used.
+func IsTruncated(o metav1.Object) bool { return o.GetLabels()[truncatedLabel] != "" }
+
+type stripper struct{ truncated bool }
+
+func (s *stripper) job(job *batchv1.Job) {
+	job.Spec = batchv1.JobSpec{
+		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
+		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations)}},
+	}
+	status := &job.Status
+	if jobstate.AwaitsFinalizerRemoval(job) {
+		s.uncounted(status)
+	} else {
+		status.UncountedTerminatedPods = nil
+	}
+	if status.CompletedIndexes = ""; status.FailedIndexes != nil {
+		status.FailedIndexes = new((&stripper{}).text(*status.FailedIndexes, maxUID)) // it is only ever cleared
+	}
+	if len(status.Conditions) > maxConditions {
+		status.Conditions, s.truncated = decisiveConditions(job), true
+	}
+	for i := range status.Conditions {
+		c := &status.Conditions[i]
+		c.Type, c.Status = shared(batchv1.JobConditionType(s.text(string(c.Type), maxUID))), shared(corev1.ConditionStatus(s.text(string(c.Status), maxUID)))
+		c.Reason, c.Message = shared(s.text(c.Reason, maxUID)), shared(s.text(c.Message, maxText))
+	}
+	job.ObjectMeta = s.metadata(job, jobAnnotations)
+}
+
+// uncounted shortens the lists of uncounted pods, and keeps the total of successes.
+func (s *stripper) uncounted(status *batchv1.JobStatus) {
+	pods := status.UncountedTerminatedPods
+	status.Succeeded += int32(max(len(pods.Succeeded)-maxUncounted, 0)) //nolint:gosec // an object can't have that many
+	for _, list := range []*[]types.UID{&pods.Succeeded, &pods.Failed} {
+		s.truncated = s.truncated || len(*list) > maxUncounted
+		*list = make([]types.UID, min(len(*list), maxUncounted)) // only their number is read
+	}
+}
+
+// decisiveConditions returns the conditions that a verdict depends on, in their order.
+func decisiveConditions(job *batchv1.Job) (kept []batchv1.JobCondition) {
+	decisive := []*batchv1.JobCondition{jobstate.Decision(job), jobstate.Outcome(job), jobstate.Condition(job, batchv1.JobSuspended)}
+	for i := range job.Status.Conditions {
+		if c := &job.Status.Conditions[i]; slices.Contains(decisive, c) {
+			kept = append(kept, *c)
+		}
+	}
+	return kept
+}
+
+func (s *stripper) pod(pod *corev1.Pod) {
+	pod.Spec = corev1.PodSpec{}
+	pod.Status = corev1.PodStatus{Phase: shared(corev1.PodPhase(s.text(string(pod.Status.Phase), maxUID))), Reason: s.text(diagnosis.PodProblem(pod), maxText)}
+	pod.ObjectMeta = s.metadata(pod, podAnnotations)
+}
+
+func (s *stripper) claim(c *v1alpha1.LockClaim) {
+	if renewed := c.Annotations[v1alpha1.RenewedAnnotation]; len(renewed) > maxText {
+		c.Annotations[v1alpha1.RenewedAnnotation], s.truncated = RenewalOf(c), true
+	}
+	for i := range c.Status.Conditions { // at most eight
+		condition := &c.Status.Conditions[i]
+		condition.Reason, condition.Message = s.text(condition.Reason, maxUID), s.text(condition.Message, maxText)
+	}
+	c.Status.Slot = s.text(c.Status.Slot, maxLockList)
+	c.ObjectMeta = s.metadata(c, claimAnnotations)
+}
+
+// RenewalOf returns a short value that changes with each renewal of a claim.
+func RenewalOf(c *v1alpha1.LockClaim) string {
+	value := c.Annotations[v1alpha1.RenewedAnnotation]
+	if len(value) > maxText {
+		return fmt.Sprintf("%x", sha256.Sum256([]byte(value)))
+	}
+	return value
+}
+
+// lock never reports a truncation. The controller writes only the status of a cached lock, and a UID
+// that is too long matches no object.
+func (s *stripper) lock(l *v1alpha1.DistLock) {
+	for _, ref := range protocol.RefsIn(l.Status) {
+		ref.UID = types.UID(s.text(string(ref.UID), maxUID))
+	}
+	l.ObjectMeta = s.metadata(l, lockAnnotations)
+	l.Labels = nil
+}
+
+// metadata must be the last step, because it records a truncation.
+func (s *stripper) metadata(o client.Object, annotations []string) metav1.ObjectMeta {
+	m := metav1.ObjectMeta{
+		Namespace: shared(o.GetNamespace()), Name: o.GetName(), UID: o.GetUID(), ResourceVersion: o.GetResourceVersion(), Generation: o.GetGeneration(),
+		CreationTimestamp: o.GetCreationTimestamp(), DeletionTimestamp: o.GetDeletionTimestamp(),
+		OwnerReferences: s.owners(o.GetOwnerReferences()), Annotations: s.annotations(o.GetAnnotations(), annotations),
+	}
+	switch gated := o.GetLabels()[v1alpha1.GatedLabel]; {
+	case s.truncated || IsTruncated(o):
+		m.Labels = map[string]string{v1alpha1.GatedLabel: gated, truncatedLabel: "true"}
+	case gated == gatedLabels[v1alpha1.GatedLabel]:
+		m.Labels = gatedLabels
+	case gated != "":
+		m.Labels = map[string]string{v1alpha1.GatedLabel: gated}
+	}
+	return m
+}
+
+// gatedLabels has the labels of almost all cached Jobs and pods, which share them.
+var gatedLabels = map[string]string{v1alpha1.GatedLabel: v1alpha1.GatedValue("")}
+
+// owners keeps the controller and the first pod.
+func (s *stripper) owners(all []metav1.OwnerReference) (kept []metav1.OwnerReference) {
+	controller := slices.IndexFunc(all, func(o metav1.OwnerReference) bool { return o.Controller != nil && *o.Controller })
+	pod := slices.IndexFunc(all, isPod)
+	for i, o := range all {
+		if i == controller || i == pod {
+			o.APIVersion, o.Kind, o.Name = shared(s.text(o.APIVersion, maxText)), shared(s.text(o.Kind, maxUID)), s.text(o.Name, maxText)
+			o.UID = types.UID(s.text(string(o.UID), maxUID))
+			kept = append(kept, o)
+		}
+	}
+	return kept
+}
+
+// annotations keeps the given keys. The result is nil only if the object has no annotations, because a
+// JSON patch depends on that.
+func (s *stripper) annotations(all map[string]string, keys []string) map[string]string {
+	if len(all) == 0 {
+		return all
+	}
+	kept := map[string]string{}
+	for _, key := range keys {
+		if value, found := all[key]; found && key == v1alpha1.LockAnnotation {
+			kept[key] = s.text(value, maxLockList)
+		} else if found {
+			kept[key] = s.text(value, maxText)
+		}
+	}
+	return kept
+}
+
+// text returns at most limit bytes of a value.
+func (s *stripper) text(value string, limit int) string {
+	if len(value) <= limit {
+		return value
+	}
+	s.truncated = true
+	return strings.Clone(value[:limit]) // so that the rest can be collected
+}
+
+// shared interns a value that many objects have.
+func shared[T ~string](text T) T { return unique.Make(text).Value() }

@@ -1,0 +1,65 @@
+package objects_test
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/randfill"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+)
+
+// Every field that no schema bounds is filled with large values. A lock's spec and status are bounded by its schema.
+func TestStrip_SizeLimit(t *testing.T) {
+	huge := strings.Repeat("x", 2*objects.MaxCachedObject)
+	keys := append(slices.Clone(v1alpha1.RequestAnnotations), v1alpha1.TokenAnnotation, v1alpha1.QueuedAtAnnotation, v1alpha1.QueueOrderAnnotation,
+		v1alpha1.SequenceAnnotation, v1alpha1.RevokedTokenAnnotation, v1alpha1.RejectedAnnotation, v1alpha1.RetryInterruptedAnnotation,
+		v1alpha1.BypassesKueueAnnotation, v1alpha1.RenewedAnnotation, v1alpha1.PauseAnnotation, v1alpha1.ForAnnotation, v1alpha1.AlertAfterAnnotation,
+		batchv1.CronJobScheduledTimestampAnnotation, "example.com/note")
+	for _, conditions := range []int{6, 8} {
+		fill := randfill.NewWithSeed(1).NilChance(0).NumElements(conditions, conditions).MaxDepth(6).Funcs(
+			func(s *string, _ randfill.Continue) { *s = huge },
+			func(*metav1.TypeMeta, randfill.Continue) {},
+			func(*v1alpha1.LockClaimSpec, randfill.Continue) {},
+			func(*v1alpha1.DistLockSpec, randfill.Continue) {},
+			func(*v1alpha1.DistLockStatus, randfill.Continue) {},
+			func(m *metav1.ObjectMeta, c randfill.Continue) {
+				c.FillNoCustom(m)
+				m.Name, m.Namespace, m.ResourceVersion = huge[:253], huge[:63], "1"
+				m.Labels[v1alpha1.GatedLabel], m.Annotations = huge[:63], map[string]string{}
+				for _, key := range keys {
+					m.Annotations[key] = huge
+				}
+			},
+			func(c *metav1.Condition, _ randfill.Continue) { c.Type, c.Reason, c.Message = huge[:316], huge, huge })
+		for _, o := range []client.Object{&batchv1.Job{}, &corev1.Pod{}, &v1alpha1.LockClaim{}, &v1alpha1.DistLock{}} {
+			fill.Fill(o)
+			objects.Strip(o)
+			text, err := json.Marshal(o)
+			if err != nil || len(text) > objects.MaxCachedObject {
+				t.Errorf("%T has %d bytes in the cache, error %v", o, len(text), err)
+			}
+			again := o.DeepCopyObject()
+			if objects.Strip(again); !reflect.DeepEqual(again, o) {
+				t.Errorf("%T changes if it is stripped twice", o)
+			}
+		}
+	}
+}
+
+func TestIsTruncated_Job(t *testing.T) {
+	for key, want := range map[string]bool{"example.com/note": false, v1alpha1.SupersedeRunningAnnotation: true} {
+		job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{key: strings.Repeat(" ", 1000) + "true"}}}
+		if objects.Strip(job); objects.IsTruncated(job) != want {
+			t.Errorf("with a long %s, truncated is %t", key, !want)
+		}
+	}
+}

@@ -1,0 +1,214 @@
+package scope
+
+import (
+	"context"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/watch"
+	toolscache "k8s.io/client-go/tools/cache"
+
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+)
+
+// NewInformer is for cache.Options. Its informers leave out the objects of other namespaces. The objects of a
+// namespace that enters or leaves appear to be added or deleted. The controller never believes a deletion
+// without a live read.
+func (s *Scope) NewInformer(source toolscache.ListerWatcher, kind runtime.Object, resync time.Duration, indexers toolscache.Indexers) toolscache.SharedIndexInformer {
+	f := &filter{Scope: s, source: toolscache.ToListerWatcherWithContext(source), kind: kind, included: map[string]bool{}, changed: make(chan struct{}, 1)}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.filters = append(s.filters, f)
+	return toolscache.NewSharedIndexInformer(&toolscache.ListWatch{ListWithContextFunc: f.list, WatchFuncWithContext: f.watch}, kind, resync, indexers)
+}
+
+// notifyFilters reports whether an informer has left out objects of a namespace that is now in scope. The caller
+// holds s.mu.
+func (s *Scope) notifyFilters() (entered bool) {
+	for _, f := range s.filters {
+		for namespace, included := range f.included {
+			entered = entered || !included && s.contains(namespace)
+		}
+		select {
+		case f.changed <- struct{}{}:
+		default:
+		}
+	}
+	return entered
+}
+
+// filter is the source of one informer.
+type filter struct {
+	*Scope
+	source   toolscache.ListerWatcherWithContext
+	kind     runtime.Object
+	included map[string]bool // for each namespace with objects, whether the informer gets them; guarded by Scope.mu
+	changed  chan struct{}
+}
+
+func (f *filter) includes(o runtime.Object) bool {
+	m, ok := o.(metav1.Object)
+	if !ok || m.GetNamespace() == "" || f.ready == nil {
+		return true
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, decided := f.included[m.GetNamespace()]; !decided {
+		f.included[m.GetNamespace()] = f.contains(m.GetNamespace())
+	}
+	return f.included[m.GetNamespace()]
+}
+
+// nextChange includes or excludes one namespace that has entered or left, and returns it. It returns "" if there is none.
+func (f *filter) nextChange() (namespace string, entered bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for namespace, included := range f.included {
+		if included != f.contains(namespace) {
+			f.included[namespace] = !included
+			return namespace, !included
+		}
+	}
+	return "", false
+}
+
+// reset waits until the scope is known, and prepares for a complete list.
+func (f *filter) reset(ctx context.Context) error {
+	if f.ready == nil {
+		return nil
+	}
+	select {
+	case <-f.ready:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.included)
+	return nil
+}
+
+// each reads small pages, and calls visit with each stripped object. It returns the last page.
+func (f *filter) each(ctx context.Context, o metav1.ListOptions, visit func(runtime.Object)) (runtime.Object, error) {
+	for o.Limit = objects.PageSize; ; o.ResourceVersion, o.ResourceVersionMatch = "", "" {
+		page, err := f.source.ListWithContext(ctx, o)
+		if err != nil {
+			return nil, err
+		}
+		err = meta.EachListItemWithAlloc(page, func(item runtime.Object) error {
+			objects.Strip(item)
+			visit(item)
+			return nil
+		})
+		if o.Continue = page.(metav1.ListInterface).GetContinue(); o.Continue == "" || err != nil {
+			return page, err
+		}
+	}
+}
+
+// list is used if the API server can't stream the initial objects. It doesn't accept the informer's
+// resourceVersion, with which the watch cache would return all objects at once.
+func (f *filter) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
+	if err := f.reset(ctx); err != nil {
+		return nil, err
+	}
+	var kept []runtime.Object
+	list, err := f.each(ctx, metav1.ListOptions{}, func(item runtime.Object) {
+		if f.includes(item) {
+			kept = append(kept, item)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return list, meta.SetList(list, kept)
+}
+
+func (f *filter) watch(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+	s := &stream{filter: f, version: o.ResourceVersion, events: make(chan watch.Event)}
+	if o.SendInitialEvents != nil && *o.SendInitialEvents {
+		s.version = ""
+		if err := f.reset(ctx); err != nil {
+			return nil, err
+		}
+	}
+	source, err := f.source.WatchWithContext(ctx, o)
+	if err != nil || f.ready == nil {
+		return source, err
+	}
+	s.ProxyWatcher = watch.NewProxyWatcher(s.events)
+	go s.run(ctx, source)
+	return s.ProxyWatcher, nil
+}
+
+// stream is one filtered watch.
+type stream struct {
+	*filter
+	*watch.ProxyWatcher
+	events  chan watch.Event
+	version string // of the last event; empty until the initial objects have been sent
+}
+
+func (s *stream) run(ctx context.Context, source watch.Interface) {
+	defer close(s.events)
+	defer source.Stop()
+	for {
+		var changed <-chan struct{}
+		if s.version != "" {
+			changed = s.changed
+		}
+		select {
+		case <-s.StopChan():
+			return
+		case <-changed:
+			if err := s.applyChanges(ctx); err != nil { // the informer lists everything instead
+				s.send(watch.Error, new(apierrors.NewResourceExpired("applying a change of the scope: "+err.Error()).Status()))
+				return
+			}
+		case e, ok := <-source.ResultChan():
+			if !ok {
+				return
+			}
+			s.forward(e)
+		}
+	}
+}
+
+// forward passes on every deletion, because that of a namespace can arrive before those of its objects.
+func (s *stream) forward(e watch.Event) {
+	if m, ok := e.Object.(metav1.Object); ok && (s.version != "" || e.Type == watch.Bookmark && m.GetAnnotations()[metav1.InitialEventsAnnotationKey] == "true") {
+		s.version = m.GetResourceVersion()
+	}
+	if e.Type == watch.Deleted || s.includes(e.Object) {
+		s.send(e.Type, e.Object)
+	}
+}
+
+// applyChanges adds or deletes the objects of each namespace that has entered or left, as of the last event. A new
+// list would be simpler, but an informer backs off before it, and sees nothing of any namespace meanwhile.
+func (s *stream) applyChanges(ctx context.Context) error {
+	for namespace, entered := s.nextChange(); namespace != ""; namespace, entered = s.nextChange() {
+		change := watch.Deleted
+		if entered {
+			change = watch.Added
+		}
+		exact := metav1.ListOptions{FieldSelector: "metadata.namespace=" + namespace, ResourceVersion: s.version, ResourceVersionMatch: metav1.ResourceVersionMatchExact}
+		if _, err := s.each(ctx, exact, func(item runtime.Object) { s.send(change, item) }); err != nil {
+			return err
+		}
+		bookmark := s.kind.DeepCopyObject() // the next watch resumes from here, not from an old object's version
+		bookmark.(metav1.Object).SetResourceVersion(s.version)
+		s.send(watch.Bookmark, bookmark)
+	}
+	return nil
+}
+
+func (s *stream) send(change watch.EventType, o runtime.Object) {
+	select {
+	case s.events <- watch.Event{Type: change, Object: o}:
+	case <-s.StopChan():
+	}
+}

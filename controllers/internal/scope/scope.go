@@ -1,0 +1,148 @@
+// Package scope tracks which namespaces the controller serves, and keeps the others out of its caches.
+package scope
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/metadata"
+	"k8s.io/client-go/metadata/metadatainformer"
+	"k8s.io/client-go/rest"
+	toolscache "k8s.io/client-go/tools/cache"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/config/policy"
+)
+
+// +kubebuilder:rbac:groups="",resources=namespaces,verbs=list;watch
+
+// Scope is the set of namespaces that the selector of policy.ScopeBinding matches. Until Follow is called, it
+// contains every namespace. It is safe for concurrent use.
+type Scope struct {
+	// OnEnter is called before an existing namespace is served, with whether the informers have seen objects in
+	// it. It must be set before Follow, and must neither block nor use the Scope.
+	OnEnter func(hasObjects bool)
+
+	ready chan struct{} // closed when the scope is known; nil without Follow
+
+	mu         sync.Mutex
+	selector   labels.Selector       // nil selects all
+	namespaces map[string]labels.Set // empty until there is a selector
+	filters    []*filter
+}
+
+// Contains reports whether a namespace is in scope. With a selector, one that is not yet known is not.
+func (s *Scope) Contains(namespace string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.contains(namespace)
+}
+
+func (s *Scope) contains(namespace string) bool {
+	set, known := s.namespaces[namespace]
+	return s.selector == nil || known && s.selector.Matches(set)
+}
+
+// Follow watches the scope until ctx ends. Call it before the caches start. While the binding is missing, the
+// last selector applies. Namespaces are watched only once there is a selector.
+func (s *Scope) Follow(ctx context.Context, config *rest.Config) error {
+	api, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		return err
+	}
+	meta, err := metadata.NewForConfig(config)
+	if err != nil {
+		return err
+	}
+	s.ready, s.namespaces = make(chan struct{}), map[string]labels.Set{}
+	watchNamespaces := sync.OnceFunc(func() { s.watchNamespaces(ctx, meta) })
+	update := func(o any) {
+		selector, err := metav1.LabelSelectorAsSelector(policy.ScopeOf(o.(*admissionregistrationv1.ValidatingAdmissionPolicyBinding)))
+		if err != nil { // the API server validates it
+			log.FromContext(ctx).Error(err, "Ignoring an invalid namespace selector", "binding", policy.ScopeBinding)
+			return
+		}
+		if selector.Empty() {
+			selector = nil
+		} else {
+			watchNamespaces()
+		}
+		s.setSelector(selector)
+	}
+	_, bindings := toolscache.NewInformerWithOptions(toolscache.InformerOptions{
+		ListerWatcher: toolscache.NewListWatchFromClient(api.AdmissionregistrationV1().RESTClient(), "validatingadmissionpolicybindings", "",
+			fields.OneTermEqualSelector(metav1.ObjectNameField, policy.ScopeBinding)),
+		ObjectType: &admissionregistrationv1.ValidatingAdmissionPolicyBinding{},
+		Handler:    toolscache.ResourceEventHandlerFuncs{AddFunc: update, UpdateFunc: func(_, o any) { update(o) }},
+	})
+	go bindings.RunWithContext(ctx)
+	go func() {
+		if toolscache.WaitFor(ctx, "", bindings.HasSyncedChecker()) {
+			close(s.ready)
+		}
+	}()
+	return nil
+}
+
+// watchNamespaces returns when the existing namespaces are known.
+func (s *Scope) watchNamespaces(ctx context.Context, api metadata.Interface) {
+	informer := metadatainformer.NewFilteredMetadataInformer(api, corev1.SchemeGroupVersion.WithResource("namespaces"), "", 0, nil, nil).Informer()
+	_ = informer.SetTransform(func(o any) (any, error) { // fails only after the start
+		m := o.(*metav1.PartialObjectMetadata)
+		m.Annotations, m.ManagedFields = nil, nil
+		return m, nil
+	})
+	update := func(o any) {
+		m := o.(*metav1.PartialObjectMetadata)
+		s.setLabels(m.Name, m.Labels)
+	}
+	handler, _ := informer.AddEventHandler(toolscache.ResourceEventHandlerFuncs{ // fails only after the end
+		AddFunc: update, UpdateFunc: func(_, o any) { update(o) },
+		DeleteFunc: func(o any) {
+			name, _ := toolscache.DeletionHandlingMetaNamespaceKeyFunc(o)
+			s.forget(name)
+		},
+	})
+	go informer.RunWithContext(ctx)
+	toolscache.WaitFor(ctx, "", handler.HasSyncedChecker())
+}
+
+// setLabels records the labels of a namespace.
+func (s *Scope) setLabels(name string, set labels.Set) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, known := s.namespaces[name]
+	before := s.contains(name)
+	if s.namespaces[name] = set; before == s.contains(name) {
+		return
+	}
+	if hasObjects := s.notifyFilters(); known && !before {
+		s.OnEnter(hasObjects)
+	}
+}
+
+func (s *Scope) setSelector(selector labels.Selector) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if fmt.Sprint(selector) == fmt.Sprint(s.selector) {
+		return
+	}
+	s.selector = selector
+	s.OnEnter(s.notifyFilters())
+}
+
+func (s *Scope) forget(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.namespaces, name)
+	for _, f := range s.filters {
+		delete(f.included, name)
+	}
+}

@@ -1,0 +1,208 @@
+// Package tenants tests that namespaces are isolated from each other, and the namespace scope. Tenants have the role
+// edit, pods run as processes, and each test starts the controller that it needs, so the tests are sequential.
+package tenants
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/doctor"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+const timeout = time.Minute
+
+var testEnv *env.Env
+
+func TestMain(m *testing.M) {
+	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { testEnv = e; return nil }, env.Pods))
+}
+
+// useOwnCluster replaces testEnv for a test that leaves many objects behind.
+func useOwnCluster(t *testing.T, options ...func(*cluster.Options)) {
+	t.Helper()
+	own, err := env.Start(t.Context(), append(options, env.Pods)...)
+	must(t, err)
+	shared := testEnv
+	testEnv = own
+	t.Cleanup(func() {
+		testEnv = shared
+		must(t, own.Stop())
+	})
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	if wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, timeout, true, func(context.Context) (bool, error) { return done(), nil }) != nil {
+		t.Fatal("timed out waiting until " + what)
+	}
+}
+
+// startController runs the controller until stop is called or the test ends.
+func startController(t *testing.T, flags ...string) (r *faults.Replica, stop func()) {
+	t.Helper()
+	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
+	must(t, err)
+	r, err = faults.NewReplica(t.Context(), env.BuildController(t), kubeconfig, "controller", filepath.Join(t.TempDir(), "log"))
+	must(t, err)
+	r.Env = append(r.Env, "GOGC=") // make raises it for the compiler
+	r.Args = append(r.Args, append(flags, "--webhook-bind-address=0", "--leader-elect=false")...)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+	ended := make(chan error, 1)
+	go func() { ended <- r.Keep(ctx) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		panics, err := r.Panics()
+		if err := errors.Join(<-ended, err); err != nil || len(panics) > 0 {
+			t.Errorf("the controller failed: %v %q", err, panics)
+		}
+		if log, _ := os.ReadFile(r.LogFile); t.Failed() {
+			t.Logf("the end of the controller's log:\n%s", log[max(0, len(log)-2000):])
+		}
+	})
+	t.Cleanup(stop)
+	return r, stop
+}
+
+func gauge(t *testing.T, r *faults.Replica, series string) (value float64, found bool) {
+	t.Helper()
+	all, _ := r.Gauges(t.Context()) // a replica that is starting has none
+	value, found = all[series]
+	return value, found
+}
+
+// tenant is a user with the role edit in a namespace of their own.
+type tenant struct {
+	client.Client
+	t         *testing.T
+	namespace string
+	dir       string
+}
+
+func newTenant(t *testing.T) *tenant {
+	t.Helper()
+	ns := testEnv.Namespace(t)
+	must(t, testEnv.Client().Create(t.Context(), &rbacv1.RoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tenant"},
+		RoleRef:    rbacv1.RoleRef{Kind: "ClusterRole", Name: "edit"}, Subjects: []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: ns}},
+	}))
+	config := testEnv.Config()
+	config.Impersonate.UserName, config.QPS, config.WarningHandler = ns, -1, rest.NoWarnings{}
+	c, err := client.New(config, client.Options{Scheme: env.Scheme()})
+	must(t, err)
+	u := &tenant{Client: client.NewNamespacedClient(c, ns), t: t, namespace: ns, dir: t.TempDir()}
+	eventually(t, "the tenant has its role", func() bool {
+		return u.Create(t.Context(), newLock("probe", v1alpha1.DistLockSpec{}), client.DryRunAll) == nil
+	})
+	return u
+}
+
+func newLock(name string, spec v1alpha1.DistLockSpec) *v1alpha1.DistLock {
+	return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}
+}
+
+func newClaim(name, lock string) *v1alpha1.LockClaim {
+	return &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: v1alpha1.LockClaimSpec{LockName: lock}}
+}
+
+// newJob returns a Job that runs until finish is called with its name.
+func (u *tenant) newJob(name, lock string) *batchv1.Job {
+	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	job.Spec.Template.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: new(int64(1)), Containers: []corev1.Container{{
+		Name: "main", Image: "example.com/work", Command: []string{"sh", "-c", fmt.Sprintf("until [ -e '%s/%s' ]; do sleep 0.1; done", u.dir, name)},
+	}}}
+	if lock != "" {
+		job.Annotations = map[string]string{v1alpha1.LockAnnotation: lock}
+	}
+	return job
+}
+
+func (u *tenant) finish(name string) {
+	u.t.Helper()
+	must(u.t, os.WriteFile(filepath.Join(u.dir, name), nil, 0o600))
+}
+
+func (u *tenant) create(objects ...client.Object) {
+	u.t.Helper()
+	for _, o := range objects {
+		must(u.t, u.Create(u.t.Context(), o))
+	}
+}
+
+func (u *tenant) createMany(n int, object func(i int) client.Object) error {
+	var group errgroup.Group
+	group.SetLimit(8)
+	for i := range n {
+		group.Go(func() error { return u.Create(u.t.Context(), object(i)) })
+	}
+	return group.Wait()
+}
+
+func (u *tenant) refresh(o client.Object) {
+	u.t.Helper()
+	reflect.ValueOf(o).Elem().FieldByName("Status").SetZero()
+	must(u.t, u.Get(u.t.Context(), client.ObjectKeyFromObject(o), o))
+}
+
+// await rereads an object until it is as wanted.
+func (u *tenant) await(o client.Object, what string, done func() bool) {
+	u.t.Helper()
+	eventually(u.t, o.GetName()+" "+what, func() bool { u.refresh(o); return done() })
+}
+
+func (u *tenant) awaitRunning(job *batchv1.Job) {
+	u.t.Helper()
+	u.await(job, "is running", func() bool { return job.Status.Ready != nil && *job.Status.Ready > 0 })
+}
+
+func (u *tenant) awaitGranted(c *v1alpha1.LockClaim) {
+	u.t.Helper()
+	u.await(c, "is granted", func() bool { return meta.IsStatusConditionTrue(c.Status.Conditions, v1alpha1.GrantedCondition) })
+}
+
+func (u *tenant) writeStatus(l *v1alpha1.DistLock, format string, args ...any) error {
+	return u.Status().Patch(u.t.Context(), l, client.RawPatch(types.MergePatchType, fmt.Appendf(nil, `{"status": `+format+`}`, args...)))
+}
+
+// roundTrip returns when the controller has served a new request in the namespace.
+func (u *tenant) roundTrip() {
+	u.t.Helper()
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{GenerateName: "round-trip-"}}
+	u.create(l)
+	c := newClaim(l.Name, l.Name)
+	u.create(c)
+	u.awaitGranted(c)
+}
+
+func runDoctor(t *testing.T, namespace string) string {
+	t.Helper()
+	return doctor.Run(t.Context(), testEnv.Client(), doctor.Options{Namespace: namespace}).String()
+}
