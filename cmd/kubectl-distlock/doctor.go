@@ -16,6 +16,7 @@ import (
 type doctorOptions struct {
 	allNamespaces bool
 	output        string
+	rollback      bool
 }
 
 func (p *plugin) doctorCommand() *cobra.Command {
@@ -40,6 +41,7 @@ Exit codes: 1 if a problem was found, 0 otherwise.`,
 	}
 	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Check the locks and workloads in all namespaces.")
 	cmd.Flags().StringVarP(&o.output, "output", "o", "text", "Output format: text or json.")
+	cmd.Flags().BoolVar(&o.rollback, "rollback", false, "Instead, list what must change before a rollback to the previous release.")
 	restrict(cmd, "output", "must be text or json", func() bool { return o.output == "text" || o.output == "json" })
 	return cmd
 }
@@ -51,7 +53,7 @@ func (o *doctorOptions) run(ctx context.Context, c *cluster, _ []string) error {
 	if err != nil {
 		return err
 	}
-	report := doctor.Run(ctx, api, doctor.Options{Namespace: c.namespace, AllNamespaces: o.allNamespaces, Version: versionText()})
+	report := doctor.Run(ctx, api, doctor.Options{Namespace: c.namespace, AllNamespaces: o.allNamespaces, Version: versionText(), Rollback: o.rollback})
 	if o.output == "json" {
 		encoder := json.NewEncoder(c.Out)
 		encoder.SetIndent("", "  ")

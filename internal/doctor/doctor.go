@@ -9,6 +9,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -24,6 +25,8 @@ type Options struct {
 	AllNamespaces bool
 	// Version is the version of the plugin.
 	Version string
+	// Rollback replaces the usual checks by those that must pass before a rollback to the previous release.
+	Rollback bool
 }
 
 // Report is the result of all checks.
@@ -78,6 +81,8 @@ type doctor struct {
 	unavailable bool // the API server or DistLock's API
 	deployment  *appsv1.Deployment
 	locks       []*v1alpha1.DistLock
+	selector    *metav1.LabelSelector // of the namespaces that the installation serves
+	excluded    map[string]bool       // by namespace
 }
 
 // Run runs all checks. A failed request becomes a finding.
@@ -88,13 +93,8 @@ func Run(ctx context.Context, c client.Client, o Options) *Report {
 		d.scope = client.InNamespace(o.Namespace)
 	}
 	report := &Report{Namespace: string(d.scope), narrowed: narrowed}
-	for _, step := range []struct {
-		name string
-		run  func(context.Context, *Check)
-	}{
-		{"crds", d.checkCRDs}, {"controller", d.checkController}, {"versions", d.checkVersions}, {"gate", d.checkGate},
-		{"locks", d.checkLocks}, {"hubs", d.checkHubs}, {"annotations", d.checkAnnotations},
-	} {
+	d.readScope(ctx)
+	for _, step := range d.steps() {
 		check := &Check{Name: step.name}
 		if d.unavailable {
 			check.skipf("the DistLock API is unavailable")
@@ -104,6 +104,21 @@ func Run(ctx context.Context, c client.Client, o Options) *Report {
 		report.Checks, report.Problems = append(report.Checks, check), report.Problems+len(check.Problems)
 	}
 	return report
+}
+
+type step struct {
+	name string
+	run  func(context.Context, *Check)
+}
+
+func (d *doctor) steps() []step {
+	if d.Rollback {
+		return []step{{"rollback", d.checkRollback}}
+	}
+	return []step{
+		{"crds", d.checkCRDs}, {"controller", d.checkController}, {"versions", d.checkVersions}, {"gate", d.checkGate},
+		{"locks", d.checkLocks}, {"hubs", d.checkHubs}, {"annotations", d.checkAnnotations},
+	}
 }
 
 func (c *Check) status() string {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"strings"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -18,6 +19,10 @@ import (
 
 func (d *doctor) checkGate(ctx context.Context, c *Check) {
 	d.checkPolicies(ctx, c)
+	if d.isExcluded(ctx, c, d.Namespace) {
+		c.skipf("namespace %s is outside the scope of DistLock, so the gate is not tested there; select another with -n", d.Namespace)
+		return
+	}
 	job := probeJob(d.Namespace)
 	job.Annotations = map[string]string{v1alpha1.LockAnnotation: "doctor"}
 	switch err := d.Create(ctx, job, client.DryRunAll); {
@@ -30,6 +35,9 @@ func (d *doctor) checkGate(ctx context.Context, c *Check) {
 		c.skipf("a dry run of a Job is rejected even without a lock: %v", err)
 	case d.gateIsMissing(ctx):
 		c.problemf("GateMissing", reinstall, "Annotated Jobs are rejected, because neither MutatingWebhookConfiguration %s nor MutatingAdmissionPolicy %s with its binding is installed", policy.WebhookName, gatePolicy)
+	case strings.Contains(err.Error(), "scope of DistLock"):
+		c.problemf("GateRejects", "Ask a cluster administrator whether this namespace is in the scope of DistLock; see docs/operations/shared-clusters.md.",
+			"A dry run of an annotated Job was rejected: %v", err)
 	default:
 		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, restore the policy that the message names.", "A dry run of an annotated Job was rejected: %v", err)
 	}

@@ -58,7 +58,7 @@ func missingFields(crd *unstructured.Unstructured, kind reflect.Type) (missing [
 		}
 		for field := range part.Type.Fields() {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-			if !slices.ContainsFunc(versions, func(v any) bool {
+			if name != "-" && !slices.ContainsFunc(versions, func(v any) bool {
 				_, found, _ := unstructured.NestedFieldNoCopy(v.(map[string]any), "schema", "openAPIV3Schema", "properties", strings.ToLower(part.Name), "properties", name)
 				return found
 			}) {

@@ -30,6 +30,9 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 			}
 			continue
 		}
+		if d.checkScope(ctx, c, u) {
+			continue
+		}
 		c.Problems = append(c.Problems, inspector.Diagnose(ctx, u).Problems...)
 		if u.Lock != nil {
 			checkClaims(c, u)

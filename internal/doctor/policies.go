@@ -9,6 +9,7 @@ import (
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -32,7 +33,7 @@ func (d *doctor) checkPolicies(ctx context.Context, c *Check) {
 	forPolicies, forBindings, err := d.compareGate(ctx, shipped, namespace)
 	c.read("the gate", err)
 	c.read("the admission policies", cmp.Or(
-		compare(&forPolicies, shipped, diagnosis.Pointers(policies.Items)), compare(&forBindings, shipped, diagnosis.Pointers(bindings.Items))))
+		compare(&forPolicies, shipped, d.selector, diagnosis.Pointers(policies.Items)), compare(&forBindings, shipped, d.selector, diagnosis.Pointers(bindings.Items))))
 	if missing := slices.Compact(slices.Sorted(slices.Values(append(forPolicies.missing, forBindings.missing...)))); len(missing) > 0 {
 		c.problemf("PoliciesMissing", reinstall, "Admission policies are missing or unbound: %s", diagnosis.Summarize(missing))
 	}
@@ -60,7 +61,7 @@ func (d *doctor) compareGate(ctx context.Context, shipped []runtime.Object, name
 	case err != nil:
 		return forWebhooks, forBindings, err
 	}
-	err = cmp.Or(compare(&forPolicies, shipped, diagnosis.Pointers(policies.Items)), compare(&forBindings, shipped, diagnosis.Pointers(bindings.Items)))
+	err = cmp.Or(compare(&forPolicies, shipped, d.selector, diagnosis.Pointers(policies.Items)), compare(&forBindings, shipped, d.selector, diagnosis.Pointers(bindings.Items)))
 	if configured && (!forPolicies.intact() || !forBindings.intact()) {
 		return forWebhooks, comparison{}, err
 	}
@@ -95,7 +96,7 @@ type comparison struct{ missing, modified []string }
 func (c comparison) intact() bool { return len(c.missing)+len(c.modified) == 0 }
 
 // compare records which shipped objects of type T are missing from the installed ones, or differ.
-func compare[T client.Object](into *comparison, shipped []runtime.Object, installed []T) error {
+func compare[T client.Object](into *comparison, shipped []runtime.Object, scope *metav1.LabelSelector, installed []T) error {
 	for _, o := range shipped {
 		want, isT := o.(T)
 		if !isT {
@@ -106,7 +107,7 @@ func compare[T client.Object](into *comparison, shipped []runtime.Object, instal
 			into.missing = append(into.missing, want.GetName())
 			continue
 		}
-		fields, err := policy.Differences(want, installed[i])
+		fields, err := policy.Differences(want, installed[i], scope)
 		if err != nil {
 			return err
 		}

@@ -43,6 +43,8 @@ func TestUninstallingLeavesEveryJobAsItWas(t *testing.T) {
 	create(t, job(ns, "waiter", "ledger"))
 	waiter := get(t, ns, "waiter", func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 })
 
+	cron, run := lockedCronJob(t, ns)
+
 	t.Log(testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/install.md", "uninstall")))
 	must(t, testEnv.AwaitPolicies(t.Context())) // they are gone a moment after their deletion
 
@@ -65,6 +67,28 @@ func TestUninstallingLeavesEveryJobAsItWas(t *testing.T) {
 	}
 	create(t, job(ns, "later", "ledger"))
 	get(t, ns, "later", running) // the annotation has no meaning now
+
+	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "cleanup"))
+	must(t, testEnv.Client().Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
+	run = get(t, ns, run.Name, func(*batchv1.Job) bool { return true })
+	if copies := cron.Spec.JobTemplate.Spec.Template.Annotations; len(copies) > 0 || len(cron.Annotations) != 2 {
+		t.Errorf("the CronJob has %v, and its pod template %v", cron.Annotations, copies)
+	}
+	if run.Annotations[v1alpha1.LockAnnotation] != "" || run.Labels[v1alpha1.GatedLabel] != "" {
+		t.Errorf("its run still has %v and %v", run.Annotations, run.Labels)
+	}
+}
+
+// lockedCronJob creates a CronJob whose request overrides its jobTemplate's, and a run that holds its lock.
+func lockedCronJob(t *testing.T, ns string) (*batchv1.CronJob, *batchv1.Job) {
+	t.Helper()
+	cron := &batchv1.CronJob{ObjectMeta: job(ns, "nightly", "reports").ObjectMeta, Spec: batchv1.CronJobSpec{Schedule: "0 0 1 1 *"}}
+	cron.Annotations[v1alpha1.ModeAnnotation] = "Shared"
+	cron.Spec.JobTemplate.Annotations, cron.Spec.JobTemplate.Spec = map[string]string{v1alpha1.ModeAnnotation: "Exclusive"}, job(ns, "", "").Spec
+	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "reports"}})
+	create(t, cron)
+	testEnv.Shell(t, t.TempDir(), ns, "kubectl create job run --from=cronjob/nightly")
+	return cron, get(t, ns, "run", running)
 }
 
 func job(ns, name, lock string) *batchv1.Job {

@@ -1,0 +1,69 @@
+package doctor
+
+import (
+	"context"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/config/policy"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+)
+
+// readScope reads the installation's namespace selector. Without permission, every namespace counts as in scope.
+func (d *doctor) readScope(ctx context.Context) {
+	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}
+	_ = d.Get(ctx, client.ObjectKey{Name: policy.ScopeBinding}, binding) // checkPolicies reports a failure
+	d.selector, d.excluded = policy.ScopeOf(binding), map[string]bool{}
+}
+
+// isExcluded reports whether a namespace is known to be outside the scope.
+func (d *doctor) isExcluded(ctx context.Context, c *Check, name string) bool {
+	selector, err := metav1.LabelSelectorAsSelector(d.selector)
+	if excluded, known := d.excluded[name]; known || err != nil || selector.Empty() {
+		return excluded
+	}
+	namespace := &corev1.Namespace{}
+	err = d.Get(ctx, client.ObjectKey{Name: name}, namespace)
+	d.excluded[name] = !apierrors.IsNotFound(err) && c.read("namespace "+name, err) && !selector.Matches(labels.Set(namespace.Labels))
+	return d.excluded[name]
+}
+
+// checkScope reports the requests for a lock from namespaces outside the scope. It returns whether the lock
+// itself is outside, in which case nothing else about it is worth reporting.
+func (d *doctor) checkScope(ctx context.Context, c *Check, u *diagnosis.Usage) (excluded bool) {
+	excluded = d.isExcluded(ctx, c, u.Key.Namespace)
+	var names []string
+	add := func(kind string, o metav1.Object, state string) {
+		if excluded || d.isExcluded(ctx, c, o.GetNamespace()) {
+			names = append(names, u.ObjectName(kind, o)+state)
+		}
+	}
+	for _, j := range u.Unguarded {
+		if diagnosis.IsActive(j) {
+			add("Job", j, " (without the lock)")
+		}
+	}
+	for _, j := range u.Jobs {
+		if diagnosis.IsActive(j) {
+			add("Job", j, "")
+		}
+	}
+	for _, cron := range u.CronJobs {
+		add("CronJob", cron, "")
+	}
+	for _, claim := range u.Claims {
+		add("LockClaim", claim, "")
+	}
+	remedy := "Label the namespace to match " + metav1.FormatLabelSelector(d.selector) + ", or see docs/operations/shared-clusters.md."
+	if len(names) > 0 {
+		c.problemf("OutOfScope", remedy, "DistLock %s is not granted to %s, because a namespace is outside the scope of DistLock", u.Key, diagnosis.Summarize(names))
+	} else if excluded && u.Lock != nil {
+		c.warnf("OutOfScope", remedy, "DistLock %s is in a namespace outside the scope of DistLock", u.Key)
+	}
+	return excluded
+}

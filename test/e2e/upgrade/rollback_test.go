@@ -1,0 +1,121 @@
+package upgrade
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"os/exec"
+	"reflect"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/faults"
+)
+
+// Every lock type has a holder and waiters while the documented rollback runs. The Jobs that the check reports are deleted first.
+func TestRollback_EveryFeature(t *testing.T) {
+	s, hub := newStage(t, thirdRelease), newStage(t, thirdRelease)
+	hubs := hub.join(t, "east")
+	hub.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
+	defer hub.startController(t, "hub", hub.manager)()
+	s.create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team"}})
+	specs := maps.Clone(lockSpecs)
+	specs["jobs"] = v1alpha1.DistLockSpec{MinHoldSeconds: 7200, MaxHoldSeconds: new(int32(9000)), MaxHoldPolicy: v1alpha1.MaxHoldFail, LockDelaySeconds: 5}
+	specs["paused"] = v1alpha1.DistLockSpec{}
+	for name, spec := range specs {
+		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: annotations{v1alpha1.AlertAfterAnnotation: "never"}}, Spec: spec})
+	}
+	old := s.createJobs(t, "old")
+	waitingSinceBefore := s.createJobs(t, "mixed")
+	shipped := s.policies(t)
+
+	must(t, s.Install(t.Context(), env.Root(t)))
+	stop := s.startController(t, "new", env.BuildController(t), hubs)
+	s.awaitStart(t, old, nil)
+	shell := s.documentedShell(t)
+	crons := s.useNewFeatures(t, shell)
+	blocker := s.job("blocker")
+	s.create(t, blocker)
+	if out, err := shell(env.Commands(t, "docs/operations/upgrade.md", "rollback-check")); err == nil || strings.Count(out, "JobNeedsPodGate") != 1 || !strings.Contains(out, "Job work/blocker") {
+		t.Fatalf("the check reports %v:\n%s", err, out)
+	}
+	s.letGo(t, "blocker")
+	s.until(t, blocker, func() bool { return faults.Ended(blocker) })
+	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 3600 })
+	mustRun(t, shell, env.Commands(t, "docs/operations/upgrade.md", "rollback-check"))
+	before := s.stored(t)
+
+	stop()
+	must(t, s.Install(t.Context(), s.tree))
+	defer s.startController(t, "old", s.manager, hubs)()
+	s.until(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
+	mustRun(t, shell, env.Commands(t, "docs/operations/upgrade.md", "prune"))
+	must(t, s.AwaitPolicies(t.Context()))
+	if left := s.policies(t); left != shipped {
+		t.Errorf("installed policies:\n%s\nwant:\n%s", left, shipped)
+	}
+	if after := s.stored(t); !reflect.DeepEqual(before, after) {
+		t.Errorf("before the rollback: %+v\nafter: %+v", before, after)
+	}
+	for name, cron := range crons {
+		if got := s.tryRun(t, cron); got != "true jobs Shared" {
+			t.Errorf("a run of %s has: %s", name, got)
+		}
+	}
+	s.handOver(t, "old", old, waitingSinceBefore)
+	s.handOver(t, "mixed", waitingSinceBefore, s.createJobs(t, "new"))
+	s.letGo(t, "new")
+	if s.runsOnce(t, "during") {
+		t.Error("the run-once work that began before the rollback ran again")
+	}
+}
+
+// useNewFeatures pauses a lock, and creates CronJobs in the current layout.
+func (s *stage) useNewFeatures(t *testing.T, shell func(string) (string, error)) map[string]*batchv1.CronJob {
+	t.Helper()
+	mustRun(t, shell, "kubectl distlock pause paused --reason=rollback -n "+s.namespace)
+	s.untilLock(t, "paused", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	crons := map[string]*batchv1.CronJob{}
+	for name, l := range layouts {
+		crons[name] = s.cronJob(t, name, l.own, l.jobs)
+	}
+	options := annotations{v1alpha1.SupersedeAnnotation: "web", v1alpha1.SupersedeRunningAnnotation: "true", v1alpha1.WaitTimeoutAnnotation: "1.5d"}
+	maps.Copy(options, layouts["metadata"].own)
+	crons["options"] = s.cronJob(t, "options", options, nil)
+	return crons
+}
+
+func (s *stage) policies(t *testing.T) string {
+	t.Helper()
+	out, err := s.Kubectl(t.Context(), "get", "-o", "name", "validatingadmissionpolicies,validatingadmissionpolicybindings,mutatingadmissionpolicies,mutatingadmissionpolicybindings")
+	must(t, err)
+	return string(out)
+}
+
+// documentedShell returns a function that runs commands in the release's tree, with kubectl and the current plugin.
+func (s *stage) documentedShell(t *testing.T) func(script string) (string, error) {
+	t.Helper()
+	programs, err := assets.Find(t.Context())
+	plugins := t.TempDir()
+	must(t, errors.Join(err, run(t.Context(), env.Root(t), "go", "build", "-ldflags=-s -w", "-o", plugins, "./cmd/kubectl-distlock")))
+	return func(script string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
+		cmd.Dir, cmd.Env = s.tree, append(os.Environ(), "KUBECONFIG="+s.Kubeconfig(), "PATH="+programs+":"+plugins+":"+os.Getenv("PATH"))
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+}
+
+func mustRun(t *testing.T, shell func(string) (string, error), script string) {
+	t.Helper()
+	if out, err := shell(script); err != nil {
+		t.Fatalf("%s\n%v\n%s", script, err, out)
+	}
+}
