@@ -11,8 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// baselineCommit is the name, such as 0.3.0, of the version that hack/bench.sh checks out.
-var baselineCommit = compat.Latest().Name
+// baselineVersion is the name, such as 0.3.0, of the version that hack/bench.sh checks out.
+var baselineVersion = compat.Latest().Name
 
 // baselineSuffix ends the name of each figure that was measured with that version.
 const baselineSuffix = "-baseline"
@@ -30,7 +30,7 @@ var (
 		return newLocker(config, namespace)
 	}}
 	// baseline has a client only if testdata/linked.go is part of the program.
-	baseline = &product{label: "DistLock " + baselineCommit, suffix: baselineSuffix, tree: "bin/_baseline/tree"}
+	baseline = &product{label: "DistLock " + baselineVersion, suffix: baselineSuffix, tree: "bin/_baseline/tree"}
 )
 
 // locker is a client of any product.

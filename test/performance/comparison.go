@@ -14,7 +14,7 @@ type comparison struct {
 }
 
 // cell formats a latency, followed by its ratio to the floor.
-func (f figure) cell() string { return fmt.Sprintf("%.1f (%.2f)", ms(f.Median), f.Ratio) }
+func (f figure) cell() string { return fmt.Sprintf("%.1f", ms(f.Median)) }
 
 func cellOf(figures []figure, name string) string {
 	if i := slices.IndexFunc(figures, func(f figure) bool { return f.Name == name }); i >= 0 {
@@ -25,7 +25,7 @@ func cellOf(figures []figure, name string) string {
 
 // table returns a row for each lock that any phase has measured.
 func (c comparison) table(name string) table {
-	t := table{name: name, head: []string{"", "Uncontended, ms", "Handover, ms", "Empty sections/s", "1 ms sections/s", "Longest wait, s"}}
+	t := table{name: name, head: []string{"Lock", "Uncontended, ms", "Handover, ms", "Empty sections/s", "1 ms sections/s", "Longest wait, s"}}
 	row := func(label string) []string {
 		i := slices.IndexFunc(t.rows, func(r []string) bool { return r[0] == label })
 		if i < 0 {
@@ -42,7 +42,7 @@ func (c comparison) table(name string) table {
 	}
 	for _, h := range c.hot {
 		if r, rate := row(h.Label), fmt.Sprintf("%.0f", h.Rate); h.Section == 0 {
-			r[3] = fmt.Sprintf("%s (%.2f)", rate, h.LeaseRate/h.Rate)
+			r[3] = rate
 		} else {
 			r[4], r[5] = rate, fmt.Sprintf("%.1f", h.Longest/1000)
 		}
@@ -52,7 +52,7 @@ func (c comparison) table(name string) table {
 
 // operations returns the latencies that have no equivalent in the peers.
 func (r report) operations() table {
-	t := table{name: "operations", head: []string{"", "Median, ms", baselineCommit}}
+	t := table{name: "operations", head: []string{"Operation", "Median, ms", "Version " + baselineVersion + ", ms"}}
 	all := r.latencies()
 	for _, name := range []string{"acquire", "release", "write", "key-existing", "key-first", "free-lock", "next-from-pod", "next-from-complete", "agent-socket", "agent-port"} {
 		if i := slices.IndexFunc(all, func(f figure) bool { return f.Name == name }); i >= 0 {
@@ -64,7 +64,7 @@ func (r report) operations() table {
 
 // admission returns the CPU time that the policies add.
 func (r report) admission() table {
-	t := table{name: "gate", head: []string{"", "Without policies, ms", "Added, ms", "Added by " + baselineCommit + ", ms"}}
+	t := table{name: "gate", head: []string{"Object", "Without policies, ms", "Added, ms", "Added out of scope, ms", "Added by " + baselineVersion + ", ms"}}
 	values := r.values()
 	added := func(name string) string {
 		if v, ok := values["gate-"+name]; ok {
@@ -74,7 +74,7 @@ func (r report) admission() table {
 	}
 	for _, w := range gateWorkloads {
 		if bare, ok := values["gate-"+w.name+"-bare"]; ok {
-			t.rows = append(t.rows, []string{w.label, fmt.Sprintf("%.1f", bare), added(w.name), added(w.name + baselineSuffix)})
+			t.rows = append(t.rows, []string{w.label, fmt.Sprintf("%.1f", bare), added(w.name), added(w.name + "-out-of-scope"), added(w.name + baselineSuffix)})
 		}
 	}
 	return t
@@ -92,7 +92,7 @@ func (r report) values() map[string]float64 {
 	for _, f := range r.latencies() {
 		values[f.Name] = f.Ratio
 	}
-	for _, m := range slices.Concat(r.measures, r.keys, r.gate) {
+	for _, m := range slices.Concat(r.measures, r.keys, r.gate, r.large, r.namespaces) {
 		values[m.Name] = m.Value
 	}
 	for _, h := range r.hot {

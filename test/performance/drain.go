@@ -71,7 +71,7 @@ func measureDrain(ctx context.Context, s *stage, n int) ([]measure, error) {
 	all := slices.Concat(measuresOf(few), measuresOf(many), []measure{flat})
 	if len(before) > 0 {
 		for _, m := range measuresOf(before) {
-			all = append(all, measure{m.Name + baselineSuffix, baselineCommit + ", " + m.Label, m.Value, m.Unit})
+			all = append(all, measure{m.Name + baselineSuffix, baselineVersion + ", " + m.Label, m.Value, m.Unit})
 		}
 	}
 	return all, nil

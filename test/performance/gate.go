@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
@@ -52,22 +53,38 @@ func measureGate(ctx context.Context, s *stage, n int) (all []measure, err error
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, bare.stop()) }()
+	scoped, err := newStage(ctx, &product{suffix: "-out-of-scope", tree: current.tree}, s.settings.in("scoped"))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, scoped.stop()) }()
+	stages = append(stages, scoped)
 	plays := make([]*gatePlay, len(stages)+1)
 	for i, on := range append([]*stage{bare}, stages...) {
 		if plays[i], err = newGatePlay(ctx, on); err != nil {
 			return nil, err
 		}
 	}
-	if err := plays[0].removePolicies(ctx); err != nil {
+	plays[0].job.Spec.Suspend, plays[0].job.Spec.PodReplacementPolicy = new(true), new(batchv1.Failed) // as the gate would store it
+	if err := errors.Join(bare.removePolicies(ctx), scoped.excludeAllNamespaces(ctx)); err != nil {
 		return nil, err
 	}
+	return cpuOfWorkloads(ctx, plays, n)
+}
+
+// cpuOfWorkloads compares each play with the first, which has no policies. The last is out of scope.
+func cpuOfWorkloads(ctx context.Context, plays []*gatePlay, n int) (all []measure, err error) {
 	for _, w := range gateWorkloads {
+		plays := plays
+		if w.name == "job" {
+			plays = plays[:len(plays)-1]
+		}
 		used, err := cpuPerObject(ctx, plays, w.repeat*max(n/gateBatch, 1), w.run)
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", w.label, err)
 		}
-		all = append(all, measure{"gate-" + w.name + bare.suffix, w.label, used[0], "ms"})
-		for i, on := range stages {
+		all = append(all, measure{"gate-" + w.name + plays[0].suffix, w.label, used[0], "ms"})
+		for i, on := range plays[1:] {
 			added := used[i+1] - used[0]
 			all = append(all, measure{"gate-" + w.name + on.suffix, w.label, added, "ms"}, measure{"gate-percent-" + w.name + on.suffix, w.label, 100 * added / used[0], "%"})
 		}
@@ -115,17 +132,29 @@ func newGatePlay(ctx context.Context, s *stage) (*gatePlay, error) {
 	return p, err
 }
 
-// removePolicies deletes the policies. Jobs are then created suspended, as the gate would store them.
-func (p *gatePlay) removePolicies(ctx context.Context) error {
-	p.job.Spec.Suspend, p.job.Spec.PodReplacementPolicy = new(true), new(batchv1.Failed)
+func (s *stage) removePolicies(ctx context.Context) error {
 	for _, kind := range []client.Object{
 		&admissionregistrationv1.MutatingAdmissionPolicyBinding{}, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}, &admissionregistrationv1.MutatingWebhookConfiguration{},
 	} {
-		if err := p.Client().DeleteAllOf(ctx, kind); err != nil && !meta.IsNoMatchError(err) {
+		if err := s.Client().DeleteAllOf(ctx, kind); err != nil && !meta.IsNoMatchError(err) {
 			return err
 		}
 	}
-	return p.AwaitPolicies(ctx)
+	return s.AwaitPolicies(ctx)
+}
+
+// excludeAllNamespaces sets a scope that matches nothing. It leaves the webhook as it is.
+func (s *stage) excludeAllNamespaces(ctx context.Context) error {
+	patch := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"matchResources": {"namespaceSelector": {"matchLabels": {"locks": "enabled"}}}}}`))
+	for _, name := range policy.Scoped {
+		for _, binding := range []client.Object{&admissionregistrationv1.MutatingAdmissionPolicyBinding{}, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}} {
+			binding.SetName(name)
+			if err := s.Client().Patch(ctx, binding, patch); client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err) {
+				return err
+			}
+		}
+	}
+	return s.AwaitPolicies(ctx)
 }
 
 func (p *gatePlay) gatedJob(ctx context.Context, name string) error {

@@ -23,6 +23,8 @@
 //   - many: the connections and memory of a process that holds 100 locks and waits for 100.
 //   - keys: 250 keys per round, each used once, while the controller is scraped.
 //   - size, scale: the controller's memory with 5,000 or 20,000 Jobs.
+//   - large: the cost of large CronJobs and Jobs without a lock.
+//   - namespaces: memory and handovers with 50,000 waiting Jobs in 200 namespaces.
 //   - idle: the controller's requests when nothing happens.
 //   - kills: Job handovers while one of two replicas is killed.
 //   - quorum: a lock in a majority of three clusters, and redsync with three servers.
@@ -49,7 +51,7 @@ import (
 const warmUp = 5
 
 // phases has everything that can be measured, in order.
-var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"fsync", "gate", "waiters", "holders", "locks", "sessions", "queued", "scale", "keys", "quorum"})
+var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"fsync", "gate", "waiters", "holders", "locks", "sessions", "queued", "scale", "large", "namespaces", "keys", "quorum"})
 
 // lockPhases has the phases of package lock, which share a control plane. The first one
 // looks at the memory of this process.
@@ -210,6 +212,10 @@ func (r *report) add(ctx context.Context, s *stage, phase string, n int) (err er
 		r.queued, err = measureQueued(ctx, s)
 	case "scale":
 		r.scale, err = measureScale(ctx, s)
+	case "large":
+		r.large, err = measureLargeObjects(ctx, s)
+	case "namespaces":
+		r.namespaces, err = measureNamespaces(ctx, s, n)
 	case "newkey":
 		r.newKey, err = measureFirstUse(ctx, s, n)
 	case "keys":

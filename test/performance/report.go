@@ -24,6 +24,7 @@ type report struct {
 	measures              []measure
 	queued, scale         []measure // these come from runs of their own
 	gate, keys            []measure
+	large, namespaces     []measure
 	growths               []growth
 	renewals              []renewal
 	heartbeats            []heartbeats
@@ -52,12 +53,12 @@ func (r report) tables() []table {
 		all = append(all, g.table())
 	}
 	all = append(all, renewalTable(r.renewals), heartbeatTable(r.heartbeats), measureTable("queued", r.queued), measureTable("scale", r.scale),
-		measureTable("keys", r.keys), measureTable("measures", r.measures), r.ofRequests())
+		measureTable("large", r.large), measureTable("namespaces", r.namespaces), measureTable("keys", r.keys), measureTable("measures", r.measures), r.ofRequests())
 	return slices.DeleteFunc(all, func(t table) bool { return len(t.rows) == 0 })
 }
 
 func measureTable(name string, all []measure) table {
-	t := table{name: name, head: []string{"", "", ""}}
+	t := table{name: name, head: []string{"Measure", "Value", "Unit"}}
 	for _, m := range all {
 		t.rows = append(t.rows, []string{m.Label, number(m.Value), m.Unit})
 	}
@@ -117,7 +118,7 @@ func (r report) lines() (lines []any) {
 			machine
 		}{f.Name, f.N, ms(f.Median), ms(f.P99), f.Ratio, r.machine})
 	}
-	for _, m := range slices.Concat(r.measures, r.queued, r.scale, r.gate, r.keys) {
+	for _, m := range slices.Concat(r.measures, r.queued, r.scale, r.gate, r.keys, r.large, r.namespaces) {
 		lines = append(lines, struct {
 			measure
 			machine
