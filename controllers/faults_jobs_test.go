@@ -73,7 +73,7 @@ func TestFault05AResumeThatIsRefusedIsTriedAgain(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly")
 	await(t, reached, "the resume")
 	held := getLock(t, ns, "nightly")
-	must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"example.com/note":"x"}}}`))))
+	must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"cronjob.kubernetes.io/instantiate":"manual"}}}`))))
 	answered := c.answers(writes(http.MethodPatch, "/jobs/a"))
 	letGo()
 	if code := await(t, answered, "the answer to the resume"); code != http.StatusUnprocessableEntity {

@@ -193,9 +193,8 @@ func TestFault21ALateSuspendOfAnotherLeaderStopsNoHolder(t *testing.T) {
 	defer letFirstGo()
 	reached, letGo := late.holdUp(writes(http.MethodPatch, "/jobs/a"))
 	defer letGo()
-	patchAsController(t, a, `{
-		"metadata":{"annotations":{"distlock.dev/lock":"nightly"},"labels":{"distlock.dev/gated":"true"}},
-		"spec":{"podReplacementPolicy":"Failed"}}`)
+	must(t, admin.Status().Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"distlock.dev/lock":"nightly"}}}`))))
+	patchAsController(t, a, `{"metadata":{"labels":{"distlock.dev/gated":"true"}},"spec":{"podReplacementPolicy":"Failed"}}`)
 	await(t, inTime, "the suspend that comes in time")
 	await(t, reached, "the suspend that comes late")
 	letFirstGo()

@@ -28,6 +28,9 @@ const (
 // would otherwise starve their deletion.
 func (r *Engine) Classify(lock types.NamespacedName) fair.Class {
 	class := fair.Class{Namespace: r.Contenders.Requester(lock)}
+	if class.Namespace != lock.Namespace && r.Client.Get(context.Background(), lock, &v1alpha1.DistLock{}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) == nil {
+		class.Namespace = lock.Namespace // only a missing lock uses the turn of the namespace that names it
+	}
 	switch {
 	case r.hubWorkers.isAdmitted(lock):
 		class.Priority = 2

@@ -280,8 +280,7 @@ func (s *Contenders) AnyFrom(lock types.NamespacedName, wanted func(namespace st
 	return l != nil && (len(l.multiLock) > 0 || slices.ContainsFunc(l.waiting, func(a *Contender) bool { return wanted(cmp.Or(a.From, lock.Namespace)) }))
 }
 
-// Requester returns the namespace on whose behalf a lock is reconciled: its own, unless all its waiters are
-// in other namespaces. Anyone can name a lock in another namespace, even one that doesn't exist.
+// Requester returns a lock's own namespace, or that of its first waiter if all waiters are in other namespaces.
 func (s *Contenders) Requester(lock types.NamespacedName) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

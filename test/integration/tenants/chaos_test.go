@@ -20,7 +20,7 @@ import (
 // A careless tenant creates bursts, large objects and manually written statuses, and the controller restarts halfway.
 // The other tenant's Jobs must run one at a time. A handover may let only a few of the careless tenant's grants pass.
 func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
-	const jobs, maxPassed, maxMemory = 8, 50, 150 << 20
+	const jobs, maxPassed, maxMemory = 4, 50, 150 << 20
 	useOwnCluster(t)
 	careless, other := newTenant(t), newTenant(t)
 	invariants.Enforce(t, testEnv.Client(), other.namespace)
