@@ -112,6 +112,8 @@ linters:
           - github.com/distlock-dev/distlock/api
         commands-are-leaves:
           files: ["$all"]
+          list-mode: lax
+          allow: [github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal]
           deny:
           - {pkg: github.com/distlock-dev/distlock/cmd, desc: "nothing imports a command"}
           - {pkg: github.com/distlock-dev/distlock/hack, desc: "nothing imports a tool"}

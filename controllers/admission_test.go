@@ -19,7 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAStartThatAnotherPolicyRefusesIsToldOnTheJob(t *testing.T) {
+// If another policy rejects the start of a Job, an event on the Job reports it.
+func TestJobStart_RejectedByAnotherPolicy(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -91,7 +92,8 @@ func ignoreInvalid(err error) error {
 	return err
 }
 
-func TestNamesThatCannotBeLookedUpAreRefused(t *testing.T) {
+// The API server rejects lock and waiter names that the controller could not look up.
+func TestValidation_InvalidReferenceNames(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	for _, name := range []string{"a/b/c", "/b", "..", "Nightly", "a b"} {

@@ -12,7 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAClaimWaitsGetsTheLockAndPassesItOnWhenItIsDeleted(t *testing.T) {
+// A claim waits, acquires the lock, and hands it over when it is deleted.
+func TestClaim_Lifecycle(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -31,7 +32,8 @@ func TestAClaimWaitsGetsTheLockAndPassesItOnWhenItIsDeleted(t *testing.T) {
 	untilFree(t, ns, "nightly")
 }
 
-func TestARevokedClaimIsToldAndKeepsTheLockUntilItIsDeleted(t *testing.T) {
+// A revoked claim reports the revocation and keeps the lock until it is deleted.
+func TestRevoke_ClaimHoldsUntilDeleted(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -48,7 +50,8 @@ func TestARevokedClaimIsToldAndKeepsTheLockUntilItIsDeleted(t *testing.T) {
 	untilClaim(t, second, v1alpha1.ReasonGranted)
 }
 
-func TestAClaimWhoseHoldIsGoneIsToldThatItLostIt(t *testing.T) {
+// A claim whose hold is gone reports the loss.
+func TestClaim_HoldLost(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -59,7 +62,8 @@ func TestAClaimWhoseHoldIsGoneIsToldThatItLostIt(t *testing.T) {
 	untilClaim(t, claim, v1alpha1.ReasonLost)
 }
 
-func TestALeasedClaimIsDeletedWhenItsHoldExpires(t *testing.T) {
+// A leased claim is deleted when its hold expires.
+func TestClaim_DeletedWhenLeaseExpires(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -76,7 +80,8 @@ func TestALeasedClaimIsDeletedWhenItsHoldExpires(t *testing.T) {
 	}
 }
 
-func TestALeasedClaimThatWasReleasedIsNotQueuedAgainBeforeItsHolderDeletesIt(t *testing.T) {
+// A released leased claim is not queued again before its holder deletes it.
+func TestClaim_NotRequeuedAfterRelease(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -88,7 +93,7 @@ func TestALeasedClaimThatWasReleasedIsNotQueuedAgainBeforeItsHolderDeletesIt(t *
 }
 
 // The holder released the lock and then died. It ran in no pod that owns the claim.
-func TestALeasedClaimThatNobodyDeletesAfterItsReleaseIsDeleted(t *testing.T) {
+func TestClaim_DeletedIfLeftAfterRelease(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	clk := &steppedClock{}
@@ -103,7 +108,8 @@ func TestALeasedClaimThatNobodyDeletesAfterItsReleaseIsDeleted(t *testing.T) {
 	eventsSince(t, claim, &v1alpha1.LockClaimList{}, func(e watch.Event) bool { return e.Type == watch.Deleted }, client.MatchingFields{"metadata.name": claim.Name})
 }
 
-func TestALeasedClaimThatWasReleasedIsNotGrantedAgainByAnotherController(t *testing.T) {
+// Another replica does not grant a released leased claim again.
+func TestClaim_NotRegrantedByAnotherReplica(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	first := startController(t, ns)

@@ -31,7 +31,8 @@ func (c *jumpingClock) Now() time.Time {
 // Since implements clock.PassiveClock.
 func (c *jumpingClock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
 
-func TestAJumpOfTheWallClockLeavesTheMonotonicOne(t *testing.T) {
+// A jump of the test clock's wall time does not affect its monotonic time.
+func TestClock_WallJumpKeepsMonotonicTime(t *testing.T) {
 	for _, hour := range []int64{3600, -3600} {
 		var c jumpingClock
 		before := c.Now()
@@ -47,7 +48,8 @@ func TestAJumpOfTheWallClockLeavesTheMonotonicOne(t *testing.T) {
 
 var jumps = map[string]int64{"an hour ahead": 3600, "an hour back": -3600}
 
-func TestFault20TheControllersWallClockJumps_Slow(t *testing.T) {
+// A jump of the controller's wall clock does not change when a lease expires.
+func TestClock_ControllerJumps_Slow(t *testing.T) {
 	t.Parallel()
 	for name, hour := range jumps {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +77,8 @@ func TestFault20TheControllersWallClockJumps_Slow(t *testing.T) {
 	}
 }
 
-func TestFault20TheHoldersWallClockJumps_Slow(t *testing.T) {
+// A jump of the holder's wall clock does not change when its lease expires.
+func TestClock_HolderJumps_Slow(t *testing.T) {
 	t.Parallel()
 	for name, hour := range jumps {
 		t.Run(name, func(t *testing.T) {
@@ -98,7 +101,7 @@ func TestFault20TheHoldersWallClockJumps_Slow(t *testing.T) {
 
 // Two programs start a run at every tick if they get the lock at once. Their hosts' clocks
 // differ by less than minHoldSeconds, and a run ends at once.
-func TestFault29TwoSchedulersWhoseClocksDifferStartOneRunATick_Slow(t *testing.T) {
+func TestCooldown_SkewedSchedulersRunOnce_Slow(t *testing.T) {
 	t.Parallel()
 	const minHold = 3
 	ns, clk := namespace(t), &steppedClock{}
@@ -112,7 +115,7 @@ func TestFault29TwoSchedulersWhoseClocksDifferStartOneRunATick_Slow(t *testing.T
 			results = append(results, runAtOnce(t, ns, "tick", scheduler))
 		}
 		clk.goOn()
-		if results[0] != nil || !errors.Is(results[1], protocol.ErrClosed) {
+		if results[0] != nil || !errors.Is(results[1], protocol.ErrCooldown) {
 			t.Errorf("tick %d: the early one: %v; the late one: %v, want it closed", tick, results[0], results[1])
 		}
 		untilLock(t, ns, "tick", "open again", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds == 0 })
@@ -123,7 +126,7 @@ func TestFault29TwoSchedulersWhoseClocksDifferStartOneRunATick_Slow(t *testing.T
 }
 
 // Jobs wait for their turn. If each ends at once, they start minHoldSeconds apart.
-func TestFault29JobsThatEndAtOnceStartMinHoldApart_Slow(t *testing.T) {
+func TestCooldown_SpacesShortJobs_Slow(t *testing.T) {
 	t.Parallel()
 	const minHold = 4
 	ns, clk := namespace(t), stoppedClock()
@@ -158,7 +161,7 @@ func runAtOnce(t *testing.T, ns, lock, owner string) error {
 }
 
 // Kubernetes does not end a Job before its start.
-func TestAJobWithNothingToDoEndsWhateverTheControllersClockSays(t *testing.T) {
+func TestRunOnce_AlreadyDoneWithSkewedClock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := &jumpingClock{}

@@ -23,7 +23,7 @@ const failoversAtOnce = 8
 
 // The controller is killed right before each of its writes, and right after each of them
 // was stored but not answered. Then another replica goes on.
-func TestNothingIsLeftHalfDoneWhereverTheLeaderIsKilled_Slow(t *testing.T) {
+func TestFailover_LeaderKilledAtEachWrite_Slow(t *testing.T) {
 	t.Parallel()
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {

@@ -19,7 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestFault01TheControllerIsKilledAndComesBack(t *testing.T) {
+// A controller that is killed and restarted continues to serve its locks.
+func TestFailover_ControllerRestarts(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	first := startController(t, ns)
@@ -52,7 +53,8 @@ func TestFault01TheControllerIsKilledAndComesBack(t *testing.T) {
 	untilClaim(t, claim, v1alpha1.ReasonGranted)
 }
 
-func TestFault02AHolderAndTwentyWaitersAreDeletedAtOnce(t *testing.T) {
+// Deleting a holder and twenty waiters at once leaves no hold or queue entry.
+func TestQueue_HolderAndWaitersDeleted(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -68,7 +70,8 @@ func TestFault02AHolderAndTwentyWaitersAreDeletedAtOnce(t *testing.T) {
 	untilStarted(t, ns, jobOn(t, ns, "next", "nightly").Name)
 }
 
-func TestFault06JobsAreCreatedWhileTheControllerIsDown(t *testing.T) {
+// Jobs can be created while the controller is down, and annotated ones wait for their lock.
+func TestOutage_JobsCreatedWithoutController(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
@@ -86,7 +89,8 @@ func TestFault06JobsAreCreatedWhileTheControllerIsDown(t *testing.T) {
 	untilStarted(t, ns, "gated")
 }
 
-func TestFault08TokensKeepRisingWhenTheLockIsDeletedAndCreatedAgain(t *testing.T) {
+// Tokens keep increasing when the lock is deleted and recreated.
+func TestToken_IncreasesAfterRecreation(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -105,7 +109,8 @@ func TestFault08TokensKeepRisingWhenTheLockIsDeletedAndCreatedAgain(t *testing.T
 	}
 }
 
-func TestFault18ARenewalAndAnExpiryRace(t *testing.T) {
+// An expiry that was decided before a renewal conflicts and does not end the hold.
+func TestLease_RenewalRacesExpiry(t *testing.T) {
 	t.Parallel()
 	t.Run("the renewal comes first", func(t *testing.T) {
 		ns, clk := namespace(t), &steppedClock{}
@@ -175,7 +180,8 @@ func TestFault18ARenewalAndAnExpiryRace(t *testing.T) {
 	})
 }
 
-func TestFault25AGrantIsDecidedFromAStaleCache(t *testing.T) {
+// A grant that was decided from a stale cache conflicts and does not replace the holder.
+func TestStaleCache_GrantConflicts(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -200,7 +206,8 @@ func TestFault25AGrantIsDecidedFromAStaleCache(t *testing.T) {
 	}
 }
 
-func TestFault28ManifestsAreAppliedAgain(t *testing.T) {
+// Reapplying the manifests does not change the lock's status.
+func TestSpecChange_ManifestsReapplied(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -244,7 +251,8 @@ func TestFault28ManifestsAreAppliedAgain(t *testing.T) {
 	}
 }
 
-func TestFault31AStalledResumeComesAfterTheRevocation(t *testing.T) {
+// A stalled resume that arrives after the revocation does not start the Job.
+func TestSpecChange_StalledResumeArrivesLate(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	stalled := startController(t, ns)

@@ -25,7 +25,8 @@ func (c *countingClient) Status() client.SubResourceWriter {
 	return c.Client.Status()
 }
 
-func TestAReconcilerLiteralServesLocksThroughItsClientField(t *testing.T) {
+// A Reconciler literal serves locks through its Client field.
+func TestReconciler_StructLiteral(t *testing.T) {
 	t.Parallel()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "literal-"}}
 	must(t, admin.Create(t.Context(), ns))

@@ -55,7 +55,8 @@ func turnsOf(h *v1alpha1.LockHistory) string {
 	return strings.Join(all, ", ")
 }
 
-func TestTheTurnsOfALockAreRecordedAndGoWithIt(t *testing.T) {
+// Holds are recorded in a history that is deleted with the lock.
+func TestHistory_RecordedAndDeletedWithLock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	i := startLeader(t, ns)
@@ -79,7 +80,8 @@ func TestTheTurnsOfALockAreRecordedAndGoWithIt(t *testing.T) {
 	}))
 }
 
-func TestALateReleaseRecordsWhenTheJobFinished(t *testing.T) {
+// After a late release, the history has the time at which the Job finished.
+func TestHistory_LateReleaseRecordsFinishTime(t *testing.T) {
 	t.Parallel()
 	ns, c := namespace(t), &jumpingClock{}
 	i := startController(t, ns, func(s *settings) { s.clock = c })
@@ -96,7 +98,7 @@ func TestALateReleaseRecordsWhenTheJobFinished(t *testing.T) {
 }
 
 // While no controller is there, programs pass the lock on.
-func TestAControllerThatWasAwayRecordsAGapAndInventsNothing(t *testing.T) {
+func TestHistory_GapAfterOutage(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	first := startLeader(t, ns)
@@ -141,7 +143,8 @@ func untilHistory(t *testing.T, ns, lock, turns string) {
 	})
 }
 
-func TestTwoLeadersRecordEachTurnOnce(t *testing.T) {
+// With two leaders, each hold is recorded once.
+func TestHistory_TwoLeaders(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	leaders := []*instance{startLeader(t, ns), startLeader(t, ns)}
@@ -171,7 +174,7 @@ func TestTwoLeadersRecordEachTurnOnce(t *testing.T) {
 }
 
 // Mostly a lock is taken, and released a while later. Both are recorded soon.
-func TestTheEndOfATurnIsRecordedSoon_Slow(t *testing.T) {
+func TestHistory_EndRecordedPromptly_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startLeader(t, ns)
@@ -186,7 +189,7 @@ func TestTheEndOfATurnIsRecordedSoon_Slow(t *testing.T) {
 }
 
 // A leader that ends may have hundreds of histories to write. The next one must not wait for that.
-func TestWhatALeaderHasYetToWriteIsWrittenAfterTheNextOneMayLead(t *testing.T) {
+func TestHistory_PendingWriteAfterLeadershipEnds(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	i := startLeader(t, ns)
@@ -223,7 +226,7 @@ func TestWhatALeaderHasYetToWriteIsWrittenAfterTheNextOneMayLead(t *testing.T) {
 }
 
 // The history of a busy lock is written twice, and then once a minute.
-func TestABusyLockIsSeldomWrittenAbout_Slow(t *testing.T) {
+func TestHistory_BusyLockIsRateLimited_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	i := startLeader(t, ns)

@@ -17,7 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestJobsRunOneAfterTheOtherEachWithItsOwnToken(t *testing.T) {
+// Jobs run one at a time, each with its own token.
+func TestJobs_MutualExclusion(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -48,7 +49,8 @@ func TestJobsRunOneAfterTheOtherEachWithItsOwnToken(t *testing.T) {
 	untilFree(t, ns, "nightly")
 }
 
-func TestTheHoldOfADeletedJobLastsUntilItsPodHasEnded(t *testing.T) {
+// The hold of a deleted Job lasts until its pod has terminated.
+func TestJobRelease_DeletedJobWaitsForPod(t *testing.T) {
 	t.Parallel()
 	for _, propagation := range []metav1.DeletionPropagation{
 		metav1.DeletePropagationBackground, metav1.DeletePropagationForeground, metav1.DeletePropagationOrphan,
@@ -75,7 +77,8 @@ func TestTheHoldOfADeletedJobLastsUntilItsPodHasEnded(t *testing.T) {
 	}
 }
 
-func TestAJobThatIsMadeToLookFinishedKeepsTheLockUntilItsPodHasEnded(t *testing.T) {
+// A Job whose status is edited to look finished keeps the lock until its pod has terminated.
+func TestJobRelease_ForgedCompletion(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -103,7 +106,8 @@ func TestAJobThatIsMadeToLookFinishedKeepsTheLockUntilItsPodHasEnded(t *testing.
 	untilStarted(t, ns, b.Name)
 }
 
-func TestARevokedJobStopsAndWaitsAgainAtTheEndOfTheQueue(t *testing.T) {
+// A revoked Job stops and rejoins the end of the queue.
+func TestRevoke_JobRequeuedAtEnd(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -139,7 +143,8 @@ func TestARevokedJobStopsAndWaitsAgainAtTheEndOfTheQueue(t *testing.T) {
 	untilStarted(t, ns, "a")
 }
 
-func TestAJobThatRunsWithoutTheLockIsSuspendedAndNobodyIsGrantedItBesideItsPods(t *testing.T) {
+// A Job that is running without its lock is suspended, and the lock is not granted while its pods run.
+func TestRunningWithoutLock_SuspendedAndBlocksGrants(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
 	c := startController(t, ns)
@@ -176,7 +181,8 @@ func TestAJobThatRunsWithoutTheLockIsSuspendedAndNobodyIsGrantedItBesideItsPods(
 	untilStarted(t, ns, later.Name)
 }
 
-func TestAJobWhoseLockDoesNotExistWaitsUntilItDoes(t *testing.T) {
+// A Job whose lock does not exist waits until the lock is created.
+func TestJobs_WaitForMissingLock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -191,7 +197,8 @@ func TestAJobWhoseLockDoesNotExistWaitsUntilItDoes(t *testing.T) {
 	untilClaim(t, claim, v1alpha1.ReasonWaiting)
 }
 
-func TestSharedJobsRunTogetherUpToTheCapacity(t *testing.T) {
+// Shared Jobs run concurrently up to the capacity.
+func TestSemaphore_JobsUpToCapacity(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -218,7 +225,7 @@ func TestSharedJobsRunTogetherUpToTheCapacity(t *testing.T) {
 }
 
 // People read this number, so it must not be wrong for long.
-func TestTheNumberThatWaitsIsSoonRight(t *testing.T) {
+func TestQueue_WaiterCountConverges(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

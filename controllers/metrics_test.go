@@ -18,7 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestGrantsAndEndsAreCountedWhoeverWritesThem(t *testing.T) {
+// Grants and ends of holds are counted regardless of who writes them.
+func TestMetrics_GrantsAndEndsByAnyWriter(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
 	c := startController(t, ns)
@@ -46,7 +47,8 @@ func TestGrantsAndEndsAreCountedWhoeverWritesThem(t *testing.T) {
 	c.untilFigure(t, "distlock_revocations_total", 0, lock, `reason="admin"`)
 }
 
-func TestARevocationCountsByItsCause(t *testing.T) {
+// Revocations are counted by their cause.
+func TestMetrics_RevocationsByCause(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -64,7 +66,8 @@ func TestARevocationCountsByItsCause(t *testing.T) {
 	c.untilFigure(t, "distlock_revocations_total", 0, `lock="long"`, `reason="job"`)
 }
 
-func TestWhoWaitsIsCountedAndItsWaitIsMeasured(t *testing.T) {
+// Waiters are counted and their wait time is measured.
+func TestMetrics_WaitersAndWaitTime(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -101,7 +104,8 @@ func TestWhoWaitsIsCountedAndItsWaitIsMeasured(t *testing.T) {
 	}
 }
 
-func TestTheSeriesOfADeletedLockAreGone(t *testing.T) {
+// The series of a deleted lock are removed.
+func TestMetrics_DeletedLock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -119,7 +123,8 @@ func TestTheSeriesOfADeletedLockAreGone(t *testing.T) {
 	c.untilNoSeries(t, `namespace="`+ns+`"`)
 }
 
-func TestAConflictIsCounted(t *testing.T) {
+// Write conflicts are counted.
+func TestMetrics_Conflicts(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -137,7 +142,8 @@ func TestAConflictIsCounted(t *testing.T) {
 	c.untilFigure(t, "distlock_conflicts_total", 1)
 }
 
-func TestAJobThatRunsAlthoughItsLockDoesNotExistIsCounted(t *testing.T) {
+// A Job that is running although its lock does not exist is counted.
+func TestMetrics_RunningWithoutExistingLock(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
 	c := startController(t, ns)

@@ -20,7 +20,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestJobsTakeTurnsForEachKey(t *testing.T) {
+// Jobs with the same key run one at a time.
+func TestPerKey_JobsSerializedByKey(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -39,7 +40,8 @@ func TestJobsTakeTurnsForEachKey(t *testing.T) {
 	untilFree(t, ns, "orders.4711")
 }
 
-func TestAMisspeltKeyedLockIsNotMade(t *testing.T) {
+// No lock is created for a key whose parent is misspelled.
+func TestPerKey_MisspelledParent(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -59,7 +61,8 @@ func TestAMisspeltKeyedLockIsNotMade(t *testing.T) {
 	}
 }
 
-func TestThoseWhoWaitForAKeyAreWokenWhenItsLockCanBeMade(t *testing.T) {
+// Waiters for a key are reconciled when its lock can be created.
+func TestPerKey_WaitersWokenByParent(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -84,7 +87,7 @@ func awaitAnswers(t *testing.T, ns string) {
 }
 
 // A quota, for example, may refuse the lock. Those who want it are told, and get it later.
-func TestALockForAKeyThatIsRefusedIsMadeLater(t *testing.T) {
+func TestPerKey_RejectedCreationIsRetried(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -151,7 +154,8 @@ func (k *keyedLocks) pass(d time.Duration, finished *batchv1.Job) {
 	must(k.T, admin.Delete(k.Context(), finished, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 }
 
-func TestALockForAKeyIsRemovedWhenNobodyUsesIt(t *testing.T) {
+// An idle per-key lock is deleted.
+func TestPerKey_IdleLockIsDeleted(t *testing.T) {
 	t.Parallel()
 	k := newKeyedLocks(t, namespace(t), v1alpha1.DistLockSpec{})
 	first, before := k.use("orders.4711")
@@ -176,7 +180,7 @@ func TestALockForAKeyIsRemovedWhenNobodyUsesIt(t *testing.T) {
 }
 
 // After a restore, an administrator raises the tokens.
-func TestTokensOfAKeyRiseAfterTheParentWasRaised(t *testing.T) {
+func TestPerKey_TokensAfterParentRaised(t *testing.T) {
 	t.Parallel()
 	k := newKeyedLocks(t, uncheckedNamespace(t), v1alpha1.DistLockSpec{}) // raised tokens are greater than versions
 	_, first := k.use("orders.4711")
@@ -195,7 +199,8 @@ func TestTokensOfAKeyRiseAfterTheParentWasRaised(t *testing.T) {
 	}
 }
 
-func TestALockForAKeyThatRemembersWorkStays(t *testing.T) {
+// A per-key lock with run-once records is not deleted.
+func TestPerKey_KeptWithRunOnceRecords(t *testing.T) {
 	t.Parallel()
 	k := newKeyedLocks(t, namespace(t), v1alpha1.DistLockSpec{Remember: 5})
 	job, _ := k.use("orders.4711", asks(v1alpha1.OnceAnnotation, "invoice"))
@@ -210,7 +215,7 @@ func TestALockForAKeyThatRemembersWorkStays(t *testing.T) {
 }
 
 // Somebody takes the lock just before the controller's request to delete it arrives.
-func TestAUseThatBeginsMeanwhileKeepsALockForAKey(t *testing.T) {
+func TestPerKey_UseRacesDeletion(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	k := &keyedLocks{T: t, ns: ns, clock: clocktesting.NewFakePassiveClock(time.Now())}
@@ -231,7 +236,8 @@ func TestAUseThatBeginsMeanwhileKeepsALockForAKey(t *testing.T) {
 	must(t, user.renew(t.Context()))
 }
 
-func TestManyClaimsForANewKeyAreGrantedInTurn(t *testing.T) {
+// Many claims for a new key are granted one at a time.
+func TestPerKey_ManyClaimsForNewKey(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -259,7 +265,7 @@ func TestManyClaimsForANewKeyAreGrantedInTurn(t *testing.T) {
 }
 
 // The policies let the controller's account make and remove no other lock.
-func TestTheControllersAccountCantMakeOrRemoveOtherLocks(t *testing.T) {
+func TestPerKey_ControllerCannotManageOtherLocks(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	account, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})

@@ -13,12 +13,11 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/distlock-dev/distlock/controllers/internal/engine"
-	"github.com/distlock-dev/distlock/controllers/internal/gather"
+	"github.com/distlock-dev/distlock/controllers/internal/adoption"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
 	"github.com/distlock-dev/distlock/controllers/internal/keys"
+	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
-	"github.com/distlock-dev/distlock/controllers/internal/sweep"
 )
 
 // Defaults of Reconciler.MaxKeys and Reconciler.KeyRetention.
@@ -31,7 +30,7 @@ const (
 // date. It is safe for concurrent use for different locks.
 type Reconciler struct {
 	// Cluster provides Elected and Leads. Its other fields forward to the fields below.
-	*gather.Cluster
+	*reconciler.Cluster
 
 	// Client writes, and reads from a cache that includes this process's own writes.
 	// SetupWithManager sets it, like Live and Events; wrap them before the manager starts.
@@ -51,10 +50,10 @@ type Reconciler struct {
 	MaxKeys      int
 	KeyRetention time.Duration
 
-	engine    *engine.Engine
+	core      *reconciler.Reconciler
 	scope     *scope.Scope
 	histories *history.Recorder
-	sweeper   *sweep.Sweeper // nil without WatchPolicies
+	scanner   *adoption.Scanner // nil without WatchPolicies
 }
 
 // +kubebuilder:rbac:groups=distlock.dev,resources=distlocks,verbs=get;list;watch;create;update;delete
@@ -69,9 +68,9 @@ type Reconciler struct {
 // Reconcile serves one lock: it gathers, decides, writes once, applies and reports. It runs
 // again when the next deadline is due. Everything else wakes it through a watch.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	if err := r.sweeper.AwaitSweep(ctx); err != nil {
+	if err := r.scanner.AwaitScan(ctx); err != nil {
 		return ctrl.Result{}, err
 	}
-	after, err := r.engine.Reconcile(ctx, req.NamespacedName)
+	after, err := r.core.Reconcile(ctx, req.NamespacedName)
 	return ctrl.Result{RequeueAfter: after}, err
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestAJobThatIsRevokedBeforeItsResumeWaitsAgainWithoutHavingRun(t *testing.T) {
+// A Job that is revoked before its resume is requeued without having run.
+func TestRevoke_BeforeResume(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	first := startController(t, ns)
@@ -43,7 +44,8 @@ func TestAJobThatIsRevokedBeforeItsResumeWaitsAgainWithoutHavingRun(t *testing.T
 	untilStarted(t, ns, "a")
 }
 
-func TestAJobThatIsRevokedWhileItsResumeIsUnderWayStops(t *testing.T) {
+// A Job that is revoked while its resume is in flight stops.
+func TestRevoke_ResumeInFlight(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -62,7 +64,7 @@ func TestAJobThatIsRevokedWhileItsResumeIsUnderWayStops(t *testing.T) {
 
 // Until the Job controller has acknowledged the resume, the Job's Suspended condition says
 // nothing about pods that are under way.
-func TestAJobThatIsRevokedBeforeTheJobControllerKnowsOfItsResumeKeepsTheLockUntilItDoes(t *testing.T) {
+func TestRevoke_BeforeJobControllerSeesResume(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
@@ -83,7 +85,8 @@ func TestAJobThatIsRevokedBeforeTheJobControllerKnowsOfItsResumeKeepsTheLockUnti
 	untilStarted(t, ns, "a")
 }
 
-func TestRevokingTwiceIsRevokingOnce(t *testing.T) {
+// Revoking twice has the same effect as revoking once.
+func TestRevoke_Idempotent(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -117,7 +120,8 @@ func TestRevokingTwiceIsRevokingOnce(t *testing.T) {
 	}
 }
 
-func TestRevokingOneSharedHolderLeavesTheOthersAlone(t *testing.T) {
+// Revoking one Shared holder does not affect the others.
+func TestRevoke_OneSharedHolder(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -162,7 +166,8 @@ func holderOf(l *v1alpha1.DistLock, j *batchv1.Job) *v1alpha1.Hold {
 	return nil
 }
 
-func TestARevokedJobThatHasNoRetriesWaitsAgain(t *testing.T) {
+// A revoked Job is requeued even if it has no retries.
+func TestRevoke_JobWithoutRetries(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -177,7 +182,7 @@ func TestARevokedJobThatHasNoRetriesWaitsAgain(t *testing.T) {
 
 // The Job controller has acknowledged the suspension, so no pod is under way when the Job
 // is deleted.
-func TestAStoppedJobThatIsDeletedKeepsTheLockOnlyUntilItsPodsHaveEnded_Slow(t *testing.T) {
+func TestJobRelease_DeletedWhileSuspended_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

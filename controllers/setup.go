@@ -24,15 +24,14 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/engine"
+	"github.com/distlock-dev/distlock/controllers/internal/adoption"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/finish"
-	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/policies"
+	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
-	"github.com/distlock-dev/distlock/controllers/internal/sweep"
 )
 
 // New returns a Reconciler that has seen nothing yet. It is equivalent to &Reconciler{Clock: clk}.
@@ -44,21 +43,21 @@ func New(clk clock.PassiveClock) *Reconciler {
 
 // initialize creates the internal state on first use, so that a struct literal works like New.
 func (r *Reconciler) initialize() {
-	if r.engine != nil {
+	if r.core != nil {
 		return
 	}
 	if r.Clock == nil {
 		r.Clock = clock.RealClock{}
 	}
-	r.Cluster = &gather.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
-	r.engine, r.scope = engine.New(r.Cluster), &scope.Scope{}
-	r.engine.InScope = r.scope.Contains
+	r.Cluster = &reconciler.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
+	r.core, r.scope = reconciler.New(r.Cluster), &scope.Scope{}
+	r.core.InScope = r.scope.Contains
 }
 
 // Metrics returns the metrics of this process. Register them once.
 func (r *Reconciler) Metrics() prometheus.Collector {
 	r.initialize()
-	return r.engine.Metrics
+	return r.core.Metrics
 }
 
 // CacheOptions returns the cache options for the manager of this Reconciler. Use them for
@@ -71,10 +70,10 @@ func (r *Reconciler) CacheOptions() cache.Options {
 		gated = gated.Add(*marked)
 	}
 	return cache.Options{NewInformer: r.scope.NewInformer, DefaultTransform: policies.StripOther, ByObject: map[client.Object]cache.ByObject{
-		&batchv1.Job{}:        {Label: gated, Transform: r.engine.Transform},
-		&corev1.Pod{}:         {Label: gated, Transform: r.engine.Transform},
-		&v1alpha1.LockClaim{}: {Transform: r.engine.Transform},
-		&v1alpha1.DistLock{}:  {Transform: r.engine.Transform},
+		&batchv1.Job{}:        {Label: gated, Transform: r.core.Transform},
+		&corev1.Pod{}:         {Label: gated, Transform: r.core.Transform},
+		&v1alpha1.LockClaim{}: {Transform: r.core.Transform},
+		&v1alpha1.DistLock{}:  {Transform: r.core.Transform},
 	}}
 }
 
@@ -93,18 +92,18 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		return err
 	}
 	recorder := events.NewRecorder(api.EventsV1(), mgr.GetScheme(), r.Clock)
-	if err := errors.Join(mgr.Add(recorder), finish.AddTo(mgr, recorder), mgr.Add(deletedBeforeStart{r.engine.Reader})); err != nil {
+	if err := errors.Join(mgr.Add(recorder), finish.AddTo(mgr, recorder), mgr.Add(onEveryReplica(r.core.FindDeletedHolders))); err != nil {
 		return err
 	}
 	r.Client, r.Live, r.Events, r.Elected = mgr.GetClient(), mgr.GetAPIReader(), recorder, mgr.Elected()
 	r.Cluster.Client = &clientField{r.Client, r}
-	r.engine.Pods = gather.NewPodEnds(ctx, api)
-	r.engine.Hubs = hub.New(ctx, r.HubsDir, r.engine.Identity, r.Leads, r.engine.HeldFrom)
-	r.engine.Metrics.Hubs = func() map[string]bool { return r.engine.Hubs.Reachable(ctx, mgr.GetCache()) }
-	if err := mgr.Add(r.engine.Hubs); err != nil {
+	r.core.Pods = reconciler.NewHolderPodWatcher(ctx, api)
+	r.core.Hubs = hub.New(ctx, r.HubsDir, r.core.ClusterID, r.Leads, r.core.LocksHeldAt)
+	r.core.Metrics.Hubs = func() map[string]bool { return r.core.Hubs.Reachable(ctx, mgr.GetCache()) }
+	if err := mgr.Add(r.core.Hubs); err != nil {
 		return err
 	}
-	if r.engine.Server, err = gather.NewServerClock(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient()); err != nil {
+	if r.core.Server, err = reconciler.NewServerClock(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient()); err != nil {
 		return err
 	}
 	if err := addIndexes(ctx, mgr.GetFieldIndexer()); err != nil {
@@ -113,23 +112,23 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 	if r.histories, err = history.AddTo(mgr, r.Clock, r.Leads); err != nil {
 		return err
 	}
-	r.engine.Keys.Max, r.engine.Keys.Retention, r.engine.Metrics.Keys = r.MaxKeys, r.KeyRetention, r.engine.Keys.Usage
-	r.engine.Metrics.OnHolds = r.histories.Observe
-	if err := r.engine.Metrics.Watch(ctx, mgr); err != nil {
+	r.core.Keys.Max, r.core.Keys.Retention, r.core.Metrics.Keys = r.MaxKeys, r.KeyRetention, r.core.Keys.Usage
+	r.core.Metrics.OnHolds = r.histories.Observe
+	if err := r.core.Metrics.Watch(ctx, mgr); err != nil {
 		return err
 	}
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("distlock").
-		Watches(&v1alpha1.DistLock{}, r.engine.OnLocks()). //nolint:contextcheck // it reads the cache
-		Watches(&v1alpha1.LockClaim{}, r.engine.OnClaims()).
-		Watches(&batchv1.Job{}, r.engine.OnJobs()).
-		Watches(&corev1.Pod{}, r.engine.OnPods()).
-		WatchesRawSource(source.Channel(r.engine.Pods.Woken, &handler.EnqueueRequestForObject{})).
-		WatchesRawSource(source.Channel(r.engine.Hubs.Woken, &handler.EnqueueRequestForObject{})).
+		Watches(&v1alpha1.DistLock{}, r.core.OnLocks()). //nolint:contextcheck // it reads the cache
+		Watches(&v1alpha1.LockClaim{}, r.core.OnClaims()).
+		Watches(&batchv1.Job{}, r.core.OnJobs()).
+		Watches(&corev1.Pod{}, r.core.OnPods()).
+		WatchesRawSource(source.Channel(r.core.Pods.Events, &handler.EnqueueRequestForObject{})).
+		WatchesRawSource(source.Channel(r.core.Hubs.Events, &handler.EnqueueRequestForObject{})).
 		WatchesRawSource(source.Func(r.onElection)).
 		WithOptions(controller.Options{
-			MaxConcurrentReconciles: engine.Workers,
-			RateLimiter:             workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, gather.MaxBackoff),
+			MaxConcurrentReconciles: reconciler.Workers,
+			RateLimiter:             workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, reconciler.MaxBackoff),
 			NewQueue:                r.newQueue,
 			NeedLeaderElection:      new(false),
 			ReconciliationTimeout:   time.Minute, // a request that hangs must not take a worker for ever
@@ -137,11 +136,23 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		Complete(r)
 }
 
+// onEveryReplica is a manager.Runnable that runs once, after the caches have synced.
+type onEveryReplica func(context.Context)
+
+// NeedLeaderElection implements manager.LeaderElectionRunnable.
+func (onEveryReplica) NeedLeaderElection() bool { return false }
+
+// Start implements manager.Runnable.
+func (run onEveryReplica) Start(ctx context.Context) error {
+	run(ctx)
+	return nil
+}
+
 func addIndexes(ctx context.Context, to client.FieldIndexer) error {
 	return errors.Join(
-		to.IndexField(ctx, &corev1.Pod{}, gather.StuckIndex, gather.StuckPodOf),
-		to.IndexField(ctx, &v1alpha1.DistLock{}, gather.SessionIndex, gather.SessionsOf),
-		to.IndexField(ctx, &v1alpha1.DistLock{}, gather.OrdinaryIndex, gather.IsOrdinary),
+		to.IndexField(ctx, &corev1.Pod{}, reconciler.StuckIndex, reconciler.StuckPodOf),
+		to.IndexField(ctx, &v1alpha1.DistLock{}, reconciler.SessionIndex, reconciler.SessionsOf),
+		to.IndexField(ctx, &v1alpha1.DistLock{}, reconciler.OrdinaryIndex, reconciler.IsOrdinary),
 	)
 }
 
@@ -164,10 +175,13 @@ func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about 
 	if self, ok := about.(*corev1.ObjectReference); ok {
 		namespace = self.Namespace
 	}
-	s, err := sweep.New(ctx, mgr, r.engine.Applier, namespace, about)
+	s, err := adoption.New(ctx, mgr, adoption.Options{
+		Cluster: r.Cluster, Index: r.core.Index, InScope: r.scope.Contains, PatchJob: r.core.PatchJob,
+		Watch: policies.Options{Namespace: namespace, Events: r.Cluster.Events, Subject: about, Count: r.core.Metrics.SetMissingPolicies},
+	})
 	if err != nil {
 		return nil, err
 	}
-	r.sweeper, r.scope.OnEnter = s, s.Rescan
+	r.scanner, r.scope.OnEnter = s, s.Rescan
 	return s.Policies, errors.Join(r.scope.Follow(ctx, mgr.GetConfig()), mgr.Add(s))
 }

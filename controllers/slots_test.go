@@ -10,7 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestEachHolderLearnsWhichDeviceItGot(t *testing.T) {
+// Each holder receives the name of its slot.
+func TestSlots_HolderLearnsSlot(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -33,7 +34,8 @@ func TestEachHolderLearnsWhichDeviceItGot(t *testing.T) {
 	}
 }
 
-func TestAJobThatIsRevokedGetsAnotherDevice(t *testing.T) {
+// A revoked Job receives another slot when it runs again.
+func TestSlots_RevokedJobGetsAnother(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

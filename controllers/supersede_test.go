@@ -10,7 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestASupersededScheduledRunIsDeletedAndReportedOnItsCronJob(t *testing.T) {
+// A superseded scheduled run is deleted and reported on its CronJob.
+func TestSupersede_ScheduledRunIsDeleted(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -26,7 +27,8 @@ func TestASupersededScheduledRunIsDeletedAndReportedOnItsCronJob(t *testing.T) {
 	untilFree(t, ns, "ledger")
 }
 
-func TestASuccessorsEventShowsTheInheritedPosition(t *testing.T) {
+// The successor's event shows the position that it inherited.
+func TestSupersede_EventShowsInheritedPosition(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

@@ -18,7 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestFault21TwoLeadersExpireTheSameHold(t *testing.T) {
+// If two leaders expire the same hold, only one grant is stored.
+func TestTwoLeaders_ExpireSameHold(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), stoppedClock()
 	leaders := []*instance{startController(t, ns, readsClock(clk)), startController(t, ns, readsClock(clk))}
@@ -35,7 +36,8 @@ func TestFault21TwoLeadersExpireTheSameHold(t *testing.T) {
 	}
 }
 
-func TestFault21TwoLeadersResumeTheSameJob(t *testing.T) {
+// If two leaders resume the same Job, one write succeeds and the Job gets one pod.
+func TestTwoLeaders_ResumeSameJob(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	leaders := []*instance{startController(t, ns), startController(t, ns)}
@@ -85,7 +87,7 @@ func sendTogether(t *testing.T, all []*instance, match func(*http.Request) bool,
 
 // Jobs, bound claims and dead waiters all want one lock. Two controllers serve them, each
 // as if it were alone.
-func TestFault21TwoLeadersServeABusyLock_Slow(t *testing.T) {
+func TestTwoLeaders_BusyLock_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -181,7 +183,7 @@ func onEach[T client.Object](t *testing.T, ns string, list client.ObjectList, do
 // The Job was put behind its lock while it ran, so it has no annotations on its pod
 // template. Both leaders see it run without the lock. One suspends it, and later starts it
 // with the lock. Only then the other one's suspension arrives.
-func TestFault21ALateSuspendOfAnotherLeaderStopsNoHolder(t *testing.T) {
+func TestTwoLeaders_LateSuspend(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
 	first, late := startController(t, ns), startController(t, ns)

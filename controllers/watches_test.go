@@ -24,7 +24,7 @@ import (
 // A watch ends, and the API server answers 410 when the controller wants to resume it.
 // Before the controller has listed the objects again, something happens that no watch will
 // show. Nothing else wakes the lock.
-func TestFault22AWatchIsAnswered410_Slow(t *testing.T) {
+func TestWatch_Expired_Slow(t *testing.T) {
 	t.Parallel()
 	t.Run("a claim is deleted meanwhile", func(t *testing.T) {
 		t.Parallel()
@@ -144,7 +144,7 @@ func aPodEndsWhileTheWatchIsAway(t *testing.T, end func(*testing.T, *corev1.Pod)
 }
 
 // After a new list, the objects are shown to the handlers one by one, in any order.
-func TestNobodyOvertakesAnotherWhileTheListIsReadAgain_Slow(t *testing.T) {
+func TestWatch_RelistKeepsOrder_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)

@@ -10,8 +10,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/priorityqueue"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
-	"github.com/distlock-dev/distlock/controllers/internal/engine"
 	"github.com/distlock-dev/distlock/controllers/internal/fair"
+	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 )
 
 // followerDelay is how much later a follower reconciles a lock, plus up to 40% of jitter. Every replica serves
@@ -36,7 +36,7 @@ type lockQueue struct {
 
 func newLockQueue(name string, limiter rateLimiter, leads func() bool, classify func(types.NamespacedName) fair.Class) *lockQueue {
 	q := &lockQueue{leads: leads, deadlines: priorityqueue.New[reconcile.Request](""), order: &fair.Queue[reconcile.Request]{
-		Classify: func(r reconcile.Request) fair.Class { return classify(r.NamespacedName) }, MaxActive: engine.WorkersPerNamespace,
+		Classify: func(r reconcile.Request) fair.Class { return classify(r.NamespacedName) }, MaxActive: reconciler.WorkersPerNamespace,
 	}}
 	due := workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[reconcile.Request]{Name: name, Queue: q.order})
 	q.requestQueue = workqueue.NewTypedRateLimitingQueueWithConfig(limiter, workqueue.TypedRateLimitingQueueConfig[reconcile.Request]{
@@ -52,8 +52,8 @@ func newLockQueue(name string, limiter rateLimiter, leads func() bool, classify 
 }
 
 func (r *Reconciler) newQueue(name string, limiter rateLimiter) requestQueue {
-	q := newLockQueue(name, limiter, r.Leads, r.engine.Classify)
-	r.engine.Wake = func(lock types.NamespacedName) { q.deadlines.Add(reconcile.Request{NamespacedName: lock}) }
+	q := newLockQueue(name, limiter, r.Leads, r.core.Classify)
+	r.core.Wake = func(lock types.NamespacedName) { q.deadlines.Add(reconcile.Request{NamespacedName: lock}) }
 	return q
 }
 
@@ -86,7 +86,7 @@ func (r *Reconciler) onElection(ctx context.Context, q requestQueue) error {
 	go func() {
 		select {
 		case <-r.Elected:
-			r.engine.OnElection(q)
+			r.core.OnElection(q)
 		case <-ctx.Done():
 		}
 	}()

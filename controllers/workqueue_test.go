@@ -10,8 +10,8 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
-	"github.com/distlock-dev/distlock/controllers/internal/engine"
 	"github.com/distlock-dev/distlock/controllers/internal/fair"
+	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 )
 
 // The locks of one namespace can occupy only some workers, even if they become due together.
@@ -21,7 +21,7 @@ func TestLockQueue_SlowNamespace(t *testing.T) {
 			func(lock types.NamespacedName) fair.Class { return fair.Class{Namespace: lock.Namespace} })
 		defer q.ShutDown()
 		served := make(chan string, 1000)
-		for range engine.Workers {
+		for range reconciler.Workers {
 			go func() {
 				for lock, stopped := q.Get(); !stopped; lock, stopped = q.Get() {
 					if served <- lock.Namespace; lock.Namespace == "slow" {
@@ -31,14 +31,14 @@ func TestLockQueue_SlowNamespace(t *testing.T) {
 				}
 			}()
 		}
-		const backlog = 5 * engine.WorkersPerNamespace
+		const backlog = 5 * reconciler.WorkersPerNamespace
 		for i := range backlog {
 			q.AddAfter(reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "slow", Name: fmt.Sprint(i)}}, time.Second)
 		}
 		q.AddAfter(reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "other"}}, 2*time.Second)
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
-		if len(served) != engine.WorkersPerNamespace+1 {
+		if len(served) != reconciler.WorkersPerNamespace+1 {
 			t.Errorf("%d locks were served, want the limit and the other namespace's", len(served))
 		}
 		time.Sleep(5 * time.Minute)

@@ -151,7 +151,7 @@ func startExample(t *testing.T, program []string, agent string, s *store, entrie
 }
 
 // The lease is an hour, so the lock is not free because that is over.
-func TestAKilledProgramFreesItsLock(t *testing.T) {
+func TestAgentExamples_ClientKilled(t *testing.T) {
 	inEachLanguage(t, func(t *testing.T, program []string) {
 		ns, s := testEnv.Namespace(t), newStore(t)
 		ledgerIn(t, ns, 3600)
@@ -181,7 +181,7 @@ func TestAKilledProgramFreesItsLock(t *testing.T) {
 
 // The agent stands still, so nobody tells the program that its lease is over. The next one waits for
 // longer than Node's usual time limit.
-func TestAProgramWhoseLeaseIsOverStops(t *testing.T) {
+func TestAgentExamples_LeaseExpires(t *testing.T) {
 	inEachLanguage(t, func(t *testing.T, program []string) {
 		ns, s := testEnv.Namespace(t), newStore(t)
 		ledgerIn(t, ns, 10)
@@ -208,7 +208,7 @@ func TestAProgramWhoseLeaseIsOverStops(t *testing.T) {
 
 // The containers run as processes here, so what the kubelet and the image would give them is put in
 // their place.
-func TestAJobWithTheAgentAsItsSidecarCompletes(t *testing.T) {
+func TestAgentExamples_SidecarJobCompletes(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		suite.MissingTool(t, "python3", "add it to PATH")
 	}

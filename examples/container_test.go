@@ -15,7 +15,7 @@ import (
 
 // The containers run as processes here, so what the kubelet and the image would give
 // them is put in their place: the API server and its token, a PATH, and a folder.
-func TestContainersTakeTurnsBehindKubectlDistlockRun(t *testing.T) {
+func TestContainer_MutualExclusion(t *testing.T) {
 	ns := namespace(t, "container/lock.yaml")
 	kubectlIn(t, ns, "apply", "-f", "../config/samples/one-lock.yaml")
 	log := filepath.Join(t.TempDir(), "log")
@@ -37,7 +37,7 @@ func TestContainersTakeTurnsBehindKubectlDistlockRun(t *testing.T) {
 
 // A pod that is deleted while it works ends its program and lets the next one in at
 // once, long before its lease would end.
-func TestAContainerThatIsToldToStopReleasesTheLock(t *testing.T) {
+func TestContainer_ReleasesOnSIGTERM(t *testing.T) {
 	ns := namespace(t, "container/lock.yaml")
 	kubectlIn(t, ns, "patch", "distlock", "reports", "--type=merge", "-p", `{"spec":{"leaseDurationSeconds":3600}}`)
 	kubectlIn(t, ns, "apply", "-f", "../config/samples/one-lock.yaml")
@@ -84,7 +84,7 @@ func apply(t *testing.T, ns string, job *batchv1.Job) {
 }
 
 // The manifest runs what the image would.
-func TestTheContainersManifestSaysWhatTheImageDoes(t *testing.T) {
+func TestContainer_ManifestMatchesImage(t *testing.T) {
 	dockerfile, err := os.ReadFile("container/Dockerfile")
 	must(t, err)
 	entry := regexp.MustCompile(`(?m)^ENTRYPOINT (.*)$`).FindSubmatch(dockerfile)

@@ -17,7 +17,7 @@ import (
 
 // Ten sellers, one of which stands still in the middle of a sale until others have
 // sold what it was about to.
-func TestOfAThousandCouponsNeverOneTooManyIsSold(t *testing.T) {
+func TestCoupons_NeverOversold(t *testing.T) {
 	ns := namespace(t, "coupons/lock.yaml")
 	file := filepath.Join(t.TempDir(), "coupons.db")
 	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=busy_timeout(60000)")

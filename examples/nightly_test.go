@@ -9,7 +9,7 @@ import (
 
 // Two servers start the same batch, one of them somewhat later than the other: it runs
 // once.
-func TestTheNightlyBatchRunsOnce(t *testing.T) {
+func TestNightly_RunsOnOneServer(t *testing.T) {
 	ns := namespace(t, "nightly/lock.yaml")
 	said := make([]string, 4)
 	var servers sync.WaitGroup

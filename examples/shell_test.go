@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// TestShellScriptsTakeTurnsWithKubectlAlone has several append to a file, which would
+// TestShell_MutualExclusion has several append to a file, which would
 // mix if two did it at a time.
-func TestShellScriptsTakeTurnsWithKubectlAlone(t *testing.T) {
+func TestShell_MutualExclusion(t *testing.T) {
 	ns := namespace(t, "nightly/lock.yaml")
 	kubectlIn(t, ns, "patch", "distlock", "nightly", "--type=merge", "-p", `{"spec":{"minHoldSeconds":0}}`)
 	file := filepath.Join(t.TempDir(), "file")
@@ -57,7 +57,7 @@ func turns(t *testing.T, text string) (tokens []int) {
 }
 
 // A script that is stopped while it waits, or works, leaves no claim.
-func TestAShellScriptThatIsStoppedLeavesNoClaim(t *testing.T) {
+func TestShell_InterruptedScriptDeletesClaim(t *testing.T) {
 	ns := namespace(t, "nightly/lock.yaml")
 	holder := in(t, ns, "shell/with-lock.sh", "nightly", "sleep", "300")
 	waiter := in(t, ns, "shell/with-lock.sh", "nightly", "true")

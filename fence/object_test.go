@@ -21,7 +21,8 @@ import (
 	"github.com/distlock-dev/distlock/fence"
 )
 
-func TestStampRefusesALowerToken(t *testing.T) {
+// Stamp rejects a lower token.
+func TestStamp_LowerToken(t *testing.T) {
 	for _, row := range []struct {
 		stored *string
 		token  int64
@@ -70,7 +71,8 @@ func TestStampRefusesALowerToken(t *testing.T) {
 
 func of(s string) *string { return &s }
 
-func TestUpdateWritesWithItsTokenAndRefusesALowerOne(t *testing.T) {
+// Update writes with its token and rejects a lower one.
+func TestUpdate_LowerToken(t *testing.T) {
 	c := newConfigMap(t, false)
 	for _, row := range []struct {
 		token int64
@@ -99,7 +101,7 @@ func TestUpdateWritesWithItsTokenAndRefusesALowerOne(t *testing.T) {
 }
 
 // The holder pauses after it has read; its successor writes.
-func TestAWriterThatWasPausedSeesItsSuccessor(t *testing.T) {
+func TestUpdate_FrozenWriter(t *testing.T) {
 	c := newConfigMap(t, false)
 	calls := 0
 	_, err := fence.Update(t.Context(), c, objectName, 5, func(*corev1.ConfigMap) error {
@@ -116,7 +118,8 @@ func TestAWriterThatWasPausedSeesItsSuccessor(t *testing.T) {
 	c.wantToken(t, "6")
 }
 
-func TestUpdateBeginsAgainWhenAnotherWroteWithoutAToken(t *testing.T) {
+// Update retries if another client wrote without a token.
+func TestUpdate_RetriesAfterUnfencedWrite(t *testing.T) {
 	c := newConfigMap(t, false)
 	calls := 0
 	_, err := fence.Update(t.Context(), c, objectName, 5, func(cm *corev1.ConfigMap) error {
@@ -135,7 +138,8 @@ func TestUpdateBeginsAgainWhenAnotherWroteWithoutAToken(t *testing.T) {
 	}
 }
 
-func TestUpdateReturnsOtherErrorsAsTheyAre(t *testing.T) {
+// Update returns other errors unchanged.
+func TestUpdate_OtherErrors(t *testing.T) {
 	c := newConfigMap(t, false)
 	mine := errors.New("mine")
 	if _, err := fence.Update(t.Context(), c, objectName, 5, func(*corev1.ConfigMap) error { return mine }); err != mine { //nolint:errorlint // as it is
@@ -147,7 +151,8 @@ func TestUpdateReturnsOtherErrorsAsTheyAre(t *testing.T) {
 	c.wantToken(t, "")
 }
 
-func TestInAnyOrderOfUpdatesTheTokensOnlyRise(t *testing.T) {
+// Tokens only increase, in any order of updates.
+func TestUpdate_RandomOrder(t *testing.T) {
 	c := newConfigMap(t, false)
 	inAnyOrder(t, c, func(token int64) error {
 		_, err := fence.Update(t.Context(), c, objectName, token, func(cm *corev1.ConfigMap) error {

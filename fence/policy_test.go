@@ -48,7 +48,8 @@ func expect(t *testing.T, err error, want string) {
 	}
 }
 
-func TestTheAPIServerRefusesALowerToken(t *testing.T) {
+// The API server rejects a lower token.
+func TestPolicy_LowerToken(t *testing.T) {
 	c := newConfigMap(t, true)
 	for _, row := range []struct{ token, want, bears string }{
 		{noToken, "", ""}, // none before and after
@@ -83,7 +84,8 @@ func TestTheAPIServerRefusesALowerToken(t *testing.T) {
 	}
 }
 
-func TestTheAPIServerRefusesToTakeLabelAndTokenAwayTogether(t *testing.T) {
+// The API server rejects removing the label and the token together.
+func TestPolicy_LabelAndTokenRemoved(t *testing.T) {
 	c := newConfigMap(t, true)
 	expect(t, c.patch(t, `"7"`), "")
 
@@ -102,14 +104,16 @@ func TestTheAPIServerRefusesToTakeLabelAndTokenAwayTogether(t *testing.T) {
 	expect(t, c.patch(t, `"1"`), "")
 }
 
-func TestTheAPIServerLeavesOtherObjectsAlone(t *testing.T) {
+// The policy does not affect other objects.
+func TestPolicy_OtherObjects(t *testing.T) {
 	c := newConfigMap(t, false)
 	for _, token := range []string{`"7"`, `"6"`, `"x"`, noToken} {
 		expect(t, c.patch(t, token), "")
 	}
 }
 
-func TestAFencedObjectIsCreatedWithATokenOrWithoutOne(t *testing.T) {
+// A fenced object can be created with or without a token.
+func TestPolicy_CreateWithOrWithoutToken(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	for token, want := range map[string]string{"": "", "7": "", "seven": `"seven" is not a fencing token`} {
 		object := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
@@ -124,7 +128,7 @@ func TestAFencedObjectIsCreatedWithATokenOrWithoutOne(t *testing.T) {
 
 // What was no token before the policy came: writes that leave it pass, but nobody can
 // say which tokens are stale until it is repaired.
-func TestAMarkThatCannotBeReadLetsNoTokenPass(t *testing.T) {
+func TestPolicy_InvalidStoredToken(t *testing.T) {
 	const unreadable = "stale tokens cannot be detected"
 	for _, mark := range []string{"seven", "", "08", "9223372036854775808", "17660000000000000001"} {
 		c := newConfigMap(t, false)
@@ -153,7 +157,7 @@ func (c configMap) fence(t *testing.T, fenced bool) {
 }
 
 // Controllers write status and metadata of objects without a thought for tokens.
-func TestWritesThatLeaveTheTokenAsItIsPass(t *testing.T) {
+func TestPolicy_TokenUnchanged(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	labels := map[string]string{"app": "fenced", v1alpha1.FencedLabel: "true"}
 	deployment := &appsv1.Deployment{
@@ -177,19 +181,22 @@ func TestWritesThatLeaveTheTokenAsItIsPass(t *testing.T) {
 	expect(t, testEnv.Client().Delete(t.Context(), deployment), "") // a limit, and documented
 }
 
-func TestInAnyOrderOfPatchesTheTokensOnlyRise(t *testing.T) {
+// Tokens only increase, in any order of patches.
+func TestPolicy_RandomOrder(t *testing.T) {
 	c := newConfigMap(t, true)
 	inAnyOrder(t, c, func(token int64) error { return c.patch(t, fmt.Sprintf("%q", fmt.Sprint(token))) }, apierrors.IsForbidden)
 }
 
-func TestThePolicyIsNotPartOfTheInstallation(t *testing.T) {
+// The policy is not part of the default installation.
+func TestPolicy_NotInstalledByDefault(t *testing.T) {
 	out, err := testEnv.Kubectl(t.Context(), "kustomize", env.Root(t)+"/config/default")
 	if err != nil || !strings.Contains(string(out), "distlock-guard-locks") || strings.Contains(string(out), "distlock-fence") {
 		t.Errorf("config/default: %v, %d bytes", err, len(out))
 	}
 }
 
-func TestThePagesCommandsDoWhatItSays(t *testing.T) {
+// The commands on the fencing page behave as documented.
+func TestPolicy_DocumentedCommands(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	root := env.Root(t)
 	testEnv.Shell(t, root, ns, env.Commands(t, "docs/tasks/fencing.md", "install"))
@@ -213,7 +220,7 @@ func TestThePagesCommandsDoWhatItSays(t *testing.T) {
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // The limit that Stamp and docs/tasks/fencing.md name, and the way around it.
-func TestAWriteOfACustomResourcesStatusIsGuardedByTheWriteBeforeIt(t *testing.T) {
+func TestPolicy_CustomResourceStatus(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{
 		Namespace: testEnv.Namespace(t), Name: "fenced",
 		Labels: map[string]string{v1alpha1.FencedLabel: "true"}, Annotations: map[string]string{v1alpha1.FenceAnnotation: "7"},

@@ -13,7 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestAFreeLockCostsOneWriteAndNoRead(t *testing.T) {
+// Acquiring a free lock takes one write and no read.
+func TestAcquire_FreeLockCostsOneWrite(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
@@ -39,7 +40,8 @@ func TestAFreeLockCostsOneWriteAndNoRead(t *testing.T) {
 	})
 }
 
-func TestAHeldLockNamesItsHolder(t *testing.T) {
+// The error for a held lock names its holder.
+func TestAcquire_ErrorNamesHolder(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -59,7 +61,8 @@ func TestAHeldLockNamesItsHolder(t *testing.T) {
 	})
 }
 
-func TestWaitersGetTheLockInTheirOrder(t *testing.T) {
+// Waiters acquire the lock in FIFO order.
+func TestAcquire_FIFO(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})

@@ -10,7 +10,8 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
-func TestAClientFindsItsNamespace(t *testing.T) {
+// A client determines its default namespace.
+func TestNewClient_DefaultNamespace(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	k := clientcmdapi.NewConfig()
 	k.Clusters["c"] = &clientcmdapi.Cluster{Server: "http://127.0.0.1:1"}

@@ -82,7 +82,8 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-func TestNothingOutlivesAClient(t *testing.T) {
+// Nothing that a client started outlives Close.
+func TestClose_LeavesNothingRunning(t *testing.T) {
 	ns := namespace(t)
 	spec := v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600} // an answer that is late would cost a connection
 	l, m := lockIn(t, ns, "ledger", spec), lockIn(t, ns, "journal", spec)
@@ -121,7 +122,8 @@ func TestNothingOutlivesAClient(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestAClosedClientAcquiresNothing(t *testing.T) {
+// A closed client acquires nothing.
+func TestClose_RejectsLaterAcquisitions(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -142,7 +144,7 @@ func TestAClosedClientAcquiresNothing(t *testing.T) {
 }
 
 // One that waits for its turn, and one that waits for an answer.
-func TestCloseEndsWhatIsAcquiredMeanwhile(t *testing.T) {
+func TestClose_ConcurrentAcquisition(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	l.Status.Holders = []v1alpha1.Hold{stored("someone", 0)}
@@ -176,7 +178,8 @@ func TestCloseEndsWhatIsAcquiredMeanwhile(t *testing.T) {
 	}
 }
 
-func TestCloseIsOverInTimeWhateverTheAPIServerDoes(t *testing.T) {
+// Close returns in time, however the API server behaves.
+func TestClose_ReturnsInTimeDuringOutage(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		const n = 20

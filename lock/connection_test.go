@@ -18,7 +18,7 @@ import (
 )
 
 // The API server takes one request of three, and says when to send the others again.
-func TestFault23AnAPIServerThatPutsRequestsOffCostsNoHold(t *testing.T) {
+func TestRenewal_Throttled(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		const n = 10
@@ -57,7 +57,7 @@ func TestFault23AnAPIServerThatPutsRequestsOffCostsNoHold(t *testing.T) {
 }
 
 // A proxy or a load balancer answers, because the API server behind it is away.
-func TestFault23AnAnswerThatIsNotTheAPIServersIsNoLoss(t *testing.T) {
+func TestRenewal_ResponseFromProxy(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
@@ -108,7 +108,7 @@ func (d *deaf) cut() {
 
 // After the connection was cut, requests go one at a time. The first one has an hour, and
 // the second one has some seconds.
-func TestARequestThatHasTimeDoesNotHoldUpOneThatHasNone(t *testing.T) {
+func TestRenewal_NotBlockedBySlowRequest(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "long", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})

@@ -49,7 +49,8 @@ func (c realCluster) Partition(client *lock.Client) func() {
 	return func() { c.programs[client].behave(nil) }
 }
 
-func TestTheInMemoryClusterAndARealOneKeepTheSameContract(t *testing.T) {
+// The in-memory cluster and a real one satisfy the same contract.
+func TestContract_InMemoryAndRealCluster(t *testing.T) {
 	t.Parallel()
 	for name, test := range contract {
 		run := func(t *testing.T, c testCluster) {

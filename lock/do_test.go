@@ -15,7 +15,8 @@ import (
 
 var errOwn = errors.New("what f says")
 
-func TestDoReleasesOnEveryPath(t *testing.T) {
+// Do releases the lock on every path.
+func TestDo_AlwaysReleases(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -66,7 +67,8 @@ func TestDoReleasesOnEveryPath(t *testing.T) {
 	})
 }
 
-func TestDoEndsItsContextWithTheCallersAndSaysWhy(t *testing.T) {
+// Do cancels the callback's context with the caller's, and reports the cause.
+func TestDo_PropagatesCancellation(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -89,7 +91,8 @@ func TestDoEndsItsContextWithTheCallersAndSaysWhy(t *testing.T) {
 	}
 }
 
-func TestDoSaysThatTheHoldWasLost(t *testing.T) {
+// Do reports that the hold was lost.
+func TestDo_ReportsLostHold(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -153,7 +156,8 @@ func revoke(t *testing.T, l *v1alpha1.DistLock) {
 	})
 }
 
-func TestARevokedHolderLearnsOfItWhenItRenews(t *testing.T) {
+// A revoked holder learns of the revocation when it renews.
+func TestRevoke_NoticedOnRenewal(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})

@@ -53,7 +53,8 @@ func (c candidate) awaitElected(t *testing.T) {
 	}
 }
 
-func TestAManagerElectsItsLeaderOnADistLock_Slow(t *testing.T) {
+// A controller-runtime manager elects its leader through a DistLock.
+func TestElectionLock_ManagerElectsLeader_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
@@ -82,7 +83,7 @@ func TestAManagerElectsItsLeaderOnADistLock_Slow(t *testing.T) {
 }
 
 // A leader that cannot reach the API server has stopped before the next one leads.
-func TestALeaderThatIsCutOffHasStoppedBeforeTheNextOneLeads_Slow(t *testing.T) {
+func TestElectionLock_PartitionedLeaderStopsFirst_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
@@ -103,7 +104,7 @@ func TestALeaderThatIsCutOffHasStoppedBeforeTheNextOneLeads_Slow(t *testing.T) {
 }
 
 // The former process of that name may still run somewhere, with its own token.
-func TestFault26ACandidateThatComesBackUnderItsNameIsAnotherOne(t *testing.T) {
+func TestElectionLock_RestartedCandidateWithSameName(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
@@ -124,7 +125,7 @@ func TestFault26ACandidateThatComesBackUnderItsNameIsAnotherOne(t *testing.T) {
 }
 
 // Otherwise a leader would go on with another token, and not know that others have led.
-func TestALeaderThatHasLostTheLockIsNotGrantedItAgain_Slow(t *testing.T) {
+func TestElectionLock_LostLockNotRegranted_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})

@@ -14,7 +14,7 @@ import (
 )
 
 // The holder still has the watch by which it waited. Its next renewal is 20 seconds away.
-func TestOneThatWaitedIsToldOfItsRevocationAtOnce_Slow(t *testing.T) {
+func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
@@ -40,7 +40,7 @@ func TestOneThatWaitedIsToldOfItsRevocationAtOnce_Slow(t *testing.T) {
 
 // Where there is a controller, it grants the lock in order. If all that wait took the lock
 // themselves, they would get in each other's way, and in the controller's.
-func TestOneThatWaitsTakesAFreeLockOnlyWhenNobodyGrantsIt(t *testing.T) {
+func TestWait_AcquiresFreeLockOnlyWithoutGrant(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
@@ -82,7 +82,7 @@ func TestOneThatWaitsTakesAFreeLockOnlyWhenNobodyGrantsIt(t *testing.T) {
 }
 
 // No controller is there, and the one that waits takes the lock by its own write.
-func TestARevocationReachesAHolderAtOnceHoweverItGotTheLock(t *testing.T) {
+func TestRevoke_AnyHolderNotifiedImmediately(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})

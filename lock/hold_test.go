@@ -11,7 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestACheckAsksTheAPIServer(t *testing.T) {
+// Check confirms the hold with the API server.
+func TestCheck_ReadsFromAPIServer(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -45,7 +46,8 @@ func TestACheckAsksTheAPIServer(t *testing.T) {
 	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 }
 
-func TestACheckNoticesThatTheLockWasCreatedAgain(t *testing.T) {
+// Check notices that the lock was recreated.
+func TestCheck_RecreatedLock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -64,7 +66,8 @@ func TestACheckNoticesThatTheLockWasCreatedAgain(t *testing.T) {
 	must(t, next.Check(t.Context()))
 }
 
-func TestReleasingAgainDoesNothing(t *testing.T) {
+// A second release has no effect.
+func TestRelease_Idempotent(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
@@ -96,7 +99,8 @@ func TestReleasingAgainDoesNothing(t *testing.T) {
 	})
 }
 
-func TestReleaseTriesAgainWhatTheAPIServerDidNotTake(t *testing.T) {
+// Release retries a write that the API server did not accept.
+func TestRelease_RetriesRejectedWrite(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -120,7 +124,7 @@ func changed(l *v1alpha1.DistLock) *v1alpha1.DistLock {
 }
 
 // A waiter's claim goes with its hold, also when the hold has to be left to its lease.
-func TestAClaimGoesWithItsHold(t *testing.T) {
+func TestRelease_DeletesClaim(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
@@ -144,7 +148,7 @@ func TestAClaimGoesWithItsHold(t *testing.T) {
 }
 
 // The same owner with another token is another hold: a claim's may be granted again.
-func TestAnotherHoldOfItsOwnerIsNotTouched(t *testing.T) {
+func TestRelease_KeepsOtherHoldOfSameOwner(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 9})

@@ -10,7 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestLeadCampaignsAgainAfterALoss(t *testing.T) {
+// Lead campaigns again after it loses the lock.
+func TestLead_CampaignsAfterLoss(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
@@ -43,7 +44,7 @@ func TestLeadCampaignsAgainAfterALoss(t *testing.T) {
 }
 
 // f may return such an error about another lock.
-func TestLeadEndsWithFsErrorWhateverThatIs(t *testing.T) {
+func TestLead_ReturnsCallbackError(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
@@ -71,7 +72,8 @@ func TestLeadEndsWithFsErrorWhateverThatIs(t *testing.T) {
 	}
 }
 
-func TestALeaderThatWasCutOffLeadsAgainWhenItCan(t *testing.T) {
+// A partitioned leader leads again when it can.
+func TestLead_RecoversFromPartition(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "leader", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})

@@ -26,7 +26,8 @@ func wantLost(t *testing.T, h *lock.Hold, within time.Duration) {
 	}
 }
 
-func TestAHolderBelievesTheClockThatSaysMore(t *testing.T) {
+// A holder uses whichever clock shows more elapsed time.
+func TestClock_GreaterElapsedTimeWins(t *testing.T) {
 	t.Parallel()
 	for name, jump := range map[string]struct{ mono, wall time.Duration }{
 		"the machine was suspended":   {0, 14 * time.Second},
@@ -58,7 +59,7 @@ func TestAHolderBelievesTheClockThatSaysMore(t *testing.T) {
 }
 
 // With the margin of an hour's lease alone the holder would look at its clocks again in three minutes.
-func TestAMachineThatWasSuspendedIsNoticedAtOnce(t *testing.T) {
+func TestClock_MachineSuspended(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
@@ -75,7 +76,7 @@ func TestAMachineThatWasSuspendedIsNoticedAtOnce(t *testing.T) {
 }
 
 // It does not ask the API server about a hold that is over by its own clocks.
-func TestACheckLooksAtTheClocksFirst(t *testing.T) {
+func TestClock_CheckReadsClocksFirst(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // nothing else looks for minutes
@@ -108,7 +109,7 @@ func TestACheckLooksAtTheClocksFirst(t *testing.T) {
 }
 
 // A wall clock that was set back says nothing, and a lease is no longer for it.
-func TestAWallClockThatWasSetBackMakesNoLeaseLonger(t *testing.T) {
+func TestClock_SetBackDoesNotExtendLease(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
@@ -129,7 +130,7 @@ func TestAWallClockThatWasSetBackMakesNoLeaseLonger(t *testing.T) {
 
 // The machine is suspended while a renewal is under way, which the network never
 // answers: nothing but the wall clock tells.
-func TestAHolderLooksAtItsClocksWhileItRenews(t *testing.T) {
+func TestClock_ReadDuringRenewal(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
@@ -152,7 +153,7 @@ func TestAHolderLooksAtItsClocksWhileItRenews(t *testing.T) {
 }
 
 // What a holder does not know of does not count, though it was stored.
-func TestALeaseCountsFromTheSendingOfTheLastRenewalThatSucceeded(t *testing.T) {
+func TestLease_CountsFromLastSuccessfulSend(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
@@ -241,7 +242,8 @@ func stored(owner string, leaseSeconds int32) v1alpha1.Hold {
 	return h
 }
 
-func TestAnExpirerCountsOnItsMonotonicClockAndAddsTheMargin(t *testing.T) {
+// An observer measures the lease on its monotonic clock and adds the margin.
+func TestLease_ObserverAddsMargin(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -280,7 +282,7 @@ func TestAnExpirerCountsOnItsMonotonicClockAndAddsTheMargin(t *testing.T) {
 }
 
 // A bound hold has no lease, and never ends by time.
-func TestABoundHoldIsNeverExpired(t *testing.T) {
+func TestSession_BoundHoldNeverExpires(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})

@@ -8,7 +8,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestReadersShareAndAWriterIsAlone(t *testing.T) {
+// Readers share the lock, and a writer excludes all others.
+func TestMode_ReadersShareAndWriterExcludes(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "table", v1alpha1.DistLockSpec{})
@@ -42,7 +43,8 @@ func wantHeldBy(t *testing.T, err error, h *lock.Hold) {
 	}
 }
 
-func TestNobodyGetsPastTheQueue(t *testing.T) {
+// No request overtakes the stored queue.
+func TestQueue_NotOvertaken(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "table", v1alpha1.DistLockSpec{})
@@ -72,7 +74,7 @@ func TestNobodyGetsPastTheQueue(t *testing.T) {
 
 // Where a lock is free although others wait, it is given to them, also by a client that is not
 // in the queue itself.
-func TestAFreeLockWithAQueueIsHandedToItsHead(t *testing.T) {
+func TestQueue_FreeLockGoesToHead(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -90,7 +92,8 @@ func TestAFreeLockWithAQueueIsHandedToItsHead(t *testing.T) {
 	})
 }
 
-func TestASemaphoreIsSharedByItsPermits(t *testing.T) {
+// Holders share a semaphore according to their permits.
+func TestSemaphore_SharedByPermits(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "pool", v1alpha1.DistLockSpec{Capacity: new(int32(3))})

@@ -44,7 +44,7 @@ func OnWait(f func(Waiting)) Option {
 
 func waitingFor(l *v1alpha1.DistLock, owner string) Waiting {
 	w := Waiting{Holders: len(l.Status.Holders)}
-	w.Place, w.Waiting = protocol.PlaceIn(l.Status, owner)
+	w.Place, w.Waiting = protocol.PositionIn(l.Status, owner)
 	if w.Holders > 0 {
 		first := l.Status.Holders[0]
 		w.HeldBy, w.Since = protocol.NameOf(first.Owner, first.Ref), first.AcquireTime.Time

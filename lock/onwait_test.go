@@ -31,7 +31,8 @@ func untilTold(t *testing.T, told <-chan lock.Waiting, place int) lock.Waiting {
 	}
 }
 
-func TestWhoWaitsIsToldThePlaceAndTheHolder(t *testing.T) {
+// OnWait reports the queue position and the holder.
+func TestOnWait_ReportsPositionAndHolder(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -58,7 +59,8 @@ func TestWhoWaitsIsToldThePlaceAndTheHolder(t *testing.T) {
 	must(t, waitsSecond.hold(t).Release(t.Context()))
 }
 
-func TestToBeToldCostsOneRead(t *testing.T) {
+// OnWait costs one additional read.
+func TestOnWait_CostsOneRead(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60}) // who waits reads after 15 seconds
@@ -78,7 +80,8 @@ func TestToBeToldCostsOneRead(t *testing.T) {
 	})
 }
 
-func TestOnWaitIsForOneRequest(t *testing.T) {
+// OnWait rejects a nil callback, LocalTurns and AcquireAll.
+func TestOnWait_InvalidCombinations(t *testing.T) {
 	t.Parallel()
 	p := newProgram(t, namespace(t))
 	tell, _ := toldOf()

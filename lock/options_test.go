@@ -13,7 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestOptionsThatCannotBeAreRefused(t *testing.T) {
+// Invalid options are rejected.
+func TestOptions_Invalid(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -47,7 +48,8 @@ func TestOptionsThatCannotBeAreRefused(t *testing.T) {
 	})
 }
 
-func TestNamesThatCannotBeAreRefused(t *testing.T) {
+// Invalid lock names are rejected.
+func TestOptions_InvalidLockNames(t *testing.T) {
 	t.Parallel()
 	p := newProgram(t, namespace(t))
 	if _, err := p.Acquire(t.Context(), "Nightly_run"); err == nil || !strings.Contains(err.Error(), `"Nightly_run"`) {
@@ -61,7 +63,8 @@ func TestNamesThatCannotBeAreRefused(t *testing.T) {
 	}
 }
 
-func TestAHoldHasTheLeaseThatWasAskedFor(t *testing.T) {
+// A hold has the requested lease duration.
+func TestOptions_LeaseDuration(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 30})
@@ -88,7 +91,8 @@ func TestAHoldHasTheLeaseThatWasAskedFor(t *testing.T) {
 	})
 }
 
-func TestThereIsNoLockUnlessItWasCreated(t *testing.T) {
+// A lock that was never created cannot be acquired.
+func TestAcquire_MissingLock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	p := newProgram(t, ns)
@@ -104,7 +108,8 @@ func TestThereIsNoLockUnlessItWasCreated(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestALockThatIsDeletedWhileSomeoneWaitsIsNoLock(t *testing.T) {
+// A waiter gets ErrNoLock if the lock is deleted.
+func TestWait_LockDeleted(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
@@ -127,7 +132,7 @@ func TestALockThatIsDeletedWhileSomeoneWaitsIsNoLock(t *testing.T) {
 }
 
 // Everybody with permits would get in.
-func TestPermitsOfALockWithoutACapacityAreRefused(t *testing.T) {
+func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
@@ -149,7 +154,8 @@ func TestPermitsOfALockWithoutACapacityAreRefused(t *testing.T) {
 	}
 }
 
-func TestMorePermitsThanThereAreAreAnErrorAtOnce(t *testing.T) {
+// A request for more permits than the capacity fails immediately.
+func TestSemaphore_PermitsExceedCapacity(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	l := lockIn(t, ns, "pool", v1alpha1.DistLockSpec{Capacity: new(int32(4))})

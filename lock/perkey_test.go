@@ -19,7 +19,8 @@ func keyed(ns, name string) *v1alpha1.DistLock {
 	return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}
 }
 
-func TestALockForAKeyIsMadeForWhoeverAsksFirst(t *testing.T) {
+// A per-key lock is created for its first request.
+func TestPerKey_CreatedOnFirstRequest(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -52,7 +53,8 @@ func TestALockForAKeyIsMadeForWhoeverAsksFirst(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestManyProgramsAskAtOnceForANewKey(t *testing.T) {
+// Many clients can request a new key at the same time.
+func TestPerKey_ConcurrentFirstRequests(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -99,7 +101,8 @@ func TestManyProgramsAskAtOnceForANewKey(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestALockForAKeyThatIsDeletedWhileSomeoneWaitsIsMadeAgain_Slow(t *testing.T) {
+// A per-key lock that is deleted while it has a waiter is created again.
+func TestPerKey_RecreatedForWaiter_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
@@ -121,7 +124,7 @@ func TestALockForAKeyThatIsDeletedWhileSomeoneWaitsIsMadeAgain_Slow(t *testing.T
 }
 
 // The one who made the lock has not granted it to anybody yet.
-func TestANewLockForAKeyThatNobodyHoldsIsTakenAtOnce(t *testing.T) {
+func TestPerKey_NewLockAcquiredImmediately(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
@@ -140,7 +143,8 @@ func TestANewLockForAKeyThatNobodyHoldsIsTakenAtOnce(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestNoControllerMakesTheLockForAKey_Slow(t *testing.T) {
+// Without a controller, the lock for a new key is not created.
+func TestPerKey_NoController_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
@@ -161,7 +165,8 @@ func TestNoControllerMakesTheLockForAKey_Slow(t *testing.T) {
 	must(t, waiting.hold(t).Release(t.Context()))
 }
 
-func TestAMisspeltKeyIsNoLock(t *testing.T) {
+// A key with a misspelled parent is reported as a missing lock.
+func TestPerKey_MisspelledParent(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})

@@ -21,7 +21,8 @@ func clientAt(t *testing.T, host string) *lock.Client {
 	return c
 }
 
-func TestAQuorumHasThreeFiveOrSevenClusters(t *testing.T) {
+// A quorum has three, five or seven clusters.
+func TestQuorum_ClusterCount(t *testing.T) {
 	t.Parallel()
 	a, b, c := clientAt(t, "https://a"), clientAt(t, "https://b"), clientAt(t, "https://c")
 	for says, members := range map[string][]*lock.Client{

@@ -12,7 +12,7 @@ import (
 
 // A renewal that meets others' writes gives way. If all tried again at once, the API server
 // would be busy with writes that come to nothing until their leases are over.
-func TestAHolderWhoseRenewalMeetsOthersWritesGivesWay(t *testing.T) {
+func TestRenewal_BacksOffOnConflict(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
@@ -39,7 +39,7 @@ func TestAHolderWhoseRenewalMeetsOthersWritesGivesWay(t *testing.T) {
 
 // 60 programs with a lease of 15 seconds would renew one lock twelve times a second, and keep
 // each other from it.
-func TestAmongManyASharedHoldHasALongerLease(t *testing.T) {
+func TestLease_LongerWithManySharedHolds(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})

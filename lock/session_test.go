@@ -51,7 +51,7 @@ func bound(t *testing.T, l *v1alpha1.DistLock) *v1alpha1.DistLock {
 }
 
 // Without a session, its lease would end the hold.
-func TestAHoldOfASessionIsReleasedEvenIfThatWasRefusedAtFirst_Slow(t *testing.T) {
+func TestSession_ReleaseRetriedAfterRejection_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	l := lockIn(t, ns, "ledger", short)
@@ -85,7 +85,8 @@ func beats(t *testing.T, session *v1alpha1.DistLock, times int) {
 	})
 }
 
-func TestAProgramRenewsOneHoldForAll_Slow(t *testing.T) {
+// A client renews one hold on behalf of all its holds.
+func TestSession_RenewsOnlySessionLock_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p := newSessionProgram(t, ns)
@@ -130,7 +131,8 @@ func TestAProgramRenewsOneHoldForAll_Slow(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestAllHoldsOfADeadProgramEndWithItsSession_Slow(t *testing.T) {
+// All holds of a dead process end with its session.
+func TestSession_HoldsEndWithDeadProcess_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p, other := newSessionProgram(t, ns), newProgram(t, ns)
@@ -176,7 +178,8 @@ func TestAllHoldsOfADeadProgramEndWithItsSession_Slow(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-func TestAHolderInASessionHearsOfARevocation_Slow(t *testing.T) {
+// A holder in a session is notified of a revocation.
+func TestSession_RevokeReachesHolder_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p := newSessionProgram(t, ns)
@@ -197,7 +200,7 @@ func TestAHolderInASessionHearsOfARevocation_Slow(t *testing.T) {
 
 // A program whose watch is silent goes on with its heartbeats, and can't hear of a revocation. So
 // its heartbeats don't count. The controller ends the revoked hold after that, and no sooner.
-func TestAHolderThatCannotHearOfARevocationStopsInTime_Slow(t *testing.T) {
+func TestSession_StalledWatchStopsHolder_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p, other := newSessionProgram(t, ns), newProgram(t, ns)
@@ -250,7 +253,7 @@ func (b fallsSilent) Read(to []byte) (int, error) {
 
 // A turn begins with half of the lease at least. If the last heartbeat is older, the hold is renewed
 // first. That must not take it out of its session: it still ends with that.
-func TestAHoldThatIsPassedOnStaysInItsSession_Slow(t *testing.T) {
+func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	l, clock := lockIn(t, ns, "ledger", short), &lock.Clock{}
@@ -273,7 +276,7 @@ func TestAHoldThatIsPassedOnStaysInItsSession_Slow(t *testing.T) {
 }
 
 // An API server may refuse to bind a hold, as the policy distlock-guard-holds does.
-func TestAHoldThatMayNotJoinASessionRenewsItself_Slow(t *testing.T) {
+func TestSession_IneligibleHoldRenewsItself_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	p := newSessionProgram(t, ns)
@@ -300,7 +303,8 @@ func TestAHoldThatMayNotJoinASessionRenewsItself_Slow(t *testing.T) {
 	must(t, errors.Join(h.Check(t.Context()), h.Release(t.Context())))
 }
 
-func TestHoldsRenewThemselvesWhereThereAreNoSessions(t *testing.T) {
+// Holds renew individually if sessions are unavailable.
+func TestSession_FallbackWithoutParent(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
@@ -320,7 +324,8 @@ func TestHoldsRenewThemselvesWhereThereAreNoSessions(t *testing.T) {
 	})
 }
 
-func TestASessionRenewsAllHoldsWithOneWriteAndLosesThemTogether(t *testing.T) {
+// A session renews all holds with one write, and loses them together.
+func TestSession_OneWriteAndSharedLoss(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "sessions", v1alpha1.DistLockSpec{PerKey: true})

@@ -18,31 +18,23 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
-
-// answerTime is how long --no-wait waits for the controller to say whether the lock is free.
-const answerTime = 15 * time.Second
-
-// answerIsLate is when the user is told that the controller has not answered yet.
-const answerIsLate = 3 * time.Second
-
-// podEnv has the uid of the pod in which this runs. In some namespaces, the claims of a pod must
-// have it in their names (config/policy/guard-claims.yaml).
-const podEnv = "POD_UID"
 
 // formatShell is the output that a shell evaluates.
 const formatShell = "sh"
 
 type acquireOptions struct {
-	lockFlags
-	keyFlag
+	acquisition.LockFlags
+	acquisition.KeyFlag
 	claim  string
 	format string
 }
 
-func (p *plugin) acquireCommand() *cobra.Command {
+func acquireCommand(p *cli.Plugin) *cobra.Command {
 	o := &acquireOptions{}
 	cmd := &cobra.Command{
 		Use:     "acquire NAME",
@@ -56,8 +48,8 @@ use run instead. On a timeout or interruption, acquire deletes the claim. On fai
 the shell command "(exit N)", so that eval fails with the same exit code.
 
 Exit codes: %d lock not found, %d lock held (--no-wait), %d timed out (--wait), %d claim revoked or
-deleted while waiting, %d+N interrupted by signal N.`, exitNoLock, exitHeld, exitTimedOut, exitLost, exitSignal),
-		Example: examples(`
+deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitSignal),
+		Example: cli.Examples(`
 			# Acquire the lock and release it when the script exits
 			lock=$(kubectl distlock acquire ledger) || exit
 			eval "$lock"
@@ -68,35 +60,35 @@ deleted while waiting, %d+N interrupted by signal N.`, exitNoLock, exitHeld, exi
 			kubectl distlock acquire ledger --no-wait -o json
 			# Acquire both locks or neither
 			kubectl distlock acquire disk,network`),
-		Args:              checkArguments,
-		ValidArgsFunction: p.completeLocks(1),
-		RunE:              p.verb(o.run),
+		Args:              cli.CheckArguments,
+		ValidArgsFunction: p.CompleteLocks(1),
+		RunE:              p.RunE(o.run),
 	}
-	o.add(cmd)
-	o.addKey(cmd)
+	o.Add(cmd)
+	o.AddKey(cmd)
 	cmd.Flags().StringVar(&o.claim, "claim", "", "Name of the LockClaim. Defaults to the lock name plus a random suffix.")
-	restrict(cmd, "claim", "must be lowercase letters, digits, - and .", func() bool { return o.claim == "" || len(validation.IsDNS1123Subdomain(o.claim)) == 0 })
+	cli.Restrict(cmd, "claim", "must be lowercase letters, digits, - and .", func() bool { return o.claim == "" || len(validation.IsDNS1123Subdomain(o.claim)) == 0 })
 	cmd.Flags().StringVarP(&o.format, "output", "o", formatShell, "Output format: sh (for eval), json, yaml or name.")
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{formatShell, "json", "yaml", "name"}, noFiles))
+	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{formatShell, "json", "yaml", "name"}, cli.NoFiles))
 	return cmd
 }
 
 // run leaves no claim behind unless it has printed it.
-func (o *acquireOptions) run(ctx context.Context, c *cluster, args []string) error {
+func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
 	printer, err := o.printer()
 	if err != nil {
 		return err
 	}
-	ctx, stop := cancelOnSignal(ctx)
+	ctx, stop := cli.CancelOnSignal(ctx)
 	defer stop()
-	names, err := o.lockName(args[0])
+	names, err := o.LockName(args[0])
 	if err == nil {
-		names, err = o.findLocks(ctx, c, names)
+		names, err = o.FindLocks(ctx, c, names)
 	}
 	if err != nil {
 		return err
 	}
-	claim, err := c.createClaim(ctx, o.newClaim(c, names))
+	claim, err := acquisition.CreateClaim(ctx, c, o.newClaim(c, names))
 	if err != nil {
 		return err
 	}
@@ -105,84 +97,86 @@ func (o *acquireOptions) run(ctx context.Context, c *cluster, args []string) err
 		err = printer.PrintObj(granted, c.Out)
 	}
 	if err != nil {
-		return errors.Join(err, c.deleteClaim(ctx, claim))
+		return errors.Join(err, acquisition.DeleteClaim(ctx, c, claim))
 	}
-	if o.format == formatShell && printers.IsTerminal(c.stdout) {
-		c.say("the lock is held until you release it: kubectl distlock release %s", handle(granted))
+	if o.format == formatShell && printers.IsTerminal(c.Stdout) {
+		c.Infof("the lock is held until you release it: kubectl distlock release %s", acquisition.Handle(granted))
 	}
 	return nil
 }
 
-func (o *acquireOptions) newClaim(c *cluster, lock string) *v1alpha1.LockClaim {
+func (o *acquireOptions) newClaim(c *cli.Cluster, lock string) *v1alpha1.LockClaim {
 	claim := &v1alpha1.LockClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: cmp.Or(o.claim, newClaimName(lock))},
-		Spec:       v1alpha1.LockClaimSpec{LockName: lock, Mode: o.mode(), Permits: o.wantedPermits()},
+		ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: cmp.Or(o.claim, acquisition.NewClaimName(lock))},
+		Spec:       v1alpha1.LockClaimSpec{LockName: lock, Mode: o.Mode(), Permits: o.RequestedPermits()},
 	}
-	if o.ahead > 0 {
-		claim.Spec.AheadSeconds = ptr.To(int32(o.ahead / time.Second)) //nolint:gosec // at most an hour
+	if o.Ahead > 0 {
+		claim.Spec.AheadSeconds = ptr.To(int32(o.Ahead / time.Second)) //nolint:gosec // at most an hour
 	}
-	if o.noWait {
+	if o.NoWait {
 		claim.Spec.IfHeld = v1alpha1.SkipIfHeld
 	}
-	if o.permits > 0 {
+	if o.Permits > 0 {
 		claim.Spec.Mode = ptr.To(v1alpha1.Shared)
 	}
 	return claim
 }
 
 // waitForGrant returns the claim when it is granted.
-func (o *acquireOptions) waitForGrant(ctx context.Context, c *cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+func (o *acquireOptions) waitForGrant(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	name := claim.Spec.LockName
 	inTime, cancel := o.withTimeout(ctx, name)
 	defer cancel()
-	w := c.showProgress(inTime)
-	defer w.stop()
-	late := time.AfterFunc(answerIsLate, func() { w.tell(standing{what: name, note: "the controller has not responded yet"}) })
+	w := acquisition.NewProgress(inTime, c.Plugin)
+	defer w.Stop()
+	late := time.AfterFunc(acquisition.ResponseWarningDelay, func() {
+		w.Report(acquisition.WaitStatus{What: name, Note: "the controller has not responded yet"})
+	})
 	defer late.Stop()
 	var refusal error
 	waits := false
-	err := c.follow(inTime, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
+	err := c.Follow(inTime, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
 		now, there := found.(*v1alpha1.LockClaim)
 		if !there {
-			refusal = exitWith(exitLost, "LockClaim %q was deleted while waiting", claim.Name)
+			refusal = cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted while waiting", claim.Name)
 			return true
 		}
 		claim = now
-		switch condition := grantedCondition(claim); {
+		switch condition := acquisition.GrantedCondition(claim); {
 		case condition == nil || waits && condition.Reason == v1alpha1.ReasonWaiting:
 			return false
-		case condition.Reason != v1alpha1.ReasonWaiting || o.noWait: // an old controller does not know spec.ifHeld
-			refusal = c.refusalOf(ctx, claim, condition)
+		case condition.Reason != v1alpha1.ReasonWaiting || o.NoWait: // an old controller does not know spec.ifHeld
+			refusal = refusalOf(ctx, c, claim, condition)
 			return true
 		default:
 			late.Stop()
 			waits = true
-			c.warnIfNested(inTime, name)
-			c.tellOfLocks(w, name, protocol.ClaimOwner(claim.UID))
+			warnIfNested(inTime, c, name)
+			acquisition.ReportLocks(c, w, name, protocol.ClaimOwner(claim.UID))
 			return false
 		}
-	}, c.only(claim.Name))
+	}, c.NameSelector(claim.Name))
 	switch {
-	case err == nil || exitCode(err) != exitTimedOut:
+	case err == nil || cli.ExitCode(err) != cli.ExitTimedOut:
 	case !waits:
 		err = fmt.Errorf("%w: the controller has not responded yet", err)
 	default:
-		err = fmt.Errorf("%w: %s", err, c.stateNow(ctx, name))
+		err = fmt.Errorf("%w: %s", err, acquisition.StateNow(ctx, c, name))
 	}
 	return claim, cmp.Or(refusal, err)
 }
 
 // warnIfNested warns about a wait for a hold that encloses this process. That is not an error, because
 // a background process of the script can release an earlier claim.
-func (c *cluster) warnIfNested(ctx context.Context, names string) {
+func warnIfNested(ctx context.Context, c *cli.Cluster, names string) {
 	outer := enclosing.FromEnv("")
 	for _, name := range protocol.LockNames(names) {
 		if len(outer[name]) == 0 {
 			continue
 		}
-		l, err := c.lock(ctx, name)
+		l, err := c.Lock(ctx, name)
 		if err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return outer.Include(l, h) }) {
-			c.say("warning: this process is running under a hold of DistLock %q, so it might wait forever; to share that hold, use run --reentrant", name)
+			c.Infof("warning: this process is running under a hold of DistLock %q, so it might wait forever; to share that hold, use run --reentrant", name)
 		}
 	}
 }
@@ -191,40 +185,40 @@ func (c *cluster) warnIfNested(ctx context.Context, names string) {
 // should have answered.
 func (o *acquireOptions) withTimeout(ctx context.Context, lock string) (context.Context, context.CancelFunc) {
 	switch {
-	case o.noWait:
-		return context.WithTimeoutCause(ctx, answerTime, exitWith(exitFailed,
-			"the controller did not report within %s whether DistLock %q is free: run kubectl distlock doctor", answerTime, lock))
-	case o.wait > 0:
-		return context.WithTimeoutCause(ctx, o.wait, exitWith(exitTimedOut, "DistLock %q was not granted within %s", lock, o.wait))
+	case o.NoWait:
+		return context.WithTimeoutCause(ctx, acquisition.ResponseTimeout, cli.ExitWith(cli.ExitFailed,
+			"the controller did not report within %s whether DistLock %q is free: run kubectl distlock doctor", acquisition.ResponseTimeout, lock))
+	case o.Wait > 0:
+		return context.WithTimeoutCause(ctx, o.Wait, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s", lock, o.Wait))
 	}
 	return context.WithCancel(ctx)
 }
 
 // refusalOf is the error of a claim that does not wait any more. It is nil for one that is
 // granted.
-func (c *cluster) refusalOf(ctx context.Context, claim *v1alpha1.LockClaim, condition *metav1.Condition) error {
+func refusalOf(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, condition *metav1.Condition) error {
 	if condition.Status == metav1.ConditionTrue {
 		return nil
 	}
 	switch condition.Reason {
 	case v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaiting:
-		return exitWith(exitHeld, "DistLock %q is %s", claim.Spec.LockName, c.stateNow(ctx, claim.Spec.LockName))
+		return cli.ExitWith(cli.ExitHeld, "DistLock %q is %s", claim.Spec.LockName, acquisition.StateNow(ctx, c, claim.Spec.LockName))
 	case v1alpha1.ReasonLockNotFound:
-		return exitWith(exitNoLock, "LockClaim %q: %s", claim.Name, condition.Message)
+		return cli.ExitWith(cli.ExitNoLock, "LockClaim %q: %s", claim.Name, condition.Message)
 	case v1alpha1.ReasonTooManyPermits:
-		return usageError("--permits: %s: request fewer, or raise spec.capacity or add to spec.slots", condition.Message)
+		return cli.UsageError("--permits: %s: request fewer, or raise spec.capacity or add to spec.slots", condition.Message)
 	}
-	return exitWith(exitLost, "LockClaim %q: %s", claim.Name, condition.Message)
+	return cli.ExitWith(cli.ExitLost, "LockClaim %q: %s", claim.Name, condition.Message)
 }
 
 // printer prints a claim as -o says.
 func (o *acquireOptions) printer() (printers.ResourcePrinter, error) {
 	if o.format != formatShell {
-		return objectPrinter(genericclioptions.NewPrintFlags("").WithDefaultOutput(o.format))
+		return cli.ObjectPrinter(genericclioptions.NewPrintFlags("").WithDefaultOutput(o.format))
 	}
 	return printers.ResourcePrinterFunc(func(o runtime.Object, w io.Writer) error {
 		claim := o.(*v1alpha1.LockClaim)
-		_, err := fmt.Fprintf(w, "export %s=%s\nexport %s=%s\nexport %s=%d\nexport %s=%s\n", claimEnv, handle(claim),
+		_, err := fmt.Fprintf(w, "export %s=%s\nexport %s=%s\nexport %s=%d\nexport %s=%s\n", claimEnv, acquisition.Handle(claim),
 			v1alpha1.LockNameEnv, claim.Spec.LockName, v1alpha1.TokenEnv, claim.Status.FencingToken,
 			v1alpha1.SlotEnv, claim.Status.Slot)
 		return err
@@ -233,8 +227,8 @@ func (o *acquireOptions) printer() (printers.ResourcePrinter, error) {
 
 // failEval prints what makes a shell's eval fail, too. Else the script would go on without the
 // lock.
-func (p *plugin) failEval(cmd *cobra.Command, code int) {
+func failEval(p *cli.Plugin, cmd *cobra.Command, code int) {
 	if cmd.Flag("output").Value.String() == formatShell {
-		_ = p.print("(exit %d)", code)
+		_ = p.Printf("(exit %d)", code)
 	}
 }

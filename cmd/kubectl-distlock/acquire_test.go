@@ -18,19 +18,22 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestAcquirePrintsWhatAShellEvaluates(t *testing.T) {
+// The acquire subcommand prints variables that a shell can evaluate.
+func TestAcquire_ShellOutput(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	out := distlock(t, ns, "acquire", "ledger").ok(t).out
 	script := out + `echo "$DISTLOCK_CLAIM $DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN"; sh -c 'echo "$DISTLOCK_NAME"'`
 	printed, err := exec.CommandContext(t.Context(), "sh", "-euc", script).CombinedOutput()
-	must(t, err)
+	Must(t, err)
 	held := untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	h := held.Status.Holders[0]
-	want := ns + "/" + h.Ref.Name + "/" + string(h.Ref.UID) + " ledger " + tokenText(h) + "\nledger\n"
+	want := ns + "/" + h.Ref.Name + "/" + string(h.Ref.UID) + " ledger " + acquisition.TokenText(h) + "\nledger\n"
 	if string(printed) != want {
 		t.Errorf("the shell knows %q, want %q", printed, want)
 	}
@@ -38,56 +41,60 @@ func TestAcquirePrintsWhatAShellEvaluates(t *testing.T) {
 	untilLock(t, ns, "ledger", "free", isFree)
 }
 
-func TestAcquirePrintsJSONAndNames(t *testing.T) {
+// The acquire subcommand prints its claim as JSON or by name.
+func TestAcquire_OutputFormats(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "builders", withCapacity(4))
 	claim := &v1alpha1.LockClaim{}
-	must(t, json.Unmarshal([]byte(distlock(t, ns, "acquire", "builders", "--permits", "3", "--claim", "mine", "-o", "json").ok(t).out), claim))
+	Must(t, json.Unmarshal([]byte(distlock(t, ns, "acquire", "builders", "--permits", "3", "--claim", "mine", "-o", "json").ok(t).out), claim))
 	if claim.Kind != "LockClaim" || claim.Name != "mine" || claim.Status.FencingToken == 0 || *claim.Spec.Permits != 3 || *claim.Spec.Mode != v1alpha1.Shared {
 		t.Errorf("prints %+v", claim)
 	}
 	if out := distlock(t, ns, "acquire", "builders", "--claim", "second", "-o", "name").ok(t).out; out != "lockclaim.distlock.dev/second\n" {
 		t.Errorf("prints %q", out)
 	}
-	distlock(t, ns, "acquire", "builders", "--exclusive", "--no-wait", "-o", "name").ends(t, exitHeld)
-	distlock(t, ns, "acquire", "builders", "--permits", "5").ends(t, exitUsage, "--permits", "capacity of 4")
+	distlock(t, ns, "acquire", "builders", "--exclusive", "--no-wait", "-o", "name").ends(t, cli.ExitHeld)
+	distlock(t, ns, "acquire", "builders", "--permits", "5").ends(t, cli.ExitUsage, "--permits", "capacity of 4")
 }
 
-func TestAHeldLockIsNotWaitedForWithNoWait(t *testing.T) {
+// With --no-wait, acquire fails if the lock is held.
+func TestAcquire_NoWait(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	r := distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, exitHeld, `DistLock "ledger" is held by LockClaim/first for `)
+	r := distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first for `)
 	if strings.Contains(r.err, "waits") || strings.Contains(r.err, "claim/") {
 		t.Errorf("says %q", r.err)
 	}
 	evaluated := exec.CommandContext(t.Context(), "sh", "-c", `eval "$1"; exit $?`, "sh", r.out)
 	var exit *exec.ExitError
-	if err := evaluated.Run(); !errors.As(err, &exit) || exit.ExitCode() != exitHeld {
-		t.Errorf("evaluated, %q ends with %v, want exit code %d", r.out, err, exitHeld)
+	if err := evaluated.Run(); !errors.As(err, &exit) || exit.ExitCode() != cli.ExitHeld {
+		t.Errorf("evaluated, %q ends with %v, want exit code %d", r.out, err, cli.ExitHeld)
 	}
-	must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
+	Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
 	untilLock(t, ns, "ledger", "free", isFree)
 	noClaims(t, ns)
 }
 
-func TestAClaimIsRemovedWhenItsTimeIsOver(t *testing.T) {
+// The claim is deleted when the wait times out.
+func TestAcquire_Timeout(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	first := claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	distlock(t, ns, "acquire", "ledger", "--wait", "-2s").ends(t, exitUsage, "--wait")
-	distlock(t, ns, "acquire", "ledger", "--wait", "5s").ends(t, exitTimedOut, "within 5s: held by LockClaim/first for ")
-	must(t, admin.Delete(t.Context(), first))
+	distlock(t, ns, "acquire", "ledger", "--wait", "-2s").ends(t, cli.ExitUsage, "--wait")
+	distlock(t, ns, "acquire", "ledger", "--wait", "5s").ends(t, cli.ExitTimedOut, "within 5s: held by LockClaim/first for ")
+	Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "free", isFree)
 	noClaims(t, ns)
 }
 
-func TestAClaimIsRemovedWhenAcquireIsInterrupted(t *testing.T) {
+// The claim is deleted when acquire is interrupted.
+func TestAcquire_Interrupted(t *testing.T) {
 	t.Parallel()
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
 		t.Run(signal.String(), func(t *testing.T) {
@@ -98,22 +105,22 @@ func TestAClaimIsRemovedWhenAcquireIsInterrupted(t *testing.T) {
 			cmd := process(t, ns, "acquire", "ledger")
 			var out bytes.Buffer
 			cmd.Stdout = &out
-			must(t, cmd.Start())
+			Must(t, cmd.Start())
 			untilLock(t, ns, "ledger", "waited for", waiting(1))
 			began := time.Now()
-			must(t, cmd.Process.Signal(signal))
+			Must(t, cmd.Process.Signal(signal))
 			for time.Since(began) < 20*time.Millisecond { // timeout(1) and run each send duplicates
 				_ = cmd.Process.Signal(signal)
 			}
 			err := cmd.Wait()
 			var exit *exec.ExitError
-			if !errors.As(err, &exit) || exit.ExitCode() != exitSignal+int(signal) {
-				t.Fatalf("ended with %v, want exit code %d: %s", err, exitSignal+int(signal), cmd.Stderr)
+			if !errors.As(err, &exit) || exit.ExitCode() != cli.ExitSignal+int(signal) {
+				t.Fatalf("ended with %v, want exit code %d: %s", err, cli.ExitSignal+int(signal), cmd.Stderr)
 			}
-			if want := "(exit " + strconv.Itoa(exitSignal+int(signal)) + ")\n"; out.String() != want {
+			if want := "(exit " + strconv.Itoa(cli.ExitSignal+int(signal)) + ")\n"; out.String() != want {
 				t.Errorf("prints %q, want %q", out.String(), want)
 			}
-			must(t, admin.Delete(t.Context(), first))
+			Must(t, admin.Delete(t.Context(), first))
 			noClaims(t, ns) // at once
 			untilLock(t, ns, "ledger", "free", isFree)
 		})
@@ -121,15 +128,15 @@ func TestAClaimIsRemovedWhenAcquireIsInterrupted(t *testing.T) {
 }
 
 // The script that started it was killed, and so nobody would release the claim.
-func TestAClaimIsRemovedWhenNobodyReadsWhatAcquirePrints(t *testing.T) {
+func TestAcquire_OutputClosed(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	cmd := process(t, ns, "acquire", "ledger")
 	cmd.Stdout = toNobody(t)
 	var exit *exec.ExitError
-	if err := cmd.Run(); !errors.As(err, &exit) || exit.ExitCode() != exitFailed {
-		t.Errorf("ended with %v, want exit code %d: %s", err, exitFailed, cmd.Stderr)
+	if err := cmd.Run(); !errors.As(err, &exit) || exit.ExitCode() != cli.ExitFailed {
+		t.Errorf("ended with %v, want exit code %d: %s", err, cli.ExitFailed, cmd.Stderr)
 	}
 	noClaims(t, ns)
 }
@@ -138,13 +145,14 @@ func TestAClaimIsRemovedWhenNobodyReadsWhatAcquirePrints(t *testing.T) {
 func toNobody(t *testing.T) *os.File {
 	t.Helper()
 	r, w, err := os.Pipe()
-	must(t, err)
-	must(t, r.Close())
+	Must(t, err)
+	Must(t, r.Close())
 	t.Cleanup(func() { _ = w.Close() })
 	return w
 }
 
-func TestAWaitingAcquireGetsItsTurn(t *testing.T) {
+// A waiting acquire succeeds when the lock is released.
+func TestAcquire_WaitsForGrant(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -153,23 +161,24 @@ func TestAWaitingAcquireGetsItsTurn(t *testing.T) {
 	done := make(chan result, 1)
 	go func() { done <- distlock(t, ns, "acquire", "ledger", "--claim", "second", "-o", "name") }()
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	must(t, admin.Delete(t.Context(), first))
+	Must(t, admin.Delete(t.Context(), first))
 	(<-done).ends(t, 0, "lockclaim.distlock.dev/second")
 	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
 }
 
-func TestAClaimOfAnotherIsNotTaken(t *testing.T) {
+// The acquire subcommand does not take over another caller's claim.
+func TestAcquire_ClaimNameInUse(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "taken", "ledger")
-	distlock(t, ns, "acquire", "ledger", "--claim", "taken").ends(t, exitFailed, "--claim", "already exists")
+	distlock(t, ns, "acquire", "ledger", "--claim", "taken").ends(t, cli.ExitFailed, "--claim", "already exists")
 	untilClaim(t, ns, "taken", v1alpha1.ReasonGranted)
 }
 
 // Fault 15, for claims: the reply to the creation is lost, once before and once
 // after it was stored.
-func TestAClaimWhoseCreationGotNoReplyIsFound(t *testing.T) {
+func TestAcquire_CreateResponseLost(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -185,21 +194,21 @@ func TestAClaimWhoseCreationGotNoReplyIsFound(t *testing.T) {
 				return nil, errors.New("lost on its way there")
 			}
 			if response, err := next.RoundTrip(r); err == nil {
-				must(t, response.Body.Close())
+				Must(t, response.Body.Close())
 			}
 			return nil, errors.New("lost on its way back")
 		})
 	})
-	c, err := client.NewWithWatch(config, client.Options{Scheme: scheme})
-	must(t, err)
+	c, err := client.NewWithWatch(config, client.Options{Scheme: cli.Scheme})
+	Must(t, err)
 	o := &acquireOptions{claim: "mine"}
-	in := &cluster{WithWatch: c, namespace: ns}
-	claim, err := in.createClaim(t.Context(), o.newClaim(in, "ledger"))
-	must(t, err)
+	in := &cli.Cluster{WithWatch: c, Namespace: ns}
+	claim, err := acquisition.CreateClaim(t.Context(), in, o.newClaim(in, "ledger"))
+	Must(t, err)
 	if claim.UID == "" || lost != 2 {
 		t.Errorf("after %d lost replies the claim is %+v", lost, claim)
 	}
-	must(t, in.deleteClaim(t.Context(), claim))
+	Must(t, acquisition.DeleteClaim(t.Context(), in, claim))
 	noClaims(t, ns)
 }
 
@@ -207,7 +216,8 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-func TestAClaimThatSomebodyDeletesEndsTheWait(t *testing.T) {
+// Deleting the claim ends the wait.
+func TestAcquire_ClaimDeletedWhileWaiting(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -216,23 +226,24 @@ func TestAClaimThatSomebodyDeletesEndsTheWait(t *testing.T) {
 	done := make(chan result, 1)
 	go func() { done <- distlock(t, ns, "acquire", "ledger", "--claim", "second") }()
 	untilClaim(t, ns, "second", v1alpha1.ReasonWaiting)
-	must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "second")}))
-	(<-done).ends(t, exitLost, "deleted while waiting")
+	Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "second")}))
+	(<-done).ends(t, cli.ExitLost, "deleted while waiting")
 }
 
 // Else a script with eval would go on without the lock.
-func TestAMistypedAcquireFailsInEval(t *testing.T) {
+func TestAcquire_UsageErrorFailsEval(t *testing.T) {
 	for _, line := range []string{"acquire ledger --permits none", "acquire ledger --no-such-flag", "acquire", "acquire ledger --shared --exclusive"} {
-		if r := distlock(t, "default", strings.Split(line, " ")...).ends(t, exitUsage); r.out != "(exit "+strconv.Itoa(exitUsage)+")\n" {
+		if r := distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage); r.out != "(exit "+strconv.Itoa(cli.ExitUsage)+")\n" {
 			t.Errorf("%s: eval gets %q", line, r.out)
 		}
 	}
 }
 
-func TestTheClaimOfAPodHasItsUIDInTheName(t *testing.T) {
+// In a pod, the claim's name includes the pod's UID.
+func TestAcquire_ClaimNameHasPodUID(t *testing.T) {
 	uid := string(uuid.NewUUID())
-	t.Setenv(podEnv, uid)
-	name := (&acquireOptions{}).newClaim(&cluster{}, strings.Repeat("l", 253)).Name
+	t.Setenv(acquisition.PodEnv, uid)
+	name := (&acquireOptions{}).newClaim(&cli.Cluster{}, strings.Repeat("l", 253)).Name
 	if !strings.HasSuffix(name, "-"+uid) || len(validation.IsDNS1123Subdomain(name)) > 0 {
 		t.Errorf("a claim named %q", name)
 	}

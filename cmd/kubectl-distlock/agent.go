@@ -7,17 +7,15 @@ import (
 	"net/http"
 	"os"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/agent"
 	"github.com/distlock-dev/distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/lock"
 )
-
-// closeTime bounds the final releases and claim deletions.
-const closeTime = 10 * time.Second
 
 type agentOptions struct {
 	port   int
@@ -25,7 +23,7 @@ type agentOptions struct {
 	check  bool
 }
 
-func (p *plugin) agentCommand() *cobra.Command {
+func agentCommand(p *cli.Plugin) *cobra.Command {
 	o := &agentOptions{}
 	cmd := &cobra.Command{
 		Use:        "agent",
@@ -36,35 +34,35 @@ as its connection stays open. See docs/tasks/agent.md for the API.
 
 Outside a pod, TCP clients must send the secret in %s. A Unix socket needs no secret, because only
 your user can open it.`, agent.SecretEnv),
-		Example: examples(`
+		Example: cli.Examples(`
 			export DISTLOCK_AGENT_SECRET=$(openssl rand -hex 16)
 			kubectl distlock agent
 			# Listen on a Unix socket
 			kubectl distlock agent --socket ~/.distlock.sock
 			# Check that the agent is ready
 			kubectl distlock agent --check`),
-		Args: checkArguments,
-		RunE: p.verb(o.run),
+		Args: cli.CheckArguments,
+		RunE: p.RunE(o.run),
 	}
 	cmd.Flags().IntVar(&o.port, "port", 7717, "Port to listen on at 127.0.0.1. 0 selects a free port and prints it.")
 	cmd.Flags().StringVar(&o.socket, "socket", "", "Listen on this Unix socket instead of a port.")
 	cmd.Flags().BoolVar(&o.check, "check", false, "Check whether a running agent is ready, and exit.")
 	cmd.MarkFlagsMutuallyExclusive("port", "socket")
-	restrict(cmd, "port", "must be from 0 to 65535", func() bool { return o.port >= 0 && o.port <= 65535 })
+	cli.Restrict(cmd, "port", "must be from 0 to 65535", func() bool { return o.port >= 0 && o.port <= 65535 })
 	return cmd
 }
 
-func (o *agentOptions) run(ctx context.Context, c *cluster, _ []string) error {
+func (o *agentOptions) run(ctx context.Context, c *cli.Cluster, _ []string) error {
 	if o.check {
 		return o.checkReady(ctx)
 	}
-	ctx, stop := cancelOnSignal(ctx)
+	ctx, stop := cli.CancelOnSignal(ctx)
 	defer stop()
 	listener, secret, err := o.listen(ctx)
 	if err != nil {
 		return err
 	}
-	locks, err := lock.NewClient(c.config, lock.Namespace(c.namespace))
+	locks, err := lock.NewClient(c.Config, lock.Namespace(c.Namespace))
 	if err != nil {
 		return err
 	}
@@ -72,14 +70,14 @@ func (o *agentOptions) run(ctx context.Context, c *cluster, _ []string) error {
 	if o.socket != "" {
 		address = o.socket
 	}
-	err = c.print("serving the locks of namespace %q on %s", c.namespace, address)
+	err = c.Printf("serving the locks of namespace %q on %s", c.Namespace, address)
 	if err == nil {
-		err = (&agent.Agent{Locks: locks, Secret: secret, Logf: c.say}).Serve(ctx, listener)
+		err = (&agent.Agent{Locks: locks, Secret: secret, Logf: c.Infof}).Serve(ctx, listener)
 	}
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), acquisition.CloseTimeout)
 	defer cancel()
 	if closed := locks.Close(closing); closed != nil {
-		c.say("locks might stay held until their leases expire: %v", closed)
+		c.Infof("locks might stay held until their leases expire: %v", closed)
 	}
 	return err
 }
@@ -91,7 +89,7 @@ func (o *agentOptions) listen(ctx context.Context) (l net.Listener, secret strin
 		return l, "", err
 	}
 	if secret, err = agent.Secret(); err != nil {
-		return nil, "", usageError("%w", err)
+		return nil, "", cli.UsageError("%w", err)
 	}
 	l, err = loopback.Listen(ctx, o.port)
 	return l, secret, err

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/agent"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
@@ -51,7 +53,7 @@ func (a *agentProcess) ask(t *testing.T, method, path, body string) *answer {
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+a.address+path, strings.NewReader(body))
-	must(t, err)
+	Must(t, err)
 	request.Header.Set("Authorization", "Bearer "+agentSecret)
 	response, err := http.DefaultClient.Do(request) //nolint:bodyclose // the end of its context closes the connection
 	if err != nil {
@@ -86,25 +88,26 @@ type heldLine struct {
 
 func (r *answer) hold(t *testing.T) (h heldLine) {
 	t.Helper()
-	must(t, json.Unmarshal([]byte(r.wants(t, http.StatusOK, `"id"`)), &h))
+	Must(t, json.Unmarshal([]byte(r.wants(t, http.StatusOK, `"id"`)), &h))
 	return h
 }
 
 // leavesNothing ends the agent, and fails unless nothing of it is left.
 func (a *agentProcess) leavesNothing(t *testing.T, ns string) {
 	t.Helper()
-	must(t, a.Process.Signal(syscall.SIGTERM))
+	Must(t, a.Process.Signal(syscall.SIGTERM))
 	a.exits(t, 0)
 	freeAgain(t, ns)
 }
 
-func TestTheAgentGivesTheLockToOneProgramAfterTheOther(t *testing.T) {
+// The agent grants a lock to one client at a time.
+func TestAgent_MutualExclusion(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
 	first := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
 	h := untilHeld(t, ns).Status.Holders[0]
-	if first.Token != tokenText(h) || first.Name != "ledger" || first.ValidForSeconds <= 0 || h.LeaseDurationSeconds == nil || *h.LeaseDurationSeconds != 3600 {
+	if first.Token != acquisition.TokenText(h) || first.Name != "ledger" || first.ValidForSeconds <= 0 || h.LeaseDurationSeconds == nil || *h.LeaseDurationSeconds != 3600 {
 		t.Errorf("%+v, and the lock has %+v", first, h)
 	}
 	a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"waitSeconds": 0}`).wants(t, http.StatusConflict, "is held by", first.Token)
@@ -124,7 +127,8 @@ func TestTheAgentGivesTheLockToOneProgramAfterTheOther(t *testing.T) {
 	a.leavesNothing(t, ns)
 }
 
-func TestAProgramThatDiesWhileItWaitsGivesUpItsPlace(t *testing.T) {
+// A client that dies while waiting leaves the queue.
+func TestAgent_WaiterDies(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
@@ -132,7 +136,7 @@ func TestAProgramThatDiesWhileItWaitsGivesUpItsPlace(t *testing.T) {
 	holder.hold(t)
 	ctx, die := context.WithCancel(t.Context())
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.address+"/v1/locks/ledger", http.NoBody)
-	must(t, err)
+	Must(t, err)
 	request.Header.Set("Authorization", "Bearer "+agentSecret)
 	gone := make(chan error)
 	go func() {
@@ -156,25 +160,26 @@ func TestAProgramThatDiesWhileItWaitsGivesUpItsPlace(t *testing.T) {
 func (a *agentProcess) sendTo(t *testing.T, body, more string) *net.TCPConn {
 	t.Helper()
 	program, err := net.Dial("tcp", a.address)
-	must(t, err)
+	Must(t, err)
 	_, err = fmt.Fprintf(program, "POST /v1/locks/ledger HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n%s%s", agentSecret, len(body), body, more)
-	must(t, err)
+	Must(t, err)
 	return program.(*net.TCPConn)
 }
 
 // Some programs send a line break after their request.
-func TestAProgramThatSentMoreThanItsRequestFreesItsLockWhenItDies(t *testing.T) {
+func TestAgent_HolderDiesAfterExtraBytes(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
 	program := a.sendTo(t, `{"leaseSeconds": 3600}`, "\r\n")
 	untilHeld(t, ns)
-	must(t, program.Close())
+	Must(t, program.Close())
 	untilLock(t, ns, "ledger", "free", isFree)
 	a.leavesNothing(t, ns)
 }
 
-func TestAProgramThatClosesItsSideOfTheConnectionIsToldSo(t *testing.T) {
+// A client that half-closes its connection is notified.
+func TestAgent_HalfClosedConnection(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
@@ -182,7 +187,7 @@ func TestAProgramThatClosesItsSideOfTheConnectionIsToldSo(t *testing.T) {
 	holder.hold(t)
 	program := a.sendTo(t, "", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	must(t, program.CloseWrite())
+	Must(t, program.CloseWrite())
 	if said, err := io.ReadAll(program); err != nil || !strings.Contains(string(said), "has closed its side of the connection") {
 		t.Errorf("says %s, error %v", said, err)
 	}
@@ -191,7 +196,7 @@ func TestAProgramThatClosesItsSideOfTheConnectionIsToldSo(t *testing.T) {
 }
 
 // The way to the API server is cut while the program releases its lock.
-func TestAProgramMayAskAgainWhetherItsLockIsReleased_Slow(t *testing.T) {
+func TestAgent_RepeatedRelease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	p := newProxy(t, testEnv.Config().Host)
@@ -208,7 +213,7 @@ func TestAProgramMayAskAgainWhetherItsLockIsReleased_Slow(t *testing.T) {
 
 // No packet of the agent reaches the API server any more. The controller says when the lease is
 // over.
-func TestTheAgentSaysThatAHoldIsLostBeforeItsLeaseIsOver_Slow(t *testing.T) {
+func TestAgent_ReportsLossBeforeExpiry_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
 	p := newProxy(t, testEnv.Config().Host)
@@ -236,7 +241,7 @@ func TestTheAgentSaysThatAHoldIsLostBeforeItsLeaseIsOver_Slow(t *testing.T) {
 }
 
 // The lock passes on when the program has stopped, and not when it is told to.
-func TestARevokedProgramKeepsTheLockUntilItHasStopped(t *testing.T) {
+func TestAgent_RevokedClientKeepsLockUntilStopped(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
@@ -252,7 +257,8 @@ func TestARevokedProgramKeepsTheLockUntilItHasStopped(t *testing.T) {
 	a.leavesNothing(t, ns)
 }
 
-func TestTheAgentSaysWhatIsWrongWithARequest(t *testing.T) {
+// The agent reports what is wrong with an invalid request.
+func TestAgent_InvalidRequest(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
@@ -279,13 +285,15 @@ func TestTheAgentSaysWhatIsWrongWithARequest(t *testing.T) {
 	a.leavesNothing(t, ns)
 }
 
-func TestTheAgentMayDoNoMoreThanItsAccount(t *testing.T) {
+// The agent has only the permissions of its own account.
+func TestAgent_LimitedByRBAC(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	startAgent(t, ns, "--as", "somebody").ask(t, http.MethodPost, "/v1/locks/ledger", "").wants(t, http.StatusForbidden, "somebody", "cannot")
 }
 
-func TestTheAgentRemembersWorkThatIsDoneOnlyOnce(t *testing.T) {
+// The agent records run-once work and does not repeat it.
+func TestAgent_RunOnce(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
@@ -305,7 +313,8 @@ func TestTheAgentRemembersWorkThatIsDoneOnlyOnce(t *testing.T) {
 	a.leavesNothing(t, ns)
 }
 
-func TestAnAgentThatIsToldToStopLetsItsProgramsStopFirst_Slow(t *testing.T) {
+// On shutdown, the agent lets its clients stop before it releases their locks.
+func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	lockIn(t, ns, "other")
@@ -317,7 +326,7 @@ func TestAnAgentThatIsToldToStopLetsItsProgramsStopFirst_Slow(t *testing.T) {
 	works := a.ask(t, http.MethodPost, "/v1/locks/schema", `{"once": "schema-42"}`).hold(t)
 	waits := a.askLater(t, http.MethodPost, "/v1/locks/ledger", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	must(t, a.Process.Signal(syscall.SIGTERM))
+	Must(t, a.Process.Signal(syscall.SIGTERM))
 	(<-waits).wants(t, http.StatusServiceUnavailable, "the agent is shutting down")
 	held.until(t, `{"validForSeconds":14,"lost":"the agent is shutting down"}`)
 	if status := a.ask(t, http.MethodDelete, "/v1/holds/"+works.ID+"?done=true", "").status; status != http.StatusNoContent {
@@ -336,37 +345,40 @@ func TestAnAgentThatIsToldToStopLetsItsProgramsStopFirst_Slow(t *testing.T) {
 	noClaims(t, ns)
 }
 
-func TestTheAgentListensOnASocket(t *testing.T) {
+// The agent serves locks on a Unix socket.
+func TestAgent_UnixSocket(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	folder, err := os.MkdirTemp("/tmp", "distlock") //nolint:usetesting // the path of t.TempDir may be too long for a socket
-	must(t, err)
+	Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(folder) })
 	socket := filepath.Join(folder, "agent")
 	cmd := process(t, ns, "agent", "--socket", socket)
 	a := start(t, cmd)
 	a.until(t, socket)
 	distlock(t, ns, "agent", "--socket", socket, "--check").ok(t)
-	distlock(t, ns, "agent", "--socket", socket).ends(t, exitFailed, "another agent is listening")
-	must(t, a.Process.Signal(syscall.SIGTERM))
+	distlock(t, ns, "agent", "--socket", socket).ends(t, cli.ExitFailed, "another agent is listening")
+	Must(t, a.Process.Signal(syscall.SIGTERM))
 	a.exits(t, 0)
-	distlock(t, ns, "agent", "--socket", socket, "--check").ends(t, exitFailed, "no agent is responding")
+	distlock(t, ns, "agent", "--socket", socket, "--check").ends(t, cli.ExitFailed, "no agent is responding")
 	if _, err := os.Lstat(socket); !os.IsNotExist(err) {
 		t.Errorf("the socket is left: %v", err)
 	}
 }
 
-func TestOnAMachineTheAgentNeedsASecret(t *testing.T) {
+// Outside a pod, the agent requires a secret.
+func TestAgent_SecretRequiredOutsidePod(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "") // the tests themselves may run in a pod
 	t.Setenv(agent.SecretEnv, "")
-	distlock(t, "default", "agent", "--port", "0").ends(t, exitUsage, agent.SecretEnv+": missing", "openssl rand", "--socket")
+	distlock(t, "default", "agent", "--port", "0").ends(t, cli.ExitUsage, agent.SecretEnv+": missing", "openssl rand", "--socket")
 	t.Setenv(agent.SecretEnv, "short")
-	distlock(t, "default", "agent", "--port", "0").ends(t, exitUsage, "has 5 characters")
-	distlock(t, "default", "agent", "--port", "70000").ends(t, exitUsage, "--port", "from 0 to 65535")
-	distlock(t, "default", "agent", "ledger").ends(t, exitUsage, `"ledger": unexpected argument`)
+	distlock(t, "default", "agent", "--port", "0").ends(t, cli.ExitUsage, "has 5 characters")
+	distlock(t, "default", "agent", "--port", "70000").ends(t, cli.ExitUsage, "--port", "from 0 to 65535")
+	distlock(t, "default", "agent", "ledger").ends(t, cli.ExitUsage, `"ledger": unexpected argument`)
 }
 
-func TestTheScriptWithCurlTakesTheLockAndGivesItBack(t *testing.T) {
+// The documented curl script acquires and releases the lock.
+func TestAgent_DocumentedCurlScript(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
@@ -377,21 +389,21 @@ func TestTheScriptWithCurlTakesTheLockAndGivesItBack(t *testing.T) {
 	}
 	script = strings.Replace(script, work, "kubectl get distlock ledger -o jsonpath='{.status.fencingToken}'; echo \" is $token\"\n", 1)
 	out := testEnv.Shell(t, t.TempDir(), ns, "export "+agent.SecretEnv+"='"+agentSecret+"'\n"+script)
-	token := tokenText(v1alpha1.Hold{FencingToken: untilLock(t, ns, "ledger", "free", isFree).Status.FencingToken})
+	token := acquisition.TokenText(v1alpha1.Hold{FencingToken: untilLock(t, ns, "ledger", "free", isFree).Status.FencingToken})
 	if out != token+" is "+token+"\n" {
 		t.Errorf("prints %q, and the token is %s", out, token)
 	}
 }
 
 // The agent has not noticed it when the program releases the lock.
-func TestAProgramLearnsThatItReleasesALockThatWasTakenAway(t *testing.T) {
+func TestAgent_ReleaseOfLostHold(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
 	h := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
 	l := untilHeld(t, ns)
 	l.Status.Holders = nil
-	must(t, admin.Status().Update(t.Context(), l))
+	Must(t, admin.Status().Update(t.Context(), l))
 	a.ask(t, http.MethodDelete, "/v1/holds/"+h.ID, "").wants(t, http.StatusGone, "had expired or was removed")
 	a.leavesNothing(t, ns)
 }

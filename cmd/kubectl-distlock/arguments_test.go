@@ -3,9 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestAMissingArgumentIsNamed(t *testing.T) {
+// The error for a missing argument names that argument.
+func TestArguments_Missing(t *testing.T) {
 	for line, want := range map[string]string{
 		"create":            "NAME: missing",
 		"describe":          "NAME: missing",
@@ -23,11 +26,12 @@ func TestAMissingArgumentIsNamed(t *testing.T) {
 		"release a b":       `"b"`,
 		"version now":       `"now"`,
 	} {
-		distlock(t, "default", strings.Split(line, " ")...).ends(t, exitUsage, want)
+		distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage, want)
 	}
 }
 
-func TestWhatCannotBeIsNamedAndShown(t *testing.T) {
+// The error for an invalid value names the argument and shows the value.
+func TestArguments_InvalidValue(t *testing.T) {
 	for line, want := range map[string]string{
 		"timeline Ledger":                        `NAME: "Ledger" cannot be the name of a DistLock`,
 		"run disk,Ledger -- true":                `NAME: "Ledger" cannot be the name of a DistLock`,
@@ -38,13 +42,13 @@ func TestWhatCannotBeIsNamedAndShown(t *testing.T) {
 		"ui --port abc":                          `"abc" for "--port" flag: must be from 0 to 65535`,
 		"agent --socket ledger.sock --port 7717": "--port and --socket: mutually exclusive",
 	} {
-		distlock(t, "default", strings.Split(line, " ")...).ends(t, exitUsage, want)
+		distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage, want)
 	}
-	distlock(t, "none-such", "describe", "ledger").ends(t, exitNoLock, `namespace "none-such" does not exist`)
+	distlock(t, "none-such", "describe", "ledger").ends(t, cli.ExitNoLock, `namespace "none-such" does not exist`)
 }
 
 // What list, waiting, acquire and kubectl get print with -o name, and what people type.
-func TestNamesAreTakenAsTheyArePrinted(t *testing.T) {
+func TestArguments_PrintedNamesAccepted(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	printed := strings.TrimSpace(distlock(t, ns, "list", "-o", "name").ok(t).out)
@@ -74,16 +78,16 @@ func TestNamesAreTakenAsTheyArePrinted(t *testing.T) {
 		"describe ":                 "DistLock",
 		"run  -- ls":                "DistLock",
 	} {
-		distlock(t, ns, strings.Split(line, " ")...).ends(t, exitUsage, wants, strings.Split(line, " ")[1])
+		distlock(t, ns, strings.Split(line, " ")...).ends(t, cli.ExitUsage, wants, strings.Split(line, " ")[1])
 	}
 }
 
 // One that is not there keeps none of the others from being served.
-func TestAWrongNameLeavesTheOthersAlone(t *testing.T) {
+func TestArguments_OneInvalidName(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	for _, verb := range []string{"describe", "list", "raise"} {
-		r := distlock(t, ns, verb, "none-such", "ledger", "nor-this").ends(t, exitNoLock, `"none-such"`, `"nor-this"`)
+		r := distlock(t, ns, verb, "none-such", "ledger", "nor-this").ends(t, cli.ExitNoLock, `"none-such"`, `"nor-this"`)
 		if !strings.Contains(r.out, "ledger") {
 			t.Errorf("%s prints %q", verb, r.out)
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestTheShellCompletesNames(t *testing.T) {
+// Shell completion offers object names.
+func TestCompletion_Names(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")

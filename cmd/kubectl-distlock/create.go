@@ -10,6 +10,8 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
 type createOptions struct {
@@ -19,7 +21,7 @@ type createOptions struct {
 	perKey   bool
 }
 
-func (p *plugin) createCommand() *cobra.Command {
+func createCommand(p *cli.Plugin) *cobra.Command {
 	o := &createOptions{PrintFlags: genericclioptions.NewPrintFlags("created")}
 	cmd := &cobra.Command{
 		Use:        "create NAME",
@@ -27,7 +29,7 @@ func (p *plugin) createCommand() *cobra.Command {
 		Short:      "Create a lock",
 		Long: `Create a mutex or semaphore. For other settings, write a manifest; see kubectl explain
 distlock.spec. To delete a lock, run kubectl delete distlock NAME.`,
-		Example: examples(`
+		Example: cli.Examples(`
 			kubectl distlock create ledger
 			# Create a semaphore with four permits
 			kubectl distlock create builders --capacity 4
@@ -37,32 +39,32 @@ distlock.spec. To delete a lock, run kubectl delete distlock NAME.`,
 			kubectl distlock create orders --per-key
 			# Print the manifest
 			kubectl distlock create ledger --dry-run=client -o yaml`),
-		Args: checkArguments,
-		RunE: p.verb(o.run),
+		Args: cli.CheckArguments,
+		RunE: p.RunE(o.run),
 	}
 	o.AddFlags(cmd)
-	p.addDryRun(cmd)
+	p.AddDryRun(cmd)
 	cmd.Flags().Int32Var(&o.capacity, "capacity", 0, "Create a semaphore with this many permits.")
 	cmd.Flags().StringSliceVar(&o.slots, "slots", nil, "Comma-separated resource names. Each holder is assigned one.")
 	cmd.MarkFlagsMutuallyExclusive("capacity", "slots")
 	cmd.Flags().BoolVar(&o.perKey, "per-key", false, "Create a lock named NAME.KEY when it is first requested.")
-	restrict(cmd, "capacity", fmt.Sprintf("must be from 1 to %d", maxPermits), func() bool { return o.capacity >= 1 && o.capacity <= maxPermits })
+	cli.Restrict(cmd, "capacity", fmt.Sprintf("must be from 1 to %d", acquisition.MaxPermits), func() bool { return o.capacity >= 1 && o.capacity <= acquisition.MaxPermits })
 	return cmd
 }
 
-func (o *createOptions) run(ctx context.Context, c *cluster, args []string) error {
-	name, err := nameOfKind("DistLock", "NAME", args[0])
+func (o *createOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
+	name, err := cli.NameOfKind("DistLock", "NAME", args[0])
 	if err != nil {
 		return err
 	}
-	if err := o.Complete("%s" + c.dryRunNote()); err != nil {
+	if err := o.Complete("%s" + c.DryRunNote()); err != nil {
 		return err
 	}
-	printer, err := objectPrinter(o.PrintFlags)
+	printer, err := cli.ObjectPrinter(o.PrintFlags)
 	if err != nil {
 		return err
 	}
-	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: name}}
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: name}}
 	for _, slot := range o.slots {
 		l.Spec.Slots = append(l.Spec.Slots, strings.TrimSpace(slot))
 	}
@@ -70,7 +72,7 @@ func (o *createOptions) run(ctx context.Context, c *cluster, args []string) erro
 	if o.capacity > 0 {
 		l.Spec.Capacity = &o.capacity
 	}
-	if c.dryRun != dryRunClient {
+	if c.DryRun != cli.DryRunClient {
 		if err := c.Create(ctx, l); err != nil {
 			return err
 		}
@@ -79,16 +81,16 @@ func (o *createOptions) run(ctx context.Context, c *cluster, args []string) erro
 }
 
 // deleteHint is for those who look here for the opposite of create.
-func (p *plugin) deleteHint() *cobra.Command {
+func deleteHint(p *cli.Plugin) *cobra.Command {
 	return &cobra.Command{
 		Use:     "delete NAME...",
 		Aliases: []string{"remove", "rm"},
 		Hidden:  true,
 		Short:   "See kubectl delete distlock",
-		Example: examples(`kubectl delete distlock ledger`),
+		Example: cli.Examples(`kubectl delete distlock ledger`),
 		RunE: func(_ *cobra.Command, names []string) error {
-			p.understood = true
-			return usageError("to delete a lock, run kubectl delete distlock %s", strings.Join(names, " "))
+			p.Parsed = true
+			return cli.UsageError("to delete a lock, run kubectl delete distlock %s", strings.Join(names, " "))
 		},
 	}
 }

@@ -10,41 +10,45 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestALockIsCreatedByItsName(t *testing.T) {
+// The create subcommand creates a lock with the given name.
+func TestCreate_ByName(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	if r := distlock(t, ns, "create", "ledger").ok(t); r.out != "distlock.distlock.dev/ledger created\n" {
 		t.Errorf("prints %q", r.out)
 	}
-	distlock(t, ns, "create", "ledger").ends(t, exitFailed, `"ledger" already exists`)
+	distlock(t, ns, "create", "ledger").ends(t, cli.ExitFailed, `"ledger" already exists`)
 	if r := distlock(t, ns, "create", "builders", "--capacity", "4", "-o", "name").ok(t); r.out != "distlock.distlock.dev/builders\n" {
 		t.Errorf("-o name prints %q", r.out)
 	}
 	l := &v1alpha1.DistLock{}
-	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "builders"}, l))
+	Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "builders"}, l))
 	if l.Spec.Capacity == nil || *l.Spec.Capacity != 4 {
 		t.Errorf("is created with %+v", l.Spec)
 	}
 	distlock(t, ns, "create", "phones", "--slots", "pixel,nexus").ok(t)
-	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "phones"}, l))
+	Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "phones"}, l))
 	if !slices.Equal(l.Spec.Slots, []string{"pixel", "nexus"}) {
 		t.Errorf("is created with %+v", l.Spec)
 	}
-	distlock(t, ns, "create", "builders", "--capacity", "0").ends(t, exitUsage, "--capacity", "must be from 1")
+	distlock(t, ns, "create", "builders", "--capacity", "0").ends(t, cli.ExitUsage, "--capacity", "must be from 1")
 }
 
-func TestDeletingALockIsLeftToKubectl(t *testing.T) {
-	distlock(t, "default", "delete", "ledger").ends(t, exitUsage, "kubectl delete distlock ledger")
+// The plugin refers users to kubectl for deleting a lock.
+func TestCreate_DeletionIsLeftToKubectl(t *testing.T) {
+	distlock(t, "default", "delete", "ledger").ends(t, cli.ExitUsage, "kubectl delete distlock ledger")
 }
 
-func TestADryRunOfCreatePrintsAManifest(t *testing.T) {
+// A dry run of create prints the manifest.
+func TestCreate_DryRun(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	for _, dryRun := range []string{"--dry-run", "--dry-run=client", "--dry-run=server"} {
 		l := &v1alpha1.DistLock{}
-		must(t, yaml.UnmarshalStrict([]byte(distlock(t, ns, "create", "ledger", dryRun, "-o", "yaml").ok(t).out), l))
+		Must(t, yaml.UnmarshalStrict([]byte(distlock(t, ns, "create", "ledger", dryRun, "-o", "yaml").ok(t).out), l))
 		if l.Kind != "DistLock" || l.Name != "ledger" || l.Namespace != ns {
 			t.Errorf("%s prints %+v", dryRun, l)
 		}
@@ -55,5 +59,5 @@ func TestADryRunOfCreatePrintsAManifest(t *testing.T) {
 			t.Errorf("after %s there is %+v (%v)", dryRun, l, err)
 		}
 	}
-	distlock(t, ns, "create", "ledger", "--dry-run=perhaps").ends(t, exitUsage, "--dry-run", "client or server")
+	distlock(t, ns, "create", "ledger", "--dry-run=perhaps").ends(t, cli.ExitUsage, "--dry-run", "client or server")
 }

@@ -12,6 +12,8 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/printable"
@@ -23,7 +25,7 @@ type describeOptions struct {
 	showEvents bool
 }
 
-func (p *plugin) describeCommand() *cobra.Command {
+func describeCommand(p *cli.Plugin) *cobra.Command {
 	o := &describeOptions{PrintFlags: genericclioptions.NewPrintFlags("")}
 	cmd := &cobra.Command{
 		Use:        "describe NAME...",
@@ -32,34 +34,34 @@ func (p *plugin) describeCommand() *cobra.Command {
 		Long: fmt.Sprintf(`Show a lock's holders, queue, CronJobs and problems.
 
 The lock stores the first %d waiters. Later positions are computed from creation times and priorities.`, v1alpha1.MaxQueue),
-		Example: examples(`
+		Example: cli.Examples(`
 			kubectl distlock describe ledger
 			kubectl distlock describe ledger --show-events=false
 			# Print the lock with all waiters in status.queue
 			kubectl distlock describe ledger -o json`),
-		Args:              checkArguments,
-		ValidArgsFunction: p.completeLocks(-1),
-		RunE:              p.verb(o.run),
+		Args:              cli.CheckArguments,
+		ValidArgsFunction: p.CompleteLocks(-1),
+		RunE:              p.RunE(o.run),
 	}
 	o.AddFlags(cmd)
 	cmd.Flags().BoolVar(&o.showEvents, "show-events", true, "Show recent events for the lock and its Jobs.")
 	return cmd
 }
 
-func (o *describeOptions) run(ctx context.Context, c *cluster, names []string) error {
+func (o *describeOptions) run(ctx context.Context, c *cli.Cluster, names []string) error {
 	var printer printers.ResourcePrinter
 	if *o.OutputFormat != "" {
 		var err error
-		if printer, err = objectPrinter(o.PrintFlags); err != nil {
+		if printer, err = cli.ObjectPrinter(o.PrintFlags); err != nil {
 			return err
 		}
 	}
-	locks, failed := c.locks(ctx, names)
+	locks, failed := c.Locks(ctx, names)
 	if len(locks.Items) == 0 {
 		return failed
 	}
-	snapshot := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks.Items), Namespace: c.namespace}
-	if err := c.inspector().AddUsers(ctx, snapshot); err != nil {
+	snapshot := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks.Items), Namespace: c.Namespace}
+	if err := c.Inspector().AddUsers(ctx, snapshot); err != nil {
 		return err
 	}
 	usages := snapshot.Usages()
@@ -70,11 +72,11 @@ func (o *describeOptions) run(ctx context.Context, c *cluster, names []string) e
 				l.Status.Queue = append(l.Status.Queue, w.Waiter)
 			}
 		}
-		return cmp.Or(printer.PrintObj(oneOrAll(names, locks), c.Out), failed)
+		return cmp.Or(printer.PrintObj(cli.OneOrAll(names, locks), c.Out), failed)
 	}
 	for i := range locks.Items {
 		if i > 0 {
-			_ = c.print("")
+			_ = c.Printf("")
 		}
 		if err := o.describe(ctx, c, usages.Of(&locks.Items[i])); err != nil {
 			return err
@@ -83,8 +85,8 @@ func (o *describeOptions) run(ctx context.Context, c *cluster, names []string) e
 	return failed
 }
 
-func (o *describeOptions) describe(ctx context.Context, c *cluster, u *diagnosis.Usage) error {
-	w, report := printers.GetNewTabWriter(c.Out), c.inspector().Diagnose(ctx, u)
+func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagnosis.Usage) error {
+	w, report := printers.GetNewTabWriter(c.Out), c.Inspector().Diagnose(ctx, u)
 	for _, s := range inspect.Settings(u.Lock) {
 		field(w, s.Name, s.Value)
 	}
@@ -107,7 +109,7 @@ func (o *describeOptions) describe(ctx context.Context, c *cluster, u *diagnosis
 	}
 	section(w, "CronJobs", "", []string{"Name", "Schedule"}, rows)
 	if o.showEvents {
-		c.describeEvents(ctx, w, u.Lock)
+		describeEvents(ctx, c, w, u.Lock)
 	}
 	return w.Flush()
 }
@@ -117,7 +119,7 @@ func describeHolders(w io.Writer, u *diagnosis.Usage) {
 	rows := make([][]string, 0, len(l.Status.Holders))
 	for _, h := range l.Status.Holders {
 		rows = append(rows, []string{
-			u.Name(h.Owner, h.Ref), inspect.HoldMode(l, h), tokenText(h), inspect.Age(h.AcquireTime.Time), inspect.Expiry(h), revoked(h), h.Owner,
+			u.Name(h.Owner, h.Ref), inspect.HoldMode(l, h), acquisition.TokenText(h), inspect.Age(h.AcquireTime.Time), inspect.Expiry(h), acquisition.Revoked(h), h.Owner,
 		})
 	}
 	section(w, "Holders", "", []string{"Holder", "Mode", "Token", "Age", "Expires", "Revoked", "Owner"}, rows)
@@ -138,8 +140,8 @@ func describeQueue(w io.Writer, u *diagnosis.Usage) {
 	section(w, "Queue", fmt.Sprintf("%d waiting", len(queue)+len(others)), []string{"Position", "Waiter", "Mode", "Waiting", ""}, rows)
 }
 
-func (c *cluster) describeEvents(ctx context.Context, w io.Writer, l *v1alpha1.DistLock) {
-	events, err := c.inspector().Events(ctx, l)
+func describeEvents(ctx context.Context, c *cli.Cluster, w io.Writer, l *v1alpha1.DistLock) {
+	events, err := c.Inspector().Events(ctx, l)
 	if err != nil {
 		field(w, "Events", fmt.Sprintf("cannot be read: %v", err))
 		return
@@ -159,7 +161,7 @@ func field(w io.Writer, name, value string) {
 // section writes a table under a title, as kubectl describe does.
 func section(w io.Writer, title, summary string, header []string, rows [][]string) {
 	if len(rows) == 0 {
-		field(w, title, none)
+		field(w, title, cli.None)
 		return
 	}
 	underlines := make([]string, len(header))

@@ -18,10 +18,12 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
-func TestALockIsDescribedWithHoldersQueueAndEvents(t *testing.T) {
+// The description includes the holders, the queue and events.
+func TestDescribe_HoldersQueueAndEvents(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -57,7 +59,8 @@ func TestALockIsDescribedWithHoldersQueueAndEvents(t *testing.T) {
 	}
 }
 
-func TestALeasedAndRevokedHoldIsDescribedAsSuch(t *testing.T) {
+// The description shows that a hold is leased and revoked.
+func TestDescribe_RevokedLeasedHold(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	now := metav1.NewMicroTime(time.Now())
@@ -66,7 +69,7 @@ func TestALeasedAndRevokedHoldIsDescribedAsSuch(t *testing.T) {
 		Owner: "somebody", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1 << 40, AcquireTime: now, RenewTime: now, RevokeTime: &now,
 		LeaseDurationSeconds: new(int32(3600)), ExpiryTime: new(metav1.NewMicroTime(now.Add(time.Hour))),
 	}}}
-	must(t, admin.Status().Update(t.Context(), l))
+	Must(t, admin.Status().Update(t.Context(), l))
 	out := distlock(t, ns, "describe", "ledger").ok(t).out
 	for _, want := range []string{"somebody Exclusive 1099511627776", "in 59m", "s ago", "Queue: <none>", "Events: <none>"} {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
@@ -76,32 +79,34 @@ func TestALeasedAndRevokedHoldIsDescribedAsSuch(t *testing.T) {
 	distlock(t, ns, "list").ends(t, 0, "somebody (revoked)", "in 59m")
 }
 
-func TestALockThatNobodyServesIsDescribedAsSuch(t *testing.T) {
+// The description reports that no controller is serving the lock.
+func TestDescribe_NoController(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	c := &cluster{plugin: &plugin{IOStreams: genericiooptions.IOStreams{Out: &out}}, WithWatch: admin}
+	c := &cli.Cluster{Plugin: &cli.Plugin{IOStreams: genericiooptions.IOStreams{Out: &out}}, WithWatch: admin}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}
 	waits := gated("billing", "nightly-1")
 	waits.Spec.Suspend = new(true)
 	for age, want := range map[time.Duration]bool{time.Hour: true, time.Second: false} {
 		waits.CreationTimestamp = metav1.NewTime(time.Now().Add(-age))
 		out.Reset()
-		must(t, (&describeOptions{}).describe(t.Context(), c, &diagnosis.Usage{Key: client.ObjectKeyFromObject(l), Lock: l, Jobs: []*batchv1.Job{waits}}))
+		Must(t, (&describeOptions{}).describe(t.Context(), c, &diagnosis.Usage{Key: client.ObjectKeyFromObject(l), Lock: l, Jobs: []*batchv1.Job{waits}}))
 		if strings.Contains(out.String(), "not serving DistLock billing/ledger: Job/nightly-1 has not been queued") != want {
 			t.Errorf("with a Job that waits for %s, it says\n%s", age, &out)
 		}
 	}
 }
 
-func TestALockThatIsNotThereHasAnExitCode(t *testing.T) {
+// Describing a missing lock exits with a dedicated code.
+func TestDescribe_MissingLock(t *testing.T) {
 	t.Parallel()
 	for _, verb := range []string{"describe", "revoke", "acquire", "raise"} {
-		distlock(t, testEnv.Namespace(t), verb, "none-such").ends(t, exitNoLock, `DistLock "none-such" does not exist`, "namespace")
+		distlock(t, testEnv.Namespace(t), verb, "none-such").ends(t, cli.ExitNoLock, `DistLock "none-such" does not exist`, "namespace")
 	}
 }
 
 // The role of a program that uses locks is not enough to read Jobs, pods and events.
-func TestALockIsDescribedToWhoeverMayReadNothingElse(t *testing.T) {
+func TestDescribe_MinimalPermissions(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
@@ -113,17 +118,17 @@ func TestALockIsDescribedToWhoeverMayReadNothingElse(t *testing.T) {
 	if strings.Contains(r.out, "deleted") {
 		t.Errorf("says more than it knows:\n%s", r.out)
 	}
-	distlock(t, ns, "waiting", "--as", holder).ends(t, exitFailed, "forbidden")
+	distlock(t, ns, "waiting", "--as", holder).ends(t, cli.ExitFailed, "forbidden")
 	distlock(t, ns, "revoke", "ledger", "--as", holder).ends(t, 0, "revoked the hold of Job/first", "its pods have terminated")
 	untilLock(t, ns, "ledger", "held by the next", heldBy("second"))
-	distlock(t, ns, "revoke", "ledger", "--all", "--now", "--as", holder).ends(t, exitFailed, "forbidden")
+	distlock(t, ns, "revoke", "ledger", "--all", "--now", "--as", holder).ends(t, cli.ExitFailed, "forbidden")
 }
 
 // asHolder is a user who has distlock-holder-role in a namespace, and no other.
 func asHolder(t *testing.T, ns string) string {
 	t.Helper()
 	user := "holder-in-" + ns
-	must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+	Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metaName(ns, "holder"),
 		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-holder-role"},
 		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}},
@@ -135,12 +140,13 @@ func asHolder(t *testing.T, ns string) string {
 // untilMayRead waits until a user may read the lock ledger: a role takes effect a moment after it is bound.
 func untilMayRead(t *testing.T, ns, user string) {
 	t.Helper()
-	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		return distlock(t, ns, "list", "ledger", "--as", user).code == 0, nil //nolint:contextcheck // it has the test's
 	}))
 }
 
-func TestALockIsDescribedAsAnObjectWithItsWholeQueue(t *testing.T) {
+// Structured output includes the waiters beyond the stored queue.
+func TestDescribe_ObjectOutputHasFullQueue(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	claimOn(t, ns, "first", "ledger")
@@ -151,32 +157,34 @@ func TestALockIsDescribedAsAnObjectWithItsWholeQueue(t *testing.T) {
 	}
 	untilLock(t, ns, "ledger", "waited for by many", waiting(v1alpha1.MaxQueue))
 	l := &v1alpha1.DistLock{}
-	must(t, json.Unmarshal([]byte(distlock(t, ns, "describe", "ledger", "-o", "json").ok(t).out), l))
+	Must(t, json.Unmarshal([]byte(distlock(t, ns, "describe", "ledger", "-o", "json").ok(t).out), l))
 	if l.Kind != "DistLock" || l.Name != "ledger" || !heldBy("first")(l) || len(l.Status.Queue) != many {
 		t.Errorf("-o json prints %+v", l)
 	}
 	distlock(t, ns, "describe", "ledger", "-o", "yaml").ends(t, 0, "kind: DistLock\n", "name: waits-0")
-	distlock(t, ns, "describe", "ledger", "-o", "nonsense").ends(t, exitUsage, "-o")
-	distlock(t, ns, "describe", "none-such", "-o", "json").ends(t, exitNoLock)
+	distlock(t, ns, "describe", "ledger", "-o", "nonsense").ends(t, cli.ExitUsage, "-o")
+	distlock(t, ns, "describe", "none-such", "-o", "json").ends(t, cli.ExitNoLock)
 }
 
-func TestWhatALockWaitsForIsDescribed(t *testing.T) {
+// The description shows what blocks the next grant.
+func TestDescribe_BlockingReason(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	first := jobOn(t, ns, "first", "ledger", forever, 3600)
 	untilRuns(t, ns, "first")
 	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to finish; pods: first-")
-	must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	untilDescribed(t, ns, "Job/first: the Job was deleted, but its pod first-")
 	distlock(t, ns, "revoke", "ledger").ends(t, 0, "Job/first was deleted and does not queue again")
-	must(t, admin.DeleteAllOf(t.Context(), &corev1.Pod{}, client.InNamespace(ns), client.GracePeriodSeconds(1)))
+	Must(t, admin.DeleteAllOf(t.Context(), &corev1.Pod{}, client.InNamespace(ns), client.GracePeriodSeconds(1)))
 	untilLock(t, ns, "ledger", "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 
 	jobOn(t, ns, "second", "ledger", "true", 0, func(j *batchv1.Job) { j.Spec.Template.Spec.PriorityClassName = "none-such" })
 	untilDescribed(t, ns, "Job/second: the Job has no pod: Error creating: pods")
 }
 
-func TestTheJobOfAnotherNamespaceIsDescribed(t *testing.T) {
+// The description includes a Job from another namespace.
+func TestDescribe_CrossNamespaceJob(t *testing.T) {
 	t.Parallel()
 	ns, team := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{team} })
@@ -186,14 +194,15 @@ func TestTheJobOfAnotherNamespaceIsDescribed(t *testing.T) {
 	distlock(t, ns, "revoke", "ledger", "--now").ends(t, 0, "pod/first-")
 }
 
-func TestWhatAClusterSaysReachesNoTerminalAsACommand(t *testing.T) {
+// Text from the cluster cannot inject terminal control sequences.
+func TestDescribe_EscapesControlCharacters(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	l := lockIn(t, ns, "ledger")
 	l.Status.FencingToken = 1_000_000_000
 	now := metav1.NowMicro()
 	l.Status.Holders = []v1alpha1.Hold{{Owner: "anna\x1b[31m@laptop", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: l.Status.FencingToken, AcquireTime: now, RenewTime: now, LeaseDurationSeconds: new(int32(3600))}}
-	must(t, admin.Status().Update(t.Context(), l))
+	Must(t, admin.Status().Update(t.Context(), l))
 	if out := distlock(t, ns, "describe", "ledger").ends(t, 0, `anna\u001b[31m@laptop`).out; strings.Contains(out, "\x1b") {
 		t.Errorf("prints %q", out)
 	}

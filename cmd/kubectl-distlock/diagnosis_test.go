@@ -14,6 +14,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -23,7 +25,7 @@ func untilEvent(t *testing.T, ns, object, reason, text string) (e *corev1.Event)
 	t.Helper()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), patience, fmt.Errorf("no %s event about %s contains %q", reason, object, text))
 	defer cancel()
-	must(t, (&cluster{WithWatch: admin}).follow(ctx, &corev1.EventList{}, func(found runtime.Object) bool {
+	Must(t, (&cli.Cluster{WithWatch: admin}).Follow(ctx, &corev1.EventList{}, func(found runtime.Object) bool {
 		e, _ = found.(*corev1.Event)
 		return e != nil && strings.Contains(e.Message, text)
 	}, client.InNamespace(ns), client.MatchingFields{"involvedObject.name": object, "reason": reason}))
@@ -34,11 +36,12 @@ func cronJobOn(t *testing.T, ns, name, lock string) *batchv1.CronJob {
 	t.Helper()
 	cron := &batchv1.CronJob{ObjectMeta: metaName(ns, name), Spec: batchv1.CronJobSpec{Schedule: "0 3 * * *", Suspend: new(true)}}
 	cron.Annotations, cron.Spec.JobTemplate.Spec = map[string]string{v1alpha1.LockAnnotation: lock}, gated(ns, name).Spec
-	must(t, admin.Create(t.Context(), cron))
+	Must(t, admin.Create(t.Context(), cron))
 	return cron
 }
 
-func TestAMisspelledLockGetsASuggestionOnlyInItsOwnNamespace(t *testing.T) {
+// A misspelled lock name gets suggestions only from its own namespace.
+func TestDiagnosis_SuggestionOnlyFromOwnNamespace(t *testing.T) {
 	t.Parallel()
 	ns, other := ledger(t), testEnv.Namespace(t)
 	claimOn(t, ns, "holder", "ledger")
@@ -51,38 +54,41 @@ func TestAMisspelledLockGetsASuggestionOnlyInItsOwnNamespace(t *testing.T) {
 	untilEvent(t, ns, "nightly-1", "LockNotFound", suggestion)
 	untilEvent(t, ns, "nightly", "LockNotFound", suggestion)
 	distlock(t, ns, "list").ends(t, 0, "CronJob/nightly, Job/nightly-1. "+suggestion)
-	distlock(t, ns, "describe", "ledgr").ends(t, exitNoLock, suggestion)
-	distlock(t, ns, "doctor", "-o", "json").ends(t, exitFailed, `"reason": "LockNotFound"`, suggestion)
+	distlock(t, ns, "describe", "ledgr").ends(t, cli.ExitNoLock, suggestion)
+	distlock(t, ns, "doctor", "-o", "json").ends(t, cli.ExitFailed, `"reason": "LockNotFound"`, suggestion)
 	jobOn(t, other, "guest", ns+"/ledgr", "true", 0)
 	if e := untilEvent(t, other, "guest", "LockNotFound", ""); strings.Contains(e.Message, "ledger") {
 		t.Errorf("another namespace is told %q", e.Message)
 	}
 }
 
-func TestAHolderWhosePodCannotRunIsReportedWithoutAnyWaiter(t *testing.T) {
+// A holder whose pod cannot run is reported even if there are no waiters.
+func TestDiagnosis_StuckPodWithoutWaiters(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	jobOn(t, ns, "stuck", "ledger", "true", 0, func(j *batchv1.Job) {
 		j.Spec.Template.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/never"}}
 	})
-	if e := untilEvent(t, ns, "stuck", "LockGranted", ""); e.Annotations[v1alpha1.TokenAnnotation] != tokenText(untilHeld(t, ns).Status.Holders[0]) {
+	if e := untilEvent(t, ns, "stuck", "LockGranted", ""); e.Annotations[v1alpha1.TokenAnnotation] != acquisition.TokenText(untilHeld(t, ns).Status.Holders[0]) {
 		t.Errorf("the event has the annotations %v", e.Annotations)
 	}
 	untilEvent(t, ns, "stuck", "LockHeldUp", "SchedulingGated")
 	untilEvent(t, ns, "ledger", "LockHeldUp", "SchedulingGated")
 	distlock(t, ns, "describe", "ledger", "--show-events=false").ends(t, 0, "Warning", "SchedulingGated")
-	distlock(t, ns, "doctor").ends(t, exitFailed, "HolderStuck", "SchedulingGated")
+	distlock(t, ns, "doctor").ends(t, cli.ExitFailed, "HolderStuck", "SchedulingGated")
 }
 
-func TestAnUnavailableHubIsReportedWithoutAnyWaiter(t *testing.T) {
+// An unavailable hub is reported even if there are no waiters.
+func TestDiagnosis_HubUnavailableWithoutWaiters(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "far", func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} })
 	untilEvent(t, ns, "far", "HubUnavailable", "main")
-	distlock(t, ns, "doctor").ends(t, exitFailed, "HubUnavailable")
+	distlock(t, ns, "doctor").ends(t, cli.ExitFailed, "HubUnavailable")
 }
 
-func TestHoldersAndCronJobsOfOtherNamespacesAreToldApart(t *testing.T) {
+// Holders and CronJobs from other namespaces are distinguishable from local ones.
+func TestDiagnosis_CrossNamespaceNames(t *testing.T) {
 	t.Parallel()
 	ns, other := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", withCapacity(2), func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{other} })
@@ -92,14 +98,15 @@ func TestHoldersAndCronJobsOfOtherNamespacesAreToldApart(t *testing.T) {
 		untilRuns(t, from, "backup")
 	}
 	distlock(t, ns, "describe", "ledger").ends(t, 0, "CronJob/nightly", "CronJob/"+other+"/nightly", "0 3 * * * (suspended)", "Job/"+other+"/backup")
-	distlock(t, ns, "revoke", "ledger", "Job/backup").ends(t, exitUsage, "Job/"+ns+"/backup", "Job/"+other+"/backup")
+	distlock(t, ns, "revoke", "ledger", "Job/backup").ends(t, cli.ExitUsage, "Job/"+ns+"/backup", "Job/"+other+"/backup")
 	distlock(t, ns, "revoke", "ledger", "Job/"+other+"/backup", "--fail").ok(t)
 	if h := untilHeld(t, ns).Status.Holders[0]; h.RevokeTime != nil || protocol.NamespaceOf(h.Ref, ns) != ns {
 		t.Errorf("the remaining hold is %+v", h)
 	}
 }
 
-func TestAHungJobCanBeFailedInsteadOfRequeued(t *testing.T) {
+// A hung Job can be failed instead of requeued.
+func TestRevoke_FailHungJob(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	lockIn(t, ns, "limited", func(l *v1alpha1.DistLock) {
@@ -116,17 +123,18 @@ func TestAHungJobCanBeFailedInsteadOfRequeued(t *testing.T) {
 		}
 	}
 	untilClaim(t, ns, "next", v1alpha1.ReasonGranted)
-	distlock(t, ns, "revoke", "ledger", "--fail").ends(t, exitUsage, "LockClaim/next is not a Job")
+	distlock(t, ns, "revoke", "ledger", "--fail").ends(t, cli.ExitUsage, "LockClaim/next is not a Job")
 }
 
-func TestEverySubcommandEscapesTextFromTheCluster(t *testing.T) {
+// Every subcommand escapes text that comes from the cluster.
+func TestPlugin_EscapesClusterText(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	l := lockIn(t, ns, "ledger")
 	held, err := protocol.State{Version: 1}.Grant(protocol.NewWaiter(l.Spec, "a\x1b[2J\u202e\u009b\nforged", nil, nil, new(int32(3600)), nil), time.Now())
-	must(t, err)
+	Must(t, err)
 	l.Status = held.Status
-	must(t, admin.Status().Update(t.Context(), l))
+	Must(t, admin.Status().Update(t.Context(), l))
 	jobOn(t, ns, "next", "ledger", "true", 0)
 	for _, command := range []string{"list -o wide", "describe ledger", "waiting", "timeline ledger", "acquire ledger --no-wait", "revoke ledger"} {
 		r := distlock(t, ns, strings.Fields(command)...)

@@ -16,28 +16,29 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
-func (p *plugin) fleetCommand() *cobra.Command {
+func fleetCommand(p *cli.Plugin) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fleet",
 		Short: "List a hub's member clusters",
 		Long: `List the member clusters of this hub, with their connection state, holds and waiters. See
 docs/tasks/multi-cluster.md.`,
-		Example: examples(`
+		Example: cli.Examples(`
 			kubectl distlock fleet --context main
 			# Connect the cluster east
 			kubectl distlock fleet join east --context main`),
-		Args: checkArguments,
-		RunE: p.verb(showFleet),
+		Args: cli.CheckArguments,
+		RunE: p.RunE(showFleet),
 	}
-	cmd.AddCommand(p.joinCommand())
+	cmd.AddCommand(joinCommand(p))
 	return cmd
 }
 
-func showFleet(ctx context.Context, c *cluster, _ []string) error {
-	members, err := c.members(ctx)
+func showFleet(ctx context.Context, c *cli.Cluster, _ []string) error {
+	members, err := members(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -46,21 +47,21 @@ func showFleet(ctx context.Context, c *cluster, _ []string) error {
 		return err
 	}
 	if len(members) == 0 {
-		c.say("this cluster has no member clusters; connect one with kubectl distlock fleet join")
+		c.Infof("this cluster has no member clusters; connect one with kubectl distlock fleet join")
 		return nil
 	}
-	t := newTable([]string{"Cluster", "Seen", "Holds", "Waiting"}, nil)
+	t := cli.NewTable([]string{"Cluster", "Seen", "Holds", "Waiting"}, nil)
 	for i := range members {
 		m := &members[i]
 		holds, waiting := useOf(m.Namespace, claims.Items)
-		t.Rows = append(t.Rows, row(m, m.Namespace, seenAgo(m.Spec), holds, waiting))
+		t.Rows = append(t.Rows, cli.Row(m, m.Namespace, lastSeen(m.Spec), holds, waiting))
 	}
 	return printers.NewTablePrinter(printers.PrintOptions{}).PrintObj(t, c.Out)
 }
 
 // members returns the Lease of each other cluster, in the namespace that stands for it. Those that have only
 // joined have an empty one.
-func (c *cluster) members(ctx context.Context) ([]coordinationv1.Lease, error) {
+func members(ctx context.Context, c *cli.Cluster) ([]coordinationv1.Lease, error) {
 	var leases coordinationv1.LeaseList
 	if err := c.List(ctx, &leases, client.MatchingLabels{v1alpha1.MemberLabel: "true"}); err != nil {
 		return nil, err
@@ -77,8 +78,8 @@ func (c *cluster) members(ctx context.Context) ([]coordinationv1.Lease, error) {
 	return leases.Items, nil
 }
 
-// seenAgo says when a cluster renewed its Lease, and whether that is too long ago.
-func seenAgo(lease coordinationv1.LeaseSpec) string {
+// lastSeen says when a cluster renewed its Lease, and whether that is too long ago.
+func lastSeen(lease coordinationv1.LeaseSpec) string {
 	at := ptr.Deref(lease.RenewTime, metav1.MicroTime{}).Time
 	if at.IsZero() {
 		return "never"
@@ -106,5 +107,5 @@ func useOf(member string, claims []v1alpha1.LockClaim) (holds string, waiting in
 		}
 	}
 	slices.Sort(held)
-	return orNone(strings.Join(held, ", ")), waiting
+	return cli.OrNone(strings.Join(held, ", ")), waiting
 }

@@ -14,9 +14,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestWhoMeansAnotherClusterIsToldWhereTheLockLives(t *testing.T) {
+// A subcommand that is used on a member's lock reports that the hub stores the lock.
+func TestHub_MemberLockPointsToHub(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} })
@@ -26,11 +28,11 @@ func TestWhoMeansAnotherClusterIsToldWhereTheLockLives(t *testing.T) {
 }
 
 // To delete the claim would let the next one start while the pods of that Job still run.
-func TestNobodyIsToldToDeleteTheClaimOfAnotherCluster(t *testing.T) {
+func TestHub_NoAdviceToDeleteMemberClaim(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	must(t, admin.Create(t.Context(), &v1alpha1.LockClaim{
+	Must(t, admin.Create(t.Context(), &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "first-1", Annotations: map[string]string{v1alpha1.ForAnnotation: "Job/payments/first"}},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "ledger"},
 	}))
@@ -38,7 +40,8 @@ func TestNobodyIsToldToDeleteTheClaimOfAnotherCluster(t *testing.T) {
 	distlock(t, ns, "revoke", "ledger").ends(t, 0, "has stopped "+ns+":Job/payments/first")
 }
 
-func TestAClusterThatJoinsReachesItsOwnClaimsAlone(t *testing.T) {
+// A member that joins can access only its own claims.
+func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{"east"} })
@@ -46,24 +49,24 @@ func TestAClusterThatJoinsReachesItsOwnClaimsAlone(t *testing.T) {
 		_ = admin.Delete(context.WithoutCancel(t.Context()), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "east"}})
 	})
 	distlock(t, ns, "fleet").ends(t, 0, "this cluster has no member clusters")
-	distlock(t, ns, "fleet", "join", "East").ends(t, exitUsage, `CLUSTER: "East"`)
-	distlock(t, ns, "fleet", "join", ns).ends(t, exitUsage, "for something else")
-	distlock(t, ns, "fleet", "join", "east", "--address", "10.0.0.1").ends(t, exitUsage, "--address", "https://10.0.0.1:6443")
+	distlock(t, ns, "fleet", "join", "East").ends(t, cli.ExitUsage, `CLUSTER: "East"`)
+	distlock(t, ns, "fleet", "join", ns).ends(t, cli.ExitUsage, "for something else")
+	distlock(t, ns, "fleet", "join", "east", "--address", "10.0.0.1").ends(t, cli.ExitUsage, "--address", "https://10.0.0.1:6443")
 
 	first := distlock(t, ns, "fleet", "join", "east").ok(t).out
 	if again := distlock(t, ns, "fleet", "join", "east").ok(t).out; again != first {
 		t.Errorf("the second time it prints another kubeconfig:\n%s\nfirst:\n%s", again, first)
 	}
 	kubeconfig, err := clientcmd.NewClientConfigFromBytes([]byte(first))
-	must(t, err)
+	Must(t, err)
 	config, err := kubeconfig.ClientConfig()
-	must(t, err)
+	Must(t, err)
 	if own, _, err := kubeconfig.Namespace(); own != "east" || err != nil {
 		t.Errorf("it is for namespace %q (%v)", own, err)
 	}
-	member, err := client.New(config, client.Options{Scheme: scheme})
-	must(t, err)
-	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	member, err := client.New(config, client.Options{Scheme: cli.Scheme})
+	Must(t, err)
+	Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		return member.List(ctx, &v1alpha1.LockClaimList{}, client.InNamespace("east")) == nil, nil // its role takes effect a moment after it is bound
 	}))
 	claim := func(in string) *v1alpha1.LockClaim {
@@ -72,7 +75,7 @@ func TestAClusterThatJoinsReachesItsOwnClaimsAlone(t *testing.T) {
 			Spec:       v1alpha1.LockClaimSpec{LockName: ns + "/ledger"},
 		}
 	}
-	must(t, member.Create(t.Context(), claim("east")))
+	Must(t, member.Create(t.Context(), claim("east")))
 	for what, err := range map[string]error{
 		"a claim elsewhere":     member.Create(t.Context(), claim(ns)),
 		"the locks of others":   member.List(t.Context(), &v1alpha1.DistLockList{}, client.InNamespace(ns)),
@@ -86,7 +89,7 @@ func TestAClusterThatJoinsReachesItsOwnClaimsAlone(t *testing.T) {
 	}
 	untilClaim(t, "east", "first", v1alpha1.ReasonGranted)
 	distlock(t, ns, "fleet").ends(t, 0, "east", "never", ns+"/ledger (Job/payments/first)")
-	must(t, admin.Create(t.Context(), &coordinationv1.Lease{
+	Must(t, admin.Create(t.Context(), &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "east", Name: v1alpha1.MemberLease, Labels: map[string]string{v1alpha1.MemberLabel: "true"}},
 		Spec:       coordinationv1.LeaseSpec{RenewTime: &metav1.MicroTime{Time: time.Now().Add(-15*time.Minute - time.Second)}, LeaseDurationSeconds: new(int32(60))},
 	}))

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/grammar"
 )
 
@@ -46,7 +47,8 @@ var spellings = []spelling{
 	{"done", "True", "true"},
 }
 
-func TestEveryInterfaceAcceptsTheSameSpellings(t *testing.T) {
+// Every interface accepts the same spellings of a value.
+func TestGrammar_SameSpellingsEverywhere(t *testing.T) {
 	t.Parallel()
 	cli, served := testEnv.Namespace(t), testEnv.Namespace(t)
 	for _, ns := range []string{cli, served} {
@@ -107,7 +109,7 @@ func (s spelling) checkCLI(t *testing.T, ns string) {
 	}[s.key]
 	code := 0
 	if s.canonical == "" {
-		code = exitUsage
+		code = cli.ExitUsage
 	}
 	if args != nil {
 		distlock(t, ns, append(args, "--", "true")...).ends(t, code)
@@ -125,7 +127,7 @@ func (s spelling) checkAgent(t *testing.T, a *agentProcess) {
 		return
 	}
 	body, err := json.Marshal(fields)
-	must(t, err)
+	Must(t, err)
 	response, want := a.ask(t, http.MethodPost, "/v1/locks/"+url.PathEscape(name), string(body)), http.StatusOK
 	if s.canonical == "" {
 		want = http.StatusBadRequest
@@ -133,7 +135,8 @@ func (s spelling) checkAgent(t *testing.T, a *agentProcess) {
 	response.wants(t, want)
 }
 
-func TestSlotsCanBeAddresses(t *testing.T) {
+// A slot name can be a network address.
+func TestSlots_AddressAsName(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	distlock(t, ns, "create", "devices", "--slots", "10.0.0.5:5555, qa+1@example.com, /dev/ttyUSB0").ok(t)

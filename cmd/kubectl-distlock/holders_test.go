@@ -8,16 +8,18 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestAHolderHasAReadableName(t *testing.T) {
+// Each holder is shown with a readable name.
+func TestHolderName_Readable(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", withCapacity(2))
 	self, err := user.Current()
-	must(t, err)
+	Must(t, err)
 	host, err := os.Hostname()
-	must(t, err)
+	Must(t, err)
 	name := self.Username + "@" + host
 	one, two := startRun(t, ns, printGroup+"read go"), startRun(t, ns, printGroup+"read go")
 	one.group(t)
@@ -27,12 +29,12 @@ func TestAHolderHasAReadableName(t *testing.T) {
 	}
 	l := untilLock(t, ns, "ledger", "held by two", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 2 })
 	for _, arguments := range [][]string{{"revoke", "ledger"}, {"revoke", "ledger", name}} {
-		distlock(t, ns, arguments...).ends(t, exitUsage, "OWNER", l.Status.Holders[0].Owner, l.Status.Holders[1].Owner)
+		distlock(t, ns, arguments...).ends(t, cli.ExitUsage, "OWNER", l.Status.Holders[0].Owner, l.Status.Holders[1].Owner)
 	}
-	must(t, one.in.Close())
+	Must(t, one.namespaceOption.Close())
 	one.exits(t, 1)
 	untilHeld(t, ns)
 	distlock(t, ns, "revoke", "ledger", name).ends(t, 0, "revoked the hold of "+name)
-	two.exits(t, exitLost)
+	two.exits(t, cli.ExitLost)
 	freeAgain(t, ns)
 }

@@ -23,15 +23,16 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
 // memberAccount is the name of the service account, and of all else, that a cluster has at its hub.
 const memberAccount = "distlock-member"
 
-// tokenPatience is how long the hub may take to make a token.
-const tokenPatience = 30 * time.Second
+// tokenTimeout is how long the hub may take to make a token.
+const tokenTimeout = 30 * time.Second
 
-func (p *plugin) joinCommand() *cobra.Command {
+func joinCommand(p *cli.Plugin) *cobra.Command {
 	var hub hubEndpoint
 	cmd := &cobra.Command{
 		Use:   "join CLUSTER",
@@ -41,24 +42,24 @@ account for its LockClaims, and prints a kubeconfig. Store the kubeconfig in the
 distlock-hubs. The member can acquire every lock that allows that namespace.
 
 To remove a member, stop its Jobs and then delete the namespace, which ends all its holds.`,
-		Example: examples(`
+		Example: cli.Examples(`
 			kubectl distlock fleet join east --context main > main
 			kubectl create secret generic distlock-hubs -n distlock-system --context east --from-file=main`),
-		Args: checkArguments,
-		RunE: p.verb(func(ctx context.Context, c *cluster, args []string) error { return c.join(ctx, args[0], hub) }),
+		Args: cli.CheckArguments,
+		RunE: p.RunE(func(ctx context.Context, c *cli.Cluster, args []string) error { return join(ctx, c, args[0], hub) }),
 	}
 	cmd.Flags().StringVar(&hub.address, "address", "", "URL at which the member reaches the hub's API server. Defaults to the URL in your kubeconfig.")
 	cmd.Flags().BoolVar(&hub.keepTLS, "keep-tls", false, "Use your kubeconfig's TLS settings for --address. By default, the printed kubeconfig also trusts the API server's CA.")
-	restrict(cmd, "address", "must be a URL such as https://10.0.0.1:6443", func() bool {
+	cli.Restrict(cmd, "address", "must be a URL such as https://10.0.0.1:6443", func() bool {
 		u, err := url.Parse(hub.address)
 		return err == nil && u.Scheme == "https" && u.Host != ""
 	})
 	return cmd
 }
 
-func (c *cluster) join(ctx context.Context, name string, hub hubEndpoint) error {
+func join(ctx context.Context, c *cli.Cluster, name string, hub hubEndpoint) error {
 	if problems := validation.IsDNS1123Label(name); len(problems) > 0 {
-		return usageError("CLUSTER: %q: %s", name, problems[0])
+		return cli.UsageError("CLUSTER: %q: %s", name, problems[0])
 	}
 	space := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{v1alpha1.MemberLabel: "true"}}}
 	if err := c.Create(ctx, space); apierrors.IsAlreadyExists(err) {
@@ -66,7 +67,7 @@ func (c *cluster) join(ctx context.Context, name string, hub hubEndpoint) error 
 			return err
 		}
 		if space.Labels[v1alpha1.MemberLabel] != "true" {
-			return usageError("CLUSTER: %q: a namespace with this name is already used for something else: choose another name", name)
+			return cli.UsageError("CLUSTER: %q: a namespace with this name is already used for something else: choose another name", name)
 		}
 	} else if err != nil {
 		return err
@@ -87,9 +88,9 @@ func (c *cluster) join(ctx context.Context, name string, hub hubEndpoint) error 
 			return err
 		}
 	}
-	waiting, cancel := context.WithTimeoutCause(ctx, tokenPatience, fmt.Errorf("timed out waiting for a token in Secret %s/%s", name, memberAccount))
+	waiting, cancel := context.WithTimeoutCause(ctx, tokenTimeout, fmt.Errorf("timed out waiting for a token in Secret %s/%s", name, memberAccount))
 	defer cancel()
-	err := c.follow(waiting, &corev1.SecretList{}, func(o runtime.Object) bool {
+	err := c.Follow(waiting, &corev1.SecretList{}, func(o runtime.Object) bool {
 		s, there := o.(*corev1.Secret)
 		if there {
 			token = s
@@ -99,12 +100,12 @@ func (c *cluster) join(ctx context.Context, name string, hub hubEndpoint) error 
 	if err != nil {
 		return err
 	}
-	return c.printKubeconfig(name, hub, token)
+	return printKubeconfig(c, name, hub, token)
 }
 
 // printKubeconfig prints a kubeconfig that needs no other file.
-func (c *cluster) printKubeconfig(namespace string, hub hubEndpoint, token *corev1.Secret) error {
-	config := rest.CopyConfig(c.config)
+func printKubeconfig(c *cli.Cluster, namespace string, hub hubEndpoint, token *corev1.Secret) error {
+	config := rest.CopyConfig(c.Config)
 	if err := rest.LoadTLSFiles(config); err != nil {
 		return err
 	}

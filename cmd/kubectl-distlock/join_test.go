@@ -7,11 +7,12 @@ import (
 	"k8s.io/client-go/util/cert"
 )
 
-func TestAMemberThatBypassesAnAccessProxyTrustsTheAPIServer(t *testing.T) {
+// A member that bypasses an access proxy trusts the API server's own CA.
+func TestHub_JoinBypassingAccessProxy(t *testing.T) {
 	server, _, err := cert.GenerateSelfSignedCertKey("server", nil, nil)
-	must(t, err)
+	Must(t, err)
 	proxy, _, err := cert.GenerateSelfSignedCertKey("proxy", nil, nil)
-	must(t, err)
+	Must(t, err)
 	direct := hubEndpoint{address: "https://hub.example.com"}
 	for name, c := range map[string]struct {
 		hub          hubEndpoint

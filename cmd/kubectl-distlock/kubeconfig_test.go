@@ -10,9 +10,9 @@ import (
 )
 
 // Nothing is asked here: without a kubeconfig there is nobody to ask.
-func TestAKubeconfigThatIsMissingIsNamed(t *testing.T) {
+func TestKubeconfig_Missing(t *testing.T) {
 	missing, empty := filepath.Join(t.TempDir(), "missing"), filepath.Join(t.TempDir(), "empty")
-	must(t, os.WriteFile(empty, nil, 0o600))
+	Must(t, os.WriteFile(empty, nil, 0o600))
 	for name, c := range map[string]struct {
 		environment, flag string
 		said              []string
@@ -27,8 +27,8 @@ func TestAKubeconfigThatIsMissingIsNamed(t *testing.T) {
 			t.Setenv("KUBECONFIG", c.environment)
 			streams, _, _, _ := genericiooptions.NewTestIOStreams()
 			p := newPlugin(streams)
-			*p.kubectlFlags.KubeConfig = c.flag
-			_, err := p.connect()
+			*p.KubectlFlags.KubeConfig = c.flag
+			_, err := p.Connect()
 			if err == nil {
 				t.Fatal("found a cluster")
 			}

@@ -17,15 +17,16 @@ const reference = "docs/reference/kubectl.md"
 func asKubectlPlugin(t *testing.T, ns, script string) string {
 	t.Helper()
 	self, err := os.Executable()
-	must(t, err)
+	Must(t, err)
 	dir := t.TempDir()
 	plugin := "#!/bin/sh\n" + asPluginEnv + "=1 exec " + self + ` "$@"` + "\n"
-	must(t, os.WriteFile(filepath.Join(dir, "kubectl-distlock"), []byte(plugin), 0o755))
+	Must(t, os.WriteFile(filepath.Join(dir, "kubectl-distlock"), []byte(plugin), 0o755))
 	script = strings.ReplaceAll(script, "/usr/local/bin", dir)
 	return testEnv.Shell(t, dir, ns, `export PATH="`+dir+`:$PATH"`+"\n"+script)
 }
 
-func TestKubectlRunsThePluginAndCompletesItsArguments(t *testing.T) {
+// kubectl runs the plugin and completes its arguments.
+func TestPlugin_RunAndCompletedByKubectl(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	out := asKubectlPlugin(t, ns, `
@@ -40,7 +41,8 @@ kubectl __complete distlock describe l`)
 	freeAgain(t, ns)
 }
 
-func TestTheScriptInTheReferenceTakesTheLockAndGivesItBack(t *testing.T) {
+// The script in the reference acquires and releases the lock.
+func TestAcquire_DocumentedScript(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	out := asKubectlPlugin(t, ns, env.Commands(t, reference, "acquire")+`

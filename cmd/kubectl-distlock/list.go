@@ -16,24 +16,26 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
 type listOptions struct {
-	listFlags
+	cli.ListFlags
 	watch    bool
 	selector string
 }
 
-func (p *plugin) listCommand() *cobra.Command {
+func listCommand(p *cli.Plugin) *cobra.Command {
 	o := &listOptions{}
 	cmd := &cobra.Command{
 		Use:     "list [NAME...]",
 		Aliases: []string{"ls", "get", "status"},
 		Short:   "List locks with their holders and waiters",
-		Example: examples(`
+		Example: cli.Examples(`
 			# List the locks in the current namespace
 			kubectl distlock list
 			# List one lock
@@ -44,64 +46,64 @@ func (p *plugin) listCommand() *cobra.Command {
 			kubectl distlock list --watch
 			# Print JSON
 			kubectl distlock list -o json`),
-		Args:              checkArguments,
-		ValidArgsFunction: p.completeLocks(-1),
-		RunE:              p.verb(o.run),
+		Args:              cli.CheckArguments,
+		ValidArgsFunction: p.CompleteLocks(-1),
+		RunE:              p.RunE(o.run),
 	}
-	o.add(cmd)
+	o.Add(cmd)
 	cmd.Flags().BoolVarP(&o.watch, "watch", "w", false, "After listing, watch for changes.")
 	cmd.Flags().StringVarP(&o.selector, "selector", "l", "", "Label selector, such as team=billing.")
 	return cmd
 }
 
-func (o *listOptions) run(ctx context.Context, c *cluster, names []string) error {
+func (o *listOptions) run(ctx context.Context, c *cli.Cluster, names []string) error {
 	if err := o.check(names); err != nil {
 		return err
 	}
-	printer, err := o.printer()
+	printer, err := o.Printer()
 	if err != nil {
 		return err
 	}
 	selector, err := labels.Parse(o.selector)
 	if err != nil {
-		return usageError("--selector: %w", err)
+		return cli.UsageError("--selector: %w", err)
 	}
-	where := []client.ListOption{c.in(o.allNamespaces), client.MatchingLabelsSelector{Selector: selector}}
-	locks, failed := c.locks(ctx, names)
+	where := []client.ListOption{c.NamespaceOption(o.AllNamespaces), client.MatchingLabelsSelector{Selector: selector}}
+	locks, failed := c.Locks(ctx, names)
 	switch {
 	case len(names) == 0:
 		err = c.List(ctx, locks, where...)
 	case len(locks.Items) == 0:
 		return failed
 	case o.watch:
-		where = []client.ListOption{c.only(locks.Items[0].Name)}
+		where = []client.ListOption{c.NameSelector(locks.Items[0].Name)}
 	}
 	switch {
 	case err != nil:
 		return err
 	case o.watch:
 		return o.printChanges(ctx, c, printer, locks.Items, where)
-	case !o.wantsTable():
-		return cmp.Or(printer.PrintObj(oneOrAll(names, locks), c.Out), failed)
+	case !o.IsTable():
+		return cmp.Or(printer.PrintObj(cli.OneOrAll(names, locks), c.Out), failed)
 	}
 	return cmp.Or(o.printTable(ctx, c, printer, locks.Items, len(names) == 0 && o.selector == ""), failed)
 }
 
 // printTable prints locks, and warns about problems. complete reports whether no lock was filtered out.
-func (o *listOptions) printTable(ctx context.Context, c *cluster, printer printers.ResourcePrinter, locks []v1alpha1.DistLock, complete bool) (err error) {
-	s := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks), Namespace: string(c.in(o.allNamespaces)), HasAllLocks: complete}
-	if err := c.quietInspector().AddUsers(ctx, s); err != nil {
-		c.say("can't check for problems: %v", err)
+func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer printers.ResourcePrinter, locks []v1alpha1.DistLock, complete bool) (err error) {
+	s := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks), Namespace: string(c.NamespaceOption(o.AllNamespaces)), HasAllLocks: complete}
+	if err := c.QuietInspector().AddUsers(ctx, s); err != nil {
+		c.Infof("can't check for problems: %v", err)
 	}
 	usages := s.Usages()
 	if len(locks) == 0 {
-		c.say("no DistLocks found%s; create one with kubectl distlock create, or use -n or -A", c.inWords(o.allNamespaces))
+		c.Infof("no DistLocks found%s; create one with kubectl distlock create, or use -n or -A", c.ScopeSuffix(o.AllNamespaces))
 	} else {
 		err = printer.PrintObj(locksTable(usages, locks...), c.Out)
 	}
 	maps.DeleteFunc(usages, func(_ types.NamespacedName, u *diagnosis.Usage) bool { return u.Lock == nil && u.Missing == "" })
 	for _, p := range usages.Problems(time.Now()) {
-		_, _ = fmt.Fprintln(c.messages, "Warning:", printable.Line(p.String()))
+		_, _ = fmt.Fprintln(c.Messages, "Warning:", printable.Line(p.String()))
 	}
 	return err
 }
@@ -111,27 +113,18 @@ func (o *listOptions) check(names []string) error {
 	case len(names) == 0:
 		return nil
 	case o.selector != "":
-		return usageError("--selector: cannot be combined with NAME: use only one")
+		return cli.UsageError("--selector: cannot be combined with NAME: use only one")
 	case o.watch && len(names) > 1:
-		return usageError("--watch: accepts one NAME, or none to watch all locks")
+		return cli.UsageError("--watch: accepts one NAME, or none to watch all locks")
 	}
-	return o.checkNamespaces(names)
-}
-
-// oneOrAll returns what to print as an object: a lock that was named alone, else the list, as
-// kubectl get does.
-func oneOrAll(names []string, locks *v1alpha1.DistLockList) runtime.Object {
-	if len(names) == 1 {
-		return &locks.Items[0]
-	}
-	return locks
+	return o.CheckNamespaces(names)
 }
 
 // printChanges prints these locks, and then each one again when it changes.
-func (o *listOptions) printChanges(ctx context.Context, c *cluster, printer printers.ResourcePrinter, locks []v1alpha1.DistLock, where []client.ListOption) error {
+func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer printers.ResourcePrinter, locks []v1alpha1.DistLock, where []client.ListOption) error {
 	printedVersion := map[types.UID]string{}
 	show := func(found runtime.Object) error { return printer.PrintObj(found, c.Out) }
-	if o.wantsTable() {
+	if o.IsTable() {
 		columns := printers.GetNewTabWriter(c.Out).SetRememberedWidths(o.watchedWidths())
 		show = func(found runtime.Object) error { return cmp.Or(printer.PrintObj(found, columns), columns.Flush()) }
 		if err := show(locksTable(nil, locks...)); err != nil {
@@ -142,13 +135,13 @@ func (o *listOptions) printChanges(ctx context.Context, c *cluster, printer prin
 		}
 	}
 	var failed error
-	err := c.follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
+	err := c.Follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
 		l, there := found.(*v1alpha1.DistLock)
 		if !there || printedVersion[l.UID] == l.ResourceVersion {
 			return false
 		}
 		printedVersion[l.UID] = l.ResourceVersion
-		if o.wantsTable() {
+		if o.IsTable() {
 			found = locksTable(nil, *l)
 		}
 		failed = show(found)
@@ -161,22 +154,22 @@ func (o *listOptions) printChanges(ctx context.Context, c *cluster, printer prin
 // lock that is free now shows later.
 func (o *listOptions) watchedWidths() []int {
 	widths := []int{0, 33, 13, 9, 21, 10} // name, holder, token, held, expires, waiting
-	if o.allNamespaces {
+	if o.AllNamespaces {
 		return append([]int{0}, widths...)
 	}
 	return widths
 }
 
 func locksTable(usages diagnosis.Usages, locks ...v1alpha1.DistLock) *metav1.Table {
-	t := newTable([]string{"Name", "Holder", "Token", "Held", "Expires", "Waiting", "Age"}, []string{"Permits", "Owners"})
+	t := cli.NewTable([]string{"Name", "Holder", "Token", "Held", "Expires", "Waiting", "Age"}, []string{"Permits", "Owners"})
 	for i := range locks {
 		l := &locks[i]
-		held, expires := none, none
+		held, expires := cli.None, cli.None
 		if len(l.Status.Holders) > 0 {
 			held, expires = inspect.Age(l.Status.Holders[0].AcquireTime.Time), inspect.Expiry(l.Status.Holders[0])
 		}
-		t.Rows = append(t.Rows, row(l, l.Name, inspect.Holders(usages.Of(l)), l.Status.FencingToken, held, expires,
-			l.Status.Waiting, inspect.Age(l.CreationTimestamp.Time), inspect.Permits(l), owners(l)))
+		t.Rows = append(t.Rows, cli.Row(l, l.Name, inspect.Holders(usages.Of(l)), l.Status.FencingToken, held, expires,
+			l.Status.Waiting, inspect.Age(l.CreationTimestamp.Time), inspect.Permits(l), acquisition.Owners(l)))
 	}
 	return t
 }

@@ -11,10 +11,12 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
-func TestLocksAreListedWithTheirHoldersAndHowManyWait(t *testing.T) {
+// The list shows each lock's holders and its number of waiters.
+func TestList_HoldersAndWaiterCount(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -47,7 +49,7 @@ func TestLocksAreListedWithTheirHoldersAndHowManyWait(t *testing.T) {
 		t.Errorf("-o name prints %q", names)
 	}
 	var list v1alpha1.DistLockList
-	must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "-o", "json").ok(t).out), &list))
+	Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "-o", "json").ok(t).out), &list))
 	if len(list.Items) != 2 || list.Kind != "DistLockList" || list.Items[0].Kind != "DistLock" ||
 		list.Items[0].Status.FencingToken != held.Status.FencingToken {
 		t.Errorf("-o json prints %+v", list)
@@ -56,7 +58,8 @@ func TestLocksAreListedWithTheirHoldersAndHowManyWait(t *testing.T) {
 	distlock(t, ns, "list", "-o", "jsonpath={.items[*].metadata.name}").ends(t, 0, "ledger unused")
 }
 
-func TestALargeTokenIsPrintedToItsLastDigit(t *testing.T) {
+// A large token is printed without rounding.
+func TestList_LargeToken(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	highLock(t, ns, "ledger", 1766000000000000001)
 	for _, line := range []string{"list", "list -o json", "list -o yaml", "list -o jsonpath={.items[0].status.fencingToken}", "describe ledger"} {
@@ -64,14 +67,16 @@ func TestALargeTokenIsPrintedToItsLastDigit(t *testing.T) {
 	}
 }
 
-func TestAListOfNothingSaysWhereToLook(t *testing.T) {
+// An empty list suggests the flag -A.
+func TestList_Empty(t *testing.T) {
 	t.Parallel()
 	if r := distlock(t, testEnv.Namespace(t), "list").ends(t, 0, "-A"); r.out != "" {
 		t.Errorf("prints %q", r.out)
 	}
 }
 
-func TestALockIsListedByItsName(t *testing.T) {
+// A single lock can be listed by name.
+func TestList_ByName(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	lockIn(t, ns, "reports")
@@ -81,24 +86,25 @@ func TestALockIsListedByItsName(t *testing.T) {
 	if rows := wordsOf(distlock(t, ns, "list", "reports", "ledger").ok(t).out); len(rows) != 3 || rows[1][0] != "reports" {
 		t.Errorf("prints %q", rows)
 	}
-	distlock(t, ns, "list", "none-such").ends(t, exitNoLock, `DistLock "none-such" does not exist`, "create the lock")
+	distlock(t, ns, "list", "none-such").ends(t, cli.ExitNoLock, `DistLock "none-such" does not exist`, "create the lock")
 	l := &v1alpha1.DistLock{}
-	must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "ledger", "-o", "json").ok(t).out), l))
+	Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "ledger", "-o", "json").ok(t).out), l))
 	if l.Kind != "DistLock" || l.Name != "ledger" { // as kubectl get
 		t.Errorf("-o json prints %+v", l)
 	}
 }
 
-func TestAWatchedListShowsEachChange(t *testing.T) {
+// A watch prints each change.
+func TestList_WatchShowsChanges(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	all, one := watchList(t, ns), watchList(t, ns, "ledger")
 	for _, lines := range []*lineReader{all, one} {
 		lines.until(t, "NAME")
-		lines.until(t, "ledger", none)
+		lines.until(t, "ledger", cli.None)
 	}
 	lockIn(t, ns, "another")
-	all.until(t, "another", none)
+	all.until(t, "another", cli.None)
 	claimOn(t, ns, "first", "ledger")
 	for _, lines := range []*lineReader{all, one} {
 		lines.until(t, "ledger", "LockClaim/first")
@@ -108,7 +114,8 @@ func TestAWatchedListShowsEachChange(t *testing.T) {
 	}
 }
 
-func TestTheColumnsOfAWatchedListLineUp(t *testing.T) {
+// The columns of a watch stay aligned.
+func TestList_WatchAlignsColumns(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	lockIn(t, ns, "a-much-longer-name")
@@ -160,7 +167,7 @@ func wordsOf(out string) (all [][]string) {
 }
 
 // Its own lease is of an hour, but it ends with the lease of the session.
-func TestAHoldInASessionShowsNoExpiryOfItsOwn(t *testing.T) {
+func TestList_SessionHoldHasNoExpiry(t *testing.T) {
 	t.Parallel()
 	h := v1alpha1.Hold{Ref: &v1alpha1.ObjectRef{Kind: "DistLock", Name: "sessions.worker-1"}, ExpiryTime: new(metav1.NowMicro())}
 	if got := inspect.Expiry(h); got != "with its session" {

@@ -6,10 +6,14 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/go-logr/logr"
+	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/run"
 	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
@@ -18,7 +22,7 @@ func main() {
 		code, err := supervisor.RunAsInit()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "error:", err)
-			code = exitRunFailed
+			code = cli.ExitRunFailed
 		}
 		os.Exit(code)
 	}
@@ -28,18 +32,55 @@ func main() {
 // execute runs one command line and returns its exit code. Errors go to ErrOut.
 func execute(ctx context.Context, args []string, streams genericiooptions.IOStreams) int {
 	p := newPlugin(streams)
-	root := p.command() //nolint:contextcheck // completions get the command's context
+	root := rootCommand(p) //nolint:contextcheck // completions get the command's context
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(logr.NewContext(ctx, logr.Discard())) // client-go logs errors that it also returns
 	if err == nil {
 		return 0
 	}
-	if !p.understood {
-		err = explainUsage(err)
+	if !p.Parsed {
+		err = cli.ExplainUsage(err)
 	}
-	p.report(err)
+	p.Report(err)
 	if cmd.Name() == "acquire" {
-		p.failEval(cmd, exitCode(err))
+		failEval(p, cmd, cli.ExitCode(err))
 	}
-	return exitCode(err)
+	return cli.ExitCode(err)
+}
+
+// rootCommand returns kubectl distlock with all its subcommands.
+func rootCommand(p *cli.Plugin) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "kubectl-distlock",
+		Short: "Inspect and manage distributed locks",
+		Long: `Inspect and manage distributed locks, and run commands under them. Every subcommand accepts
+kubectl's flags, such as -n and --context.`,
+		Example: cli.Examples(`
+			# Create a lock, run a command while holding it, and list the holders
+			kubectl distlock create ledger
+			kubectl distlock run ledger -- sleep 60
+			kubectl distlock list`),
+		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl distlock"},
+		Version:       versionText(),
+		SilenceErrors: true,
+		SilenceUsage:  true,
+	}
+	root.SetIn(p.In)
+	root.SetOut(p.Out)
+	root.SetErr(p.ErrOut)
+	p.KubectlFlags.AddFlags(root.PersistentFlags())
+	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), // each command lists kubectl's flags, and so they are left out here
+		"{{if .HasAvailableLocalFlags}}", "{{if and .HasParent .HasAvailableLocalFlags}}", 1))
+	p.CompleteKubectlFlags(root)
+	root.AddCommand(
+		createCommand(p), deleteHint(p), listCommand(p), describeCommand(p), timelineCommand(p), waitingCommand(p),
+		acquireCommand(p), releaseCommand(p), run.Command(p), keyCommand(p), agentCommand(p), uiCommand(p),
+		doctorCommand(p), pauseCommand(p), resumeCommand(p),
+		revokeCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p),
+	)
+	return root
+}
+
+func newPlugin(streams genericiooptions.IOStreams) *cli.Plugin {
+	return cli.New(streams, versionText())
 }

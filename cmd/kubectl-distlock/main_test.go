@@ -26,6 +26,7 @@ import (
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/env"
@@ -130,14 +131,14 @@ func (r result) ends(t *testing.T, code int, said ...string) result {
 func process(t *testing.T, ns string, args ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
-	must(t, err)
+	Must(t, err)
 	cmd := exec.CommandContext(t.Context(), self, append([]string{"--kubeconfig", testEnv.Kubeconfig(), "-n", ns}, args...)...)
 	cmd.Env = append(os.Environ(), asPluginEnv+"=1")
 	cmd.Stderr = &bytes.Buffer{}
 	return cmd
 }
 
-func must(t *testing.T, err error) {
+func Must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -150,7 +151,7 @@ func lockIn(t *testing.T, ns, name string, change ...func(*v1alpha1.DistLock)) *
 	for _, f := range change {
 		f(l)
 	}
-	must(t, admin.Create(t.Context(), l))
+	Must(t, admin.Create(t.Context(), l))
 	return l
 }
 
@@ -164,7 +165,7 @@ func claimOn(t *testing.T, ns, name, lock string, change ...func(*v1alpha1.LockC
 	for _, f := range change {
 		f(c)
 	}
-	must(t, admin.Create(t.Context(), c))
+	Must(t, admin.Create(t.Context(), c))
 	return c
 }
 
@@ -181,7 +182,7 @@ func jobOn(t *testing.T, ns, name, lock, script string, grace int64, change ...f
 	for _, f := range change {
 		f(j)
 	}
-	must(t, admin.Create(t.Context(), j))
+	Must(t, admin.Create(t.Context(), j))
 	return j
 }
 
@@ -195,14 +196,14 @@ func until[T client.Object](t *testing.T, o T, list client.ObjectList, what stri
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	last := o
-	c := &cluster{WithWatch: admin, namespace: o.GetNamespace()}
-	err := c.follow(ctx, list, func(found runtime.Object) bool {
+	c := &cli.Cluster{WithWatch: admin, Namespace: o.GetNamespace()}
+	err := c.Follow(ctx, list, func(found runtime.Object) bool {
 		now, there := found.(T)
 		if there {
 			last = now
 		}
 		return there && wanted(now)
-	}, c.only(o.GetName()))
+	}, c.NameSelector(o.GetName()))
 	if err != nil {
 		last.SetManagedFields(nil)
 		text, _ := json.MarshalIndent(last, "", " ")
@@ -251,7 +252,7 @@ func isFree(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 && le
 func noClaims(t *testing.T, ns string) {
 	t.Helper()
 	list := &v1alpha1.LockClaimList{}
-	must(t, admin.List(t.Context(), list, client.InNamespace(ns)))
+	Must(t, admin.List(t.Context(), list, client.InNamespace(ns)))
 	if len(list.Items) > 0 {
 		t.Fatalf("left behind: LockClaim %s", list.Items[0].Name)
 	}

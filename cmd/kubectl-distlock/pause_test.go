@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestAPauseLetsHoldersFinishAndStartsNothing(t *testing.T) {
+// During a pause, current holders finish and nothing new starts.
+func TestPause_HoldersFinishAndNothingStarts(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", withCapacity(3))
@@ -15,14 +18,16 @@ func TestAPauseLetsHoldersFinishAndStartsNothing(t *testing.T) {
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
 	distlock(t, ns, "pause", "ledger", "--reason", "draft").ends(t, 0, "still held by LockClaim/first")
 	distlock(t, ns, "pause", "ledger", "--reason", "upgrade", "--for", "2h").ends(t, 0, "paused until")
-	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, exitHeld, `"upgrade"`)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, cli.ExitHeld, `"upgrade"`)
 	jobOn(t, ns, "next", "ledger", "true", 0)
 	untilEvent(t, ns, "next", "LockPaused", `"upgrade"`)
-	must(t, admin.Delete(t.Context(), first))
-	untilLock(t, ns, "ledger", "held by the pause", func(l *v1alpha1.DistLock) bool { return strings.Contains(holder(l), "-pause-") && waiting(1)(l) })
+	Must(t, admin.Delete(t.Context(), first))
+	untilLock(t, ns, "ledger", "held by the pause", func(l *v1alpha1.DistLock) bool {
+		return strings.Contains(acquisition.Holder(l), "-pause-") && waiting(1)(l)
+	})
 	distlock(t, ns, "describe", "ledger", "--show-events=false").ends(t, 0, `"upgrade"`)
 	distlock(t, ns, "list").ends(t, 0, "(paused)")
-	distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, exitHeld, `"upgrade"`)
+	distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, cli.ExitHeld, `"upgrade"`)
 	untilTold(t, ns, []string{"run", "ledger", "--", "true"}, "waiting for ledger", `"upgrade"`)
 	distlock(t, ns, "resume", "ledger").ends(t, 0, "resumed")
 	untilJob(t, ns, "next", "complete", jobHasEnded)
@@ -30,16 +35,17 @@ func TestAPauseLetsHoldersFinishAndStartsNothing(t *testing.T) {
 	freeAgain(t, ns)
 }
 
-func TestAPauseThatWouldNotBlockEverythingIsRejected(t *testing.T) {
+// A pause that would not block every request is rejected.
+func TestPause_RejectedIfIneffective(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	lockIn(t, ns, "orders", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
 	lockIn(t, ns, "far", func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} })
-	distlock(t, ns, "pause", "orders", "--reason", "x").ends(t, exitUsage, "orders.KEY")
-	distlock(t, ns, "pause", "far", "--reason", "x").ends(t, exitUsage, "hub main")
-	distlock(t, ns, "pause", "ledger").ends(t, exitUsage, "--reason")
-	distlock(t, ns, "pause", "ledger", "--reason", "x", "--for", "5s").ends(t, exitUsage, "--for", "1m")
-	distlock(t, ns, "pause", "ledger,far", "--reason", "x").ends(t, exitUsage, "one lock at a time")
+	distlock(t, ns, "pause", "orders", "--reason", "x").ends(t, cli.ExitUsage, "orders.KEY")
+	distlock(t, ns, "pause", "far", "--reason", "x").ends(t, cli.ExitUsage, "hub main")
+	distlock(t, ns, "pause", "ledger").ends(t, cli.ExitUsage, "--reason")
+	distlock(t, ns, "pause", "ledger", "--reason", "x", "--for", "5s").ends(t, cli.ExitUsage, "--for", "1m")
+	distlock(t, ns, "pause", "ledger,far", "--reason", "x").ends(t, cli.ExitUsage, "one lock at a time")
 	noClaims(t, ns)
 	distlock(t, ns, "pause", "orders.7", "--reason", "x").ok(t)
 }

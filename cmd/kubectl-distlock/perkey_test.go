@@ -9,9 +9,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestALockForAKeyIsTakenAsAnyOther(t *testing.T) {
+// The plugin acquires a per-key lock like any other lock.
+func TestPerKey_AcquiredLikeAnyLock(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	distlock(t, ns, "create", "orders", "--per-key").ok(t)
@@ -19,18 +21,18 @@ func TestALockForAKeyIsTakenAsAnyOther(t *testing.T) {
 	distlock(t, ns, "run", "orders.1", "--", "true").ok(t)
 	distlock(t, ns, "run", "orders.2", "--no-wait", "--", "true").ok(t)
 	distlock(t, ns, "run", "builders.3", "--permits", "2", "--", "true").ok(t)
-	distlock(t, ns, "run", "builders.4", "--permits", "3", "--", "true").ends(t, exitUsage, "has a capacity of 2")
+	distlock(t, ns, "run", "builders.4", "--permits", "3", "--", "true").ends(t, cli.ExitUsage, "has a capacity of 2")
 	for line, waits := range map[string]string{"orders.5": "--wait=1m", "orders.6": "--no-wait"} {
 		if out := distlock(t, ns, "acquire", line, waits).ok(t).out; !strings.Contains(out, "DISTLOCK_NAME="+line+"\n") {
 			t.Errorf("acquire prints %q", out)
 		}
-		distlock(t, ns, "run", line, "--no-wait", "--", "true").ends(t, exitHeld, "held by LockClaim/"+line)
+		distlock(t, ns, "run", line, "--no-wait", "--", "true").ends(t, cli.ExitHeld, "held by LockClaim/"+line)
 	}
-	distlock(t, ns, "run", "order.7", "--", "true").ends(t, exitNoLock, `"order.7"`)
-	distlock(t, ns, "acquire", "order.7").ends(t, exitNoLock, `"order.7"`)
-	distlock(t, ns, "describe", "orders.7").ends(t, exitNoLock, `"orders.7"`) // to look at a lock makes none
+	distlock(t, ns, "run", "order.7", "--", "true").ends(t, cli.ExitNoLock, `"order.7"`)
+	distlock(t, ns, "acquire", "order.7").ends(t, cli.ExitNoLock, `"order.7"`)
+	distlock(t, ns, "describe", "orders.7").ends(t, cli.ExitNoLock, `"orders.7"`) // to look at a lock makes none
 	var locks v1alpha1.DistLockList
-	must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
+	Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
 	if len(locks.Items) != 7 {
 		t.Errorf("there are %d locks", len(locks.Items))
 	}

@@ -10,11 +10,13 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestEveryVerbHasHelpWithExamples(t *testing.T) {
+// Every subcommand has help text with examples.
+func TestPlugin_HelpHasExamples(t *testing.T) {
 	streams, _, _, _ := genericiooptions.NewTestIOStreams()
-	root := newPlugin(streams).command()
+	root := rootCommand(newPlugin(streams))
 	for _, cmd := range root.Commands() {
 		if cmd.Short == "" || cmd.Example == "" || !strings.HasSuffix(cmd.Example, strings.TrimSpace(cmd.Example)) {
 			t.Errorf("%s: Short %q, Example %q", cmd.Name(), cmd.Short, cmd.Example)
@@ -29,7 +31,8 @@ func TestEveryVerbHasHelpWithExamples(t *testing.T) {
 	distlock(t, "default", "describe", "--help").ends(t, 0, fmt.Sprintf("stores the first %d waiters", v1alpha1.MaxQueue))
 }
 
-func TestWithoutAVerbThereIsAFirstExample(t *testing.T) {
+// Without a subcommand, the plugin prints an introductory example.
+func TestPlugin_NoSubcommand(t *testing.T) {
 	r := distlock(t, "default").ends(t, 0, "kubectl distlock create ledger", "kubectl distlock run ledger -- ")
 	if lines := strings.Count(r.out, "\n"); lines > 35 || strings.Contains(r.out, "--certificate-authority") {
 		t.Errorf("%d lines do not fit on a screen:\n%s", lines, r.out)
@@ -37,7 +40,8 @@ func TestWithoutAVerbThereIsAFirstExample(t *testing.T) {
 	distlock(t, "default", "list", "--help").ends(t, 0, "--certificate-authority")
 }
 
-func TestVerbsOfOtherToolsAreUnderstood(t *testing.T) {
+// The plugin recognizes the subcommand names of other tools.
+func TestPlugin_Aliases(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	claim := strings.TrimSpace(distlock(t, ns, "lock", "ledger", "-o", "name").ok(t).out)
@@ -45,29 +49,31 @@ func TestVerbsOfOtherToolsAreUnderstood(t *testing.T) {
 	distlock(t, ns, "status", "ledger").ends(t, 0, "NAME", "LockClaim/ledger-")
 	distlock(t, ns, "unlock", claim).ok(t)
 	freeAgain(t, ns)
-	if r := distlock(t, ns, "lock", "ledger", "--no-such-flag").ends(t, exitUsage); r.out != "(exit 64)\n" {
+	if r := distlock(t, ns, "lock", "ledger", "--no-such-flag").ends(t, cli.ExitUsage); r.out != "(exit 64)\n" {
 		t.Errorf("eval gets %q", r.out)
 	}
 	for wrong, right := range map[string]string{
 		"new": "create", "exec": "run", "show": "describe", "queue": "waiting", "force-unlock": "revoke", "lsit": "list",
 	} {
-		r := distlock(t, ns, wrong).ends(t, exitUsage, "Did you mean this?\n\t"+right)
+		r := distlock(t, ns, wrong).ends(t, cli.ExitUsage, "Did you mean this?\n\t"+right)
 		if strings.HasSuffix(r.err, "\n\n") || strings.Contains(r.err, "\n;") {
 			t.Errorf("%s: says %q", wrong, r.err)
 		}
 	}
 }
 
-func TestWhatIsNotUnderstoodIsAnErrorOfUsage(t *testing.T) {
+// Unrecognized input is a usage error.
+func TestPlugin_UsageErrors(t *testing.T) {
 	for _, line := range []string{"no-such-verb", "list --no-such-flag", "list name -A", "list a b --watch", "list a -l b=c", "describe", "acquire", "acquire a b",
 		"acquire a --wait soon", "acquire a --wait 1s --no-wait", "acquire a --shared --exclusive", "list -o nonsense", "release a b", "revoke"} {
-		distlock(t, "default", strings.Split(line, " ")...).ends(t, exitUsage, "error: ")
+		distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage, "error: ")
 	}
 }
 
-func TestAnUnreachableClusterIsAFailure(t *testing.T) {
+// The plugin fails if the cluster is unreachable.
+func TestPlugin_UnreachableCluster(t *testing.T) {
 	server := notKubernetes(t)
-	distlock(t, "default", "--server", server, "list").ends(t, exitFailed, "cannot be reached", server)
+	distlock(t, "default", "--server", server, "list").ends(t, cli.ExitFailed, "cannot be reached", server)
 }
 
 // notKubernetes is the URL of a server of another kind, which does not speak TLS.

@@ -24,11 +24,12 @@ func waitingOnTerminal(t *testing.T, script string, environment ...string) (firs
 	return first, keyboard, screen, cmd
 }
 
-func TestAtATerminalOneLineSaysHowTheWaitGoes(t *testing.T) {
+// On a terminal, one updating line shows the progress of the wait.
+func TestProgress_SingleLineOnTerminal(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
 	screen.until(t, wiped+"distlock: waiting for ledger: position 1 of 1, held for ", " by LockClaim/first")
-	must(t, admin.Delete(t.Context(), first))
+	Must(t, admin.Delete(t.Context(), first))
 	if line := screen.until(t, "ran"); line != wiped+"ran" {
 		t.Errorf("the command's output is on the line %q", line)
 	}
@@ -38,11 +39,12 @@ func TestAtATerminalOneLineSaysHowTheWaitGoes(t *testing.T) {
 	}
 }
 
-func TestTheLineFitsIntoATerminalThatIsResized(t *testing.T) {
+// The progress line fits the terminal after a resize.
+func TestProgress_TerminalResized(t *testing.T) {
 	t.Parallel()
 	_, keyboard, screen, _ := waitingOnTerminal(t, `$plugin acquire ledger`)
 	for _, columns := range []uint16{50, 30, 70} {
-		must(t, unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
+		Must(t, unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
 		fits := false
 		for tries := 0; tries < 10 && !fits; tries++ { // some lines were written before
 			fits = len(strings.TrimPrefix(screen.until(t, wiped+"distlock: waiting for"), wiped)) == int(columns)-1
@@ -53,18 +55,20 @@ func TestTheLineFitsIntoATerminalThatIsResized(t *testing.T) {
 	}
 }
 
-func TestWithoutATerminalThatCanMoveItsCursorTheLinesArePlain(t *testing.T) {
+// Progress is printed as plain lines if the output has no cursor control.
+func TestProgress_PlainWithoutCursorControl(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran`, "TERM=dumb")
 	screen.until(t, "distlock: waiting for ledger: ", " by LockClaim/first")
-	must(t, admin.Delete(t.Context(), first))
+	Must(t, admin.Delete(t.Context(), first))
 	screen.until(t, "ran")
 	if seen := strings.Join(screen.seen, "\n"); strings.Contains(seen, "\x1b") {
 		t.Errorf("writes %q", seen)
 	}
 }
 
-func TestCtrlCLeavesNoLineBehind(t *testing.T) {
+// Ctrl-C clears the progress line.
+func TestProgress_CtrlCClearsLine(t *testing.T) {
 	t.Parallel()
 	_, keyboard, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
 	screen.until(t, "by LockClaim/first")
@@ -76,7 +80,7 @@ func TestCtrlCLeavesNoLineBehind(t *testing.T) {
 }
 
 // Ctrl-Z also has to work as before when the wait is over.
-func TestCtrlZLeavesNoLineBehindAndFgShowsItAgain(t *testing.T) {
+func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 	t.Parallel()
 	first, keyboard, screen, _ := waitingOnTerminal(t,
 		`$plugin run ledger --lease 10m -- sh -c 'echo ready; read x; echo "read <$x>"'; echo "stopped $?"; fg; echo "stopped again $?"; fg; echo "stopped for the third time $?"; fg; echo "code $?"`)
@@ -88,7 +92,7 @@ func TestCtrlZLeavesNoLineBehindAndFgShowsItAgain(t *testing.T) {
 		}
 	}
 	screen.until(t, "by LockClaim/first")
-	must(t, admin.Delete(t.Context(), first))
+	Must(t, admin.Delete(t.Context(), first))
 	screen.until(t, "ready")
 	typed(t, keyboard, "\x1a")
 	screen.until(t, "stopped for the third time 148")
@@ -98,11 +102,11 @@ func TestCtrlZLeavesNoLineBehindAndFgShowsItAgain(t *testing.T) {
 }
 
 // A shell in front of it would have its prompt overwritten.
-func TestInTheBackgroundTheLinesArePlain(t *testing.T) {
+func TestProgress_PlainInBackground(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran & wait; echo "code $?"`)
 	screen.until(t, "distlock: waiting for ledger: ", " by LockClaim/first")
-	must(t, admin.Delete(t.Context(), first))
+	Must(t, admin.Delete(t.Context(), first))
 	screen.until(t, "code 0")
 	if seen := strings.Join(screen.seen, "\n"); strings.Contains(seen, "\x1b") {
 		t.Errorf("writes %q", seen)

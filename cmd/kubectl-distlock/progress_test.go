@@ -15,6 +15,8 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
 // heldLedger is a namespace with the lock ledger, which the claim first holds.
@@ -45,7 +47,8 @@ func untilTold(t *testing.T, ns string, args []string, said ...string) result {
 	return result{out.String(), errOut.String(), code}.ends(t, code, said...)
 }
 
-func TestWhoWaitsIsToldWhoHoldsTheLock(t *testing.T) {
+// A waiter is shown the current holder.
+func TestProgress_ShowsHolder(t *testing.T) {
 	t.Parallel()
 	ns, _ := heldLedger(t)
 	claimOn(t, ns, "second", "ledger")
@@ -58,7 +61,8 @@ func TestWhoWaitsIsToldWhoHoldsTheLock(t *testing.T) {
 	}
 }
 
-func TestWhoWaitsForSeveralLocksIsToldTheOneThatIsHeld(t *testing.T) {
+// A multi-lock waiter is shown which of its locks is held.
+func TestProgress_MultiLockShowsHeldLock(t *testing.T) {
 	t.Parallel()
 	ns, _ := heldLedger(t)
 	lockIn(t, ns, "disk")
@@ -68,15 +72,15 @@ func TestWhoWaitsForSeveralLocksIsToldTheOneThatIsHeld(t *testing.T) {
 }
 
 // With a role that has neither list nor watch.
-func TestWhoMayOnlyGetTheLockIsToldWhoHoldsIt(t *testing.T) {
+func TestProgress_OnlyGetPermission(t *testing.T) {
 	t.Parallel()
 	ns, _ := heldLedger(t)
 	role := &rbacv1.Role{ObjectMeta: metaName(ns, "gets"), Rules: []rbacv1.PolicyRule{
 		{APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"distlocks"}, ResourceNames: []string{"ledger"}, Verbs: []string{"get"}},
 		{APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"lockclaims"}, Verbs: []string{"create", "get", "list", "watch", "delete"}},
 	}}
-	must(t, admin.Create(t.Context(), role))
-	must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+	Must(t, admin.Create(t.Context(), role))
+	Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metaName(ns, "gets"), RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: "gets"},
 		Subjects: []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: ns}},
 	}))
@@ -85,7 +89,7 @@ func TestWhoMayOnlyGetTheLockIsToldWhoHoldsIt(t *testing.T) {
 }
 
 // Whoever may write a lock's status can give a hold any owner.
-func TestWhatNamesContainStaysText(t *testing.T) {
+func TestProgress_EscapesNames(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	l := lockIn(t, ns, "ledger")
@@ -93,71 +97,50 @@ func TestWhatNamesContainStaysText(t *testing.T) {
 	l.Status = v1alpha1.DistLockStatus{FencingToken: 1, Holders: []v1alpha1.Hold{{
 		Owner: "\x1b[2J\u009b2Jred\r\n\u202e", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1, AcquireTime: now, RenewTime: now, LeaseDurationSeconds: new(int32(3600)),
 	}}}
-	must(t, admin.Status().Update(t.Context(), l))
+	Must(t, admin.Status().Update(t.Context(), l))
 	const text = `\u001b[2J\u009b2Jred\u000d\u000a\u202e`
-	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, exitTimedOut, "by "+text, "held by "+text)
+	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, cli.ExitTimedOut, "by "+text, "held by "+text)
 	if strings.ContainsAny(r.err, "\x1b\u009b\r\u202e") {
 		t.Errorf("says %q", r.err)
 	}
 }
 
-func TestAWaitOfADayDoesNotFillALog(t *testing.T) {
-	var log pace
+// A wait of a day produces few log lines.
+func TestProgress_LongWaitLogsLittle(t *testing.T) {
+	var log acquisition.Pace
 	var lines []time.Duration
 	for since := time.Duration(0); since < 24*time.Hour; since += time.Second {
-		if log.isDue(strconv.Itoa(int(since/time.Minute)), time.Unix(0, 0).Add(since)) {
+		if log.IsDue(strconv.Itoa(int(since/time.Minute)), time.Unix(0, 0).Add(since)) {
 			lines = append(lines, since)
 		}
 	}
-	if len(lines) < 24 || len(lines) > 40 || lines[0] != 0 || lines[1] < firstPause {
+	if len(lines) < 24 || len(lines) > 40 || lines[0] != 0 || lines[1] < acquisition.FirstInterval {
 		t.Errorf("with news every minute, lines after %s", lines)
 	}
-	if log.isDue(log.told, time.Unix(0, 0).Add(48*time.Hour)) {
+	if log.IsDue(log.Told, time.Unix(0, 0).Add(48*time.Hour)) {
 		t.Error("tells the same again")
 	}
 }
 
-func TestALineIsCutToTheTerminal(t *testing.T) {
-	for line, want := range map[string]string{"ledger": "ledger", "ledgers": "ledger", "漢字漢字": "漢字漢", "": ""} {
-		if got := cut(line, 6); got != want {
-			t.Errorf("%q is cut to %q, want %q", line, got, want)
-		}
-	}
-}
-
-func TestAMessageTakesThePlaceOfALineThatChanges(t *testing.T) {
-	var screen bytes.Buffer
-	m := &messages{out: &screen}
-	m.show("waiting")
-	m.show("waiting")
-	_, err := m.Write([]byte("Warning: deprecated\n"))
-	must(t, err)
-	m.show("")
-	if want := "\r\x1b[Jwaiting\r\r\x1b[JWarning: deprecated\n"; screen.String() != want {
-		t.Errorf("writes %q, want %q", screen.String(), want)
-	}
-}
-
 // The controller suspends the Job of a revoked hold. Here it is not asked to.
-func TestRevokeNowSaysWhatItWaitsFor(t *testing.T) {
+func TestProgress_RevokeNow(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	job := jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	var errs bytes.Buffer
-	c := &cluster{WithWatch: admin, namespace: ns, plugin: &plugin{messages: &messages{out: &errs}}}
-	c.Out = io.Discard
 	h := v1alpha1.Hold{FencingToken: v1alpha1.MaxToken, Ref: &v1alpha1.ObjectRef{Kind: "Job", Name: job.Name, UID: job.UID}}
 	ended := make(chan error, 1)
 	said := make(chan struct{})
-	c.messages.out = writerFunc(func(b []byte) (int, error) {
+	stderr := writerFunc(func(b []byte) (int, error) {
 		if strings.Contains(string(b), "waiting for the controller to stop Job/first") {
 			close(said)
 		}
 		return errs.Write(b)
 	})
-	go func() { ended <- c.endPodsSoon(t.Context(), h) }()
+	c := &cli.Cluster{WithWatch: admin, Namespace: ns, Plugin: newPlugin(genericiooptions.IOStreams{Out: io.Discard, ErrOut: stderr})}
+	go func() { ended <- endPodsSoon(t.Context(), c, h) }()
 	select {
 	case <-said:
 	case err := <-ended:
@@ -165,8 +148,8 @@ func TestRevokeNowSaysWhatItWaitsFor(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("says nothing")
 	}
-	must(t, admin.Delete(t.Context(), job))
-	must(t, <-ended)
+	Must(t, admin.Delete(t.Context(), job))
+	Must(t, <-ended)
 }
 
 type writerFunc func([]byte) (int, error)

@@ -28,9 +28,9 @@ func newProxy(t *testing.T, server string) *proxy {
 func newProxyAt(t *testing.T, server, address string) *proxy {
 	t.Helper()
 	to, err := url.Parse(server)
-	must(t, err)
+	Must(t, err)
 	l, err := net.Listen("tcp", address)
-	must(t, err)
+	Must(t, err)
 	p := &proxy{url: "https://" + l.Addr().String(), l: l}
 	t.Cleanup(p.close)
 	go func() {

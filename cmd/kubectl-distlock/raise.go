@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
@@ -20,7 +21,7 @@ type raiseOptions struct {
 	allNamespaces bool
 }
 
-func (p *plugin) raiseCommand() *cobra.Command {
+func raiseCommand(p *cli.Plugin) *cobra.Command {
 	o := &raiseOptions{}
 	cmd := &cobra.Command{
 		Use:   "raise NAME... | --all",
@@ -36,41 +37,41 @@ cannot acquire locks with tokens above %d.
 
 Current holders keep their tokens. The maximum token is %d.
 
-Exit codes: 1 token already at or above the target, %d lock not found.`, int64(protocol.MaxTokenBefore), int64(v1alpha1.MaxToken), exitNoLock),
-		Example: examples(`
+Exit codes: 1 token already at or above the target, %d lock not found.`, int64(protocol.MaxTokenBefore), int64(v1alpha1.MaxToken), cli.ExitNoLock),
+		Example: cli.Examples(`
 			# Raise all locks after a restore
 			kubectl distlock raise --all -A
 			# Raise all locks after migrating from a cluster with nanosecond resourceVersions
 			kubectl distlock raise --all -A --nanoseconds
 			# Raise a recreated lock
 			kubectl distlock raise ledger`),
-		ValidArgsFunction: p.completeLocks(-1),
-		RunE:              p.verb(o.run),
+		ValidArgsFunction: p.CompleteLocks(-1),
+		RunE:              p.RunE(o.run),
 	}
 	cmd.Flags().Int64Var(&o.to, "to", 0, "Raise the token to this value, which must cover every token issued so far. Defaults to the time in milliseconds.")
-	restrict(cmd, "to", fmt.Sprintf("must be from 1 to %d", int64(v1alpha1.MaxToken)), func() bool { return o.to >= 0 && o.to <= v1alpha1.MaxToken })
+	cli.Restrict(cmd, "to", fmt.Sprintf("must be from 1 to %d", int64(v1alpha1.MaxToken)), func() bool { return o.to >= 0 && o.to <= v1alpha1.MaxToken })
 	cmd.Flags().BoolVar(&o.nanoseconds, "nanoseconds", false, "Use the time in nanoseconds.")
 	cmd.MarkFlagsMutuallyExclusive("to", "nanoseconds")
 	cmd.Flags().BoolVar(&o.all, "all", false, "Raise all locks in the namespace.")
 	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "With --all, raise the locks in all namespaces.")
-	p.addDryRun(cmd)
+	p.AddDryRun(cmd)
 	return cmd
 }
 
-func (o *raiseOptions) run(ctx context.Context, c *cluster, names []string) error {
+func (o *raiseOptions) run(ctx context.Context, c *cli.Cluster, names []string) error {
 	if err := o.check(names); err != nil {
 		return err
 	}
-	locks, failed := c.locks(ctx, names)
+	locks, failed := c.Locks(ctx, names)
 	if o.all {
-		if err := c.List(ctx, locks, c.in(o.allNamespaces)); err != nil {
+		if err := c.List(ctx, locks, c.NamespaceOption(o.allNamespaces)); err != nil {
 			return err
 		}
 	}
 	switch {
 	case len(locks.Items) > 0:
 	case o.all:
-		return exitWith(exitNoLock, "no DistLocks found%s: use -n or -A for other namespaces", c.inWords(o.allNamespaces))
+		return cli.ExitWith(cli.ExitNoLock, "no DistLocks found%s: use -n or -A for other namespaces", c.ScopeSuffix(o.allNamespaces))
 	default:
 		return failed
 	}
@@ -78,27 +79,27 @@ func (o *raiseOptions) run(ctx context.Context, c *cluster, names []string) erro
 	if err != nil {
 		return err
 	}
-	return cmp.Or(failed, forEach(c.plugin, locks.Items, func(l v1alpha1.DistLock) error {
-		c.namespace = l.Namespace
-		return c.raise(ctx, l.Name, token)
+	return cmp.Or(failed, cli.ForEach(c.Plugin, locks.Items, func(l v1alpha1.DistLock) error {
+		c.Namespace = l.Namespace
+		return raise(ctx, c, l.Name, token)
 	}))
 }
 
 func (o *raiseOptions) check(names []string) error {
 	switch {
 	case o.all == (len(names) > 0):
-		return usageError("NAME: name the locks to raise, or use --all")
+		return cli.UsageError("NAME: name the locks to raise, or use --all")
 	case o.allNamespaces && !o.all:
-		return usageError("--all-namespaces: requires --all; for individual locks, use -n")
+		return cli.UsageError("--all-namespaces: requires --all; for individual locks, use -n")
 	}
 	return nil
 }
 
-func (c *cluster) raise(ctx context.Context, name string, token int64) error {
+func raise(ctx context.Context, c *cli.Cluster, name string, token int64) error {
 	var before int64
-	err := c.changeLock(ctx, name, func(l *v1alpha1.DistLock) (bool, error) {
+	err := c.ChangeLock(ctx, name, func(l *v1alpha1.DistLock) (bool, error) {
 		if before = l.Status.FencingToken; before >= token {
-			return false, exitWith(exitFailed, "--to: the fencing token of DistLock %q is already %d and cannot be lowered to %d: pass the greatest token that was issued",
+			return false, cli.ExitWith(cli.ExitFailed, "--to: the fencing token of DistLock %q is already %d and cannot be lowered to %d: pass the greatest token that was issued",
 				name, before, token)
 		}
 		l.Status.FencingToken = token
@@ -107,7 +108,7 @@ func (c *cluster) raise(ctx context.Context, name string, token int64) error {
 	if err != nil {
 		return err
 	}
-	return c.print("distlock.distlock.dev/%s (namespace %s): fencing token raised from %d to %d%s", name, c.namespace, before, token, c.dryRunNote())
+	return c.Printf("distlock.distlock.dev/%s (namespace %s): fencing token raised from %d to %d%s", name, c.Namespace, before, token, c.DryRunNote())
 }
 
 // newToken returns the token to raise locks to: --to, or else the time. Nothing in a restored
@@ -115,7 +116,7 @@ func (c *cluster) raise(ctx context.Context, name string, token int64) error {
 // time has not gone back, and it rises faster than tokens do. Its unit is as fine as the
 // greatest token needs, and no finer: earlier versions of DistLock know no tokens above
 // protocol.MaxTokenBefore.
-func (o *raiseOptions) newToken(ctx context.Context, c *cluster) (int64, error) {
+func (o *raiseOptions) newToken(ctx context.Context, c *cli.Cluster) (int64, error) {
 	now := time.Now()
 	switch {
 	case o.to > 0:
@@ -126,7 +127,7 @@ func (o *raiseOptions) newToken(ctx context.Context, c *cluster) (int64, error) 
 	locks := &v1alpha1.DistLockList{}
 	err := c.List(ctx, locks)
 	if apierrors.IsForbidden(err) {
-		err = c.List(ctx, locks, c.in(false))
+		err = c.List(ctx, locks, c.NamespaceOption(false))
 	}
 	var greatest int64
 	for i := range locks.Items {

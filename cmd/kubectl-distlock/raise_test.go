@@ -8,16 +8,18 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
 func tokenOf(t *testing.T, ns, lock string) int64 {
 	t.Helper()
 	l := &v1alpha1.DistLock{}
-	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: lock}, l))
+	Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: lock}, l))
 	return l.Status.FencingToken
 }
 
-func TestAHeldLockIsRaisedAndItsHoldKeepsItsToken(t *testing.T) {
+// Raising a held lock does not change the holder's token.
+func TestRaise_HolderKeepsToken(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -37,22 +39,23 @@ func TestAHeldLockIsRaisedAndItsHoldKeepsItsToken(t *testing.T) {
 	}
 }
 
-func TestATokenIsNeverLowered(t *testing.T) {
+// The raise subcommand never lowers a token.
+func TestRaise_NeverLowersToken(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	highLock(t, ns, "ledger", 0)
 	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774783").ok(t)
-	distlock(t, ns, "raise", "ledger", "--to", "5000000000").ends(t, exitFailed, "cannot be lowered")
-	distlock(t, ns, "raise", "ledger").ends(t, exitFailed, "cannot be lowered") // the time is lower, too
-	distlock(t, ns, "raise", "ledger", "--nanoseconds").ends(t, exitFailed, "cannot be lowered")
+	distlock(t, ns, "raise", "ledger", "--to", "5000000000").ends(t, cli.ExitFailed, "cannot be lowered")
+	distlock(t, ns, "raise", "ledger").ends(t, cli.ExitFailed, "cannot be lowered") // the time is lower, too
+	distlock(t, ns, "raise", "ledger", "--nanoseconds").ends(t, cli.ExitFailed, "cannot be lowered")
 	if got := tokenOf(t, ns, "ledger"); got != 9223372036854774783 {
 		t.Errorf("the token is %d", got)
 	}
-	distlock(t, ns, "raise", "ledger", "--to", "-1").ends(t, exitUsage, "--to")
-	distlock(t, ns, "raise", "ledger", "--to", "-1").ends(t, exitUsage, "--to", "from 1")
-	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774785").ends(t, exitUsage, "--to", "9223372036854774784")
-	distlock(t, ns, "raise", "ledger", "--to", "5", "--nanoseconds").ends(t, exitUsage, "nanoseconds")
-	distlock(t, ns, "raise").ends(t, exitUsage, "--all")
-	distlock(t, ns, "raise", "ledger", "-A").ends(t, exitUsage, "--all-namespaces")
+	distlock(t, ns, "raise", "ledger", "--to", "-1").ends(t, cli.ExitUsage, "--to")
+	distlock(t, ns, "raise", "ledger", "--to", "-1").ends(t, cli.ExitUsage, "--to", "from 1")
+	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774785").ends(t, cli.ExitUsage, "--to", "9223372036854774784")
+	distlock(t, ns, "raise", "ledger", "--to", "5", "--nanoseconds").ends(t, cli.ExitUsage, "nanoseconds")
+	distlock(t, ns, "raise").ends(t, cli.ExitUsage, "--all")
+	distlock(t, ns, "raise", "ledger", "-A").ends(t, cli.ExitUsage, "--all-namespaces")
 }
 
 // highLock makes a lock that has, or gets, a large token. It goes with the test: the
@@ -61,12 +64,12 @@ func highLock(t *testing.T, ns, name string, token int64) {
 	t.Helper()
 	l := lockIn(t, ns, name)
 	l.Status.FencingToken = token
-	must(t, admin.Status().Update(t.Context(), l))
-	t.Cleanup(func() { must(t, admin.Delete(context.WithoutCancel(t.Context()), l)) })
+	Must(t, admin.Status().Update(t.Context(), l))
+	t.Cleanup(func() { Must(t, admin.Delete(context.WithoutCancel(t.Context()), l)) })
 }
 
 // It raises those of other tests, too, so none may run beside it.
-func TestAllLocksAreRaisedToTheTime(t *testing.T) {
+func TestRaise_AllToCurrentTime(t *testing.T) {
 	ns, other := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	lockIn(t, ns, "reports")
@@ -87,13 +90,15 @@ func TestAllLocksAreRaisedToTheTime(t *testing.T) {
 	}
 }
 
-func TestThatThereIsNothingToRaiseIsAnError(t *testing.T) {
+// Having no lock to raise is an error.
+func TestRaise_NoLocks(t *testing.T) {
 	t.Parallel()
-	distlock(t, testEnv.Namespace(t), "raise", "--all").ends(t, exitNoLock, "no DistLocks found in namespace", "-A")
-	distlock(t, "none-such", "raise", "--all").ends(t, exitNoLock, `no DistLocks found in namespace "none-such"`)
+	distlock(t, testEnv.Namespace(t), "raise", "--all").ends(t, cli.ExitNoLock, "no DistLocks found in namespace", "-A")
+	distlock(t, "none-such", "raise", "--all").ends(t, cli.ExitNoLock, `no DistLocks found in namespace "none-such"`)
 }
 
-func TestADryRunRaisesNothing(t *testing.T) {
+// A dry run changes no token.
+func TestRaise_DryRun(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	for _, dryRun := range []string{"--dry-run", "--dry-run=client", "--dry-run=server"} {
@@ -108,7 +113,7 @@ func TestADryRunRaisesNothing(t *testing.T) {
 // On some clusters resourceVersions, and so tokens, are times of a finer unit. A lock
 // that came from there tells for all; those that were never granted, or were created again,
 // do not know.
-func TestTheTimeIsOfTheUnitThatTokensHave(t *testing.T) {
+func TestRaise_DetectsTimeUnit(t *testing.T) {
 	for name, c := range map[string]struct {
 		greatest int64
 		unit     func(time.Time) int64
@@ -125,7 +130,7 @@ func TestTheTimeIsOfTheUnitThatTokensHave(t *testing.T) {
 			highLock(t, ns, "ledger", 0)
 			before, code := c.unit(time.Now()), 0
 			if c.refused {
-				code = exitFailed
+				code = cli.ExitFailed
 			}
 			distlock(t, ns, "raise", "--all").ends(t, code)
 			if got := tokenOf(t, ns, "ledger"); got < before || got > c.unit(time.Now()) {
@@ -138,7 +143,8 @@ func TestTheTimeIsOfTheUnitThatTokensHave(t *testing.T) {
 	}
 }
 
-func TestLocksThatWereMadeAnewElsewhereAreRaisedToNanosecondsWhenAsked(t *testing.T) {
+// With --nanoseconds, recreated locks are raised to the time in nanoseconds.
+func TestRaise_Nanoseconds(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	highLock(t, ns, "ledger", 0)
 	before := time.Now().UnixNano()

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
 func metaName(ns, name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: ns, Name: name} }
@@ -20,7 +21,8 @@ func acquire(t *testing.T, ns, lock, claim string) string {
 	return strings.TrimPrefix(line, "export DISTLOCK_CLAIM=")
 }
 
-func TestAReleaseNeverTouchesALaterClaimOfThatName(t *testing.T) {
+// A release never deletes a later claim that has the same name.
+func TestRelease_LaterClaimWithSameName(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	first := acquire(t, ns, "ledger", "mine")
@@ -36,45 +38,48 @@ func TestAReleaseNeverTouchesALaterClaimOfThatName(t *testing.T) {
 	untilLock(t, ns, "ledger", "free", isFree)
 }
 
-func TestALockIsNotReleasedByItsName(t *testing.T) {
+// The release subcommand rejects the name of a lock.
+func TestRelease_LockNameRejected(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	claim := acquire(t, ns, "ledger", "mine")
-	distlock(t, ns, "release", "ledger").ends(t, exitUsage, `"ledger" is a lock`, "LockClaim/mine", "kubectl distlock revoke ledger")
+	distlock(t, ns, "release", "ledger").ends(t, cli.ExitUsage, `"ledger" is a lock`, "LockClaim/mine", "kubectl distlock revoke ledger")
 	distlock(t, ns, "release", claim).ok(t)
 	distlock(t, ns, "release", "LockClaim/mine").ends(t, 0, "nothing to release") // as list prints it
 }
 
-func TestAReleaseLeavesClaimsOfOthersAlone(t *testing.T) {
+// A release does not delete claims that others created.
+func TestRelease_ForeignClaim(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "by-hand", "ledger")
 	untilClaim(t, ns, "by-hand", v1alpha1.ReasonGranted)
-	distlock(t, ns, "release", "by-hand").ends(t, exitFailed, "not created by kubectl distlock acquire", "kubectl delete")
+	distlock(t, ns, "release", "by-hand").ends(t, cli.ExitFailed, "not created by kubectl distlock acquire", "kubectl delete")
 	untilClaim(t, ns, "by-hand", v1alpha1.ReasonGranted)
 }
 
-func TestAReleaseSaysThatTheLockWasLostBefore(t *testing.T) {
+// A release reports that the hold had already been lost.
+func TestRelease_HoldAlreadyLost(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	acquire(t, ns, "ledger", "mine")
 	l := untilLock(t, ns, "ledger", "held", heldBy("mine"))
 	l.Status.Holders = nil
-	must(t, admin.Status().Update(t.Context(), l))
+	Must(t, admin.Status().Update(t.Context(), l))
 	untilClaim(t, ns, "mine", v1alpha1.ReasonLost)
-	distlock(t, ns, "release", "mine").ends(t, exitLost, "had already lost")
+	distlock(t, ns, "release", "mine").ends(t, cli.ExitLost, "had already lost")
 	noClaims(t, ns)
 }
 
 // In a script's trap nobody tries again.
-func TestAReleaseOutlastsAMomentWithoutAnAPIServer(t *testing.T) {
+func TestRelease_BriefOutage(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	claim := acquire(t, ns, "ledger", "mine")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	Must(t, err)
 	address := l.Addr().String()
 	refused := make(chan struct{})
 	go func() { // the first is sent away, and the next ones find nobody
@@ -92,8 +97,9 @@ func TestAReleaseOutlastsAMomentWithoutAnAPIServer(t *testing.T) {
 	noClaims(t, ns)
 }
 
-func TestAReleaseOfNothingIsRefused(t *testing.T) {
+// A release without a claim is rejected.
+func TestRelease_EmptyArgument(t *testing.T) {
 	t.Setenv(claimEnv, "")
-	distlock(t, "default", "release").ends(t, exitUsage, "CLAIM")
-	distlock(t, "default", "release", "a/b").ends(t, exitUsage, "CLAIM")
+	distlock(t, "default", "release").ends(t, cli.ExitUsage, "CLAIM")
+	distlock(t, "default", "release", "a/b").ends(t, cli.ExitUsage, "CLAIM")
 }

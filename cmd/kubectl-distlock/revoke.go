@@ -4,16 +4,26 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
 type revokeOptions struct {
@@ -22,7 +32,7 @@ type revokeOptions struct {
 	fail bool
 }
 
-func (p *plugin) revokeCommand() *cobra.Command {
+func revokeCommand(p *cli.Plugin) *cobra.Command {
 	o := &revokeOptions{}
 	cmd := &cobra.Command{
 		Use:        "revoke NAME [OWNER]",
@@ -40,7 +50,7 @@ Revoking a hold that has ended or is already revoked succeeds.
 
 --now affects only Jobs and never force-deletes pods. For pods on an unreachable node, see
 docs/operations/troubleshooting.md.`,
-		Example: examples(`
+		Example: cli.Examples(`
 			kubectl distlock revoke ledger
 			# Revoke one of several Shared holds
 			kubectl distlock revoke builders Job/build-1234
@@ -49,32 +59,32 @@ docs/operations/troubleshooting.md.`,
 
 			# Shorten a long grace period
 			kubectl distlock revoke ledger --now`),
-		Args:              checkArguments,
-		ValidArgsFunction: p.completeHolders,
-		RunE:              p.verb(o.run),
+		Args:              cli.CheckArguments,
+		ValidArgsFunction: holderCompletion(p),
+		RunE:              p.RunE(o.run),
 	}
 	cmd.Flags().BoolVar(&o.now, "now", false, "Reduce the grace period of the Job's pods to one second.")
 	cmd.Flags().BoolVar(&o.all, "all", false, "Revoke all holds.")
 	cmd.Flags().BoolVar(&o.fail, "fail", false, "Fail the Job instead of requeueing it.")
-	p.addDryRun(cmd)
+	p.AddDryRun(cmd)
 	return cmd
 }
 
-func (o *revokeOptions) run(ctx context.Context, c *cluster, args []string) error {
-	l, err := c.lock(ctx, args[0])
+func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
+	l, err := c.Lock(ctx, args[0])
 	if err != nil {
 		return err
 	}
-	u, _ := c.quietInspector().Usage(ctx, l) // only for the names of member clusters' Jobs
+	u, _ := c.QuietInspector().Usage(ctx, l) // only for the names of member clusters' Jobs
 	chosen, err := o.choose(u, args[1:])
 	if err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(chosen, func(h v1alpha1.Hold) bool { return !diagnosis.IsJob(h) }); o.fail && i >= 0 {
-		return usageError("--fail: %s is not a Job in this cluster: omit --fail, or name a Job", u.Name(chosen[i].Owner, chosen[i].Ref))
+		return cli.UsageError("--fail: %s is not a Job in this cluster: omit --fail, or name a Job", u.Name(chosen[i].Owner, chosen[i].Ref))
 	}
 	if len(chosen) == 0 {
-		c.say("DistLock %q has no holder in this cluster: nothing to revoke%s", l.Name, othersOf(l))
+		c.Infof("DistLock %q has no holder in this cluster: nothing to revoke%s", l.Name, othersOf(l))
 	}
 	for _, h := range chosen {
 		if err := o.revoke(ctx, c, u, h); err != nil {
@@ -87,21 +97,21 @@ func (o *revokeOptions) run(ctx context.Context, c *cluster, args []string) erro
 // choose returns the holds that the arguments name.
 func (o *revokeOptions) choose(u *diagnosis.Usage, owner []string) ([]v1alpha1.Hold, error) {
 	l := u.Lock
-	holds, names := l.Status.Holders, orNone(strings.Join(holderNames(u), ", "))
+	holds, names := l.Status.Holders, cli.OrNone(strings.Join(acquisition.HolderNames(u), ", "))
 	switch {
 	case o.all && len(owner) > 0:
-		return nil, usageError("--all: cannot be combined with OWNER: use only one")
+		return nil, cli.UsageError("--all: cannot be combined with OWNER: use only one")
 	case len(owner) > 0:
-		found := slices.DeleteFunc(slices.Clone(holds), func(h v1alpha1.Hold) bool { return !isMeant(u, owner[0], h) })
+		found := slices.DeleteFunc(slices.Clone(holds), func(h v1alpha1.Hold) bool { return !acquisition.MatchesHolder(u, owner[0], h) })
 		switch {
 		case len(found) == 0:
-			return nil, exitWith(exitFailed, "OWNER: %q does not hold DistLock %q; its holders are: %s%s", owner[0], l.Name, names, othersOf(l))
+			return nil, cli.ExitWith(cli.ExitFailed, "OWNER: %q does not hold DistLock %q; its holders are: %s%s", owner[0], l.Name, names, othersOf(l))
 		case len(found) > 1:
-			return nil, usageError("OWNER: %q matches %d holders of DistLock %q: name one of %s", owner[0], len(found), l.Name, names)
+			return nil, cli.UsageError("OWNER: %q matches %d holders of DistLock %q: name one of %s", owner[0], len(found), l.Name, names)
 		}
 		return found, nil
 	case len(holds) > 1 && !o.all:
-		return nil, usageError("OWNER: DistLock %q has %d holders: name one of %s, or use --all", l.Name, len(holds), names)
+		return nil, cli.UsageError("OWNER: DistLock %q has %d holders: name one of %s, or use --all", l.Name, len(holds), names)
 	}
 	return holds, nil
 }
@@ -114,38 +124,124 @@ func othersOf(l *v1alpha1.DistLock) string {
 	return "; if another cluster holds it, revoke that in hub " + l.Spec.Hub.Name
 }
 
-// isMeant reports whether an argument names a holder: by its owner, as list prints it, or as -o
-// name prints its object.
-func isMeant(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
-	resource, name, _ := strings.Cut(given, "/")
-	kind, _, _ := strings.Cut(resource, ".")
-	return given == h.Owner || h.Ref != nil && given == h.Ref.Name || strings.EqualFold(given, u.Name(h.Owner, h.Ref)) ||
-		h.Ref != nil && protocol.MatchesName(strings.ToLower(kind+"/"+name), strings.ToLower(qualifiedName(u, h)))
-}
-
-func (o *revokeOptions) revoke(ctx context.Context, c *cluster, u *diagnosis.Usage, h v1alpha1.Hold) (err error) {
+func (o *revokeOptions) revoke(ctx context.Context, c *cli.Cluster, u *diagnosis.Usage, h v1alpha1.Hold) (err error) {
 	name := printable.Line(u.Name(h.Owner, h.Ref))
-	if c.dryRun != dryRunClient {
-		err = c.inspector().Revoke(ctx, u.Lock, h, o.fail)
+	if c.DryRun != cli.DryRunClient {
+		err = c.Inspector().Revoke(ctx, u.Lock, h, o.fail)
 	}
 	if errors.Is(err, inspect.ErrHoldEnded) {
-		c.say("the hold of %s with token %d has already ended: nothing to revoke", name, h.FencingToken)
+		c.Infof("the hold of %s with token %d has already ended: nothing to revoke", name, h.FencingToken)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if err := c.print("distlock.distlock.dev/%s: revoked the hold of %s with token %d%s", u.Key.Name, name, h.FencingToken, c.dryRunNote()); err != nil || c.dryRunNote() != "" {
+	if err := c.Printf("distlock.distlock.dev/%s: revoked the hold of %s with token %d%s", u.Key.Name, name, h.FencingToken, c.DryRunNote()); err != nil || c.DryRunNote() != "" {
 		return err
 	}
-	c.say("%s", c.inspector().AfterRevocation(ctx, c.namespace, h, o.fail || protocol.State{Status: u.Lock.Status}.FailReason(h) != ""))
+	c.Infof("%s", c.Inspector().AfterRevocation(ctx, c.Namespace, h, o.fail || protocol.State{Status: u.Lock.Status}.FailReason(h) != ""))
 	if overdue := u.Overdue(time.Now()); overdue != "" {
-		c.say("the controller is not serving this lock (%s): run kubectl distlock doctor", overdue)
+		c.Infof("the controller is not serving this lock (%s): run kubectl distlock doctor", overdue)
 	}
 	if !o.now || !diagnosis.IsJob(h) {
 		return nil
 	}
 	inJobNamespace := *c
-	inJobNamespace.namespace = protocol.NamespaceOf(h.Ref, c.namespace)
-	return inJobNamespace.endPodsSoon(ctx, h)
+	inJobNamespace.Namespace = protocol.NamespaceOf(h.Ref, c.Namespace)
+	return endPodsSoon(ctx, inJobNamespace, h)
+}
+
+// holderCompletion completes a lock, and then one of its holders.
+func holderCompletion(p *cli.Plugin) cobra.CompletionFunc {
+	holders := p.Complete(func(ctx context.Context, c *cli.Cluster, args []string) ([]string, error) {
+		l, err := c.Lock(ctx, args[0])
+		if err != nil {
+			return nil, err
+		}
+		return acquisition.HolderNames(diagnosis.Usages{}.Of(l)), nil
+	})
+	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) != 1 {
+			return p.CompleteLocks(1)(cmd, args, prefix)
+		}
+		return holders(cmd, args, prefix)
+	}
+}
+
+const (
+	// suspendTimeout is how long the controller, and then the Job controller, may take to suspend a
+	// Job whose hold was revoked.
+	suspendTimeout = time.Minute
+	// shortGrace is the grace period in seconds for pods that have to end now. It is not 0: that
+	// would remove the pod from the API while it still runs.
+	shortGrace = 1
+)
+
+var errNotSuspended = errors.New("the Job was not suspended")
+
+// endPodsSoon shortens the grace period of the pods of a Job whose hold was revoked. It waits
+// until the Job can't replace them. It never uses force.
+func endPodsSoon(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) error {
+	// The controller doesn't stop a Job while the sidecars of its finished pods are terminating.
+	if err := endPods(ctx, c, h, jobstate.WorkHasEnded); err != nil {
+		return err
+	}
+	slow := time.AfterFunc(acquisition.ResponseWarningDelay, func() { c.Infof("waiting for the controller to stop Job/%s (timeout %s)", h.Ref.Name, suspendTimeout) })
+	err := waitForStop(ctx, c, h)
+	slow.Stop()
+	if errors.Is(err, errNotSuspended) {
+		return cli.ExitWith(cli.ExitFailed, "Job %q was not suspended within %s, so its pods were not deleted; the hold stays revoked. Run kubectl distlock doctor",
+			h.Ref.Name, suspendTimeout)
+	}
+	if err != nil {
+		return err
+	}
+	return endPods(ctx, c, h, func(*corev1.Pod) bool { return true })
+}
+
+// endPods shortens the grace period of the chosen pods of a hold. Pods of the Job's next hold are left alone.
+func endPods(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold, chosen func(*corev1.Pod) bool) error {
+	holder, err := c.Inspector().Observe(ctx, c.Namespace, h)
+	if err != nil {
+		return err
+	}
+	for i := range holder.Pods {
+		pod := &holder.Pods[i]
+		if token, _ := strconv.ParseInt(pod.Annotations[v1alpha1.TokenAnnotation], 10, 64); token > h.FencingToken || !chosen(pod) {
+			continue
+		}
+		if err := endSoon(ctx, c, pod); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func endSoon(ctx context.Context, c *cli.Cluster, pod *corev1.Pod) error {
+	if g := pod.DeletionGracePeriodSeconds; g != nil && *g <= shortGrace {
+		return nil
+	}
+	err := c.Delete(ctx, pod, client.GracePeriodSeconds(shortGrace), client.Preconditions{UID: ptr.To(pod.UID)})
+	if client.IgnoreNotFound(err) != nil {
+		return err
+	}
+	return c.Printf("pod/%s: grace period reduced to %d s (node %s)", pod.Name, shortGrace, cli.OrNone(pod.Spec.NodeName))
+}
+
+// waitForStop waits until the Job of a revoked hold is suspended, decided or deleted, or has a later hold.
+func waitForStop(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, suspendTimeout, errNotSuspended)
+	defer cancel()
+	return c.Follow(ctx, &batchv1.JobList{}, func(found runtime.Object) bool {
+		job, there := found.(*batchv1.Job)
+		if !there || job.UID != h.Ref.UID {
+			return true
+		}
+		token, _ := strconv.ParseInt(job.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
+		outlook := jobstate.Of(job).Pods
+		if outlook == protocol.StoppedUntilResumed {
+			return request.FromJob(job).RevokedToken >= h.FencingToken
+		}
+		return outlook != protocol.MayStartPods || token > h.FencingToken
+	}, c.NameSelector(h.Ref.Name))
 }

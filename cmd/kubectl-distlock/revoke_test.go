@@ -16,10 +16,12 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
-func TestARevokedJobGivesTheLockToTheNext(t *testing.T) {
+// A revoked Job hands the lock over to the next waiter.
+func TestRevoke_JobHandsOver(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -35,7 +37,7 @@ func TestARevokedJobGivesTheLockToTheNext(t *testing.T) {
 
 // The order stays: each stored version of the pod that was told to end is seen,
 // and the hold is there until the pod's kubelet said that it has ended.
-func TestNowShortensTheGraceOfPodsAndDeletesNoneByForce(t *testing.T) {
+func TestRevoke_NowShortensGracePeriod(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -44,7 +46,7 @@ func TestNowShortensTheGraceOfPodsAndDeletesNoneByForce(t *testing.T) {
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0) // when it ends, the first gets the lock again
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	w, err := admin.Watch(t.Context(), &corev1.PodList{}, client.InNamespace(ns), client.MatchingLabels{batchv1.JobNameLabel: "first"})
-	must(t, err)
+	Must(t, err)
 	defer w.Stop()
 
 	distlock(t, ns, "revoke", "ledger", "job/first", "--now").ends(t, 0, "grace period reduced to 1 s")
@@ -65,7 +67,8 @@ func TestNowShortensTheGraceOfPodsAndDeletesNoneByForce(t *testing.T) {
 	untilLock(t, ns, "ledger", "no more held by the first", func(l *v1alpha1.DistLock) bool { return !heldBy("first")(l) })
 }
 
-func TestARevokedClaimIsToldSoAndStaysForItsOwner(t *testing.T) {
+// A revoked claim reports the revocation and is left for its owner to delete.
+func TestRevoke_ClaimIsKept(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -81,7 +84,8 @@ func TestARevokedClaimIsToldSoAndStaysForItsOwner(t *testing.T) {
 	}
 }
 
-func TestOneOfSeveralHoldersIsChosen(t *testing.T) {
+// The caller can select one of several holders.
+func TestRevoke_OneOfSeveralHolders(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "builders", withCapacity(4))
@@ -89,8 +93,8 @@ func TestOneOfSeveralHoldersIsChosen(t *testing.T) {
 		claimOn(t, ns, name, "builders")
 		untilClaim(t, ns, name, v1alpha1.ReasonGranted)
 	}
-	distlock(t, ns, "revoke", "builders").ends(t, exitUsage, "OWNER", "LockClaim/a", "LockClaim/b", "--all")
-	distlock(t, ns, "revoke", "builders", "LockClaim/none-such").ends(t, exitFailed, "OWNER", "LockClaim/a")
+	distlock(t, ns, "revoke", "builders").ends(t, cli.ExitUsage, "OWNER", "LockClaim/a", "LockClaim/b", "--all")
+	distlock(t, ns, "revoke", "builders", "LockClaim/none-such").ends(t, cli.ExitFailed, "OWNER", "LockClaim/a")
 	distlock(t, ns, "revoke", "builders", "LockClaim/b").ok(t)
 	l := untilLock(t, ns, "builders", "held", heldBy("a"))
 	revoked := func(h v1alpha1.Hold) bool { return h.RevokeTime != nil }
@@ -98,10 +102,11 @@ func TestOneOfSeveralHoldersIsChosen(t *testing.T) {
 		t.Errorf("revoked are %+v", l.Status.Holders)
 	}
 	distlock(t, ns, "revoke", "builders", l.Status.Holders[0].Owner).ends(t, 0, "LockClaim/a")
-	distlock(t, ns, "revoke", "builders", "--all", "x").ends(t, exitUsage, "--all")
+	distlock(t, ns, "revoke", "builders", "--all", "x").ends(t, cli.ExitUsage, "--all")
 }
 
-func TestADryRunRevokesNothing(t *testing.T) {
+// A dry run revokes nothing.
+func TestRevoke_DryRun(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
@@ -117,7 +122,8 @@ func TestADryRunRevokesNothing(t *testing.T) {
 	}
 }
 
-func TestAFreeLockHasNothingToRevoke(t *testing.T) {
+// A free lock has no hold to revoke.
+func TestRevoke_FreeLock(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -127,14 +133,14 @@ func TestAFreeLockHasNothingToRevoke(t *testing.T) {
 }
 
 // Between the choice and the write the hold became another one's.
-func TestALaterHoldIsNotRevoked(t *testing.T) {
+func TestRevoke_LaterHoldUnaffected(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	first := claimOn(t, ns, "first", "ledger")
 	claimOn(t, ns, "second", "ledger")
 	chosen := untilLock(t, ns, "ledger", "held", heldBy("first"))
-	must(t, admin.Delete(t.Context(), first))
+	Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
 	done := !errors.Is(inspect.Client{Client: admin}.Revoke(t.Context(), chosen, chosen.Status.Holders[0], false), inspect.ErrHoldEnded)
 	if l := untilLock(t, ns, "ledger", "held", heldBy("second")); done || l.Status.Holders[0].RevokeTime != nil {
@@ -143,15 +149,15 @@ func TestALaterHoldIsNotRevoked(t *testing.T) {
 }
 
 // Nothing else deletes the pod of a Job that was deleted without its pods.
-func TestRevokeNow_OrphanedPod(t *testing.T) {
+func TestRevoke_NowWithOrphanedPod(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	job := jobOn(t, ns, "first", "ledger", forever, 3600)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
-	must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
+	Must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
 	hold := untilLock(t, ns, "ledger", "held", heldBy("first")).Status.Holders[0]
-	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		holder, err := inspect.Client{Client: admin}.Observe(ctx, ns, hold)
 		return holder.Job == nil && len(holder.Pods[0].OwnerReferences) == 0, err
 	}))

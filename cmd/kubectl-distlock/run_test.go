@@ -17,6 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
@@ -24,23 +26,23 @@ import (
 type running struct {
 	*exec.Cmd
 	*lineReader
-	errs *bytes.Buffer
-	in   io.Closer // its standard input, from which nothing comes
+	errs            *bytes.Buffer
+	namespaceOption io.Closer // its standard input, from which nothing comes
 }
 
 func start(t *testing.T, cmd *exec.Cmd) *running {
 	t.Helper()
 	// A pipe of its own: Wait would close the one of the Cmd while it is still read.
 	r, w, err := os.Pipe()
-	must(t, err)
+	Must(t, err)
 	cmd.Stdout = w
 	in, err := cmd.StdinPipe()
-	must(t, err)
+	Must(t, err)
 	errs, _ := cmd.Stderr.(*bytes.Buffer)
-	run := &running{Cmd: cmd, lineReader: newLineReader(r), errs: errs, in: in}
+	run := &running{Cmd: cmd, lineReader: newLineReader(r), errs: errs, namespaceOption: in}
 	cmd.WaitDelay = patience
-	must(t, cmd.Start())
-	must(t, w.Close())
+	Must(t, cmd.Start())
+	Must(t, w.Close())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = r.Close()
@@ -80,7 +82,7 @@ func (r *running) exits(t *testing.T, code int) string {
 func (r *running) group(t *testing.T) int {
 	t.Helper()
 	n, err := strconv.Atoi(strings.TrimPrefix(r.until(t, "group "), "group "))
-	must(t, err)
+	Must(t, err)
 	return n
 }
 
@@ -98,49 +100,52 @@ func wantNothingRuns(t *testing.T, group int, when string) {
 	}
 }
 
-func TestRunGivesTheCommandItsTokenAndEndsAsItDoes(t *testing.T) {
+// The command receives its token, and run exits with the command's code.
+func TestRun_TokenAndExitCode(t *testing.T) {
 	ns := ledger(t)
 	t.Setenv("DISTLOCK_FENCING_TOKEN", "stale")
 	r := startRun(t, ns, `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN"; read go; exit 7`)
 	h := untilHeld(t, ns).Status.Holders[0]
-	must(t, r.in.Close())
-	if out := r.exits(t, 7); out != "ledger "+tokenText(h) {
+	Must(t, r.namespaceOption.Close())
+	if out := r.exits(t, 7); out != "ledger "+acquisition.TokenText(h) {
 		t.Errorf("the command finds %q, want ledger %d", out, h.FencingToken)
 	}
 	freeAgain(t, ns)
 }
 
-func TestRunUsesItsStreams(t *testing.T) {
+// The command uses the standard streams of run.
+func TestRun_StandardStreams(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	r := distlock(t, ns, "run", "ledger", "--", "sh", "-c", "echo out; echo err >&2; kill -TERM $$").ends(t, exitSignal+int(syscall.SIGTERM))
+	r := distlock(t, ns, "run", "ledger", "--", "sh", "-c", "echo out; echo err >&2; kill -TERM $$").ends(t, cli.ExitSignal+int(syscall.SIGTERM))
 	if r.out != "out\n" || r.err != "err\n" {
 		t.Errorf("prints %q and %q", r.out, r.err)
 	}
 	freeAgain(t, ns)
 }
 
-func TestRunHasAnExitCodeForEachReasonNotToRun(t *testing.T) {
+// Each reason for not starting the command has its own exit code.
+func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	script := t.TempDir() + "/script"
-	must(t, os.WriteFile(script, []byte("#!/no/such/shell\n"), 0o755))
+	Must(t, os.WriteFile(script, []byte("#!/no/such/shell\n"), 0o755))
 	for line, want := range map[string]int{
-		"run none-such -- true":                         exitNoLock,
-		"run ledger -- no-such-command-anywhere":        exitNotFound,
-		"run ledger -- /etc/passwd":                     exitCannotRun,
-		"run ledger -- " + script:                       exitCannotRun,
-		"run ledger":                                    exitUsage,
-		"run ledger true":                               exitUsage,
-		"run ledger --":                                 exitUsage,
-		"run -- true":                                   exitUsage,
-		"run a b -- true":                               exitUsage,
-		"run ledger --lease 1s -- true":                 exitUsage,
-		"run ledger --lease 0.5s -- true":               exitUsage,
-		"run ledger --grace -1s -- true":                exitUsage,
-		"run ledger --permits -1 -- true":               exitUsage,
-		"run ledger --no-wait --wait 1s -- true":        exitUsage,
-		"--server " + notKubernetes(t) + " run a -- ls": exitRunFailed,
+		"run none-such -- true":                         cli.ExitNoLock,
+		"run ledger -- no-such-command-anywhere":        cli.ExitNotFound,
+		"run ledger -- /etc/passwd":                     cli.ExitCannotRun,
+		"run ledger -- " + script:                       cli.ExitCannotRun,
+		"run ledger":                                    cli.ExitUsage,
+		"run ledger true":                               cli.ExitUsage,
+		"run ledger --":                                 cli.ExitUsage,
+		"run -- true":                                   cli.ExitUsage,
+		"run a b -- true":                               cli.ExitUsage,
+		"run ledger --lease 1s -- true":                 cli.ExitUsage,
+		"run ledger --lease 0.5s -- true":               cli.ExitUsage,
+		"run ledger --grace -1s -- true":                cli.ExitUsage,
+		"run ledger --permits -1 -- true":               cli.ExitUsage,
+		"run ledger --no-wait --wait 1s -- true":        cli.ExitUsage,
+		"--server " + notKubernetes(t) + " run a -- ls": cli.ExitRunFailed,
 	} {
 		if r := distlock(t, ns, strings.Split(line, " ")...); r.code != want || !strings.HasPrefix(r.err, "error: ") {
 			t.Errorf("%s: ended with %d, want %d: %s", line, r.code, want, r.err)
@@ -148,17 +153,18 @@ func TestRunHasAnExitCodeForEachReasonNotToRun(t *testing.T) {
 	}
 	claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, exitHeld, `DistLock "ledger" is held by LockClaim/first for `)
-	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, exitTimedOut,
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first for `)
+	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, cli.ExitTimedOut,
 		"waiting for ledger: ", " by LockClaim/first\n", "within 5s: held by LockClaim/first for ")
 	if strings.Contains(r.err, "deadline") || strings.Contains(r.err, "claim/") {
 		t.Errorf("says %q", r.err)
 	}
-	must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
+	Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
 	freeAgain(t, ns)
 }
 
-func TestRunsTakeTurns(t *testing.T) {
+// Commands under the same lock run one at a time.
+func TestRun_MutualExclusion(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	first := startRun(t, ns, `echo runs; while :; do sleep 0.1; done`)
@@ -170,13 +176,14 @@ func TestRunsTakeTurns(t *testing.T) {
 		t.Fatalf("beside the first the second printed %q", line)
 	default:
 	}
-	must(t, first.Process.Signal(syscall.SIGTERM))
-	first.exits(t, exitSignal+int(syscall.SIGTERM))
+	Must(t, first.Process.Signal(syscall.SIGTERM))
+	first.exits(t, cli.ExitSignal+int(syscall.SIGTERM))
 	second.exits(t, 0)
 	freeAgain(t, ns)
 }
 
-func TestAWaitingRunThatIsInterruptedLeavesNothing(t *testing.T) {
+// A run that is interrupted while waiting leaves no claim or hold.
+func TestRun_InterruptedWhileWaiting(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	first := claimOn(t, ns, "first", "ledger")
@@ -184,18 +191,19 @@ func TestAWaitingRunThatIsInterruptedLeavesNothing(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		r := startRun(t, ns, "echo runs")
 		untilLock(t, ns, "ledger", "waited for", waiting(1))
-		must(t, r.Process.Signal(syscall.SIGUSR1)) // means nothing yet
-		must(t, r.Process.Signal(sig))
-		if out := r.exits(t, exitSignal+int(sig)); out != "" {
+		Must(t, r.Process.Signal(syscall.SIGUSR1)) // means nothing yet
+		Must(t, r.Process.Signal(sig))
+		if out := r.exits(t, cli.ExitSignal+int(sig)); out != "" {
 			t.Errorf("after %s it printed %q", sig, out)
 		}
 		untilLock(t, ns, "ledger", "no more waited for", waiting(0))
 	}
-	must(t, admin.Delete(t.Context(), first))
+	Must(t, admin.Delete(t.Context(), first))
 	freeAgain(t, ns)
 }
 
-func TestSignalsReachTheCommandOnce(t *testing.T) {
+// Each signal reaches the command exactly once.
+func TestRun_ForwardsSignalsOnce(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	names := map[string]syscall.Signal{
@@ -210,10 +218,10 @@ func TestSignalsReachTheCommandOnce(t *testing.T) {
 	r := startRun(t, ns, script.String())
 	group := r.group(t)
 	for name, sig := range names {
-		must(t, r.Process.Signal(sig))
+		Must(t, r.Process.Signal(sig))
 		r.until(t, "got "+name)
 	}
-	must(t, syscall.Kill(group, syscall.SIGALRM))
+	Must(t, syscall.Kill(group, syscall.SIGALRM))
 	out := r.exits(t, 9)
 	for name := range names {
 		if n := strings.Count(out, "got "+name); n != 1 {
@@ -223,7 +231,8 @@ func TestSignalsReachTheCommandOnce(t *testing.T) {
 	freeAgain(t, ns)
 }
 
-func TestWhatWasIgnoredStaysIgnored(t *testing.T) {
+// Signals that were ignored for run are also ignored for the command.
+func TestRun_IgnoredSignalsStayIgnored(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	cmd := process(t, ns, "run", "ledger", "--", "sh", "-c", printGroup+`read go; echo still here; exit 3`)
@@ -231,15 +240,15 @@ func TestWhatWasIgnoredStaysIgnored(t *testing.T) {
 	cmd.Path = "/bin/sh"
 	r := start(t, cmd)
 	r.group(t)
-	must(t, r.Process.Signal(syscall.SIGHUP))
-	must(t, r.in.Close())
+	Must(t, r.Process.Signal(syscall.SIGHUP))
+	Must(t, r.namespaceOption.Close())
 	if out := r.exits(t, 3); !strings.Contains(out, "still here") {
 		t.Errorf("printed %q", out)
 	}
 }
 
 // Revoked, a command has the time that its lease has left.
-func TestARevokedCommandMayEndByItself(t *testing.T) {
+func TestRun_RevokedCommandExits(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, `trap 'echo asked; sleep 1; echo ready; exit 0' TERM; `+printGroup+`while :; do sleep 0.1; done`)
@@ -247,7 +256,7 @@ func TestARevokedCommandMayEndByItself(t *testing.T) {
 	distlock(t, ns, "revoke", "ledger").ends(t, 0, "lease expires")
 	untilLock(t, ns, "ledger", "no more held", unheld)
 	wantNothingRuns(t, group, "after the hold")
-	if out := r.exits(t, exitLost); !strings.HasSuffix(out, "asked\nready") {
+	if out := r.exits(t, cli.ExitLost); !strings.HasSuffix(out, "asked\nready") {
 		t.Errorf("printed %q", out)
 	}
 	if !strings.Contains(r.errs.String(), "revoked") {
@@ -258,7 +267,7 @@ func TestARevokedCommandMayEndByItself(t *testing.T) {
 
 // The hold is there until nothing of the group runs any more, and that is before
 // the lease ends by itself.
-func TestARevokedCommandThatIgnoresSIGTERMIsKilledBeforeItsLeaseEnds_Slow(t *testing.T) {
+func TestRun_RevokedCommandIgnoresSIGTERM_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
 	r := startRun(t, ns, stubborn, "--lease", "15s")
@@ -266,26 +275,27 @@ func TestARevokedCommandThatIgnoresSIGTERMIsKilledBeforeItsLeaseEnds_Slow(t *tes
 	distlock(t, ns, "revoke", "ledger").ok(t)
 	l := untilLock(t, ns, "ledger", "no more held", unheld)
 	wantNothingRuns(t, group, "after the hold")
-	r.exits(t, exitLost)
+	r.exits(t, cli.ExitLost)
 	if l.Status.ClosedSeconds != 0 {
 		t.Error("the lease had to expire")
 	}
 	freeAgain(t, ns)
 }
 
-func TestGraceBoundsHowLongARevokedCommandMayTake(t *testing.T) {
+// The --grace flag limits how long a revoked command can take to stop.
+func TestRun_GraceLimitsRevokedCommand(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, stubborn, "--lease", "1h", "--grace", "1s")
 	group := r.group(t)
 	distlock(t, ns, "revoke", "ledger").ok(t)
-	r.exits(t, exitLost)
+	r.exits(t, cli.ExitLost)
 	wantNothingRuns(t, group, "after run")
 	freeAgain(t, ns)
 }
 
 // Somebody takes the hold away; another one may have it at once.
-func TestACommandWhoseHoldIsTakenAwayIsStopped(t *testing.T) {
+func TestRun_HoldRemoved(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, stubborn)
@@ -297,14 +307,14 @@ func TestACommandWhoseHoldIsTakenAwayIsStopped(t *testing.T) {
 			break
 		}
 	}
-	r.exits(t, exitLost)
+	r.exits(t, cli.ExitLost)
 	wantNothingRuns(t, group, "after run")
 	freeAgain(t, ns)
 }
 
 // No packet of run reaches the API server any more. When the controller says that
 // the lease is over, nothing of the command runs.
-func TestACommandIsStoppedBeforeALeaseThatCannotBeRenewedEnds_Slow(t *testing.T) {
+func TestRun_RenewalFails_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
 	p := newProxy(t, testEnv.Config().Host)
@@ -317,7 +327,7 @@ func TestACommandIsStoppedBeforeALeaseThatCannotBeRenewedEnds_Slow(t *testing.T)
 		t.Errorf("the hold did not expire: closed for %d s", l.Status.ClosedSeconds)
 	}
 	p.mend() // else run goes on trying to release
-	r.exits(t, exitLost)
+	r.exits(t, cli.ExitLost)
 	if !strings.Contains(r.errs.String(), "the lease could not be renewed in time") {
 		t.Errorf("says %q", r.errs)
 	}
@@ -326,20 +336,21 @@ func TestACommandIsStoppedBeforeALeaseThatCannotBeRenewedEnds_Slow(t *testing.T)
 
 // Fault 13, for run: the command runs on while run stands still, which nothing can
 // help, and is stopped at the first step of run afterwards.
-func TestACommandIsStoppedWhenRunStoodStillPastItsLease_Slow(t *testing.T) {
+func TestRun_FrozenPastLease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, stubborn, "--lease", "3s")
 	group := r.group(t)
-	must(t, r.Process.Signal(syscall.SIGSTOP))
+	Must(t, r.Process.Signal(syscall.SIGSTOP))
 	untilLock(t, ns, "ledger", "no more held", unheld)
-	must(t, r.Process.Signal(syscall.SIGCONT))
-	r.exits(t, exitLost)
+	Must(t, r.Process.Signal(syscall.SIGCONT))
+	r.exits(t, cli.ExitLost)
 	wantNothingRuns(t, group, "after run")
 	freeAgain(t, ns)
 }
 
-func TestWhatACommandLeavesRunningIsStoppedBeforeTheRelease(t *testing.T) {
+// Processes that the command leaves running are stopped before the release.
+func TestRun_StopsBackgroundProcesses(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & `+printGroup+`exit 5`, "--grace", "1s")
@@ -352,7 +363,7 @@ func TestWhatACommandLeavesRunningIsStoppedBeforeTheRelease(t *testing.T) {
 
 // A claim of one that is killed stays until its lease is over: of that the
 // controller takes care.
-func TestTheCommandDoesNotOutliveARunThatIsKilled_Slow(t *testing.T) {
+func TestRun_CommandDiesWithRun_Slow(t *testing.T) {
 	t.Parallel()
 	if unix.Prctl(unix.PR_GET_PDEATHSIG, 0, 0, 0, 0) == unix.ENOSYS {
 		t.Skip("this kernel does not end children with their parent")
@@ -360,23 +371,24 @@ func TestTheCommandDoesNotOutliveARunThatIsKilled_Slow(t *testing.T) {
 	ns := ledger(t)
 	r := startRun(t, ns, printGroup+`exec sleep 3600`, "--lease", "3s")
 	group := r.group(t)
-	must(t, r.Process.Kill())
+	Must(t, r.Process.Kill())
 	untilLock(t, ns, "ledger", "no more held", unheld)
 	wantNothingRuns(t, group, "after run was killed")
 	_ = r.Wait()
 	freeAgain(t, ns)
 }
 
-func TestSharedRunsRunTogether(t *testing.T) {
+// Commands with Shared holds run concurrently.
+func TestRun_SharedMode(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", withCapacity(3))
 	one := startRun(t, ns, printGroup+"read go", "--permits", "2")
 	one.group(t)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--permits", "2", "--", "true").ends(t, exitHeld)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--exclusive", "--", "true").ends(t, exitHeld)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--permits", "2", "--", "true").ends(t, cli.ExitHeld)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--exclusive", "--", "true").ends(t, cli.ExitHeld)
 	distlock(t, ns, "run", "ledger", "--no-wait", "--shared", "--", "true").ok(t)
-	must(t, one.in.Close())
+	Must(t, one.namespaceOption.Close())
 	one.exits(t, 1)
 	freeAgain(t, ns)
 }

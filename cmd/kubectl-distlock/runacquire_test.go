@@ -15,11 +15,11 @@ func TestRun_WaitDuringOutage(t *testing.T) {
 	down.close()
 	cmd := process(t, rememberingLedger(t), "run", "ledger", "--server", down.url, "--wait", "10m", "--once", "work", "--", "true")
 	messages, w, err := os.Pipe()
-	must(t, err)
+	Must(t, err)
 	defer func() { _ = messages.Close() }()
 	cmd.Stderr = w
 	r := start(t, cmd)
-	must(t, w.Close())
+	Must(t, w.Close())
 	newLineReader(messages).until(t, "waiting for ledger", "unavailable")
 	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(down.url, "https://"))
 	r.exits(t, 0)

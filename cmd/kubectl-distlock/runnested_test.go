@@ -6,35 +6,39 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestANestedRunFailsImmediatelyOrReenters(t *testing.T) {
+// A nested run fails immediately, or shares the enclosing hold if it is reentrant.
+func TestNested_FailsOrReenters(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	distlock(t, ns, "create", "other").ok(t)
 	run := "'" + strings.Join(process(t, ns, "run", "--wait=1m").Args, "' '") + "' "
 	for _, inner := range []string{"ledger", "other,ledger", "other -- " + run + "ledger"} {
-		if out := startRun(t, ns, run+inner+" -- true 2>&1").exits(t, exitHeld); !strings.Contains(out, "--reentrant") {
+		if out := startRun(t, ns, run+inner+" -- true 2>&1").exits(t, cli.ExitHeld); !strings.Contains(out, "--reentrant") {
 			t.Errorf("run %s printed %q", inner, out)
 		}
 	}
 	// The last command shows that the inner run has not released the lock.
 	startRun(t, ns, `token=$(`+run+`ledger --reentrant -- printenv DISTLOCK_FENCING_TOKEN) && [ "$token" = "$DISTLOCK_FENCING_TOKEN" ] || exit 1
-		`+run+`ledger -- true`).exits(t, exitHeld)
+		`+run+`ledger -- true`).exits(t, cli.ExitHeld)
 	freeAgain(t, ns)
 }
 
-func TestAcquireWarnsWhenItWaitsForTheEnclosingHold(t *testing.T) {
+// The acquire subcommand warns when it is waiting for the enclosing hold.
+func TestNested_AcquireWarns(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	acquire := "'" + strings.Join(process(t, ns, "acquire", "ledger", "--wait=1s").Args, "' '") + "' 2>&1"
-	if out := startRun(t, ns, acquire).exits(t, exitTimedOut); !strings.Contains(out, "is running under a hold") {
+	if out := startRun(t, ns, acquire).exits(t, cli.ExitTimedOut); !strings.Contains(out, "is running under a hold") {
 		t.Errorf("acquire printed %q", out)
 	}
 }
 
-func TestAllSubcommandsMapAKeyToTheSameLock(t *testing.T) {
+// All subcommands map a key to the same lock name.
+func TestPerKey_SameMappingInAllSubcommands(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	distlock(t, ns, "create", "orders", "--per-key").ok(t)
@@ -46,12 +50,12 @@ func TestAllSubcommandsMapAKeyToTheSameLock(t *testing.T) {
 		}
 	}
 	distlock(t, ns, "key", "orders", "").ends(t, 0, "the key is empty")
-	distlock(t, ledger(t), "run", "ledger", "--key=", "--", "true").ends(t, exitNoLock, "the key is empty", "set spec.perKey")
-	distlock(t, ns, "key", strings.Repeat("a", 250), "user:42").ends(t, exitUsage, "at most 180")
+	distlock(t, ledger(t), "run", "ledger", "--key=", "--", "true").ends(t, cli.ExitNoLock, "the key is empty", "set spec.perKey")
+	distlock(t, ns, "key", strings.Repeat("a", 250), "user:42").ends(t, cli.ExitUsage, "at most 180")
 }
 
 // A hold with the same lock name and token in another namespace does not enclose a nested run.
-func TestRunNested_SameTokenInAnotherNamespace(t *testing.T) {
+func TestNested_SameTokenInAnotherNamespace(t *testing.T) {
 	t.Parallel()
 	here, there := ledger(t), ledger(t)
 	for _, ns := range []string{here, there} {
@@ -60,7 +64,7 @@ func TestRunNested_SameTokenInAnotherNamespace(t *testing.T) {
 	stranger := startRun(t, there, "echo token $DISTLOCK_FENCING_TOKEN; read go")
 	token := stranger.until(t, "token ")
 	inner := "'" + strings.Join(process(t, there, "run", "ledger", "--reentrant", "--no-wait", "--", "echo", "joined").Args, "' '") + "'"
-	if out := startRun(t, here, "echo token $DISTLOCK_FENCING_TOKEN; "+inner).exits(t, exitHeld); out != token {
+	if out := startRun(t, here, "echo token $DISTLOCK_FENCING_TOKEN; "+inner).exits(t, cli.ExitHeld); out != token {
 		t.Errorf("printed %q, want only %q", out, token)
 	}
 }

@@ -10,12 +10,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestWorkThatSucceededIsNotRunAgain(t *testing.T) {
+// Work that has succeeded does not run again.
+func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
-	must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{
+	Must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5},
 	}))
 	startRun(t, ns, "exit 3", "--once", "schema-42").exits(t, 3)
@@ -26,7 +28,7 @@ func TestWorkThatSucceededIsNotRunAgain(t *testing.T) {
 		t.Error("it was done twice")
 	}
 	for _, flags := range [][]string{{"--once", ""}, {"--once", "a b"}, {"--once", "a", "--shared"}} {
-		distlock(t, ns, slices.Concat([]string{"run", "ledger"}, flags, []string{"--", "true"})...).ends(t, exitUsage, "once")
+		distlock(t, ns, slices.Concat([]string{"run", "ledger"}, flags, []string{"--", "true"})...).ends(t, cli.ExitUsage, "once")
 	}
-	distlock(t, ledger(t), "run", "ledger", "--once", "a", "--", "true").ends(t, exitUsage, "--once: a: DistLock", "spec.remember")
+	distlock(t, ledger(t), "run", "ledger", "--once", "a", "--", "true").ends(t, cli.ExitUsage, "--once: a: DistLock", "spec.remember")
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
 // A command that ignores a forwarded SIGTERM is killed after --grace.
@@ -16,10 +17,10 @@ func TestRun_GraceAfterForwardedSIGTERM(t *testing.T) {
 	ns := ledger(t)
 	r := startRun(t, ns, stubborn, "--grace", "100ms")
 	group := r.group(t)
-	must(t, r.Process.Signal(syscall.SIGTERM))
+	Must(t, r.Process.Signal(syscall.SIGTERM))
 	untilLock(t, ns, "ledger", "released", unheld)
 	wantNothingRuns(t, group, "after the release")
-	r.exits(t, exitSignal+int(syscall.SIGKILL))
+	r.exits(t, cli.ExitSignal+int(syscall.SIGKILL))
 }
 
 // exitsCleanly is a script that exits with code 0 when it is told to stop.
@@ -44,13 +45,13 @@ func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 	t.Parallel()
 	ns := rememberingLedger(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, 0} {
-		r, code := startRun(t, ns, exitsCleanly, "--once", "schema-42"), exitFailed
+		r, code := startRun(t, ns, exitsCleanly, "--once", "schema-42"), cli.ExitFailed
 		r.until(t, "ready")
 		if sig == 0 {
 			distlock(t, ns, "revoke", "ledger").ok(t)
-			code = exitLost
+			code = cli.ExitLost
 		} else {
-			must(t, r.Process.Signal(sig))
+			Must(t, r.Process.Signal(sig))
 		}
 		r.exits(t, code)
 		if !strings.Contains(r.errs.String(), "was not recorded") {

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
 // onTerminal starts a shell script as the session leader of a terminal of its own,
@@ -21,15 +23,15 @@ func onTerminal(t *testing.T, cmd *exec.Cmd) (keyboard *os.File, screen *lineRea
 	if err != nil {
 		t.Skipf("no terminal to be had: %v", err)
 	}
-	must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	Must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	n, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	must(t, err)
+	Must(t, err)
 	tty, err := os.OpenFile("/dev/pts/"+strconv.Itoa(n), os.O_RDWR|unix.O_NOCTTY, 0)
-	must(t, err)
+	Must(t, err)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	must(t, cmd.Start())
-	must(t, tty.Close())
+	Must(t, cmd.Start())
+	Must(t, tty.Close())
 	screen = newLineReader(keyboard)
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
@@ -56,10 +58,11 @@ func scripted(t *testing.T, ns, script string, flags ...string) *exec.Cmd {
 func typed(t *testing.T, keyboard *os.File, s string) {
 	t.Helper()
 	_, err := keyboard.WriteString(s)
-	must(t, err)
+	Must(t, err)
 }
 
-func TestTheCommandReadsFromTheTerminal(t *testing.T) {
+// The command can read from the terminal.
+func TestTerminal_CommandReadsInput(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	keyboard, screen := onTerminal(t, scripted(t, ns, `$plugin run ledger -- sh -c 'echo ready; read x; echo "read <$x>"'; echo "code $?"`))
@@ -71,7 +74,7 @@ func TestTheCommandReadsFromTheTerminal(t *testing.T) {
 }
 
 // Somebody typed it, and no script will release the lock.
-func TestAtATerminalAcquireSaysHowToGiveTheLockBack(t *testing.T) {
+func TestTerminal_AcquirePrintsReleaseHint(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	_, screen := onTerminal(t, scripted(t, ns, `$plugin lock ledger; echo done`))
@@ -80,7 +83,8 @@ func TestAtATerminalAcquireSaysHowToGiveTheLockBack(t *testing.T) {
 	freeAgain(t, ns)
 }
 
-func TestCtrlCReachesTheCommandOnce(t *testing.T) {
+// Ctrl-C reaches the command exactly once.
+func TestTerminal_CtrlCDeliveredOnce(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	keyboard, screen := onTerminal(t, scripted(t, ns,
@@ -97,7 +101,7 @@ func TestCtrlCReachesTheCommandOnce(t *testing.T) {
 }
 
 // As without run: the script that the command is in ends, too.
-func TestCtrlCEndsTheScriptThatTheCommandIsIn(t *testing.T) {
+func TestTerminal_CtrlCEndsEnclosingScript(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	cmd := scripted(t, ns, `$plugin run ledger -- sh -c 'echo ready; exec sleep 3600'; echo "went on"`)
@@ -115,7 +119,7 @@ func TestCtrlCEndsTheScriptThatTheCommandIsIn(t *testing.T) {
 }
 
 // A shell with job control: Ctrl-Z gives it the terminal back, and fg goes on.
-func TestCtrlZStopsRunAndFgGoesOn(t *testing.T) {
+func TestTerminal_CtrlZAndFg(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -131,7 +135,7 @@ func TestCtrlZStopsRunAndFgGoesOn(t *testing.T) {
 }
 
 // While run is stopped nobody renews. It must not go on after the lease.
-func TestACommandThatWasStoppedPastItsLeaseDoesNotGoOn_Slow(t *testing.T) {
+func TestTerminal_StoppedPastLease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	keyboard, screen := onTerminal(t, scripted(t, ns,
@@ -141,12 +145,12 @@ func TestACommandThatWasStoppedPastItsLeaseDoesNotGoOn_Slow(t *testing.T) {
 	screen.until(t, "stopped 148")
 	untilLock(t, ns, "ledger", "no more held", unheld)
 	typed(t, keyboard, "\n")
-	screen.until(t, "code "+strconv.Itoa(exitLost))
+	screen.until(t, "code "+strconv.Itoa(cli.ExitLost))
 	freeAgain(t, ns)
 }
 
 // Where no shell could continue it, as in a container, Ctrl-Z does nothing.
-func TestCtrlZDoesNotHangWhereNobodyCouldGoOn(t *testing.T) {
+func TestTerminal_CtrlZWithoutJobControl(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	cmd := process(t, ns, "run", "ledger", "--", "sh", "-c", `trap "echo went on" CONT; echo ready; until read x; do :; done; echo "read <$x>"`)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
@@ -15,7 +16,7 @@ type timelineOptions struct {
 	output string
 }
 
-func (p *plugin) timelineCommand() *cobra.Command {
+func timelineCommand(p *cli.Plugin) *cobra.Command {
 	o := &timelineOptions{}
 	cmd := &cobra.Command{
 		Use:        "timeline NAME [JOB]",
@@ -26,7 +27,7 @@ waited.
 
 The timeline combines the controller's history with existing Jobs, claims and events. Unrecorded
 periods are marked.`,
-		Example: examples(`
+		Example: cli.Examples(`
 			# Explain why invoices started late
 			kubectl distlock timeline ledger invoices --since 12h
 			# Show all holds in the last 12 hours
@@ -35,15 +36,15 @@ periods are marked.`,
 			kubectl distlock timeline ledger --since 12h -o svg > ledger.svg
 			# Print JSON
 			kubectl distlock timeline ledger -o json`),
-		Args:              checkArguments,
-		ValidArgsFunction: p.completeLocks(1),
-		RunE:              p.verb(o.run),
+		Args:              cli.CheckArguments,
+		ValidArgsFunction: p.CompleteLocks(1),
+		RunE:              p.RunE(o.run),
 	}
-	durationFlag(cmd, &o.since, "since", 24*time.Hour, "How far to look back, such as 90m or 12h.")
-	restrict(cmd, "since", "must be a duration, such as 90m or 12h", func() bool { return o.since > 0 })
+	cli.DurationFlag(cmd, &o.since, "since", 24*time.Hour, "How far to look back, such as 90m or 12h.")
+	cli.Restrict(cmd, "since", "must be a duration, such as 90m or 12h", func() bool { return o.since > 0 })
 	cmd.Flags().StringVarP(&o.output, "output", "o", "text", "Output format: text, json or svg.")
-	restrict(cmd, "output", "must be text, json or svg", func() bool { return o.renderer(timeline.Timeline{}) != nil })
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json", "svg"}, noFiles))
+	cli.Restrict(cmd, "output", "must be text, json or svg", func() bool { return o.renderer(timeline.Timeline{}) != nil })
+	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json", "svg"}, cli.NoFiles))
 	return cmd
 }
 
@@ -52,23 +53,23 @@ func (o *timelineOptions) renderer(t timeline.Timeline) func(io.Writer) error {
 	return map[string]func(io.Writer) error{"text": t.Text, "json": t.JSON, "svg": t.SVG}[o.output]
 }
 
-func (o *timelineOptions) run(ctx context.Context, c *cluster, names []string) error {
-	l, err := c.lock(ctx, names[0])
+func (o *timelineOptions) run(ctx context.Context, c *cli.Cluster, names []string) error {
+	l, err := c.Lock(ctx, names[0])
 	if err != nil {
 		return err
 	}
-	u, err := c.inspector().Usage(ctx, l)
+	u, err := c.Inspector().Usage(ctx, l)
 	if err != nil {
 		return err
 	}
-	t, _, err := c.inspector().Timeline(ctx, u, o.since)
+	t, _, err := c.Inspector().Timeline(ctx, u, o.since)
 	if err != nil {
 		return err
 	}
 	if len(names) > 1 {
 		part, found := t.Explain(names[1])
 		if !found {
-			return exitWith(exitFailed, "JOB: no wait or hold of %q on DistLock %q is recorded in the last %s: omit JOB to see all, or increase --since", names[1], l.Name, o.since)
+			return cli.ExitWith(cli.ExitFailed, "JOB: no wait or hold of %q on DistLock %q is recorded in the last %s: omit JOB to see all, or increase --since", names[1], l.Name, o.since)
 		}
 		t = part
 	}

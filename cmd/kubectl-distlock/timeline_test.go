@@ -19,11 +19,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
-func TestATimelineSaysWhyAJobStartedLate(t *testing.T) {
+// The timeline explains why a Job started late.
+func TestTimeline_ExplainsLateStart(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	waitedFor := filepath.Join(t.TempDir(), "waited-for")
@@ -31,7 +33,7 @@ func TestATimelineSaysWhyAJobStartedLate(t *testing.T) {
 	untilLock(t, ns, "ledger", "held", heldBy("export-29381180"))
 	jobOn(t, ns, "invoices-29381180", "ledger", "true", 0)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	must(t, os.WriteFile(waitedFor, nil, 0o600))
+	Must(t, os.WriteFile(waitedFor, nil, 0o600))
 	untilJob(t, ns, "invoices-29381180", "completed", jobHasEnded)
 	untilLock(t, ns, "ledger", "free", isFree)
 
@@ -43,14 +45,14 @@ func TestATimelineSaysWhyAJobStartedLate(t *testing.T) {
 		t.Logf("%s:\n%s%s", while, r.err, r.out)
 	}
 	answered("while the Jobs are there")
-	must(t, admin.DeleteAllOf(t.Context(), &batchv1.Job{}, client.InNamespace(ns), client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	Must(t, admin.DeleteAllOf(t.Context(), &batchv1.Job{}, client.InNamespace(ns), client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "with both turns", func(h *v1alpha1.LockHistory) bool {
 		return len(h.Turns) == 2 && h.Turns[1].State == v1alpha1.TurnReleased
 	})
 	answered("when they are gone")
 
 	var all timeline.Timeline
-	must(t, json.Unmarshal([]byte(distlock(t, ns, "timeline", "ledger", "-o", "json").ok(t).out), &all))
+	Must(t, json.Unmarshal([]byte(distlock(t, ns, "timeline", "ledger", "-o", "json").ok(t).out), &all))
 	if all.Lock != "ledger" || len(all.Entries) != 2 || all.Entries[0].State != timeline.Released {
 		t.Errorf("-o json prints %+v", all)
 	}
@@ -59,14 +61,15 @@ func TestATimelineSaysWhyAJobStartedLate(t *testing.T) {
 	}
 }
 
-func TestOddHoldersStayTextInATimeline(t *testing.T) {
+// The timeline escapes unusual holder names.
+func TestTimeline_EscapesHolderNames(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	now := metav1.NewMicroTime(time.Now())
 	const odd = "<script>alert(1)</script>\x1b[31m\u202e"
 	l := lockIn(t, ns, "ledger")
 	h := &v1alpha1.LockHistory{}
-	must(t, wait.PollUntilContextTimeout(t.Context(), 4*time.Second, patience, true, func(ctx context.Context) (bool, error) {
+	Must(t, wait.PollUntilContextTimeout(t.Context(), 4*time.Second, patience, true, func(ctx context.Context) (bool, error) {
 		if admin.Get(ctx, client.ObjectKeyFromObject(l), h) == nil {
 			return true, nil
 		}
@@ -88,7 +91,8 @@ func TestOddHoldersStayTextInATimeline(t *testing.T) {
 	}
 }
 
-func TestATimelineLeavesOutWhatTheUserMayNotRead(t *testing.T) {
+// The timeline omits what the user has no permission to read.
+func TestTimeline_OmitsForbiddenData(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	distlock(t, ns, "timeline", "ledger").ends(t, 0, "No holds or waits are recorded")
@@ -98,22 +102,23 @@ func TestATimelineLeavesOutWhatTheUserMayNotRead(t *testing.T) {
 		"LockHistories are omitted", " Jobs are omitted", "events are omitted")
 }
 
-func TestABadTimelineCommandSaysWhatToDo(t *testing.T) {
+// An invalid timeline command reports the remedy.
+func TestTimeline_UsageErrors(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	for _, c := range []struct{ flag, value, what string }{
 		{"--since", "yesterday", "such as 90m or 12h"}, {"--since", "-1h", "such as 90m or 12h"}, {"--since", "0", "such as 90m or 12h"},
 		{"--since", "2w", "such as 90m or 12h"}, {"--output", "png", "text, json or svg"},
 	} {
-		distlock(t, ns, "timeline", "ledger", c.flag+"="+c.value).ends(t, exitUsage, c.flag, `"`+c.value+`"`, c.what)
+		distlock(t, ns, "timeline", "ledger", c.flag+"="+c.value).ends(t, cli.ExitUsage, c.flag, `"`+c.value+`"`, c.what)
 	}
-	distlock(t, ns, "timeline", "none-such").ends(t, exitNoLock, `DistLock "none-such" does not exist`)
-	distlock(t, ns, "timeline", "ledger", "nobody").ends(t, exitFailed, `JOB: no wait or hold of "nobody"`, "--since")
-	distlock(t, ns, "timeline").ends(t, exitUsage, "NAME")
+	distlock(t, ns, "timeline", "none-such").ends(t, cli.ExitNoLock, `DistLock "none-such" does not exist`)
+	distlock(t, ns, "timeline", "ledger", "nobody").ends(t, cli.ExitFailed, `JOB: no wait or hold of "nobody"`, "--since")
+	distlock(t, ns, "timeline").ends(t, cli.ExitUsage, "NAME")
 }
 
 // The plugin may be newer than the CRDs.
-func TestWithoutItsKindATimelineHasWhatTheClusterStillHas(t *testing.T) {
+func TestTimeline_WithoutHistoryCRD(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
@@ -124,12 +129,12 @@ func TestWithoutItsKindATimelineHasWhatTheClusterStillHas(t *testing.T) {
 	}
 	older.Add(batchv1.SchemeGroupVersion.WithKind("Job"), meta.RESTScopeNamespace)
 	older.Add(corev1.SchemeGroupVersion.WithKind("Event"), meta.RESTScopeNamespace)
-	c, err := client.NewWithWatch(testEnv.Config(), client.Options{Scheme: scheme, Mapper: older})
-	must(t, err)
+	c, err := client.NewWithWatch(testEnv.Config(), client.Options{Scheme: cli.Scheme, Mapper: older})
+	Must(t, err)
 	var said bytes.Buffer
-	all, _, err := (&cluster{plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, namespace: ns}).inspector().Timeline(t.Context(), diagnosis.Usages{}.Of(held), time.Hour)
-	must(t, err)
-	if n := len(all.Entries); n == 0 || all.Entries[n-1].Who != "Job/first" || all.Entries[n-1].State != timeline.Holding || !strings.Contains(said.String(), "apply the CRDs") {
+	all, _, err := (&cli.Cluster{Plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, Namespace: ns}).Inspector().Timeline(t.Context(), diagnosis.Usages{}.Of(held), time.Hour)
+	Must(t, err)
+	if n := len(all.Entries); n == 0 || all.Entries[n-1].Holder != "Job/first" || all.Entries[n-1].State != timeline.Holding || !strings.Contains(said.String(), "apply the CRDs") {
 		t.Errorf("says %s, shows %+v", said.String(), all.Entries)
 	}
 }

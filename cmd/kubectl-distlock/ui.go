@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/browser"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/ui/backend"
@@ -20,7 +22,7 @@ type uiOptions struct {
 	allNamespaces bool
 }
 
-func (p *plugin) uiCommand() *cobra.Command {
+func uiCommand(p *cli.Plugin) *cobra.Command {
 	o := &uiOptions{}
 	cmd := &cobra.Command{
 		Use:        "ui",
@@ -30,22 +32,22 @@ func (p *plugin) uiCommand() *cobra.Command {
 
 The page is served on loopback and uses your permissions. Its URL contains a secret, so do not share
 it. Press Ctrl-C to stop.`,
-		Example: examples(`
+		Example: cli.Examples(`
 			kubectl distlock ui
 			# Show all namespaces on port 8080
 			kubectl distlock ui -A --port 8080`),
-		Args: checkArguments,
-		RunE: p.verb(o.run),
+		Args: cli.CheckArguments,
+		RunE: p.RunE(o.run),
 	}
 	cmd.Flags().IntVar(&o.port, "port", 0, "Port to listen on at 127.0.0.1. 0 selects a free port.")
 	cmd.Flags().BoolVar(&o.noBrowser, "no-browser", false, "Print the URL without opening a browser.")
 	cmd.Flags().BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Show the locks in all namespaces.")
-	restrict(cmd, "port", "must be from 0 to 65535", func() bool { return o.port >= 0 && o.port <= 65535 })
+	cli.Restrict(cmd, "port", "must be from 0 to 65535", func() bool { return o.port >= 0 && o.port <= 65535 })
 	return cmd
 }
 
-func (o *uiOptions) run(ctx context.Context, c *cluster, _ []string) error {
-	ctx, stop := cancelOnSignal(ctx)
+func (o *uiOptions) run(ctx context.Context, c *cli.Cluster, _ []string) error {
+	ctx, stop := cli.CancelOnSignal(ctx)
 	defer stop()
 	listener, err := loopback.Listen(ctx, o.port)
 	if err != nil {
@@ -53,22 +55,22 @@ func (o *uiOptions) run(ctx context.Context, c *cluster, _ []string) error {
 	}
 	secret := rand.Text()
 	url := fmt.Sprintf("http://%s/#secret=%s", listener.Addr(), secret)
-	if err := c.print("%s", url); err != nil {
+	if err := c.Printf("%s", url); err != nil {
 		return err
 	}
-	o.tellHowToOpen(c, listener.Addr().(*net.TCPAddr).Port)
+	o.printAddress(c, listener.Addr().(*net.TCPAddr).Port)
 	if !o.noBrowser {
-		forget := openBrowser(ctx, url)
+		forget := browser.Open(ctx, url)
 		defer forget()
 	}
-	return (&ui.Server{Source: backend.New(ctx, c.WithWatch, c.config.Host, string(c.in(o.allNamespaces))), Secret: secret}).Serve(ctx, listener)
+	return (&ui.Server{Source: backend.New(ctx, c.WithWatch, c.Config.Host, string(c.NamespaceOption(o.allNamespaces))), Secret: secret}).Serve(ctx, listener)
 }
 
-// tellHowToOpen says what the URL is for, and over SSH how a browser on another machine gets there.
-func (*uiOptions) tellHowToOpen(c *cluster, port int) {
+// printAddress says what the URL is for, and over SSH how a browser on another machine gets there.
+func (*uiOptions) printAddress(c *cli.Cluster, port int) {
 	if os.Getenv("SSH_CONNECTION") != "" {
-		c.say("on the machine with your browser, run ssh -N -L %d:127.0.0.1:%d HOST, then open the URL above", port, port)
+		c.Infof("on the machine with your browser, run ssh -N -L %d:127.0.0.1:%d HOST, then open the URL above", port, port)
 		return
 	}
-	c.say("the URL is valid until this command exits; do not share it, because it grants your permissions")
+	c.Infof("the URL is valid until this command exits; do not share it, because it grants your permissions")
 }

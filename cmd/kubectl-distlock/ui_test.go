@@ -49,7 +49,8 @@ func tabTo(t *testing.T, p *browser.Page, text string) {
 	t.Fatalf("the focus never came to %q, but to %q", text, seen)
 }
 
-func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes_Slow(t *testing.T) {
+// With only the keyboard, a user can see why a Job is waiting and revoke the holder.
+func TestUI_KeyboardOnly_Slow(t *testing.T) {
 	ns := ledger(t)
 	p, u := openUI(t, ns)
 	p.Shows(t, "ledger", "Live")
@@ -76,12 +77,13 @@ func TestWithTheKeyboardAloneAUserSeesWhyAJobDoesNotStartAndRevokes_Slow(t *test
 	tabTo(t, p, "Close")
 	p.Press(t, input.Enter)
 	p.Until(t, "document.activeElement.innerText === 'Job/second'") // where it was before
-	must(t, u.Process.Signal(syscall.SIGINT))
+	Must(t, u.Process.Signal(syscall.SIGINT))
 	u.exits(t, 0)
 	p.Shows(t, "Not up to date", "kubectl distlock ui is not responding")
 }
 
-func TestThePageCanFailAHungJob_Slow(t *testing.T) {
+// The page can fail a hung Job.
+func TestUI_FailHungJob_Slow(t *testing.T) {
 	ns := ledger(t)
 	jobOn(t, ns, "hung", "ledger", forever, 1)
 	untilRuns(t, ns, "hung")
@@ -97,7 +99,8 @@ func TestThePageCanFailAHungJob_Slow(t *testing.T) {
 	untilJob(t, ns, "hung", "failed", jobHasEnded)
 }
 
-func TestThePageSaysHowLongAJobThatHasEndedHadWaited_Slow(t *testing.T) {
+// The page shows how long a finished Job had waited.
+func TestUI_WaitTimeOfFinishedJob_Slow(t *testing.T) {
 	ns := ledger(t)
 	p, _ := openUI(t, ns)
 	waitedFor := filepath.Join(t.TempDir(), "waited-for")
@@ -105,7 +108,7 @@ func TestThePageSaysHowLongAJobThatHasEndedHadWaited_Slow(t *testing.T) {
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "true", 1)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	must(t, os.WriteFile(waitedFor, nil, 0o600))
+	Must(t, os.WriteFile(waitedFor, nil, 0o600))
 	jobOn(t, ns, "third", "nowhere", "true", 1)
 	untilJob(t, ns, "second", "complete", jobHasEnded)
 	p.Eval(t, "location.hash = 'search=job/'")
@@ -117,7 +120,7 @@ func TestThePageSaysHowLongAJobThatHasEndedHadWaited_Slow(t *testing.T) {
 }
 
 // Whoever has the page's address without the secret gets nothing.
-func TestThePageKeepsItsSecret_Slow(t *testing.T) {
+func TestUI_SecretNotLeaked_Slow(t *testing.T) {
 	ns := ledger(t)
 	b := browser.Start(t)
 	u := start(t, process(t, ns, "ui", "--no-browser"))
@@ -135,17 +138,17 @@ func TestThePageKeepsItsSecret_Slow(t *testing.T) {
 }
 
 // Other users see the arguments of a command, so the secret is in a file that they can't read.
-func TestTheBrowserIsOpenedWithoutTheSecretInItsArguments(t *testing.T) {
+func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 	folder := t.TempDir()
 	opened := filepath.Join(folder, "opened")
 	script := fmt.Sprintf("#!/bin/sh\n{ echo \"arguments: $*\"; stat -c 'mode: %%a' \"$1\"; cat \"$1\"; } >%[1]s.new && mv %[1]s.new %[1]s\n", opened)
-	must(t, os.WriteFile(filepath.Join(folder, "xdg-open"), []byte(script), 0o700))
+	Must(t, os.WriteFile(filepath.Join(folder, "xdg-open"), []byte(script), 0o700))
 	cmd := process(t, testEnv.Namespace(t), "ui")
 	cmd.Env = append(cmd.Env, "DISPLAY=:0", "SSH_CONNECTION=", "PATH="+folder+":"+os.Getenv("PATH"))
 	u := start(t, cmd)
 	_, secret, _ := strings.Cut(u.until(t, "http://127.0.0.1:"), "#secret=")
 	var said string
-	must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		text, err := os.ReadFile(opened)
 		said = string(text)
 		return err == nil, nil
@@ -154,21 +157,22 @@ func TestTheBrowserIsOpenedWithoutTheSecretInItsArguments(t *testing.T) {
 	if strings.Contains(arguments, secret) || !strings.Contains(page, "mode: 600") || !strings.Contains(page, "#secret="+secret) {
 		t.Errorf("the browser got:\n%s", said)
 	}
-	must(t, u.Process.Signal(syscall.SIGTERM))
+	Must(t, u.Process.Signal(syscall.SIGTERM))
 	u.exits(t, 0)
 	if _, err := os.Stat(strings.TrimPrefix(arguments, "arguments: ")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the file is still there: %v", err)
 	}
 }
 
-func TestWhoMayNotRevokeSeesWhy_Slow(t *testing.T) {
+// A user without permission to revoke sees the reason.
+func TestUI_RevokeForbidden_Slow(t *testing.T) {
 	ns := ledger(t)
 	viewer := "viewer-of-" + ns
-	must(t, admin.Create(t.Context(), &rbacv1.Role{
+	Must(t, admin.Create(t.Context(), &rbacv1.Role{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
 		Rules:      []rbacv1.PolicyRule{{APIGroups: []string{"distlock.dev"}, Resources: []string{"distlocks"}, Verbs: []string{"get", "list", "watch"}}},
 	}))
-	must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+	Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
 		Subjects:   []rbacv1.Subject{{Kind: "User", Name: viewer}}, RoleRef: rbacv1.RoleRef{Kind: "Role", Name: "viewer"},
 	}))
@@ -183,7 +187,8 @@ func TestWhoMayNotRevokeSeesWhy_Slow(t *testing.T) {
 	}
 }
 
-func TestThePageDoesNotSayThatNothingWasRevokedIfItHasNoAnswer_Slow(t *testing.T) {
+// Without a response, the page does not claim that nothing was revoked.
+func TestUI_RevokeWithoutResponse_Slow(t *testing.T) {
 	ns := ledger(t)
 	claimOn(t, ns, "patient", "ledger")
 	p, _ := openUI(t, ns)
@@ -204,13 +209,14 @@ func TestThePageDoesNotSayThatNothingWasRevokedIfItHasNoAnswer_Slow(t *testing.T
 	p.Capture(t, "answer-lost")
 }
 
-func TestNamesStayText_Slow(t *testing.T) {
+// The page renders names as text.
+func TestUI_EscapesNames_Slow(t *testing.T) {
 	const odd = `<script>document.title="odd"</script><img src=x onerror="document.title='odd'">'"&amp;` + "\u202e"
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	claim := claimOn(t, ns, "patient", "ledger", func(c *v1alpha1.LockClaim) { c.Spec.Client = odd[:40] })
 	l := untilLock(t, ns, "ledger", "held", heldBy(claim.Name))
-	must(t, admin.Create(t.Context(), &corev1.Event{
+	Must(t, admin.Create(t.Context(), &corev1.Event{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "odd-"}, Reason: "Odd" + odd[:8], Message: odd, Type: corev1.EventTypeWarning,
 		InvolvedObject: corev1.ObjectReference{Kind: "DistLock", Namespace: ns, Name: l.Name, UID: l.UID},
 		Source:         corev1.EventSource{Component: v1alpha1.ControllerServiceAccount}, LastTimestamp: metav1.Now(),
@@ -227,7 +233,8 @@ func TestNamesStayText_Slow(t *testing.T) {
 	}
 }
 
-func TestThePageSaysThatItIsOldUntilTheAPIServerIsBack_Slow(t *testing.T) {
+// The page is marked as stale until the API server returns.
+func TestUI_StaleDuringOutage_Slow(t *testing.T) {
 	ns := ledger(t)
 	way := newProxy(t, testEnv.Config().Host)
 	way.close()

@@ -13,6 +13,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/ui/backend"
@@ -37,7 +39,8 @@ func untilAnswer(t *testing.T, b *backend.Backend, j *batchv1.Job, want string) 
 	}
 }
 
-func TestThePageAnswersWithTheLatestStateOfAJob(t *testing.T) {
+// The backend explains a Job's most recent wait or hold.
+func TestUI_BackendReportsLatestJobState(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	b := backend.New(t.Context(), admin, "", ns)
@@ -50,11 +53,12 @@ func TestThePageAnswersWithTheLatestStateOfAJob(t *testing.T) {
 	untilAnswer(t, b, first, "Job/first is waiting at position 1 of 1; the lock is held by Job/second")
 	distlock(t, ns, "revoke", "ledger").ok(t)
 	untilAnswer(t, b, first, "has held the lock since")
-	must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	untilAnswer(t, b, first, "was deleted or no longer requests this lock. Job/first")
 }
 
-func TestIfTheAnswerIsLostAHoldMayHaveBeenRevoked(t *testing.T) {
+// After a lost response, the backend reports that the hold might have been revoked.
+func TestUI_BackendRevokeResponseLost(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	claimOn(t, ns, "patient", "ledger")
@@ -70,10 +74,10 @@ func TestIfTheAnswerIsLostAHoldMayHaveBeenRevoked(t *testing.T) {
 			return nil, errors.New("connection reset by peer")
 		})
 	})
-	c, err := client.NewWithWatch(config, client.Options{Scheme: scheme})
-	must(t, err)
+	c, err := client.NewWithWatch(config, client.Options{Scheme: cli.Scheme})
+	Must(t, err)
 	b := backend.New(t.Context(), c, "", ns)
-	asked := ui.HoldRef{Namespace: ns, Lock: "ledger", Owner: h.Owner, Token: tokenText(h)}
+	asked := ui.HoldRef{Namespace: ns, Lock: "ledger", Owner: h.Owner, Token: acquisition.TokenText(h)}
 	if said, err := b.Revoke(t.Context(), asked); err != nil || !strings.Contains(said, "may have been revoked") {
 		t.Errorf("says %q, error %v", said, err)
 	}

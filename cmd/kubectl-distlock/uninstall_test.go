@@ -17,20 +17,21 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
 // On a control plane of its own, from which DistLock is taken away piece by piece:
 // as long as one is left, nothing is resumed.
-func TestWaitingJobsAreResumedAfterAnUninstall_Slow(t *testing.T) {
+func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	t.Parallel()
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	e, err := env.Start(t.Context())
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Stop()) })
+	Must(t, err)
+	t.Cleanup(func() { Must(t, e.Stop()) })
 	c, ns := e.Client(), e.Namespace(t)
 	for _, name := range []string{"one", "two", "three", "four"} {
-		must(t, c.Create(t.Context(), gated(ns, name)))
+		Must(t, c.Create(t.Context(), gated(ns, name)))
 	}
 	plugin := func(args ...string) result {
 		var out, errOut bytes.Buffer
@@ -46,28 +47,28 @@ func TestWaitingJobsAreResumedAfterAnUninstall_Slow(t *testing.T) {
 	}
 	root := env.Root(t)
 
-	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "policy distlock-gate-jobs exists")
+	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "policy distlock-gate-jobs exists")
 	kubectl("delete", "-f", root+"/config/policy/gate-jobs.yaml")
-	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "policy distlock-guard-jobs exists")
+	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "policy distlock-guard-jobs exists")
 	kubectl("delete", "-k", root+"/config/policy", "--ignore-not-found")
 	controller := deployment()
-	must(t, c.Create(t.Context(), controller))
-	plugin("waiting", "--resume", "--all").ends(t, exitFailed, "controller default/distlock-controller-manager exists")
-	must(t, c.Delete(t.Context(), controller))
+	Must(t, c.Create(t.Context(), controller))
+	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "controller default/distlock-controller-manager exists")
+	Must(t, c.Delete(t.Context(), controller))
 	// The CRDs may stay, as after `helm uninstall`.
 	resumed(t, func() result { return plugin("waiting", "--resume", "four") })
 
 	kubectl("delete", "-k", root+"/config/crd")
-	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		return strings.Contains(plugin("list").err, "not installed"), nil // the API server forgets the kinds a moment later
 	}))
-	plugin("list").ends(t, exitFailed, "not installed")
+	plugin("list").ends(t, cli.ExitFailed, "not installed")
 	if out := plugin("waiting").ok(t).out; !strings.Contains(out, "one") || strings.Count(out, "\n") != 4 {
 		t.Errorf("lists\n%s", out)
 	}
 	resumed(t, func() result { return plugin("waiting", "--resume", "two") })
 	wantSuspended(t, c, ns, map[string]bool{"one": true, "two": false, "three": true})
-	plugin("waiting", "--resume", "two").ends(t, exitFailed, "JOB")
+	plugin("waiting", "--resume", "two").ends(t, cli.ExitFailed, "JOB")
 	plugin("waiting", "--resume", "--all").ends(t, 0, "job.batch/one", "job.batch/three")
 	wantSuspended(t, c, ns, map[string]bool{"one": false, "two": false, "three": false})
 	plugin("waiting", "--resume", "--all").ends(t, 0, "no Jobs are waiting")
@@ -93,7 +94,7 @@ func wantSuspended(t *testing.T, c client.Client, ns string, want map[string]boo
 	t.Helper()
 	for name, suspended := range want {
 		j := &batchv1.Job{}
-		must(t, c.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
+		Must(t, c.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
 		if ptr.Deref(j.Spec.Suspend, false) != suspended {
 			t.Errorf("Job %s is suspended: %t", name, !suspended)
 		}

@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
 // version is set by the linker in a release build.
@@ -20,15 +22,15 @@ func versionText() string {
 	return cmp.Or(version, module, "devel")
 }
 
-func (p *plugin) versionCommand() *cobra.Command {
+func versionCommand(p *cli.Plugin) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version of this plugin",
-		Example: examples(`kubectl distlock version`),
-		Args:    checkArguments,
+		Example: cli.Examples(`kubectl distlock version`),
+		Args:    cli.CheckArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p.understood = true
-			return p.print("%s version %s", cmd.Root().DisplayName(), cmd.Root().Version)
+			p.Parsed = true
+			return p.Printf("%s version %s", cmd.Root().DisplayName(), cmd.Root().Version)
 		},
 	}
 }

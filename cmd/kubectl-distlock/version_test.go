@@ -4,7 +4,8 @@ import (
 	"testing"
 )
 
-func TestTheVersionIsPrinted(t *testing.T) {
+// The version subcommand prints the version.
+func TestVersion_Printed(t *testing.T) {
 	flag, verb := distlock(t, "default", "--version").ok(t).out, distlock(t, "default", "version").ok(t).out
 	if verb != flag {
 		t.Errorf("version prints %q, and --version %q", verb, flag)

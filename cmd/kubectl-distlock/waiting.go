@@ -7,25 +7,31 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/doctor"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
 type waitingOptions struct {
-	listFlags
+	cli.ListFlags
 	resume bool
 	all    bool
 }
 
-func (p *plugin) waitingCommand() *cobra.Command {
+func waitingCommand(p *cli.Plugin) *cobra.Command {
 	o := &waitingOptions{}
 	cmd := &cobra.Command{
 		Use:        "waiting [JOB...]",
@@ -35,55 +41,55 @@ func (p *plugin) waitingCommand() *cobra.Command {
 
 After an uninstall, --resume starts the Jobs that were left suspended. They run concurrently,
 without a lock or fencing token. --resume is rejected while DistLock is installed.`,
-		Example: examples(`
+		Example: cli.Examples(`
 			kubectl distlock waiting -A
 			# After an uninstall, list the Jobs and resume some or all of them
 			kubectl distlock waiting -A
 			kubectl distlock waiting --resume -n reports nightly-29381 weekly-112
 			kubectl distlock waiting --resume --all -A`),
-		ValidArgsFunction: p.completeWaitingJobs,
-		RunE:              p.verb(o.run),
+		ValidArgsFunction: waitingJobCompletion(p),
+		RunE:              p.RunE(o.run),
 	}
-	o.add(cmd)
+	o.Add(cmd)
 	cmd.Flags().BoolVar(&o.resume, "resume", false, "Resume the named Jobs after an uninstall.")
 	cmd.Flags().BoolVar(&o.all, "all", false, "With --resume, resume all waiting Jobs.")
 	return cmd
 }
 
-func (o *waitingOptions) run(ctx context.Context, c *cluster, names []string) error {
+func (o *waitingOptions) run(ctx context.Context, c *cli.Cluster, names []string) error {
 	if err := o.check(names); err != nil {
 		return err
 	}
-	printer, err := o.printer()
+	printer, err := o.Printer()
 	if err != nil {
 		return err
 	}
 	if o.resume {
-		if err := c.refuseWhileInstalled(ctx); err != nil {
+		if err := checkUninstalled(ctx, c); err != nil {
 			return err
 		}
 	}
-	jobs, err := c.waitingJobs(ctx, c.in(o.allNamespaces))
+	jobs, err := waitingJobs(ctx, c, c.NamespaceOption(o.AllNamespaces))
 	if err != nil {
 		return err
 	}
-	jobs, failed := c.named(ctx, jobs, names)
-	if len(jobs) == 0 && (failed != nil || o.resume || o.wantsTable()) {
+	jobs, failed := named(ctx, c, jobs, names)
+	if len(jobs) == 0 && (failed != nil || o.resume || o.IsTable()) {
 		if failed == nil {
-			c.say("no Jobs are waiting for a lock%s; use -n or -A for other namespaces", c.inWords(o.allNamespaces))
+			c.Infof("no Jobs are waiting for a lock%s; use -n or -A for other namespaces", c.ScopeSuffix(o.AllNamespaces))
 		}
 		return failed
 	}
-	places, err := c.places(ctx, c.in(o.allNamespaces))
+	positions, err := positions(ctx, c, c.NamespaceOption(o.AllNamespaces))
 	if err != nil {
 		return err
 	}
-	sortByPlace(jobs, places)
+	sortByPosition(jobs, positions)
 	switch {
 	case o.resume:
-		err = c.resumeJobs(ctx, jobs)
-	case o.wantsTable():
-		err = printer.PrintObj(waitingTable(jobs, places), c.Out)
+		err = resumeJobs(ctx, c, jobs)
+	case o.IsTable():
+		err = printer.PrintObj(waitingTable(jobs, positions), c.Out)
 	default:
 		err = printer.PrintObj(&batchv1.JobList{Items: jobs}, c.Out)
 	}
@@ -93,15 +99,15 @@ func (o *waitingOptions) run(ctx context.Context, c *cluster, names []string) er
 func (o *waitingOptions) check(names []string) error {
 	switch {
 	case o.all && !o.resume:
-		return usageError("--all: requires --resume")
+		return cli.UsageError("--all: requires --resume")
 	case o.resume && o.all == (len(names) > 0):
-		return usageError("JOB: name the Jobs to resume, or use --all")
+		return cli.UsageError("JOB: name the Jobs to resume, or use --all")
 	}
-	return o.checkNamespaces(names)
+	return o.CheckNamespaces(names)
 }
 
 // waitingJobs returns the gated Jobs that are suspended and have not ended.
-func (c *cluster) waitingJobs(ctx context.Context, where client.InNamespace) ([]batchv1.Job, error) {
+func waitingJobs(ctx context.Context, c *cli.Cluster, where client.InNamespace) ([]batchv1.Job, error) {
 	jobs := &batchv1.JobList{}
 	err := c.List(ctx, jobs, where, client.HasLabels{v1alpha1.GatedLabel})
 	return slices.DeleteFunc(jobs.Items, func(j batchv1.Job) bool { return !diagnosis.IsWaiting(&j) }), err
@@ -109,13 +115,13 @@ func (c *cluster) waitingJobs(ctx context.Context, where client.InNamespace) ([]
 
 // named returns those of some waiting Jobs that arguments name, or all where there are none. It
 // reports names of others.
-func (c *cluster) named(ctx context.Context, jobs []batchv1.Job, names []string) ([]batchv1.Job, error) {
+func named(ctx context.Context, c *cli.Cluster, jobs []batchv1.Job, names []string) ([]batchv1.Job, error) {
 	if len(names) == 0 {
 		return jobs, nil
 	}
 	var found []batchv1.Job
-	failed := forEach(c.plugin, names, func(given string) error {
-		name, err := nameOfKind("Job", "JOB", given)
+	failed := cli.ForEach(c.Plugin, names, func(given string) error {
+		name, err := cli.NameOfKind("Job", "JOB", given)
 		if err != nil {
 			return err
 		}
@@ -123,19 +129,19 @@ func (c *cluster) named(ctx context.Context, jobs []batchv1.Job, names []string)
 			found = append(found, jobs[i])
 			return nil
 		}
-		if _, err := c.lock(ctx, name); err == nil {
-			return exitWith(exitFailed, "JOB: %q is a lock: kubectl distlock describe %s shows its waiters", name, name)
+		if _, err := c.Lock(ctx, name); err == nil {
+			return cli.ExitWith(cli.ExitFailed, "JOB: %q is a lock: kubectl distlock describe %s shows its waiters", name, name)
 		}
-		return exitWith(exitFailed, "JOB: Job %q is not waiting in namespace %q: list waiting Jobs with kubectl distlock waiting -A", name, c.namespace)
+		return cli.ExitWith(cli.ExitFailed, "JOB: Job %q is not waiting in namespace %q: list waiting Jobs with kubectl distlock waiting -A", name, c.Namespace)
 	})
 	return found, failed
 }
 
-// sortByPlace sorts Jobs by their lock, and then by their place in its queue. Those that have
+// sortByPosition sorts Jobs by their lock, and then by their place in its queue. Those that have
 // none come last.
-func sortByPlace(jobs []batchv1.Job, places map[string]place) {
+func sortByPosition(jobs []batchv1.Job, positions map[string]position) {
 	slices.SortStableFunc(jobs, func(a, b batchv1.Job) int {
-		first, second := places[protocol.JobOwner(a.Name, a.UID)], places[protocol.JobOwner(b.Name, b.UID)]
+		first, second := positions[protocol.JobOwner(a.Name, a.UID)], positions[protocol.JobOwner(b.Name, b.UID)]
 		return cmp.Or(
 			cmp.Compare(a.Namespace, b.Namespace),
 			cmp.Compare(a.Annotations[v1alpha1.LockAnnotation], b.Annotations[v1alpha1.LockAnnotation]),
@@ -144,44 +150,44 @@ func sortByPlace(jobs []batchv1.Job, places map[string]place) {
 	})
 }
 
-func waitingTable(jobs []batchv1.Job, places map[string]place) *metav1.Table {
-	t := newTable([]string{"Name", "Lock", "Position", "Waiting", "Holder"}, []string{"Age"})
+func waitingTable(jobs []batchv1.Job, positions map[string]position) *metav1.Table {
+	t := cli.NewTable([]string{"Name", "Lock", "Position", "Waiting", "Holder"}, []string{"Age"})
 	for i := range jobs {
 		j := &jobs[i]
-		p := places[protocol.JobOwner(j.Name, j.UID)]
-		t.Rows = append(t.Rows, row(j, j.Name, request.LockOf(j), orNone(p.place), inspect.Age(request.FromJob(j).Since),
-			orNone(p.holder), inspect.Age(j.CreationTimestamp.Time)))
+		p := positions[protocol.JobOwner(j.Name, j.UID)]
+		t.Rows = append(t.Rows, cli.Row(j, j.Name, request.LockOf(j), cli.OrNone(p.position), inspect.Age(request.FromJob(j).Since),
+			cli.OrNone(p.holder), inspect.Age(j.CreationTimestamp.Time)))
 	}
 	return t
 }
 
-// place is where somebody waits, such as 2/5, and behind which holder.
-type place struct {
-	place, holder string
-	behind        int // how many wait from there on; 0 without a place
+// position is where somebody waits, such as 2/5, and behind which holder.
+type position struct {
+	position, holder string
+	behind           int // how many wait from there on; 0 without a place
 }
 
-// places returns the place of each waiter, by its owner. There are none where DistLock is not
+// positions returns the place of each waiter, by its owner. There are none where DistLock is not
 // installed.
-func (c *cluster) places(ctx context.Context, where client.InNamespace) (map[string]place, error) {
-	s, err := c.inspector().Snapshot(ctx, string(where))
+func positions(ctx context.Context, c *cli.Cluster, where client.InNamespace) (map[string]position, error) {
+	s, err := c.Inspector().Snapshot(ctx, string(where))
 	if meta.IsNoMatchError(err) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	places := map[string]place{}
+	positions := map[string]position{}
 	for _, u := range s.Usages().Sorted() {
-		addPlaces(places, u)
+		addPositions(positions, u)
 	}
-	return places, nil
+	return positions, nil
 }
 
-func addPlaces(places map[string]place, u *diagnosis.Usage) {
+func addPositions(positions map[string]position, u *diagnosis.Usage) {
 	if u.Missing != "" {
 		for _, j := range u.Jobs {
-			places[protocol.JobOwner(j.Name, j.UID)] = place{holder: "<lock not found>"}
+			positions[protocol.JobOwner(j.Name, j.UID)] = position{holder: "<lock not found>"}
 		}
 	}
 	if u.Lock == nil {
@@ -190,11 +196,89 @@ func addPlaces(places map[string]place, u *diagnosis.Usage) {
 	queue, unqueued := u.Queue()
 	holders := inspect.Holders(u)
 	for i, w := range queue {
-		places[w.Owner] = place{fmt.Sprintf("%d/%d", i+1, len(queue)), holders, len(queue) - i}
+		positions[w.Owner] = position{fmt.Sprintf("%d/%d", i+1, len(queue)), holders, len(queue) - i}
 	}
 	for _, w := range unqueued {
-		if places[w.Owner].holder == "" && holders != none { // the first held lock of a multi-lock request
-			places[w.Owner] = place{holder: holders}
+		if positions[w.Owner].holder == "" && holders != cli.None { // the first held lock of a multi-lock request
+			positions[w.Owner] = position{holder: holders}
 		}
 	}
+}
+
+func waitingJobCompletion(p *cli.Plugin) cobra.CompletionFunc {
+	return p.Complete(func(ctx context.Context, c *cli.Cluster, _ []string) ([]string, error) {
+		jobs, err := waitingJobs(ctx, c, client.InNamespace(c.Namespace))
+		return cli.NamesIn(&batchv1.JobList{Items: jobs}), err
+	})
+}
+
+// checkUninstalled fails while a part of DistLock is there that holds waiting Jobs back or
+// starts them in their turn. The CRDs do neither: `helm uninstall` keeps them. But they decide if
+// the user may not read one of the parts.
+func checkUninstalled(ctx context.Context, c *cli.Cluster) error {
+	unseen := false
+	for _, part := range []struct {
+		what, name string
+		object     client.Object
+	}{
+		{"policy", "distlock-gate-jobs", &admissionregistrationv1.MutatingAdmissionPolicy{}},
+		{"webhook", "distlock-gate", &admissionregistrationv1.MutatingWebhookConfiguration{}},
+		{"policy", "distlock-guard-jobs", &admissionregistrationv1.ValidatingAdmissionPolicy{}},
+	} {
+		err := c.Get(ctx, client.ObjectKey{Name: part.name}, part.object)
+		switch {
+		case apierrors.IsNotFound(err), meta.IsNoMatchError(err):
+		case apierrors.IsForbidden(err):
+			unseen = true
+		case err != nil:
+			return err
+		default:
+			return stillInstalled(part.what, part.name)
+		}
+	}
+	controllers := &appsv1.DeploymentList{}
+	err := c.List(ctx, controllers, doctor.ControllerLabels)
+	switch {
+	case apierrors.IsForbidden(err):
+		unseen = true
+	case err != nil:
+		return err
+	case len(controllers.Items) > 0:
+		return stillInstalled("controller", controllers.Items[0].Namespace+"/"+controllers.Items[0].Name)
+	}
+	if !unseen {
+		return nil
+	}
+	_, err = c.RESTMapper().RESTMapping(v1alpha1.GroupVersion.WithKind("DistLock").GroupKind(), v1alpha1.GroupVersion.Version)
+	if err == nil {
+		return stillInstalled("CRD", "distlocks.distlock.dev")
+	}
+	if !meta.IsNoMatchError(err) {
+		return err
+	}
+	c.Infof("cannot verify that DistLock is uninstalled: no permission to read its policies or its controller")
+	return nil
+}
+
+func stillInstalled(what, name string) error {
+	return cli.ExitWith(cli.ExitFailed, "--resume: DistLock is installed (the %s %s exists) and starts waiting Jobs itself: to free a lock, run kubectl distlock revoke; to uninstall, see docs/getting-started/install.md",
+		what, name)
+}
+
+// resumeJobs starts all these Jobs. If one fails, it still starts the others.
+func resumeJobs(ctx context.Context, c *cli.Cluster, jobs []batchv1.Job) error {
+	return cli.ForEach(c.Plugin, jobs, func(j batchv1.Job) error { return resumeJob(ctx, c, &j) })
+}
+
+func resumeJob(ctx context.Context, c *cli.Cluster, j *batchv1.Job) error {
+	patch := fmt.Appendf(nil, `{"metadata": {"uid": %q}, "spec": {"suspend": false}}`, j.UID) // it fails for a later Job of that name
+	err := c.Patch(ctx, j, client.RawPatch(types.MergePatchType, patch))
+	if apierrors.IsNotFound(err) {
+		c.Infof("Job %q in namespace %q is gone", j.Name, j.Namespace)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("starting Job %q in namespace %q: %w", j.Name, j.Namespace, err)
+	}
+	return c.Printf("job.batch/%s (namespace %s): started without a lock", j.Name, j.Namespace)
 }

@@ -8,9 +8,11 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-func TestJobsThatWaitAreListedAcrossLocks(t *testing.T) {
+// Waiting Jobs are listed across all locks.
+func TestWaiting_AcrossLocks(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	for _, lock := range []string{"ledger", "reports"} {
@@ -35,15 +37,16 @@ func TestJobsThatWaitAreListedAcrossLocks(t *testing.T) {
 		t.Errorf("-o name prints %q", names)
 	}
 	list := &batchv1.JobList{}
-	must(t, yaml.Unmarshal([]byte(distlock(t, "default", "waiting", "-A", "-o", "yaml").ok(t).out), list))
+	Must(t, yaml.Unmarshal([]byte(distlock(t, "default", "waiting", "-A", "-o", "yaml").ok(t).out), list))
 	if len(list.Items) < 2 {
 		t.Errorf("-A -o yaml prints %d Jobs", len(list.Items))
 	}
-	distlock(t, ns, "waiting", "ledger-runs").ends(t, exitFailed, "JOB")
-	distlock(t, ns, "waiting", "--all").ends(t, exitUsage, "--resume")
+	distlock(t, ns, "waiting", "ledger-runs").ends(t, cli.ExitFailed, "JOB")
+	distlock(t, ns, "waiting", "--all").ends(t, cli.ExitUsage, "--resume")
 }
 
-func TestAJobWhoseLockDoesNotExistIsListedAsSuch(t *testing.T) {
+// A Job whose lock does not exist is listed with that reason.
+func TestWaiting_MissingLock(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "orders", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
@@ -51,7 +54,8 @@ func TestAJobWhoseLockDoesNotExistIsListedAsSuch(t *testing.T) {
 	distlock(t, ns, "waiting").ends(t, 0, "mistyped", "<lock not found>")
 }
 
-func TestWaitingJobsAreListedByLockAndPlace(t *testing.T) {
+// Waiting Jobs are sorted by lock and queue position.
+func TestWaiting_SortedByLockAndPosition(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	for _, lock := range []string{"reports", "ledger"} {
@@ -75,18 +79,19 @@ func TestWaitingJobsAreListedByLockAndPlace(t *testing.T) {
 	if strings.Join(names, " ") != want {
 		t.Errorf("-o name lists %q, want %s", names, want)
 	}
-	distlock(t, ns, "waiting", "ledger").ends(t, exitFailed, `"ledger" is a lock`, "kubectl distlock describe ledger")
+	distlock(t, ns, "waiting", "ledger").ends(t, cli.ExitFailed, `"ledger" is a lock`, "kubectl distlock describe ledger")
 }
 
-func TestNothingIsResumedWhileDistLockIsThere(t *testing.T) {
+// No Job is resumed while DistLock is installed.
+func TestWaiting_ResumeRejectedWhileInstalled(t *testing.T) {
 	t.Parallel()
 	byWebhook, err := testEnv.NeedsWebhook()
-	must(t, err)
+	Must(t, err)
 	gate := "policy distlock-gate-jobs"
 	if byWebhook {
 		gate = "webhook distlock-gate"
 	}
-	distlock(t, "default", "waiting", "--resume", "--all").ends(t, exitFailed, "--resume", gate+" exists", "kubectl distlock revoke")
-	distlock(t, "default", "waiting", "--resume").ends(t, exitUsage, "JOB", "--all")
-	distlock(t, "default", "waiting", "--resume", "a", "-A").ends(t, exitUsage, "--all-namespaces")
+	distlock(t, "default", "waiting", "--resume", "--all").ends(t, cli.ExitFailed, "--resume", gate+" exists", "kubectl distlock revoke")
+	distlock(t, "default", "waiting", "--resume").ends(t, cli.ExitUsage, "JOB", "--all")
+	distlock(t, "default", "waiting", "--resume", "a", "-A").ends(t, cli.ExitUsage, "--all-namespaces")
 }

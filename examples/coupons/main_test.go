@@ -10,7 +10,7 @@ import (
 
 // The one that stood still wakes up when its successor has looked at the stock, and has
 // not written yet.
-func TestNoCouponIsSoldTwiceHoweverLateTheFirstSellerWakesUp(t *testing.T) {
+func TestCoupons_FrozenSeller(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "coupons.db")
 	first, next := &seller{name: "first"}, &seller{name: "next"}
 	for _, s := range []*seller{first, next} {

@@ -12,7 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
-func TestEachTickRunsOnOneOfThreeSkewedReplicas(t *testing.T) {
+// Each scheduled run executes on one of three replicas with skewed clocks.
+func TestLocker_SkewedReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := locktest.New(t)
 		cluster.Apply("cron", v1alpha1.DistLockSpec{PerKey: true, MinHoldSeconds: 10})

@@ -17,7 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
-func TestOneReplicaFinishesAMigrationThatARevocationInterrupted(t *testing.T) {
+// One replica finishes a migration that a revocation interrupted.
+func TestMigrate_InterruptedByRevoke(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, file := locktest.New(t, "schema"), filepath.Join(t.TempDir(), "db")
 		var attempts atomic.Int32

@@ -25,7 +25,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestUpIsRepeatableAndDownCleansUpAfterAKilledSupervisor_Slow(t *testing.T) {
+// The up command is repeatable, and down cleans up after a killed supervisor.
+func TestUp_RepeatedAndSupervisorKilled_Slow(t *testing.T) {
 	t.Parallel()
 	p := place(filepath.Join(t.TempDir(), "local"))
 	t.Cleanup(func() { _ = down(context.WithoutCancel(t.Context()), p) })
@@ -65,7 +66,8 @@ func TestUpIsRepeatableAndDownCleansUpAfterAKilledSupervisor_Slow(t *testing.T) 
 	}
 }
 
-func TestDownStopsARunningControlPlane(t *testing.T) {
+// The down command stops a running control plane.
+func TestDown_RunningControlPlane(t *testing.T) {
 	t.Parallel()
 	p := place(filepath.Join(t.TempDir(), "local"))
 	if err := up(t.Context(), p); err != nil {
@@ -77,7 +79,8 @@ func TestDownStopsARunningControlPlane(t *testing.T) {
 	wantNothingLeft(t, p)
 }
 
-func TestAFailedUpShowsTheReason(t *testing.T) {
+// A failed up command shows the reason.
+func TestUp_FailureShowsReason(t *testing.T) {
 	t.Setenv("KUBEBUILDER_ASSETS", "/no/such/folder")
 	p := place(filepath.Join(t.TempDir(), "local"))
 	if err := up(t.Context(), p); err == nil || !strings.Contains(err.Error(), "is not a directory") {
@@ -88,7 +91,8 @@ func TestAFailedUpShowsTheReason(t *testing.T) {
 	}
 }
 
-func TestDownRemovesOnlyWhatIsItsOwn(t *testing.T) {
+// The down command removes only its own files.
+func TestDown_KeepsForeignFiles(t *testing.T) {
 	dir := t.TempDir()
 	precious := filepath.Join(dir, "precious")
 	if err := os.WriteFile(precious, nil, 0o600); err != nil {

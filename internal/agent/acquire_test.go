@@ -10,7 +10,7 @@ import (
 )
 
 // Otherwise those that wait for a lock would take the connection over which its holder gives it back.
-func TestThereIsAlwaysAConnectionToReleaseALock(t *testing.T) {
+func TestRelease_ConnectionAlwaysAvailable(t *testing.T) {
 	t.Parallel()
 	a := &Agent{}
 	a.handler(t.Context())
@@ -27,7 +27,8 @@ func TestThereIsAlwaysAConnectionToReleaseALock(t *testing.T) {
 	}
 }
 
-func TestABodyThatCanNotBeReadIsNotCalledTooLarge(t *testing.T) {
+// An unreadable body is not reported as too large.
+func TestRequest_UnreadableBody(t *testing.T) {
 	t.Parallel()
 	a := &Agent{}
 	a.handler(t.Context())

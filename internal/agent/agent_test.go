@@ -12,7 +12,7 @@ import (
 )
 
 // Otherwise anybody on this machine could take all connections, and keep them.
-func TestWhoSendsOnlyHalfARequestIsCutOff_Slow(t *testing.T) {
+func TestRequest_Incomplete_Slow(t *testing.T) {
 	t.Parallel()
 	listener, err := loopback.Listen(t.Context(), 0)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestOnlyWhatTheProgramAskedForIsABadRequest(t *testing.T) {
+// Only an error in the client's request is reported as a bad request.
+func TestErrors_BadRequestOnlyForClientInput(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler()) // nothing is asked of it
 	defer server.Close()
 	locks, err := lock.NewClient(&rest.Config{Host: server.URL}, lock.Namespace("default"))

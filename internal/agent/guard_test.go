@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-func TestOnlyProgramsOfThisMachineThatKnowTheSecretGetIn(t *testing.T) {
+// Only local clients that know the secret are admitted.
+func TestGuard_HostOriginAndSecret(t *testing.T) {
 	const secret = "a secret of this test"
 	guarded, inPod := (&Agent{Secret: secret}).handler(t.Context()), (&Agent{}).handler(t.Context())
 	for _, c := range []struct {

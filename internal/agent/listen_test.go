@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-func TestASocketIsForItsUserAlone(t *testing.T) {
+// Only the socket's owner can open it.
+func TestListen_SocketPermissions(t *testing.T) {
 	path := filepath.Join(shortDir(t), "socket")
 	killed, err := ListenOnSocket(t.Context(), path)
 	if err != nil {
@@ -37,7 +38,8 @@ func TestASocketIsForItsUserAlone(t *testing.T) {
 	}
 }
 
-func TestAnAgentThatEndsLeavesTheSocketOfTheNextOne(t *testing.T) {
+// An agent that exits does not remove the next agent's socket.
+func TestListen_KeepsSuccessorSocket(t *testing.T) {
 	path := filepath.Join(shortDir(t), "socket")
 	var old net.Listener
 	for range 2 {
@@ -61,7 +63,8 @@ func TestAnAgentThatEndsLeavesTheSocketOfTheNextOne(t *testing.T) {
 	}
 }
 
-func TestAPathThatIsTooLongForASocketIsRefused(t *testing.T) {
+// A path that is too long for a socket is rejected.
+func TestListen_PathTooLong(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), strings.Repeat("long", 25))
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		t.Fatal(err)
@@ -82,7 +85,8 @@ func shortDir(t *testing.T) string {
 	return dir
 }
 
-func TestAFileThatIsNoSocketStays(t *testing.T) {
+// A file that is not a socket is not removed.
+func TestListen_KeepsRegularFile(t *testing.T) {
 	path := filepath.Join(shortDir(t), "notes")
 	if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)

@@ -13,7 +13,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-func TestTheDescriptionSaysWhatTheAgentServes(t *testing.T) {
+// The OpenAPI description matches what the agent serves.
+func TestOpenAPI_MatchesHandlers(t *testing.T) {
 	if _, err := openapiv3.ParseDocument(openapi); err != nil {
 		t.Errorf("it is not as OpenAPI wants it: %v", err)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // What package lock judges is in the tests of the command.
-func TestWhatIsWrongIsNamedAndShown(t *testing.T) {
+func TestRequest_InvalidValues(t *testing.T) {
 	for _, c := range []struct {
 		method, path, body string
 		want               int

@@ -97,7 +97,8 @@ func (s *served) wantOn(conn net.Conn, status int, route string) (first line) {
 	return first
 }
 
-func TestAReleaseRecordsRunOnceWorkOrFails(t *testing.T) {
+// A release either records run-once work or fails.
+func TestRunOnce_ReleaseRecordsOrFails(t *testing.T) {
 	serve(t, func(s *served) {
 		for i, done := range [][2]string{{"?done=true"}, {"?done"}, {"", `{"done":true}`}, {"", "\uFEFF{\"done\": true}\r\n"}} {
 			once := fmt.Sprintf(`{"once":"w%d"}`, i)
@@ -113,7 +114,8 @@ func TestAReleaseRecordsRunOnceWorkOrFails(t *testing.T) {
 	})
 }
 
-func TestOnlyAHeldLockIsAConflict(t *testing.T) {
+// Only a held lock is reported as a conflict.
+func TestErrors_ConflictOnlyIfHeld(t *testing.T) {
 	serve(t, func(s *served) {
 		const briefly = `{"waitSeconds":1}`
 		h := s.want(200, "POST /v1/locks/a", "")
@@ -130,7 +132,8 @@ func TestOnlyAHeldLockIsAConflict(t *testing.T) {
 	})
 }
 
-func TestANestedRequestForAKeyFailsOrReenters(t *testing.T) {
+// A nested request for a key fails, or shares the enclosing hold if it is reentrant.
+func TestNested_PerKey(t *testing.T) {
 	serve(t, func(s *served) {
 		outer := s.want(200, "POST /v1/locks/a", `{"key":"user:42"}`)
 		nested := `{"key":"user:42","within":"` + outer.ID + `"`
@@ -149,11 +152,13 @@ func TestANestedRequestForAKeyFailsOrReenters(t *testing.T) {
 
 const partialBody = "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\n{}"
 
-func TestAPartialBodyTimesOut(t *testing.T) {
+// A request with a partial body times out.
+func TestRequest_PartialBodyTimesOut(t *testing.T) {
 	serve(t, func(s *served) { s.wantOn(s.dial(partialBody), 408, "POST") })
 }
 
-func TestIdleConnectionsDoNotDelayARelease(t *testing.T) {
+// Idle connections do not delay a release.
+func TestRelease_IdleConnections(t *testing.T) {
 	serve(t, func(s *served) {
 		s.want(200, "POST /v1/locks/b", "")
 		for _, sent := range []string{"", partialBody, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"} {

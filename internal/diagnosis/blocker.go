@@ -111,13 +111,13 @@ func (h Holder) jobBlocker(now time.Time) Blocker {
 		return Blocker{Reason: ForLatePods, Detail: "the Job was deleted, but a pod might still be created for up to a minute"}
 	case deleted:
 		return h.terminating("was deleted", now)
-	case len(h.Pods) == 0 && jobstate.Verdict(h.Job).Decided:
+	case len(h.Pods) == 0 && jobstate.Of(h.Job).Decided:
 		return h.finishing(now)
 	case h.RevokeTime != nil && len(h.Pods) == 0:
 		return Blocker{Reason: ForPods, Detail: "the hold was revoked and ends when the Job has stopped"}
 	case h.RevokeTime != nil:
 		return h.terminating("was revoked", now)
-	case jobstate.Verdict(h.Job).Decided:
+	case jobstate.Of(h.Job).Decided:
 		return h.terminating("has finished", now)
 	}
 	return h.starting(now)

@@ -14,7 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAHolderIsStuckOnlyIfItsJobCannotRun(t *testing.T) {
+// A holder is stuck only if its Job cannot run.
+func TestBlocker_StuckOnlyIfJobCannotRun(t *testing.T) {
 	waiting := func(reason string) []corev1.Pod {
 		return []corev1.Pod{{Status: corev1.PodStatus{InitContainerStatuses: []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: reason}}}}}}}
 	}
@@ -57,7 +58,8 @@ func TestBlocker_PodOfADeletedJob(t *testing.T) {
 	}
 }
 
-func TestAnEventIdentifiesItsHoldByAnnotationOrByAnOlderMessage(t *testing.T) {
+// An event identifies its hold by an annotation or by an older message format.
+func TestEvents_IdentifyHold(t *testing.T) {
 	want := EventHold{Token: 7, Mode: v1alpha1.Exclusive}
 	for _, e := range []*corev1.Event{{ObjectMeta: metav1.ObjectMeta{Annotations: want.Annotations()}}, {Message: "Holds DistLock a with fencing token 7"}} {
 		if got := HoldOf(e); got != want {

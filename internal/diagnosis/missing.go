@@ -26,7 +26,7 @@ func MissingLockRemedy(name string, existing []*v1alpha1.DistLock) string {
 func Suggest(name string, existing []*v1alpha1.DistLock) (best string) {
 	least := math.MaxInt
 	for _, l := range existing {
-		if protocol.MadeFor(l) != nil {
+		if protocol.ParentRef(l) != nil {
 			continue
 		}
 		typed := name

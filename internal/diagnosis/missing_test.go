@@ -9,7 +9,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestOnlySimilarNamesAreSuggested(t *testing.T) {
+// Only similar names are suggested.
+func TestMissingLock_SuggestsSimilarNames(t *testing.T) {
 	var existing []*v1alpha1.DistLock
 	for name := range strings.FieldsSeq("ledger db orders backup-eu backup-us") {
 		existing = append(existing, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: v1alpha1.DistLockSpec{PerKey: name == "orders"}})

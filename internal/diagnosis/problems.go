@@ -193,7 +193,7 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 	switch {
 	case holds && jobstate.Outcome(j) != nil && late(jobstate.Outcome(j).LastTransitionTime.Time) && (s.Spec.Hub == nil || r.Once == ""):
 		return "has finished but still holds the lock"
-	case h.RevokeTime != nil && late(h.RevokeTime.Add(jobstate.TimeToStop(&j.Spec.Template.Spec))) && IsActive(j) && !IsWaiting(j) && !jobstate.Verdict(j).Decided:
+	case h.RevokeTime != nil && late(h.RevokeTime.Add(jobstate.TimeToStop(&j.Spec.Template.Spec))) && IsActive(j) && !IsWaiting(j) && !jobstate.Of(j).Decided:
 		return "was revoked but has not been stopped"
 	case !IsWaiting(j) || r.MultiLock:
 		return ""
@@ -211,8 +211,8 @@ func (u *Usage) belongsInStoredQueue(r protocol.Request) bool {
 	if s.Spec.Hub != nil && r.CancelsRunning && len(s.Status.Holders) > 0 {
 		return false // it may be deferred until a holder has terminated
 	}
-	position, _ := protocol.PlaceIn(s.Status, r.Owner)
-	return position == 0 && len(s.Status.Queue) < protocol.MinStoredQueue() && r.Once == "" && s.WhyBarred(r, u.Key.Namespace) == nil && !s.NeverFits(r.Waiter)
+	position, _ := protocol.PositionIn(s.Status, r.Owner)
+	return position == 0 && len(s.Status.Queue) < protocol.MinStoredQueue() && r.Once == "" && s.CheckEligible(r, u.Key.Namespace) == nil && !s.ExceedsCapacity(r.Waiter)
 }
 
 // QuotaRemedy says how a Job that Kueue can't suspend gets both its lock and quota.

@@ -13,7 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestACronJobThatCanNeverRunIsReportedBeforeItsFirstJob(t *testing.T) {
+// A CronJob that can never run is reported before its first Job.
+func TestProblems_CronJobCanNeverRun(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}}
 	for want, annotations := range map[string]map[string]string{
 		"(9 of 2)":      {v1alpha1.LockAnnotation: "ledger", v1alpha1.PermitsAnnotation: "9"},
@@ -29,7 +30,8 @@ func TestACronJobThatCanNeverRunIsReportedBeforeItsFirstJob(t *testing.T) {
 	}
 }
 
-func TestASuccessorThatIsWaitingForCanceledPodsOnAHubLockIsNotAProblem(t *testing.T) {
+// A successor that is waiting for canceled pods on a hub lock is not a problem.
+func TestProblems_SupersedeWaitOnHubLock(t *testing.T) {
 	j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, ObjectMeta: metav1.ObjectMeta{Name: "new", Annotations: map[string]string{}}}
 	h := v1alpha1.Hold{Owner: "job/old/", Mode: v1alpha1.Shared}
 	u := &Usage{Jobs: []*batchv1.Job{j}, Lock: &v1alpha1.DistLock{Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{}}, Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{h}}}}
@@ -41,14 +43,16 @@ func TestASuccessorThatIsWaitingForCanceledPodsOnAHubLockIsNotAProblem(t *testin
 	}
 }
 
-func TestAJobThatHasGivenUpIsNotInTheQueue(t *testing.T) {
+// A Job that has given up is not in the queue.
+func TestQueue_ExcludesJobsThatGaveUp(t *testing.T) {
 	j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, Status: batchv1.JobStatus{Conditions: []batchv1.JobCondition{{Type: batchv1.JobFailureTarget, Status: "True"}}}}
 	if queue, _ := (&Usage{Jobs: []*batchv1.Job{j}, Lock: &v1alpha1.DistLock{}}).Queue(); len(queue) > 0 {
 		t.Errorf("got %+v", queue)
 	}
 }
 
-func TestAPerKeyLockThatIsNotCreatedInTimeIsAProblem(t *testing.T) {
+// A per-key lock that is not created in time is a problem.
+func TestProblems_PerKeyLockNotCreated(t *testing.T) {
 	parent := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "orders", ResourceVersion: "7"}, Spec: v1alpha1.DistLockSpec{PerKey: true}}
 	j := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, ObjectMeta: metav1.ObjectMeta{
 		Name: "charge", CreationTimestamp: metav1.Now(), Labels: map[string]string{v1alpha1.GatedLabel: "true"}, Annotations: map[string]string{v1alpha1.LockAnnotation: "orders.42"},
@@ -62,7 +66,8 @@ func TestAPerKeyLockThatIsNotCreatedInTimeIsAProblem(t *testing.T) {
 	}
 }
 
-func TestAPauseCountsOnlyOnceItIsStoredInTheLock(t *testing.T) {
+// A pause counts only once it is stored in the lock.
+func TestPause_CountsOnceStored(t *testing.T) {
 	pause := protocol.PauseClaim(types.NamespacedName{Name: "ledger"}, "upgrade", 0)
 	owner := protocol.ClaimOwner(pause.UID)
 	for _, c := range []struct {

@@ -43,10 +43,10 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 // whyRejected returns why the lock, as configured, is never granted to a request, or "".
 func (u *Usage) whyRejected(r protocol.Request) string {
 	s := u.state()
-	switch barred := s.WhyBarred(r, u.Key.Namespace); {
+	switch barred := s.CheckEligible(r, u.Key.Namespace); {
 	case barred != nil:
 		return barred.Error()
-	case s.NeverFits(r.Waiter):
+	case s.ExceedsCapacity(r.Waiter):
 		return fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *s.Spec.Permits())
 	case r.MultiLock && s.Spec.Hub != nil:
 		return "a hub lock can't be part of a multi-lock request"
@@ -65,7 +65,7 @@ func (u *Usage) state() protocol.State {
 func (u *Usage) requests() (all []protocol.Request) {
 	spec := u.state().Spec
 	for _, j := range u.Jobs {
-		if IsWaiting(j) && !jobstate.Verdict(j).Decided {
+		if IsWaiting(j) && !jobstate.Of(j).Decided {
 			all = append(all, protocol.JobRequest(spec, j))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // The stored queue has room for a few; the others stand behind it.
-func TestTheQueueGoesOnBehindTheStoredQueue(t *testing.T) {
+func TestQueue_BeyondStoredQueue(t *testing.T) {
 	t.Parallel()
 	at := func(second int64) metav1.Time { return metav1.Unix(1000+second, 0) }
 	job := func(name string, second int64, annotations ...string) batchv1.Job {

@@ -130,7 +130,7 @@ func (u *Usage) addClaim(c *v1alpha1.LockClaim) {
 func (s *Snapshot) markMissing(all Usages) {
 	ordinary := map[string][]*v1alpha1.DistLock{}
 	for _, l := range s.Locks {
-		if protocol.MadeFor(l) == nil {
+		if protocol.ParentRef(l) == nil {
 			ordinary[l.Namespace] = append(ordinary[l.Namespace], l)
 		}
 	}
@@ -187,7 +187,7 @@ func (u *Usage) Pause() *v1alpha1.LockClaim {
 			continue
 		}
 		_, holds := u.state().Hold(protocol.ClaimOwner(c.UID))
-		if position, _ := protocol.PlaceIn(u.Lock.Status, protocol.ClaimOwner(c.UID)); holds || position > 0 {
+		if position, _ := protocol.PositionIn(u.Lock.Status, protocol.ClaimOwner(c.UID)); holds || position > 0 {
 			return c
 		}
 	}

@@ -77,7 +77,8 @@ func (p patient) shows(texts ...string) {
 	}
 }
 
-func TestEachFaultIsNamed(t *testing.T) {
+// Each fault is reported with its reason.
+func TestDoctor_ReportsEachFault(t *testing.T) {
 	p := patient{t, cluster.Client(), cluster.Config(), cluster.Namespace(t)}
 	p.breakController()
 	p.breakAccess()
@@ -195,7 +196,8 @@ func (p patient) breakCRDs() {
 	p.shows("CRDMissing")
 }
 
-func TestOnlyAnOldClaimThatNothingReleasesIsReported(t *testing.T) {
+// A claim is reported only if it is old and nothing will release it.
+func TestDoctor_ClaimNeverExpires(t *testing.T) {
 	for name, c := range map[string]struct {
 		held  time.Duration
 		renew *int32

@@ -65,7 +65,7 @@ func checkClaims(c *Check, u *diagnosis.Usage) {
 func (d *doctor) checkHubs(ctx context.Context, c *Check) {
 	checked := sets.New[string]()
 	for _, l := range d.locks {
-		if l.Spec.Hub != nil && protocol.MadeFor(l) == nil && !checked.Has(l.Spec.Hub.Name) {
+		if l.Spec.Hub != nil && protocol.ParentRef(l) == nil && !checked.Has(l.Spec.Hub.Name) {
 			checked.Insert(l.Spec.Hub.Name)
 			d.checkHub(ctx, c, l)
 		}

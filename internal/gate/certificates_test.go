@@ -11,7 +11,7 @@ import (
 
 // Whoever learned an hour ago, or later, whom to trust can check what is served, while the
 // certificates are renewed five times.
-func TestWhatIsServedHasBeenTrustedForAnHour(t *testing.T) {
+func TestCertificates_TrustedBeforeServed(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		terms := Terms{Valid: 100 * time.Hour, Renew: 25 * time.Hour, Trusted: time.Hour}
 		var cs certificates
@@ -40,7 +40,8 @@ func TestWhatIsServedHasBeenTrustedForAnHour(t *testing.T) {
 	})
 }
 
-func TestWhatIsNoCertificateInTheSecretIsReplaced(t *testing.T) {
+// Invalid data in the Secret is replaced with a certificate.
+func TestCertificates_InvalidSecretIsReplaced(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		ended := made(t).data()
 		<-time.After(2 * usual.Valid)

@@ -17,7 +17,7 @@ import (
 )
 
 // What the policies make of Jobs, test/integration/policy tests on a real API server.
-func TestAJobIsChangedWhereTheConditionsMatch(t *testing.T) {
+func TestEvaluate_MatchConditions(t *testing.T) {
 	gate := compiled(t, "distlock-gate-jobs")
 	for lock, want := range map[string]bool{"": false, "ledger": true} {
 		job := &batchv1.Job{TypeMeta: metav1.TypeMeta{APIVersion: "batch/v1", Kind: "Job"}}
@@ -43,7 +43,8 @@ func TestAJobIsChangedWhereTheConditionsMatch(t *testing.T) {
 	}
 }
 
-func TestAPolicyThatCannotBeEvaluatedHereIsRefused(t *testing.T) {
+// A policy that the webhook cannot evaluate is rejected.
+func TestEvaluate_UnsupportedPolicy(t *testing.T) {
 	policies, err := policy.Mutating("distlock-system")
 	if err != nil {
 		t.Fatal(err)

@@ -134,7 +134,7 @@ func Settings(l *v1alpha1.DistLock) (all []Setting) {
 	key, hasKey := protocol.OriginalKey(l.Name)
 	add(true, "Name", l.Name)
 	add(true, "Namespace", l.Namespace)
-	add(hasKey && protocol.MadeFor(l) != nil, "Key", strconv.Quote(key))
+	add(hasKey && protocol.ParentRef(l) != nil, "Key", strconv.Quote(key))
 	add(true, "Age", Age(l.CreationTimestamp.Time))
 	add(true, "Fencing Token", l.Status.FencingToken)
 	add(true, "Permits", Permits(l))

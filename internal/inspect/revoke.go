@@ -58,7 +58,7 @@ func (c Client) AfterRevocation(ctx context.Context, namespace string, h v1alpha
 		return "the hold ends when " + name + " releases it or its lease expires"
 	case diagnosis.IsJob(h) && err == nil && (holder.Job == nil || holder.Job.DeletionTimestamp != nil):
 		return name + " was deleted and does not queue again; the hold ends when none of its pods can run"
-	case holder.Job != nil && jobstate.Verdict(holder.Job).Decided:
+	case holder.Job != nil && jobstate.Of(holder.Job).Decided:
 		return name + " is already ending and does not queue again; the hold ends when its pods have terminated"
 	case diagnosis.IsJob(h) && fail:
 		return "requested that the controller fail " + name + "; the hold ends when its pods have terminated"

@@ -1,5 +1,5 @@
-// Package jobstate reads a Job and its pods for protocol.JobState.Verdict. The controller, the
-// diagnosis and the plugin all judge a Job through it. It does no I/O.
+// Package jobstate derives a protocol.JobState from a Job and its pods. The controller, the
+// diagnosis and the plugin all use it. It does no I/O.
 package jobstate
 
 import (
@@ -9,24 +9,76 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// Verdict returns the verdict on a Job. Pods matter only for Counting and Completing. They must have
-// been read before the Job, so that a pod that was counted in between is not missed.
-func Verdict(job *batchv1.Job, pods ...corev1.Pod) protocol.JobVerdict {
+// Of returns the verdict on a Job: whether it can still start a pod, and whether its work has succeeded. It relies
+// only on what the Job's status records. A pod's phase proves neither, because the Job controller may never count
+// that pod (see docs/development/design.md).
+//
+// Pods matter only for Counting and Completing. They must have been read before the Job, so that a pod that was
+// counted in between is not missed.
+func Of(job *batchv1.Job, pods ...corev1.Pod) protocol.JobState {
+	r, token := request.FromJob(job), job.Spec.Template.Annotations[v1alpha1.TokenAnnotation]
+	acknowledged, hasStartTime := Condition(job, batchv1.JobSuspended) != nil, job.Status.StartTime != nil
 	s := protocol.JobState{
-		Deleted: job.DeletionTimestamp != nil, Suspended: ptr.Deref(job.Spec.Suspend, false),
-		HasSuspendedCondition: Condition(job, batchv1.JobSuspended) != nil, HasStartTime: job.Status.StartTime != nil,
-		Final: Outcome(job) != nil, Completions: job.Spec.Completions,
-		Active: job.Status.Active, Succeeded: Successes(job), Uncounted: uncounted(job, pods), StopsWithin: stopsWithin(pods),
+		Lock: r.Lock, Once: r.Work, RevokedToken: r.RevokedToken, Token: token, WasGranted: token != "",
+		Deleted: job.DeletionTimestamp != nil, Suspended: ptr.Deref(job.Spec.Suspend, false), StopsWithin: stopsWithin(pods),
 	}
+	s.Stopped, s.Started = s.Suspended && (acknowledged || !hasStartTime), !s.Suspended && hasStartTime && !acknowledged
 	if c := Decision(job); c != nil {
-		if s.Outcome, s.Reason = protocol.Failure, c.Reason; c.Type == batchv1.JobSuccessCriteriaMet || c.Type == batchv1.JobComplete {
-			s.Outcome = protocol.Success
-		}
+		ending := protocol.EndingOf(c.Reason)
+		s.Decided, s.DecidedByKubernetes = true, ending == protocol.Released
+		s.Finished = Outcome(job) != nil || ending.IsWithoutGrant() && s.Suspended
+		s.Succeeded = !ending.IsWithoutGrant() && hasCompletedWork(job, c)
 	}
-	return s.Verdict()
+	s.NeedsStartTime = s.Decided && s.IsActive() && s.Suspended && !hasStartTime
+	if n := uncounted(job, pods); n > 0 && !s.Decided {
+		s.Counting, s.Completing = true, wouldComplete(job, n)
+	}
+	s.Pods = outlook(s)
+	return withPodCounts(s, job)
+}
+
+// hasCompletedWork also holds for a Job that failed, for example at a deadline, after all its pods had
+// succeeded. It doesn't hold for a Job that completed because it was scaled to zero completions.
+func hasCompletedWork(job *batchv1.Job, decision *batchv1.JobCondition) bool {
+	succeeded, completions := Successes(job), ptr.Deref(job.Spec.Completions, 0)
+	isSuccess := decision.Type == batchv1.JobSuccessCriteriaMet || decision.Type == batchv1.JobComplete
+	return succeeded > 0 && (isSuccess || completions > 0 && succeeded >= completions)
+}
+
+func wouldComplete(job *batchv1.Job, uncounted int32) bool {
+	if job.Spec.Completions == nil { // a work queue
+		return uncounted >= job.Status.Active
+	}
+	return Successes(job)+uncounted >= *job.Spec.Completions
+}
+
+func outlook(s protocol.JobState) protocol.PodOutlook {
+	switch {
+	case s.Finished, s.Deleted && s.Stopped:
+		return protocol.NoMorePods
+	case s.Deleted, s.Decided:
+		return protocol.MayStartLatePods
+	case s.Stopped:
+		return protocol.StoppedUntilResumed
+	}
+	return protocol.MayStartPods
+}
+
+func withPodCounts(s protocol.JobState, job *batchv1.Job) protocol.JobState {
+	status, parallelism := &job.Status, ptr.Deref(job.Spec.Parallelism, 1)
+	completions := ptr.Deref(job.Spec.Completions, parallelism)
+	s.Draining = s.Suspended && (status.Active > 0 || ptr.Deref(status.Terminating, 0) > 0)
+	s.HasAllPods = s.Started && completions <= parallelism && status.Active+status.Succeeded >= completions
+	s.HasNoPod = !s.Suspended && !s.Finished && status.Active == 0
+	if s.Started {
+		s.MaxPods = min(parallelism, max(completions-status.Succeeded, 1))
+	}
+	return s
 }
 
 // Condition returns the first true condition of a Job that has one of the given types, or nil.

@@ -84,7 +84,7 @@ type HeldError struct {
 // Held describes a version of a lock that could not be granted.
 func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 	e := &HeldError{Lock: l.Name, Reason: reason}
-	_, e.Waiting = protocol.PlaceIn(l.Status, "")
+	_, e.Waiting = protocol.PositionIn(l.Status, "")
 	if len(l.Status.Holders) > 0 && (errors.Is(reason, protocol.ErrHeld) || errors.Is(reason, protocol.ErrQueued)) {
 		h := l.Status.Holders[0]
 		e.Holder, e.Token, e.Since = h.Owner, h.FencingToken, h.AcquireTime.Time

@@ -27,10 +27,10 @@ type Observed struct {
 	// Groups are the groups in which a Job may supersede another. Each has its unfinished Jobs, which
 	// must also be in Requests, and all Jobs from its latest second.
 	Groups [][]GroupMember
-	// ClosedFor is for how long closedSeconds and fencingToken have not changed.
-	ClosedFor time.Duration
-	// CountedFor is for how long status.waiting has not changed.
-	CountedFor time.Duration
+	// CooldownAge is for how long closedSeconds and fencingToken have not changed.
+	CooldownAge time.Duration
+	// WaitingCountAge is for how long status.waiting has not changed.
+	WaitingCountAge time.Duration
 }
 
 // HoldFacts is what an observer knows of a hold. The zero value gives no reason to end it.
@@ -43,8 +43,8 @@ type HoldFacts struct {
 	// next, no orphans). Live reads have proven it for a bound hold. For a leased hold, the
 	// kubelet says that its pod has ended.
 	Ended bool
-	// SessionOver: the session that the hold is bound to has ended.
-	SessionOver bool
+	// SessionEnded: the session that the hold is bound to has ended.
+	SessionEnded bool
 	// SessionLease is the lease of that session; zero: the hold is in none.
 	SessionLease time.Duration
 	// Revoked is for how long the observer has seen that the hold is revoked.
@@ -98,33 +98,33 @@ type Effects struct {
 	AwaitingPredecessor []string
 	// Deferred are passed over for now, and keep their position (see Request.Deferred).
 	Deferred []Request
-	// Barred are those that are never granted the lock.
-	Barred []Request
+	// Ineligible are those that are never granted the lock.
+	Ineligible []Request
 	// GaveUp are the requests that don't wait any longer, and were not granted the lock: also
 	// those whose work is done.
 	GaveUp []Request
-	// Why the first in Waiting isn't granted the lock: ErrHeld, ErrClosed, ErrMissing,
+	// BlockedBy the first in Waiting isn't granted the lock: ErrHeld, ErrClosed, ErrMissing,
 	// ErrDeleted, ErrTokensExhausted, ErrAtHub or ErrTokenBehind.
-	Why error
-	// NeverFit are requests for more permits than the lock has. They don't wait, but they
+	BlockedBy error
+	// OverCapacity are requests for more permits than the lock has. They don't wait, but they
 	// will if the capacity is raised.
-	NeverFit []Request
-	// Next is how long until the lock must be decided again, although no event says so;
+	OverCapacity []Request
+	// RequeueAfter is how long until the lock must be decided again, although no event says so;
 	// zero: never. It covers the new holds, too.
-	Next time.Duration
+	RequeueAfter time.Duration
 }
 
 // Decide makes all decisions of the controller about a lock: whose hold ends or is revoked,
 // who is granted the lock, and what the stored queue is. If the returned state has the same
 // status as s, there is nothing to write.
 func Decide(s State, o Observed, now time.Time) (State, Effects) {
-	next, e := judgeHolds(s, o.Holds, now)
+	next, e := evaluateHolds(s, o.Holds, now)
 	if next.Status.FencingToken != s.Status.FencingToken { // closed again, so nobody has seen this closing yet
-		o.ClosedFor = 0
+		o.CooldownAge = 0
 	}
-	left := next.ClosedLeft(o.ClosedFor)
-	if e.Next = Soonest(e.Next, left); left == 0 && next.Status.ClosedSeconds > 0 {
-		next = next.Open()
+	left := next.CooldownRemaining(o.CooldownAge)
+	if e.RequeueAfter = Soonest(e.RequeueAfter, left); left == 0 && next.Status.ClosedSeconds > 0 {
+		next = next.EndCooldown()
 	}
 	if client := s.lastClientOf(e.Expired); client != "" {
 		abandoned := func(r Request) bool { return r.isAbandonedBy(client) }
@@ -134,14 +134,14 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	groups, ordered := supersede(next, o, now)
 	e.Supersessions, e.AwaitingPredecessor, e.Revoked = groups.plans, groups.awaiting, append(e.Revoked, groups.revoked...)
 	q := grantInOrder(groups.state, next.deferDuplicates(ordered, o.Holds), now)
-	e.Granted, e.Waiting, e.NeverFit, e.GaveUp, e.Why = q.granted, q.waiting, q.neverFit, q.gaveUp, q.why
-	e.MultiLockReady, e.MultiLockBlocked, e.Barred, e.Deferred = q.free, q.multiLock, q.barred, q.deferred
+	e.Granted, e.Waiting, e.OverCapacity, e.GaveUp, e.BlockedBy = q.granted, q.waiting, q.overCapacity, q.gaveUp, q.blockedBy
+	e.MultiLockReady, e.MultiLockBlocked, e.Ineligible, e.Deferred = q.free, q.multiLock, q.ineligible, q.deferred
 	for _, h := range e.Granted {
-		_, due := judge(s.Spec, h, HoldFacts{})
-		e.Next = Soonest(e.Next, due)
+		_, due := evaluateHold(s.Spec, h, HoldFacts{})
+		e.RequeueAfter = Soonest(e.RequeueAfter, due)
 	}
 	next, due := updateQueue(s, q.state.pinRequests(o, q.granted), q.waiting, o)
-	e.Next = Soonest(e.Next, due)
+	e.RequeueAfter = Soonest(e.RequeueAfter, due)
 	e.MultiLocks = planMultiLocks(s, next, o.MultiLocks, e.MultiLockReady, now)
 	return next, e
 }
@@ -155,65 +155,65 @@ func (s State) lastClientOf(holds []v1alpha1.Hold) string {
 	return ""
 }
 
-// judgeHolds decides about each hold, and ends and revokes holds accordingly.
-func judgeHolds(s State, facts map[string]HoldFacts, now time.Time) (State, Effects) {
+// evaluateHolds decides about each hold, and ends and revokes holds accordingly.
+func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, Effects) {
 	var e Effects
-	next, closeFor := s, int32(0)
+	next, cooldown := s, int32(0)
 	for _, h := range s.Status.Holders {
 		f := facts[h.Owner]
-		verdict, due := judge(s.Spec, h, f)
+		verdict, due := evaluateHold(s.Spec, h, f)
 		switch verdict {
 		case keepHold:
 			next = next.renewAtHub(h.Owner, f.RenewedAtHub)
 			if s.Spec.Hub != nil {
 				next = next.Remember(f.Done) // the hold stays until the hub knows
 			}
-			e.Next = Soonest(e.Next, due)
+			e.RequeueAfter = Soonest(e.RequeueAfter, due)
 		case deleteClaimFirst:
 			e.ClaimsToDelete = append(e.ClaimsToDelete, h)
 		case releaseHold:
 			next, _ = next.removeHold(h.Owner, h.FencingToken)
 			next = next.Remember(f.Done)
 			if !f.Idle {
-				closeFor = max(closeFor, s.minHoldLeft(f.Held))
+				cooldown = max(cooldown, s.minHoldRemaining(f.Held))
 			}
 			e.Released = append(e.Released, h)
 		case expireHold:
 			next, _ = next.removeHold(h.Owner, h.FencingToken)
-			closeFor = max(closeFor, s.minHoldLeft(f.Held), s.Spec.LockDelaySeconds)
+			cooldown = max(cooldown, s.minHoldRemaining(f.Held), s.Spec.LockDelaySeconds)
 			e.Expired = append(e.Expired, h)
 		case revokeHold:
 			next, _ = next.Revoke(h.Owner, now)
 			if s.Spec.MaxHoldPolicy == v1alpha1.MaxHoldFail && ExceedsMaxHold(s.Spec, f) {
 				next = next.FailJob(h.Owner, v1alpha1.ReasonMaxHoldExceeded)
 			}
-			e.Next = Soonest(e.Next, due)
+			e.RequeueAfter = Soonest(e.RequeueAfter, due)
 			e.Revoked = append(e.Revoked, h)
 		}
 	}
-	return next.closeFor(closeFor), e
+	return next.startCooldown(cooldown), e
 }
 
-type verdict int
+type holdAction int
 
 const (
-	keepHold verdict = iota
+	keepHold holdAction = iota
 	releaseHold
 	expireHold
 	deleteClaimFirst
 	revokeHold
 )
 
-// judge decides about one hold. If the hold stays, it also returns how long until it must
+// evaluateHold decides about one hold. If the hold stays, it also returns how long until it must
 // be judged again, although there is no news of it; zero: never.
-func judge(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (verdict, time.Duration) {
+func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (holdAction, time.Duration) {
 	if f.Ended && f.Claimed {
 		return deleteClaimFirst, 0
 	}
 	if f.Ended {
 		return releaseHold, 0
 	}
-	over, revokedLeft := sessionIsOver(h, f)
+	over, revokedLeft := sessionHasEnded(h, f)
 	if over || HoldIsStale(h, f.Unchanged) {
 		if f.Claimed {
 			return deleteClaimFirst, 0
@@ -239,9 +239,9 @@ func judge(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (verdict, t
 	return keepHold, Soonest(stale, tooLong)
 }
 
-// staleCountAllowed is how long status.waiting may be wrong. However many requests come and
+// maxWaitingCountLag is how long status.waiting may be wrong. However many requests come and
 // go in this time, they cost at most one write.
-const staleCountAllowed = 3 * time.Second
+const maxWaitingCountLag = 3 * time.Second
 
 // updateQueue writes the queue and the number of waiters together with any other change. If
 // nothing else changes, it writes them only if the stored queue is outdated, or if the
@@ -255,11 +255,11 @@ func updateQueue(before, next State, waiting []Request, o Observed) (State, time
 	if before.Outdated {
 		waiting = nil
 	}
-	if sameApartFromQueue(before.Status, next.Status) && !before.queuedModesAreStale() && !queueIsOutdated(before.Status.Queue, waiting) {
+	if equalExceptQueue(before.Status, next.Status) && !before.queuedModesAreStale() && !queueIsOutdated(before.Status.Queue, waiting) {
 		if all == before.Status.Waiting {
 			return before, 0
 		}
-		if left := staleCountAllowed - o.CountedFor; left > 0 {
+		if left := maxWaitingCountLag - o.WaitingCountAge; left > 0 {
 			return before, left
 		}
 	}
@@ -270,7 +270,7 @@ func updateQueue(before, next State, waiting []Request, o Observed) (State, time
 	return next, 0
 }
 
-func sameApartFromQueue(a, b v1alpha1.DistLockStatus) bool {
+func equalExceptQueue(a, b v1alpha1.DistLockStatus) bool {
 	a.Queue, a.Waiting = b.Queue, b.Waiting
 	return equality.Semantic.DeepEqual(a, b)
 }

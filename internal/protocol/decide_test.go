@@ -12,9 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// verdict is one decision: the lock before it, what was observed, the lock after it, and
+// holdAction is one decision: the lock before it, what was observed, the lock after it, and
 // the effects as the function effects writes them.
-type verdict struct {
+type holdAction struct {
 	spec    v1alpha1.DistLockSpec
 	given   []operation
 	holds   map[string]protocol.HoldFacts
@@ -24,7 +24,7 @@ type verdict struct {
 	effects string
 }
 
-func checkDecisions(t *testing.T, cases map[string]verdict) {
+func checkDecisions(t *testing.T, cases map[string]holdAction) {
 	t.Helper()
 	for name, c := range cases {
 		s := newServer(100, c.spec)
@@ -33,7 +33,7 @@ func checkDecisions(t *testing.T, cases map[string]verdict) {
 				t.Fatalf("%s: %v", name, err)
 			}
 		}
-		observed := protocol.Observed{Requests: c.waiting, Holds: c.holds, ClosedFor: c.closed}
+		observed := protocol.Observed{Requests: c.waiting, Holds: c.holds, CooldownAge: c.closed}
 		_, e := protocol.Decide(s.read(), observed, noon)
 		if err := decide(observed)(s); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -62,17 +62,17 @@ func effects(e protocol.Effects) string {
 	if len(e.Waiting) > 0 {
 		add("waiting", owners(e.Waiting))
 	}
-	if e.Why != nil {
-		add("because", e.Why)
+	if e.BlockedBy != nil {
+		add("because", e.BlockedBy)
 	}
-	if len(e.NeverFit) > 0 {
-		add("impossible", owners(e.NeverFit))
+	if len(e.OverCapacity) > 0 {
+		add("impossible", owners(e.OverCapacity))
 	}
 	if len(e.Abandoned) > 0 {
 		add("abandoned", owners(e.Abandoned))
 	}
-	if e.Next != 0 {
-		add("next", e.Next)
+	if e.RequeueAfter != 0 {
+		add("next", e.RequeueAfter)
 	}
 	if line == "" {
 		return ""
@@ -91,10 +91,11 @@ const (
 	closedBecause = "; because the lock is in cooldown"
 )
 
-func TestAHoldEnds(t *testing.T) {
+// Decide ends a hold for each of the reasons that require it.
+func TestDecide_EndsHold(t *testing.T) {
 	a, leased := acquire(bound(exclusive("a"))), acquire(exclusive("a"))
 	b := []protocol.Request{ask(exclusive("b"), 1, 1)}
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"not, when nothing is known against it": {given: given(leased), waiting: b,
 			want: "a=100 < b", effects: "waiting b" + heldBecause + "; next 16.5s"},
 		"not, when it is bound and its object lives": {given: given(a), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: time.Hour, Held: time.Hour, Claimed: true}),
@@ -121,14 +122,14 @@ func TestAHoldEnds(t *testing.T) {
 }
 
 // Each of these requests would cost the others one more lease.
-func TestWhatAClientStillAsksForIsAbandonedWhenItsHoldExpires(t *testing.T) {
+func TestDecide_AbandonsRequestsOfExpiredClient(t *testing.T) {
 	of := func(client string, w v1alpha1.Waiter) v1alpha1.Waiter {
 		w.Client = client
 		return w
 	}
 	requests := []protocol.Request{ask(of("dead", exclusive("b")), 1, 1), ask(of("alive", exclusive("c")), 2, 2), ask(of("dead", exclusive("d")), 3, 3), ask(exclusive("e"), 4, 4)}
 	stale := factsOf("a", protocol.HoldFacts{Unchanged: 16500 * time.Millisecond})
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"it was killed": {given: given(acquire(of("dead", exclusive("a")))), holds: stale, waiting: requests,
 			want: "c=101 < e", effects: "granted c=101; expired a=100; waiting e" + heldBecause + "; abandoned b d; next 16.5s"},
 		"it names no client": {given: given(acquire(exclusive("a"))), holds: stale, waiting: requests,
@@ -140,10 +141,11 @@ func TestWhatAClientStillAsksForIsAbandonedWhenItsHoldExpires(t *testing.T) {
 	})
 }
 
-func TestAHoldIsRevoked(t *testing.T) {
+// Decide revokes a hold for each of the reasons that require it.
+func TestDecide_RevokesHold(t *testing.T) {
 	a, leased := acquire(bound(exclusive("a"))), acquire(exclusive("a"))
 	max60 := v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"when its object must stop":     {given: given(a), holds: factsOf("a", protocol.HoldFacts{MustStop: true}), want: "a=100!", effects: "revoked a=100"},
 		"once":                          {given: given(a, revoke("a")), holds: factsOf("a", protocol.HoldFacts{MustStop: true}), want: "a=100!"},
 		"not when it has ended already": {given: given(a), holds: factsOf("a", protocol.HoldFacts{MustStop: true, Ended: true}), want: "free", effects: "released a=100"},
@@ -160,14 +162,15 @@ func TestAHoldIsRevoked(t *testing.T) {
 	})
 }
 
-func TestTheNextDeadlineIsTheSoonest(t *testing.T) {
+// The next deadline is the earliest one.
+func TestDecide_EarliestDeadline(t *testing.T) {
 	spec := v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60)), MinHoldSeconds: 5}
 	two := given(acquire(shared("s", 1)), acquire(shared("u", 1)))
 	closed := slices.Concat(two, given(acquire(bound(shared("v", 1))), release("v", 102, 0)))
 	both := func(s, u protocol.HoldFacts) map[string]protocol.HoldFacts {
 		return map[string]protocol.HoldFacts{"s": s, "u": u}
 	}
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"of two leases": {spec: spec, given: two, holds: both(protocol.HoldFacts{Unchanged: 2 * time.Second}, protocol.HoldFacts{Unchanged: time.Second}),
 			want: "s~100 u~101", effects: "next 14.5s"},
 		"of a lease and maxHoldSeconds": {spec: spec, given: two, holds: both(protocol.HoldFacts{}, protocol.HoldFacts{Held: 50 * time.Second}),
@@ -179,11 +182,12 @@ func TestTheNextDeadlineIsTheSoonest(t *testing.T) {
 	})
 }
 
-func TestALockThatIsClosedOpensAfterItsTime(t *testing.T) {
+// A cooldown ends after its duration.
+func TestCooldown_EndsOnTime(t *testing.T) {
 	spec := v1alpha1.DistLockSpec{MinHoldSeconds: 10}
 	closed := given(acquire(exclusive("a")), release("a", 100, 0))
 	b := []protocol.Request{ask(exclusive("b"), 1, 1)}
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"and not before": {spec: spec, given: closed, waiting: b, closed: 10*time.Second - 1,
 			want: "free closed 10s < b", effects: "waiting b" + closedBecause + "; next 1ns"},
 		"and is granted in the same write": {spec: spec, given: closed, waiting: b, closed: 10 * time.Second,
@@ -196,11 +200,12 @@ func TestALockThatIsClosedOpensAfterItsTime(t *testing.T) {
 	})
 }
 
-func TestAHoldThatEndsClosesTheLock(t *testing.T) {
+// The end of a hold starts the cooldown.
+func TestCooldown_StartsWhenHoldEnds(t *testing.T) {
 	spec := v1alpha1.DistLockSpec{MinHoldSeconds: 10, LockDelaySeconds: 7}
 	stale := 16500 * time.Millisecond
 	three := given(acquire(shared("s", 1)), acquire(shared("u", 1)), acquire(shared("v", 1)))
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"for the rest of minHoldSeconds": {spec: spec, given: given(acquire(exclusive("a"))), holds: factsOf("a", protocol.HoldFacts{Ended: true, Held: 4 * time.Second}),
 			want: "free closed 6s", effects: "released a=100; next 6s"},
 		"for lockDelaySeconds when it expires": {spec: spec, given: given(acquire(exclusive("a"))), holds: factsOf("a", protocol.HoldFacts{Unchanged: stale, Held: stale}),
@@ -213,14 +218,15 @@ func TestAHoldThatEndsClosesTheLock(t *testing.T) {
 	})
 }
 
-func TestTheFirstWaitersThatFitAreGrantedTogether(t *testing.T) {
+// The leading waiters that fit are granted together.
+func TestDecide_GrantsLeadingWaitersTogether(t *testing.T) {
 	rs := func(ws ...v1alpha1.Waiter) (out []protocol.Request) {
 		for i, w := range ws {
 			out = append(out, ask(w, i, int64(i)))
 		}
 		return out
 	}
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"one that wants it alone": {waiting: rs(exclusive("a"), exclusive("b"), shared("s", 1)),
 			want: "a=100 < b s", effects: "granted a=100; waiting b s" + heldBecause + "; next 16.5s"},
 		"all Shared ones in front": {waiting: rs(shared("s", 1), shared("u", 9), exclusive("a"), shared("v", 1)),
@@ -240,9 +246,10 @@ func TestTheFirstWaitersThatFitAreGrantedTogether(t *testing.T) {
 	})
 }
 
-func TestThoseWhosePodsRunWithoutTheLockComeFirstAndAreRevokedAtOnce(t *testing.T) {
+// Jobs that are running without their lock go first and are revoked immediately.
+func TestRunningWithoutLock_GrantedFirstAndRevoked(t *testing.T) {
 	wait := []protocol.Request{ask(exclusive("a"), 1, 1), running(ask(bound(exclusive("b")), 2, 2))}
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"on a free lock": {waiting: wait,
 			want: "b=100! < a", effects: "granted b=100!; waiting a" + heldBecause},
 		"when the holder has ended": {given: given(acquire(bound(exclusive("h")))), waiting: wait, holds: factsOf("h", protocol.HoldFacts{Ended: true}),
@@ -256,15 +263,17 @@ func TestThoseWhosePodsRunWithoutTheLockComeFirstAndAreRevokedAtOnce(t *testing.
 	})
 }
 
-func TestAllWaitWhenNoTokenIsLeft(t *testing.T) {
+// All requests wait when no token is left.
+func TestDecide_TokensExhausted(t *testing.T) {
 	s := protocol.State{Version: 100, Status: v1alpha1.DistLockStatus{FencingToken: v1alpha1.MaxToken}}
 	next, e := protocol.Decide(s, protocol.Observed{Requests: ofOrder("a", "b")}, noon)
-	if show(next.Status) != "free < a b" || !errors.Is(e.Why, protocol.ErrTokensExhausted) || owners(e.Waiting) != "a b" {
+	if show(next.Status) != "free < a b" || !errors.Is(e.BlockedBy, protocol.ErrTokensExhausted) || owners(e.Waiting) != "a b" {
 		t.Errorf("%s; %s", show(next.Status), effects(e))
 	}
 }
 
-func TestADecisionThatChangesNothingReturnsTheStateThatCameIn(t *testing.T) {
+// A decision that changes nothing returns its input state.
+func TestDecide_NoChange(t *testing.T) {
 	s := newServer(100, semaphore(4))
 	for _, do := range given(acquire(shared("s", 2)), acquire(bound(shared("u", 1))), revoke("u"), queue(shared("v", 2), exclusive("a"))) {
 		if err := do(s); err != nil {
@@ -282,7 +291,8 @@ func TestADecisionThatChangesNothingReturnsTheStateThatCameIn(t *testing.T) {
 	}
 }
 
-func TestAStateDiffersWhenThereIsSomethingToWrite(t *testing.T) {
+// Two states differ only if there is something to write.
+func TestState_DiffersOnlyIfWriteNeeded(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	if err := acquire(exclusive("a"))(s); err != nil {
 		t.Fatal(err)
@@ -298,7 +308,8 @@ func TestAStateDiffersWhenThereIsSomethingToWrite(t *testing.T) {
 	}
 }
 
-func TestAtMost256AreGrantedTogether(t *testing.T) {
+// At most 256 holds are granted together.
+func TestDecide_AtMost256Grants(t *testing.T) {
 	var requests []protocol.Request
 	for i := range 300 {
 		requests = append(requests, ask(shared(fmt.Sprint("s", i), 1), i, int64(i)))

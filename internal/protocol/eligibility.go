@@ -13,9 +13,9 @@ var (
 	ErrNotTheHub = errors.New("this cluster is not the lock's hub")
 )
 
-// WhyBarred returns why a lock with its current spec is never granted to a request, or nil.
+// CheckEligible returns why a lock with its current spec is never granted to a request, or nil.
 // namespace is the lock's. A namespace that isn't allowed learns nothing about spec.remember.
-func (s State) WhyBarred(r Request, namespace string) error {
+func (s State) CheckEligible(r Request, namespace string) error {
 	switch {
 	case r.Invalid != nil || s.Missing:
 		return r.Invalid

@@ -11,7 +11,7 @@ import (
 // Grant adds a hold for a request, with a new token. No other function adds holds. It
 // doesn't look at the queue: its callers see to that (rule: order). If the owner already
 // holds the lock, it keeps its hold and its token (rule: lost replies). It fails with
-// ErrHeld, ErrClosed, ErrMissing, ErrDeleted, ErrAtHub, ErrTooManyPermits or
+// ErrHeld, ErrCooldown, ErrMissing, ErrDeleted, ErrAtHub, ErrTooManyPermits or
 // ErrTokensExhausted.
 func (s State) Grant(r v1alpha1.Waiter, now time.Time) (State, error) {
 	if s.holdIndex(r.Owner) >= 0 {
@@ -29,7 +29,7 @@ func (s State) Grant(r v1alpha1.Waiter, now time.Time) (State, error) {
 	next.Status.FencingToken = token
 	next.Status.LastGranted, next.Status.LastClient = r.Owner, r.Client
 	next.Status.Holders = append(next.Status.Holders, newHold(r, token, now, len(next.Status.Holders)))
-	return next.giveSlots(r).dequeue(r.Owner), nil
+	return next.assignSlots(r).dequeue(r.Owner), nil
 }
 
 // Acquire grants the lock to somebody who asks for it directly, and never before those in
@@ -55,7 +55,7 @@ func (s State) Acquire(r v1alpha1.Waiter, now time.Time) (State, error) {
 // checkRoom returns why the lock has no room for a request now, or nil.
 func (s State) checkRoom(r v1alpha1.Waiter) error {
 	switch {
-	case s.NeverFits(r):
+	case s.ExceedsCapacity(r):
 		return ErrTooManyPermits
 	case s.Missing:
 		return ErrMissing
@@ -66,7 +66,7 @@ func (s State) checkRoom(r v1alpha1.Waiter) error {
 	case s.Spec.Hub != nil && s.hubToken == 0:
 		return ErrAtHub
 	case s.Status.ClosedSeconds > 0:
-		return ErrClosed
+		return ErrCooldown
 	case len(s.Status.Holders) >= Limits.Holders:
 		return ErrHeld
 	case r.Mode == v1alpha1.Exclusive && len(s.Status.Holders) > 0:
@@ -88,9 +88,9 @@ func (s State) HasRoom() bool {
 	return s.checkRoom(v1alpha1.Waiter{Mode: v1alpha1.Shared, Permits: 1}) == nil
 }
 
-// NeverFits reports whether a request asks for more permits than the lock has. It would
+// ExceedsCapacity reports whether a request asks for more permits than the lock has. It would
 // wait for ever.
-func (s State) NeverFits(r v1alpha1.Waiter) bool {
+func (s State) ExceedsCapacity(r v1alpha1.Waiter) bool {
 	all := s.Spec.Permits()
 	return r.Mode == v1alpha1.Shared && all != nil && r.Permits > *all
 }

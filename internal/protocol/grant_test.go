@@ -13,7 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAnExclusiveHoldIsAlone(t *testing.T) {
+// An Exclusive hold excludes all others.
+func TestGrant_ExclusiveExcludesOthers(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{acquire(exclusive("b")), protocol.ErrHeld, "a=100"},
@@ -23,7 +24,8 @@ func TestAnExclusiveHoldIsAlone(t *testing.T) {
 	)
 }
 
-func TestSharedHoldsShareAndKeepAnExclusiveRequestOut(t *testing.T) {
+// Shared holds coexist and exclude an Exclusive request.
+func TestGrant_SharedExcludesExclusive(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(shared("s", 1)), nil, "s~100"},
 		step{acquire(shared("u", 1)), nil, "s~100 u~101"},
@@ -35,7 +37,8 @@ func TestSharedHoldsShareAndKeepAnExclusiveRequestOut(t *testing.T) {
 	)
 }
 
-func TestSharedPermitsAddUpToTheCapacity(t *testing.T) {
+// Shared permits add up to at most the capacity.
+func TestSemaphore_PermitsUpToCapacity(t *testing.T) {
 	play(t, semaphore(5),
 		step{acquire(shared("s", 3)), nil, "s~100x3"},
 		step{acquire(shared("u", 3)), protocol.ErrHeld, "s~100x3"},
@@ -46,7 +49,8 @@ func TestSharedPermitsAddUpToTheCapacity(t *testing.T) {
 	)
 }
 
-func TestAnExclusiveHoldOfASemaphoreIsAlone(t *testing.T) {
+// An Exclusive hold of a semaphore excludes all others.
+func TestSemaphore_ExclusiveHold(t *testing.T) {
 	play(t, semaphore(5),
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{acquire(shared("s", 1)), protocol.ErrHeld, "a=100"},
@@ -56,7 +60,8 @@ func TestAnExclusiveHoldOfASemaphoreIsAlone(t *testing.T) {
 	)
 }
 
-func TestHoldsThatNoLongerFitDrainAfterTheCapacityWasLowered(t *testing.T) {
+// Holds that no longer fit drain after the capacity is lowered.
+func TestSemaphore_HoldsKeptAfterCapacityLowered(t *testing.T) {
 	lower := setSpec(func(s *v1alpha1.DistLockSpec) { s.Capacity = new(int32(2)) })
 	play(t, semaphore(6),
 		step{acquire(shared("s", 2)), nil, "s~100x2"},
@@ -74,7 +79,8 @@ func TestHoldsThatNoLongerFitDrainAfterTheCapacityWasLowered(t *testing.T) {
 	)
 }
 
-func TestARequestForMoreThanTheCapacityIsRefusedAsSuch(t *testing.T) {
+// A request for more than the capacity is rejected with that reason.
+func TestSemaphore_PermitsExceedCapacity(t *testing.T) {
 	raise := setSpec(func(s *v1alpha1.DistLockSpec) { s.Capacity = new(int32(6)) })
 	play(t, semaphore(5),
 		step{acquire(shared("s", 6)), protocol.ErrTooManyPermits, "free"},
@@ -83,7 +89,8 @@ func TestARequestForMoreThanTheCapacityIsRefusedAsSuch(t *testing.T) {
 	)
 }
 
-func TestAtMost256HoldsShareALockWithoutACapacity(t *testing.T) {
+// At most 256 holds share a lock without a capacity.
+func TestGrant_AtMost256SharedHolds(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	for i := range 256 {
 		if err := acquire(shared(fmt.Sprint("s", i), 1000))(s); err != nil {
@@ -101,7 +108,8 @@ func TestAtMost256HoldsShareALockWithoutACapacity(t *testing.T) {
 	}
 }
 
-func TestAnOwnerThatAsksAgainKeepsItsHoldAndToken(t *testing.T) {
+// An owner that repeats its request keeps its hold and token.
+func TestGrant_Idempotent(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{acquire(exclusive("a")), nil, "a=100"},
@@ -111,7 +119,8 @@ func TestAnOwnerThatAsksAgainKeepsItsHoldAndToken(t *testing.T) {
 	)
 }
 
-func TestALateRetryOfAnAcquireChangesNothing(t *testing.T) {
+// A late retry of an acquisition changes nothing.
+func TestGrant_LateRetry(t *testing.T) {
 	s := play(t, v1alpha1.DistLockSpec{}, step{acquire(exclusive("a")), nil, "a=100"})
 	version := s.version
 	if err := acquire(exclusive("a"))(s); err != nil || s.version != version {
@@ -119,7 +128,8 @@ func TestALateRetryOfAnAcquireChangesNothing(t *testing.T) {
 	}
 }
 
-func TestTheSameOwnerGetsAGreaterTokenWithItsNextHold(t *testing.T) {
+// The same owner gets a greater token with its next hold.
+func TestToken_IncreasesForSameOwner(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{release("a", 100, 0), nil, "free"},
@@ -128,7 +138,8 @@ func TestTheSameOwnerGetsAGreaterTokenWithItsNextHold(t *testing.T) {
 	)
 }
 
-func TestATokenIsTheGreaterOfTheVersionAndTheLastTokenPlusOne(t *testing.T) {
+// A token is the greater of the resource version and the last token plus one.
+func TestToken_FromVersionOrLastToken(t *testing.T) {
 	for _, c := range []struct{ last, version, want int64 }{
 		{0, 1, 1},
 		{0, 100, 100},
@@ -153,7 +164,8 @@ func TestATokenIsTheGreaterOfTheVersionAndTheLastTokenPlusOne(t *testing.T) {
 	}
 }
 
-func TestNothingIsGrantedWhenNoTokenIsLeft(t *testing.T) {
+// Nothing is granted when no token is left.
+func TestToken_Exhausted(t *testing.T) {
 	for _, s := range []protocol.State{
 		{Version: 100, Status: v1alpha1.DistLockStatus{FencingToken: v1alpha1.MaxToken}},
 		{Version: 100, Status: v1alpha1.DistLockStatus{FencingToken: math.MaxInt64}}, // the next number would be negative
@@ -168,7 +180,8 @@ func TestNothingIsGrantedWhenNoTokenIsLeft(t *testing.T) {
 	}
 }
 
-func TestHoldsGrantedInOneWriteShareItsToken(t *testing.T) {
+// Holds that are granted in one write share its token.
+func TestToken_SharedWithinOneWrite(t *testing.T) {
 	play(t, semaphore(3),
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{queue(shared("s", 1), shared("u", 1), shared("v", 1), shared("w", 1)), nil, "a=100 < s u v w"},
@@ -179,7 +192,7 @@ func TestHoldsGrantedInOneWriteShareItsToken(t *testing.T) {
 
 // The first write after the lock is created again replaces a version that is greater than
 // every earlier token, whatever was granted before.
-func TestTokensKeepRisingWhenTheLockIsCreatedAgain(t *testing.T) {
+func TestToken_IncreasesAfterRecreation(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(shared("s", 1)), nil, "s~100"},
 		step{acquire(shared("u", 1)), nil, "s~100 u~101"},
@@ -189,7 +202,8 @@ func TestTokensKeepRisingWhenTheLockIsCreatedAgain(t *testing.T) {
 	)
 }
 
-func TestADirectTryDoesNotOvertakeTheStoredQueue(t *testing.T) {
+// A direct attempt does not overtake the stored queue.
+func TestTryLock_DoesNotOvertakeStoredQueue(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{queue(exclusive("a"), exclusive("b")), nil, "free < a b"},
 		step{acquire(exclusive("c")), protocol.ErrQueued, "free < a b"},
@@ -201,7 +215,8 @@ func TestADirectTryDoesNotOvertakeTheStoredQueue(t *testing.T) {
 	)
 }
 
-func TestADirectTryBesideSharedHoldsDoesNotOvertakeAnExclusiveRequest(t *testing.T) {
+// A direct attempt does not join Shared holds ahead of an Exclusive waiter.
+func TestTryLock_DoesNotOvertakeExclusiveWaiter(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(shared("s", 1)), nil, "s~100"},
 		step{queue(exclusive("a")), nil, "s~100 < a"},
@@ -209,14 +224,16 @@ func TestADirectTryBesideSharedHoldsDoesNotOvertakeAnExclusiveRequest(t *testing
 	)
 }
 
-func TestADirectTryFirstGrantsTheLockToTheWholeStoredQueue(t *testing.T) {
+// A direct attempt first grants the lock to the whole stored queue.
+func TestTryLock_GrantsStoredQueueFirst(t *testing.T) {
 	play(t, semaphore(3),
 		step{queue(shared("s", 1), shared("u", 1), shared("v", 1)), nil, "free < s u v"},
 		step{acquire(shared("v", 1)), nil, "s~101 u~101 v~101"},
 	)
 }
 
-func TestADirectTryIsServedBehindTheStoredQueueWhereThereIsRoom(t *testing.T) {
+// A direct attempt is granted after the stored queue if there is room.
+func TestTryLock_GrantedAfterStoredQueueIfRoom(t *testing.T) {
 	play(t, semaphore(3),
 		step{queue(shared("s", 1), shared("u", 1)), nil, "free < s u"},
 		step{acquire(shared("v", 2)), protocol.ErrQueued, "free < s u"},
@@ -224,7 +241,8 @@ func TestADirectTryIsServedBehindTheStoredQueueWhereThereIsRoom(t *testing.T) {
 	)
 }
 
-func TestAGrantTakesItsRequestOutOfTheQueue(t *testing.T) {
+// A grant removes its request from the queue.
+func TestGrant_RemovesQueueEntry(t *testing.T) {
 	grant := transition(func(s protocol.State) (protocol.State, error) { return s.Grant(exclusive("b"), noon) })
 	play(t, v1alpha1.DistLockSpec{},
 		step{queue(exclusive("a"), exclusive("b"), exclusive("c")), nil, "free < a b c"},
@@ -232,7 +250,8 @@ func TestAGrantTakesItsRequestOutOfTheQueue(t *testing.T) {
 	)
 }
 
-func TestTwoThatDecideFromTheSameVersionCannotBothWrite(t *testing.T) {
+// Two writers that decide from the same version cannot both succeed.
+func TestGrant_SameVersionConflicts(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	a, errA := s.read().Acquire(exclusive("a"), noon)
 	b, errB := s.read().Acquire(exclusive("b"), noon)
@@ -247,7 +266,8 @@ func TestTwoThatDecideFromTheSameVersionCannotBothWrite(t *testing.T) {
 	}
 }
 
-func TestAmongManyASharedHoldHasALongerLease(t *testing.T) {
+// A Shared hold gets a longer lease when there are many holders.
+func TestLease_LongerWithManySharedHolds(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	for i := range 61 {
 		w := shared(fmt.Sprint("s", i), 1)

@@ -2,8 +2,8 @@ package protocol
 
 import "github.com/distlock-dev/distlock/api/v1alpha1"
 
-// Holder describes the Job or LockClaim behind a hold, in the terms that apply to both.
-type Holder struct {
+// unstartedHolder describes the Job or LockClaim behind a hold, in the terms that apply to both.
+type unstartedHolder struct {
 	// Work is its run-once work, if any.
 	Work string
 	// MultiLock reports whether it requests other locks too.
@@ -14,20 +14,20 @@ type Holder struct {
 	Withdrawn bool
 }
 
-// judgeUnstarted decides whether a holder that has not started may still do so. A handover follows
+// evaluateUnstarted decides whether a holder that has not started may still do so. A handover follows
 // the stored queue, without checking for finished work or a removed namespace.
 //
 // Work is recorded no later than the handover, so no replica starts it, and its hold ends at once.
 // In the other cases a replica may be about to start the holder, so the hold is revoked first, and
 // ends when it has been withdrawn.
-func (s State) judgeUnstarted(h v1alpha1.Hold, u Holder) HoldFacts {
+func (s State) evaluateUnstarted(h v1alpha1.Hold, u unstartedHolder) HoldFacts {
 	ended := s.HasDone(u.Work) || h.RevokeTime != nil && u.Withdrawn
 	return HoldFacts{Ended: ended, MustStop: !u.Allowed || u.Withdrawn && !u.MultiLock, Idle: ended || u.MultiLock || !u.Allowed}
 }
 
-// JudgeClaim returns the facts about the hold of a LockClaim, which is nil if it is gone. A bound
+// EvaluateClaimHold returns the facts about the hold of a LockClaim, which is nil if it is gone. A bound
 // hold ends with its claim (rule: no orphans). namespace is the lock's.
-func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace string) HoldFacts {
+func (s State) EvaluateClaimHold(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace string) HoldFacts {
 	bound := h.LeaseDurationSeconds == nil
 	switch {
 	case c == nil:
@@ -38,7 +38,7 @@ func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace stri
 		return HoldFacts{Idle: IsPause(c)}
 	}
 	allowed := Allows(s.Spec, namespace, c.Namespace)
-	facts := s.judgeUnstarted(h, Holder{
+	facts := s.evaluateUnstarted(h, unstartedHolder{
 		Work: c.Spec.Once, MultiLock: IsMultiLock(c.Spec.LockName), Allowed: allowed,
 		Withdrawn: c.Status.RevokedToken >= h.FencingToken || !allowed && hasReason(c, v1alpha1.ReasonRevoked),
 	})
@@ -46,19 +46,6 @@ func (s State) JudgeClaim(h v1alpha1.Hold, c *v1alpha1.LockClaim, namespace stri
 	facts.Idle = facts.Idle || IsPause(c)
 	facts.Claimed = !facts.Ended && ClaimWaits(c)
 	return facts
-}
-
-// JobHolder describes the Job behind a hold.
-type JobHolder struct {
-	Holder
-	JobVerdict
-	// Suspended is spec.suspend.
-	Suspended bool
-	// Resumed reports whether the Job was last resumed for this hold.
-	Resumed bool
-	// WasGranted reports whether DistLock has ever resumed the Job. Until then, the pods of an adopted
-	// Job can succeed although they were interrupted.
-	WasGranted bool
 }
 
 // PodCheck is the evidence that ends a Job's hold (rule: pods before the next).
@@ -76,13 +63,11 @@ const (
 	EndsWithCountedPods
 )
 
-// JudgeJob returns the facts about the hold of a Job. Unless the check is NoPodCheck, the caller
-// performs it and stores the result in Ended.
-func (s State) JudgeJob(h v1alpha1.Hold, j JobHolder) (HoldFacts, PodCheck) {
-	facts := HoldFacts{Idle: (j.MultiLock && j.Suspended || j.Decided) && !j.Resumed}
-	if j.Succeeded && j.WasGranted {
-		facts.Done = j.Work
-	}
+// EvaluateJobHold returns the facts about the hold of a Job. Unless the check is NoPodCheck, the caller
+// performs it and stores the result in Ended. allowed is as in unstartedHolder.
+func (s State) EvaluateJobHold(h v1alpha1.Hold, j JobState, allowed bool) (HoldFacts, PodCheck) {
+	holder, resumed := unstartedHolder{Work: j.Once, MultiLock: IsMultiLock(j.Lock), Allowed: allowed, Withdrawn: j.WasRequeuedAfter(h)}, j.WasResumedFor(h)
+	facts := HoldFacts{Idle: (holder.MultiLock && j.Suspended || j.Decided) && !resumed, Done: j.SucceededWork()}
 	stopped := j.Pods == StoppedUntilResumed
 	switch {
 	case j.Pods == NoMorePods:
@@ -91,11 +76,11 @@ func (s State) JudgeJob(h v1alpha1.Hold, j JobHolder) (HoldFacts, PodCheck) {
 		return facts, EndsWithLatePods
 	case s.FailReason(h) != "":
 		return facts, NoPodCheck // it is about to fail, and must not queue again
-	case stopped && h.RevokeTime != nil && j.Withdrawn:
+	case stopped && h.RevokeTime != nil && holder.Withdrawn:
 		return facts, EndsWithCountedPods
-	case stopped && !j.Resumed:
-		return s.judgeUnstarted(h, j.Holder), NoPodCheck
+	case stopped && !resumed:
+		return s.evaluateUnstarted(h, holder), NoPodCheck
 	}
-	facts.MustStop = j.Suspended == j.Resumed // something else has suspended or started it
+	facts.MustStop = j.Suspended == resumed // something else has suspended or started it
 	return facts, NoPodCheck
 }

@@ -3,46 +3,48 @@ package protocol_test
 import (
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // A hold ends without a pod check only if its Job never started under it, and with an immediate
 // check only if the Job controller can't be creating a pod.
-func TestJudgeJob_RequiresEvidenceAboutPods(t *testing.T) {
+func TestEvaluateJobHold_RequiresEvidenceAboutPods(t *testing.T) {
 	for bits := range 1 << 13 {
-		var job protocol.JobState
-		var j protocol.JobHolder
-		var revoked, workIsDone, decided, uncounted bool
+		var multiLock, allowed, withdrawn, resumed, deleted, suspended, acknowledged, hasStartTime, final, revoked, workIsDone, decided, uncounted bool
 		for i, field := range []*bool{
-			&j.MultiLock, &j.Allowed, &j.Withdrawn, &j.Resumed, &job.Deleted, &job.Suspended, &job.HasSuspendedCondition, &job.HasStartTime, &job.Final,
-			&revoked, &workIsDone, &decided, &uncounted,
+			&multiLock, &allowed, &withdrawn, &resumed, &deleted, &suspended, &acknowledged, &hasStartTime, &final, &revoked, &workIsDone, &decided, &uncounted,
 		} {
 			*field = bits>>i&1 == 1
 		}
-		var h v1alpha1.Hold
-		if revoked {
-			h.RevokeTime = &metav1.MicroTime{}
+		job := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: &suspended}, Status: batchv1.JobStatus{StartTime: valueIf(hasStartTime, &metav1.Time{})}}
+		job.DeletionTimestamp = valueIf(deleted, &metav1.Time{})
+		for condition, present := range map[batchv1.JobConditionType]bool{batchv1.JobSuspended: acknowledged, batchv1.JobFailed: final, batchv1.JobFailureTarget: decided} {
+			job.Status.Conditions = append(job.Status.Conditions, batchv1.JobCondition{Type: condition, Status: valueIf(present, corev1.ConditionTrue)})
 		}
-		if workIsDone {
-			j.Work = "w"
+		j := jobstate.Of(job)
+		j.Lock, j.Once, j.Token, j.RevokedToken = valueIf(multiLock, "a,b"), valueIf(workIsDone, "w"), valueIf(resumed, "1"), valueIf(withdrawn, int64(1))
+		j.Counting = uncounted && !j.Decided
+		h := v1alpha1.Hold{FencingToken: 1, RevokeTime: valueIf(revoked, &metav1.MicroTime{})}
+		facts, check := protocol.State{Status: v1alpha1.DistLockStatus{Done: []string{"w"}}}.EvaluateJobHold(h, j, allowed)
+		stopped := suspended && (acknowledged || !hasStartTime)
+		if facts.Ended && (!stopped || resumed || !workIsDone) {
+			t.Fatalf("%+v: the hold ends without a pod check", j)
 		}
-		if decided || job.Final {
-			job.Outcome = protocol.Failure
-		}
-		if uncounted {
-			job.Uncounted = 1
-		}
-		j.JobVerdict, j.Suspended = job.Verdict(), job.Suspended
-		facts, check := protocol.State{Status: v1alpha1.DistLockStatus{Done: []string{"w"}}}.JudgeJob(h, j)
-		stopped := job.Suspended && (job.HasSuspendedCondition || !job.HasStartTime)
-		if facts.Ended && (!stopped || j.Resumed || !workIsDone) {
-			t.Fatalf("%+v: the hold ends without a pod check", job)
-		}
-		if (check == protocol.EndsWithPods || check == protocol.EndsWithCountedPods) && !stopped && !job.Final {
-			t.Fatalf("%+v: the hold can end while a pod is being created", job)
+		if (check == protocol.EndsWithPods || check == protocol.EndsWithCountedPods) && !stopped && !final {
+			t.Fatalf("%+v: the hold can end while a pod is being created", j)
 		}
 	}
+}
+
+func valueIf[T any](set bool, value T) (zero T) {
+	if set {
+		return value
+	}
+	return zero
 }

@@ -16,7 +16,7 @@ import (
 // here has a LockClaim there (see ClaimAtHub). The hub decides whose turn it is, and about the tokens.
 // The lock here only says who of this cluster has it.
 
-// Why a lock that lives in a hub isn't granted here.
+// Reason a lock that lives in a hub isn't granted here.
 var (
 	// ErrAtHub: the lock lives in a hub, which has not granted it.
 	ErrAtHub = errors.New("not granted by its hub")
@@ -28,26 +28,26 @@ var (
 type AtHub struct {
 	// Token is that of its hold there; zero: it is not granted the lock.
 	Token int64
-	// Proven is when the hub was asked, by the clock of this cluster's API server.
-	Proven time.Time
+	// ConfirmedAt is when the hub was asked, by the clock of this cluster's API server.
+	ConfirmedAt time.Time
 	// HasSlots: the hub has granted slots with the token.
 	HasSlots bool
 	// Done: the hub remembers that its work has succeeded.
 	Done bool
-	// Why it is not granted the lock.
-	Why string
+	// Reason it is not granted the lock.
+	Reason string
 }
 
 func (a AtHub) notGranted() error {
-	return fmt.Errorf("%w: %s", ErrAtHub, cmp.Or(a.Why, "no response yet"))
+	return fmt.Errorf("%w: %s", ErrAtHub, cmp.Or(a.Reason, "no response yet"))
 }
 
 // WhyWaiting returns why a request in Waiting is not granted. A hub responds to each one separately.
 func (e Effects) WhyWaiting(r Request) error {
-	if errors.Is(e.Why, ErrAtHub) {
+	if errors.Is(e.BlockedBy, ErrAtHub) {
 		return r.AtHub.notGranted()
 	}
-	return e.Why
+	return e.BlockedBy
 }
 
 // grant grants the lock to a request, or returns why not. Nobody gets past those that wait, except at
@@ -56,8 +56,8 @@ func (g *grants) grant(r Request, now time.Time) (State, error) {
 	switch {
 	case g.state.Spec.Hub != nil:
 		return g.grantFromHub(r, now)
-	case g.why != nil:
-		return g.state, g.why
+	case g.blockedBy != nil:
+		return g.state, g.blockedBy
 	case r.awaitsPredecessor:
 		return g.state, ErrHeld
 	}
@@ -95,7 +95,7 @@ func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
 		return g.state, err
 	}
 	next.hubToken = 0
-	next.Status.Holders[len(next.Status.Holders)-1].RenewTime = metav1.NewMicroTime(r.AtHub.Proven.Truncate(time.Microsecond))
+	next.Status.Holders[len(next.Status.Holders)-1].RenewTime = metav1.NewMicroTime(r.AtHub.ConfirmedAt.Truncate(time.Microsecond))
 	return next, nil
 }
 

@@ -17,17 +17,18 @@ var ofHub = v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main"}}
 
 // granted returns a request that holds the lock at the hub with a token; zero: it does not yet.
 func granted(r protocol.Request, token int64) protocol.Request {
-	r.AtHub = protocol.AtHub{Token: token, Proven: noon, Why: "the lock is held"}
+	r.AtHub = protocol.AtHub{Token: token, ConfirmedAt: noon, Reason: "the lock is held"}
 	return r
 }
 
-func TestALockOfAHubIsGrantedToWhoeverHoldsItThere(t *testing.T) {
+// A hub lock is granted to the request that holds it at the hub.
+func TestHub_GrantFollowsHubHold(t *testing.T) {
 	a, b := ask(bound(exclusive("a")), 1, 1), ask(bound(exclusive("b")), 2, 2)
 	s1, s2 := ask(bound(shared("a", 1)), 1, 1), ask(bound(shared("b", 1)), 2, 2)
 	runs := a
 	runs.Running = true
 	const notYet = "; because not granted by its hub: the lock is held"
-	checkDecisions(t, map[string]verdict{
+	checkDecisions(t, map[string]holdAction{
 		"nobody, before the hub has decided": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 0)},
 			want: "free < a b", effects: "waiting a b" + notYet},
 		"the second here, if the hub says so, with its token": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 7)},
@@ -41,7 +42,8 @@ func TestALockOfAHubIsGrantedToWhoeverHoldsItThere(t *testing.T) {
 	})
 }
 
-func TestTokensOfAHubHaveToRise(t *testing.T) {
+// A hub's token is used only if it exceeds the local one.
+func TestHub_TokensMustIncrease(t *testing.T) {
 	s := newServer(1000, ofHub)
 	hold := func(r protocol.Request) error { return decide(protocol.Observed{Requests: []protocol.Request{r}})(s) }
 	if err := hold(granted(ask(bound(shared("a", 1)), 1, 1), 500)); err != nil {
@@ -56,24 +58,25 @@ func TestTokensOfAHubHaveToRise(t *testing.T) {
 	ended := protocol.HoldFacts{Ended: true}
 	next := granted(ask(bound(exclusive("c")), 1, 1), 499)
 	after, e := protocol.Decide(s.read(), protocol.Observed{Requests: []protocol.Request{next}, Holds: map[string]protocol.HoldFacts{"a": ended, "b": ended}}, noon)
-	if len(after.Status.Holders) > 0 || e.Why == nil || !strings.Contains(e.Why.Error(), "--to 500") {
-		t.Errorf("a lower token was granted, or nobody is told what to do: %v, %v", after.Status.Holders, e.Why)
+	if len(after.Status.Holders) > 0 || e.BlockedBy == nil || !strings.Contains(e.BlockedBy.Error(), "--to 500") {
+		t.Errorf("a lower token was granted, or nobody is told what to do: %v, %v", after.Status.Holders, e.BlockedBy)
 	}
 }
 
-func TestASharedHoldNeedsAHubThatIsNotFarBehind(t *testing.T) {
+// A Shared hold is not granted with a hub token that is far below the local one.
+func TestHub_SharedHoldNeedsRecentToken(t *testing.T) {
 	s := newServer(100_000, ofHub)
 	if err := decide(protocol.Observed{Requests: []protocol.Request{granted(ask(bound(shared("a", 1)), 1, 1), 90_000)}})(s); err != nil {
 		t.Fatal(err)
 	}
 	after, e := protocol.Decide(s.read(), protocol.Observed{Requests: []protocol.Request{granted(ask(bound(shared("b", 1)), 1, 1), 500)}}, noon)
-	if len(after.Status.Holders) != 1 || e.Why == nil || !strings.Contains(e.Why.Error(), "--to 90000") {
-		t.Errorf("granted with a much lower token: %v, %v", after.Status.Holders, e.Why)
+	if len(after.Status.Holders) != 1 || e.BlockedBy == nil || !strings.Contains(e.BlockedBy.Error(), "--to 90000") {
+		t.Errorf("granted with a much lower token: %v, %v", after.Status.Holders, e.BlockedBy)
 	}
 }
 
 // Programs write locks themselves. They must not take one that another cluster may hold.
-func TestNobodyTakesALockOfAHubByItself(t *testing.T) {
+func TestHub_NoDirectAcquisition(t *testing.T) {
 	s := newServer(100, ofHub).read()
 	if next, err := s.Acquire(exclusive("a"), noon); err == nil || len(next.Status.Holders) > 0 {
 		t.Errorf("taken: %+v, error %v", next.Status, err)
@@ -88,7 +91,8 @@ func TestNobodyTakesALockOfAHubByItself(t *testing.T) {
 	}
 }
 
-func TestAHoldFromAHubIsRenewedThere(t *testing.T) {
+// A hold that came from a hub is renewed there.
+func TestHub_HoldRenewedAtHub(t *testing.T) {
 	s := newServer(100, ofHub)
 	if err := decide(protocol.Observed{Requests: []protocol.Request{granted(ask(bound(exclusive("a")), 1, 1), 7)}})(s); err != nil {
 		t.Fatal(err)
@@ -104,7 +108,8 @@ func TestAHoldFromAHubIsRenewedThere(t *testing.T) {
 	}
 }
 
-func TestTheClaimAtAHubAsksForTheSame(t *testing.T) {
+// The claim at the hub makes the same request as the local waiter.
+func TestHub_ClaimMirrorsRequest(t *testing.T) {
 	lock := types.NamespacedName{Namespace: "payments", Name: "ledger"}
 	spec := v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main", LostAfterSeconds: new(int32(600))}}
 	r := ask(bound(shared("a", 1)), 1, 1)
@@ -142,22 +147,24 @@ func TestTheClaimAtAHubAsksForTheSame(t *testing.T) {
 	}
 }
 
-func TestAClaimAtTheHubSaysForWhomItStands(t *testing.T) {
+// A claim at the hub identifies the request that it represents.
+func TestHub_ClaimIdentifiesRequester(t *testing.T) {
 	lock := types.NamespacedName{Namespace: "shop", Name: "pay"}
 	const uid = "0b1f8a52-6a3c-4f0e-9d57-2f5f0c8f7a11"
 	for _, ref := range []*v1alpha1.ObjectRef{protocol.JobRef("pay-1", uid), protocol.ClaimRef(strings.Repeat("long.", 50), uid)} {
 		c := protocol.ClaimAtHub(lock, v1alpha1.DistLockSpec{}, protocol.Request{Waiter: v1alpha1.Waiter{Ref: ref}}, 0, 0, false)
-		if found, namespace := protocol.StandsFor(c); !reflect.DeepEqual(found, ref) || namespace != "shop" {
+		if found, namespace := protocol.RepresentedBy(c); !reflect.DeepEqual(found, ref) || namespace != "shop" {
 			t.Errorf("it stands for %v in %q, not for %v", found, namespace, ref)
 		}
 		delete(c.Annotations, v1alpha1.ForAnnotation)
-		if found, _ := protocol.StandsFor(c); found != nil {
+		if found, _ := protocol.RepresentedBy(c); found != nil {
 			t.Errorf("a claim that somebody made by hand stands for %v", found)
 		}
 	}
 }
 
-func TestWhatAClaimAtTheHubStillGives(t *testing.T) {
+// A hub claim's condition determines whether it holds the lock or has ended.
+func TestHub_ClaimConditions(t *testing.T) {
 	for _, told := range []struct {
 		status      metav1.ConditionStatus
 		reason      string
@@ -172,7 +179,7 @@ func TestWhatAClaimAtTheHubStillGives(t *testing.T) {
 		{metav1.ConditionFalse, v1alpha1.ReasonAlreadyDone, false, true},
 	} {
 		c := &v1alpha1.LockClaim{Status: v1alpha1.LockClaimStatus{Conditions: []metav1.Condition{{Type: v1alpha1.GrantedCondition, Status: told.status, Reason: told.reason}}}}
-		if holds, over := protocol.HoldsAtHub(c), protocol.IsOverAtHub(c); holds != told.holds || over != told.over {
+		if holds, over := protocol.HoldsAtHub(c), protocol.HasEndedAtHub(c); holds != told.holds || over != told.over {
 			t.Errorf("%s: holds %t, is over %t", told.reason, holds, over)
 		}
 		c.DeletionTimestamp = &metav1.Time{Time: time.Now()}
@@ -180,7 +187,7 @@ func TestWhatAClaimAtTheHubStillGives(t *testing.T) {
 			t.Errorf("%s: a claim that is being deleted holds nothing", told.reason)
 		}
 	}
-	if fresh := (&v1alpha1.LockClaim{}); protocol.HoldsAtHub(nil) || protocol.HoldsAtHub(fresh) || protocol.IsOverAtHub(fresh) {
+	if fresh := (&v1alpha1.LockClaim{}); protocol.HoldsAtHub(nil) || protocol.HoldsAtHub(fresh) || protocol.HasEndedAtHub(fresh) {
 		t.Error("a claim that has no answer yet waits")
 	}
 }

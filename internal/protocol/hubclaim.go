@@ -22,7 +22,7 @@ func BacksHold(c *v1alpha1.LockClaim, token, revoked int64) bool {
 
 // CanServe reports whether a waiting request can still acquire the lock through its hub claim.
 func (s State) CanServe(c *v1alpha1.LockClaim, r Request) bool {
-	return !IsWithdrawnAtHub(c, r.RevokedToken) && !IsOverAtHub(c) && FitsAtHub(c, s.Spec)
+	return !IsWithdrawnAtHub(c, r.RevokedToken) && !HasEndedAtHub(c) && FitsAtHub(c, s.Spec)
 }
 
 // ClaimAtHub returns the LockClaim with which a request asks the hub for a lock. waited is for how
@@ -65,7 +65,7 @@ func (r Request) modeDependsOnHub() bool { return r.OnSemaphore != nil && r.OnSe
 // FitsAtHub reports whether a claim at the hub lasts for as long as the lock asks for now: at least until
 // this cluster has stopped the Job, if it is cut off.
 func FitsAtHub(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec) bool {
-	holder, _ := StandsFor(c)
+	holder, _ := RepresentedBy(c)
 	lost := LostAfter(spec, holder)
 	if lost == 0 || c.Spec.RenewSeconds == nil {
 		return lost == 0 && c.Spec.RenewSeconds == nil
@@ -83,8 +83,8 @@ func HoldsAtHub(c *v1alpha1.LockClaim) bool {
 	})
 }
 
-// IsOverAtHub reports whether the hub never grants a claim the lock again.
-func IsOverAtHub(c *v1alpha1.LockClaim) bool {
+// HasEndedAtHub reports whether the hub never grants a claim the lock again.
+func HasEndedAtHub(c *v1alpha1.LockClaim) bool {
 	return ClaimGaveUp(c) || hasReason(c, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost)
 }
 
@@ -109,9 +109,9 @@ func NameAtHub(ref *v1alpha1.ObjectRef) string {
 // uidLength is the length of the uid at the end of a name from NameAtHub.
 const uidLength = 36
 
-// StandsFor returns the Job or LockClaim for which a claim at the hub was made by ClaimAtHub, and its
+// RepresentedBy returns the Job or LockClaim for which a claim at the hub was made by ClaimAtHub, and its
 // namespace. It returns nil for any other claim.
-func StandsFor(c *v1alpha1.LockClaim) (ref *v1alpha1.ObjectRef, namespace string) {
+func RepresentedBy(c *v1alpha1.LockClaim) (ref *v1alpha1.ObjectRef, namespace string) {
 	who, start := c.Annotations[v1alpha1.ForAnnotation], len(c.Name)-uidLength
 	if who == "" || start <= 0 {
 		return nil, ""
@@ -137,9 +137,9 @@ const (
 	DeleteClaim
 )
 
-// HubClaimUser is a live read of the Job or claim that a hub claim represents. The zero value means
+// HubClaimRequester is a live read of the Job or claim that a hub claim represents. The zero value means
 // that it is gone or can never start.
-type HubClaimUser struct {
+type HubClaimRequester struct {
 	// Waiting reports whether it has not started but still can.
 	Waiting bool
 	// Running reports whether it is a resumed Job that may get another pod under this lock.
@@ -149,7 +149,7 @@ type HubClaimUser struct {
 }
 
 // DisposalOf decides what to do with a hub claim that a decision no longer needs.
-func DisposalOf(c *v1alpha1.LockClaim, user HubClaimUser) Disposal {
+func DisposalOf(c *v1alpha1.LockClaim, user HubClaimRequester) Disposal {
 	switch {
 	case !user.Waiting && !user.Running, ClaimGaveUp(c), IsWithdrawnAtHub(c, user.RevokedToken):
 		return DeleteClaim
@@ -157,7 +157,7 @@ func DisposalOf(c *v1alpha1.LockClaim, user HubClaimUser) Disposal {
 		return KeepClaim
 	case c.Status.FencingToken != 0:
 		return WithdrawFirst
-	case IsOverAtHub(c):
+	case HasEndedAtHub(c):
 		return DeleteClaim
 	}
 	return KeepClaim

@@ -10,7 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestTheKeyMappingIsStable(t *testing.T) {
+// The mapping from keys to lock names does not change.
+func TestPerKey_StableMapping(t *testing.T) {
 	for key, want := range map[string]string{
 		"4711":                   "4711",
 		strings.Repeat("a", 246): strings.Repeat("a", 246),
@@ -23,7 +24,8 @@ func TestTheKeyMappingIsStable(t *testing.T) {
 	}
 }
 
-func TestEveryKeyHasAValidNameOfItsOwn(t *testing.T) {
+// Every key maps to a valid, distinct name.
+func TestPerKey_ValidUniqueNames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		parent := strings.Repeat("p", rapid.IntRange(1, 180).Draw(t, "parent"))
 		key := strings.Repeat(rapid.String().Draw(t, "key"), rapid.IntRange(1, 30).Draw(t, "repeat"))

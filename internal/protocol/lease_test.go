@@ -10,7 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestTheMarginIsATenthOfTheLeaseAndAtLeast250Milliseconds(t *testing.T) {
+// The margin is a tenth of the lease, and at least 250 milliseconds.
+func TestLease_Margin(t *testing.T) {
 	for lease, want := range map[time.Duration]time.Duration{
 		time.Second:             250 * time.Millisecond,
 		2500 * time.Millisecond: 250 * time.Millisecond,
@@ -24,7 +25,8 @@ func TestTheMarginIsATenthOfTheLeaseAndAtLeast250Milliseconds(t *testing.T) {
 	}
 }
 
-func TestAHoldIsStaleOnceItWasSeenUnchangedForItsLeaseAndTheMargin(t *testing.T) {
+// A hold is stale once it was observed unchanged for its lease plus the margin.
+func TestLease_StaleAfterLeasePlusMargin(t *testing.T) {
 	for _, c := range []struct {
 		lease     *int32
 		unchanged time.Duration
@@ -48,7 +50,7 @@ func TestAHoldIsStaleOnceItWasSeenUnchangedForItsLeaseAndTheMargin(t *testing.T)
 
 // Fault 42. Observers only see whether renewTime has changed. So every renewal must change
 // it, whatever the holder's clock does.
-func TestARenewalIsAChangeWhateverTheHoldersClockDoes(t *testing.T) {
+func TestLease_RenewalAlwaysChangesHold(t *testing.T) {
 	s := play(t, v1alpha1.DistLockSpec{}, step{acquire(exclusive("a")), nil, "a=100"})
 	for _, c := range []struct {
 		clock string
@@ -81,7 +83,8 @@ func TestARenewalIsAChangeWhateverTheHoldersClockDoes(t *testing.T) {
 	}
 }
 
-func TestTimesAreStoredAsTheyWereDecided(t *testing.T) {
+// Times are stored exactly as they were decided.
+func TestLease_TimesStoredExactly(t *testing.T) {
 	odd := noon.Add(123456789 * time.Nanosecond)
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	for _, f := range []func(protocol.State) (protocol.State, error){
@@ -105,7 +108,8 @@ func TestTimesAreStoredAsTheyWereDecided(t *testing.T) {
 	}
 }
 
-func TestOnlyALeasedHoldOfThatTokenIsRenewed(t *testing.T) {
+// Only a leased hold with the given token is renewed.
+func TestLease_RenewalRequiresMatchingHold(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{renew("a", 100, noon), protocol.ErrNotHeld, "free"},
 		step{acquire(exclusive("a")), nil, "a=100"},
@@ -119,14 +123,16 @@ func TestOnlyALeasedHoldOfThatTokenIsRenewed(t *testing.T) {
 	)
 }
 
-func TestABoundHoldHasNoExpiryTime(t *testing.T) {
+// A hold that is bound to a session has no expiry time.
+func TestSession_BoundHoldHasNoExpiry(t *testing.T) {
 	s := play(t, v1alpha1.DistLockSpec{}, step{acquire(bound(exclusive("a"))), nil, "a=100"})
 	if h, _ := s.read().Hold("a"); h.ExpiryTime != nil || h.LeaseDurationSeconds != nil {
 		t.Errorf("%+v", h)
 	}
 }
 
-func TestARevokedHoldCannotBeRenewed(t *testing.T) {
+// A revoked hold cannot be renewed.
+func TestRevoke_PreventsRenewal(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{revoke("a"), protocol.ErrNotHeld, "free"},
 		step{acquire(exclusive("a")), nil, "a=100"},
@@ -142,7 +148,8 @@ func TestARevokedHoldCannotBeRenewed(t *testing.T) {
 	)
 }
 
-func TestAHoldKeepsTheTimeItWasFirstRevokedAt(t *testing.T) {
+// A hold keeps the time of its first revocation.
+func TestRevoke_KeepsFirstTimestamp(t *testing.T) {
 	s := play(t, v1alpha1.DistLockSpec{}, step{acquire(exclusive("a")), nil, "a=100"}, step{revoke("a"), nil, "a=100!"})
 	version := s.version
 	again := transition(func(s protocol.State) (protocol.State, error) { return s.Revoke("a", noon.Add(time.Hour)) })

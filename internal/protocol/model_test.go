@@ -45,7 +45,7 @@ func serve(spec v1alpha1.DistLockSpec, st v1alpha1.DistLockStatus, line []protoc
 		switch {
 		case holds[w.Owner]:
 			continue
-		case !w.Running && (slices.Contains(st.Done, w.Once) || w.GivesUp && !free):
+		case !w.Running && (slices.Contains(st.Done, w.Once) || w.TimedOut && !free):
 			left = append(left, w)
 			continue
 		case impossible:

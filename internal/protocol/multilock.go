@@ -22,19 +22,19 @@ func CheckLocks(names []string) error {
 }
 
 // LockNames returns the locks that a Job or LockClaim names. They are separated by commas.
-func LockNames(asked string) []string { return strings.Split(asked, ",") }
+func LockNames(requested string) []string { return strings.Split(requested, ",") }
 
 // IsMultiLock reports whether a Job or LockClaim names several locks. It gets all or none.
-func IsMultiLock(asked string) bool { return strings.Contains(asked, ",") }
+func IsMultiLock(requested string) bool { return strings.Contains(requested, ",") }
 
 // RefFor returns the ref of a hold or waiter whose Job or claim names these locks, and is in a
 // namespace. If they are several, or in another namespace, it marks the ref. Controllers of
 // earlier versions don't know such an apiVersion, so they leave these holds alone.
-func RefFor(ref *v1alpha1.ObjectRef, asked, namespace string) *v1alpha1.ObjectRef {
+func RefFor(ref *v1alpha1.ObjectRef, requested, namespace string) *v1alpha1.ObjectRef {
 	switch {
-	case IsMultiLock(asked):
+	case IsMultiLock(requested):
 		ref.APIVersion = v1alpha1.SeveralLocks
-	case strings.Contains(asked, "/"):
+	case strings.Contains(requested, "/"):
 		ref.APIVersion = v1alpha1.OtherNamespace + namespace
 	}
 	return ref
@@ -138,5 +138,5 @@ func (s State) RollBack(owner string, now time.Time) State {
 // the lock's next decision, or to leave. namespace is the lock's.
 func (s State) PrecedesMultiLock(r Request, namespace string) bool {
 	mayBeDeferred := r.sharesWork() || r.FromMember
-	return s.holdIndex(r.Owner) < 0 && s.WhyBarred(r, namespace) == nil && !s.NeverFits(r.Waiter) && !mayBeDeferred
+	return s.holdIndex(r.Owner) < 0 && s.CheckEligible(r, namespace) == nil && !s.ExceedsCapacity(r.Waiter) && !mayBeDeferred
 }

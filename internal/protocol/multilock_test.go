@@ -33,7 +33,8 @@ type group struct {
 	patient bool // it keeps what it has; only one group does
 }
 
-func TestWhoReservesLocksQueuesForOneAfterTheOther(t *testing.T) {
+// A reserving request queues for one lock after another.
+func TestMultiLock_ReservesInOrder(t *testing.T) {
 	held := func(by string, minutes int, queue ...string) protocol.State {
 		since := metav1.NewMicroTime(noon.Add(-time.Duration(minutes) * time.Minute))
 		s := protocol.State{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{{Owner: by, AcquireTime: since}}}}
@@ -61,7 +62,8 @@ func TestWhoReservesLocksQueuesForOneAfterTheOther(t *testing.T) {
 	}
 }
 
-func TestWhoWantsSeveralLocksHasAllOfThemWhileItWorks(t *testing.T) {
+// A multi-lock holder has all of its locks while it is working.
+func TestMultiLock_HoldsAllWhileWorking(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &town{version: 10, work: map[string][]int{}}
 		for range 3 {

@@ -40,7 +40,7 @@ func (s State) MultiLockCandidates(requests []Request) (holders, waiters []*v1al
 	}
 	var free []Request
 	for _, r := range requests {
-		if r.MultiLock && !r.Barred && !r.Running && r.Deferred == "" && s.holdIndex(r.Owner) < 0 && s.checkRoom(r.Waiter) == nil {
+		if r.MultiLock && !r.Ineligible && !r.Running && r.Deferred == "" && s.holdIndex(r.Owner) < 0 && s.checkRoom(r.Waiter) == nil {
 			free = append(free, r)
 		}
 	}

@@ -29,14 +29,14 @@ func MatchesName(given, name string) bool {
 	return given == name || len(parts) == 3 && given == parts[0]+"/"+parts[2]
 }
 
-// maxPastName is how many characters a name has at most in a LockHistory.
-const maxPastName = 128
+// maxHistoryName is how many characters a name has at most in a LockHistory.
+const maxHistoryName = 128
 
-// PastNameOf is how a LockHistory names a holder. It is NameOf, cut if that is very long.
-func PastNameOf(owner string, ref *v1alpha1.ObjectRef) string {
+// HistoryNameOf is how a LockHistory names a holder. It is NameOf, cut if that is very long.
+func HistoryNameOf(owner string, ref *v1alpha1.ObjectRef) string {
 	name := NameOf(owner, ref)
-	if r := []rune(name); len(r) > maxPastName {
-		return string(r[:maxPastName-1]) + "…"
+	if r := []rune(name); len(r) > maxHistoryName {
+		return string(r[:maxHistoryName-1]) + "…"
 	}
 	return name
 }

@@ -8,11 +8,11 @@ import (
 )
 
 // SplitLock returns the namespace and the name of a lock that somebody in a namespace names.
-func SplitLock(asked, from string) (namespace, name string) {
-	if namespace, name, other := strings.Cut(asked, "/"); other {
+func SplitLock(requested, from string) (namespace, name string) {
+	if namespace, name, other := strings.Cut(requested, "/"); other {
 		return namespace, name
 	}
-	return from, asked
+	return from, requested
 }
 
 // NamespaceOf returns the namespace of the Job or LockClaim that a hold or waiter refers to, on a

@@ -37,7 +37,7 @@ func (s State) Remember(work string) State {
 	next := s.clone()
 	next.Status.Done = append(next.Status.Done, work)
 	for i, kept := len(next.Status.Done)-1, 0; i >= 0; i-- {
-		if isTick(next.Status.Done[i]) != isTick(work) {
+		if isScheduledWork(next.Status.Done[i]) != isScheduledWork(work) {
 			continue
 		}
 		kept++
@@ -48,8 +48,8 @@ func (s State) Remember(work string) State {
 	return next
 }
 
-// isTick reports whether work is one scheduled run of a CronJob (see request.FromJob).
-func isTick(work string) bool { return strings.Contains(work, "@") }
+// isScheduledWork reports whether work is one scheduled run of a CronJob (see request.FromJob).
+func isScheduledWork(work string) bool { return strings.Contains(work, "@") }
 
 // sharesWork reports whether the lock's mode alone would let a request's run-once work run twice.
 func (r Request) sharesWork() bool { return r.Once != "" && r.Mode == v1alpha1.Shared }
@@ -68,7 +68,7 @@ func (s State) deferDuplicates(ordered []Request, holds map[string]HoldFacts) []
 	}
 	ordered = slices.Clone(ordered)
 	for i, r := range ordered {
-		if !r.sharesWork() || r.Barred || r.Deferred != "" || s.NeverFits(r.Waiter) && !r.Running {
+		if !r.sharesWork() || r.Ineligible || r.Deferred != "" || s.ExceedsCapacity(r.Waiter) && !r.Running {
 			continue
 		}
 		if taken[r.Once] && !r.Running {

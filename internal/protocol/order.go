@@ -9,17 +9,17 @@ import (
 )
 
 type grants struct {
-	state     State
-	hubToken  int64 // the only token that this write can grant on a hub lock
-	granted   []v1alpha1.Hold
-	waiting   []Request
-	neverFit  []Request
-	gaveUp    []Request
-	free      []Request
-	multiLock []Request
-	barred    []Request
-	deferred  []Request
-	why       error // why the first of waiting isn't granted the lock
+	state        State
+	hubToken     int64 // the only token that this write can grant on a hub lock
+	granted      []v1alpha1.Hold
+	waiting      []Request
+	overCapacity []Request
+	gaveUp       []Request
+	free         []Request
+	multiLock    []Request
+	ineligible   []Request
+	deferred     []Request
+	blockedBy    error // why the first of waiting isn't granted the lock
 }
 
 // grantInOrder grants the lock to the first requests while there is room. A request that doesn't
@@ -29,12 +29,12 @@ func grantInOrder(s State, ordered []Request, now time.Time) grants {
 	for _, r := range ordered {
 		switch _, holds := s.Hold(r.Owner); {
 		case holds:
-		case r.GivesUp && (r.Barred || r.Deferred != ""):
+		case r.TimedOut && (r.Ineligible || r.Deferred != ""):
 			g.gaveUp = append(g.gaveUp, r)
-		case r.Barred:
-			g.barred = append(g.barred, r)
+		case r.Ineligible:
+			g.ineligible = append(g.ineligible, r)
 		case r.Running:
-			if r.GivesUp = false; s.NeverFits(r.Waiter) {
+			if r.TimedOut = false; s.ExceedsCapacity(r.Waiter) {
 				r.Permits = *s.Spec.Permits() // nothing may run concurrently with it
 			}
 			g.serve(r, now)
@@ -44,8 +44,8 @@ func grantInOrder(s State, ordered []Request, now time.Time) grants {
 			g.deferred = append(g.deferred, r)
 		case r.MultiLock:
 			g.multiLock = append(g.multiLock, r)
-		case s.NeverFits(r.Waiter) && !r.GivesUp:
-			g.neverFit = append(g.neverFit, r)
+		case s.ExceedsCapacity(r.Waiter) && !r.TimedOut:
+			g.overCapacity = append(g.overCapacity, r)
 		default:
 			g.serve(r, now)
 		}
@@ -57,10 +57,10 @@ func grantInOrder(s State, ordered []Request, now time.Time) grants {
 func (g *grants) serve(r Request, now time.Time) {
 	next, err := g.grant(r, now)
 	switch {
-	case err != nil && r.GivesUp && !errors.Is(err, errNextWrite):
+	case err != nil && r.TimedOut && !errors.Is(err, errNextWrite):
 		g.gaveUp = append(g.gaveUp, r)
 	case err != nil:
-		g.why, g.waiting = cmp.Or(g.why, err), append(g.waiting, r)
+		g.blockedBy, g.waiting = cmp.Or(g.blockedBy, err), append(g.waiting, r)
 	default:
 		if r.Running {
 			next, _ = next.Revoke(r.Owner, now)
@@ -78,7 +78,7 @@ func (g grants) splitMultiLock() grants {
 		switch {
 		case len(g.waiting) == 0 && g.state.checkRoom(r.Waiter) == nil:
 			g.free = append(g.free, r)
-		case r.GivesUp:
+		case r.TimedOut:
 			g.gaveUp = append(g.gaveUp, r)
 		default:
 			g.multiLock = append(g.multiLock, r)

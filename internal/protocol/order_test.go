@@ -14,7 +14,7 @@ import (
 // Two controllers take turns. They first saw the requests of one second in different
 // orders. What one has stored, the other must keep. And an earlier second always comes
 // before a later one.
-func TestControllersThatSawASecondInDifferentOrdersKeepTheStoredOne(t *testing.T) {
+func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{server: newServer(100, v1alpha1.DistLockSpec{})}
 		seen := [2]map[string]int64{{}, {}}
@@ -23,7 +23,7 @@ func TestControllersThatSawASecondInDifferentOrdersKeepTheStoredOne(t *testing.T
 			c := rapid.IntRange(0, 1).Draw(t, "controller")
 			requests := slices.Clone(w.line)
 			for i := range requests {
-				requests[i].Seen = seen[c][requests[i].Owner]
+				requests[i].FirstVersion = seen[c][requests[i].Owner]
 			}
 			before := w.lock.Status.Queue
 			next, e := protocol.Decide(w.read(), protocol.Observed{Requests: requests, Holds: held}, noon)

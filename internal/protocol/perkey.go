@@ -43,8 +43,8 @@ func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	}
 }
 
-// MadeFor returns the parent of a per-key lock, or nil for a lock that a user created.
-func MadeFor(l *v1alpha1.DistLock) *metav1.OwnerReference {
+// ParentRef returns the parent of a per-key lock, or nil for a lock that a user created.
+func ParentRef(l *v1alpha1.DistLock) *metav1.OwnerReference {
 	owner := metav1.GetControllerOfNoCopy(l)
 	if owner == nil || owner.Kind != "DistLock" || owner.Name != ParentOf(l.Name) {
 		return nil
@@ -81,7 +81,7 @@ func (s State) Raise(token int64) State {
 // is up to date or wasn't created for this parent. A hub that a user set on the key itself stays.
 // The API server accepts a change of hub only while the lock is free.
 func FollowParent(key, parent *v1alpha1.DistLock) *v1alpha1.DistLock {
-	if owner := MadeFor(key); owner == nil || owner.UID != parent.UID {
+	if owner := ParentRef(key); owner == nil || owner.UID != parent.UID {
 		return nil
 	}
 	inherits := key.Spec.Hub == nil || key.Generation == 1 || key.Annotations[v1alpha1.InheritedHubAnnotation] == key.Spec.Hub.Name

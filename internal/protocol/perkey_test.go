@@ -20,7 +20,8 @@ func keyed(change ...func(*v1alpha1.DistLock)) *v1alpha1.DistLock {
 	return l
 }
 
-func TestOnlyALockWithPerKeyHasLocksForKeys(t *testing.T) {
+// Only a lock with perKey has per-key locks.
+func TestPerKey_RequiresParentSetting(t *testing.T) {
 	for name, parent := range map[string]*v1alpha1.DistLock{
 		"orders":        keyed(),
 		"order.4711":    keyed(),
@@ -38,15 +39,16 @@ func TestOnlyALockWithPerKeyHasLocksForKeys(t *testing.T) {
 	if l == nil || l.Name != "orders.4711" || l.Namespace != "shop" || l.Spec.PerKey || *l.Spec.Capacity != 4 || l.Spec.MinFencingToken != 0 || len(l.Labels) > 0 {
 		t.Fatalf("makes %+v", l)
 	}
-	if owner := MadeFor(l); owner == nil || owner.UID != "1" {
+	if owner := ParentRef(l); owner == nil || owner.UID != "1" {
 		t.Errorf("made for %+v", owner)
 	}
-	if owner := MadeFor(keyed()); owner != nil {
+	if owner := ParentRef(keyed()); owner != nil {
 		t.Errorf("orders was made for %+v", owner)
 	}
 }
 
-func TestALockForAKeyBeginsAboveRaisedTokens(t *testing.T) {
+// A per-key lock starts above its parent's raised token.
+func TestPerKey_StartsAboveRaisedToken(t *testing.T) {
 	raised := func(l *v1alpha1.DistLock) { l.Status.FencingToken = 5000 }
 	if l := LockForKey(keyed(raised), "orders.4711"); l.Spec.MinFencingToken != 5001 {
 		t.Errorf("begins at %d", l.Spec.MinFencingToken)
@@ -57,7 +59,8 @@ func TestALockForAKeyBeginsAboveRaisedTokens(t *testing.T) {
 	}
 }
 
-func TestALockIsIdleWhenNothingOfItIsNeeded(t *testing.T) {
+// A lock is idle when none of its state is needed.
+func TestPerKey_Idle(t *testing.T) {
 	for name, s := range map[string]State{
 		"missing":    {Missing: true},
 		"deleted":    {Deleted: true},

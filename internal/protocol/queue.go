@@ -23,8 +23,8 @@ type Request struct {
 	Since time.Time
 	// Ahead is how much earlier than it came the request is served, for urgent work.
 	Ahead time.Duration
-	// Seen says in which order this observer first saw the requests.
-	Seen int64
+	// FirstVersion says in which order this observer first saw the requests.
+	FirstVersion int64
 	// InheritedOrder, unless zero, replaces Seen in the queue order (see request.Request).
 	InheritedOrder int64
 	// Running: its pods may run although it doesn't hold the lock. It comes first, because
@@ -40,9 +40,9 @@ type Request struct {
 	// MultiLock: it acquires other locks together with this one (see GrantAll). It has no queue
 	// position and blocks no one.
 	MultiLock bool
-	// Barred: it is never granted the lock, because this doesn't allow its namespace, or because
+	// Ineligible: it is never granted the lock, because this doesn't allow its namespace, or because
 	// it asks for something impossible. It holds up nobody.
-	Barred bool
+	Ineligible bool
 	// Invalid is what is wrong with the annotations of a Job that the gate missed, or nil.
 	Invalid error
 	// RevokedToken is the greatest token under which it can no longer start.
@@ -52,10 +52,10 @@ type Request struct {
 	Deferred string
 	// awaitsPredecessor: it keeps its position, but can't be granted until a Job that it cancels has terminated.
 	awaitsPredecessor bool
-	// Skips: it doesn't wait for a held lock at all.
-	Skips bool
-	// GivesUp: it doesn't wait any longer. If it isn't granted the lock now, it leaves.
-	GivesUp bool
+	// TryLock: it doesn't wait for a held lock at all.
+	TryLock bool
+	// TimedOut: it doesn't wait any longer. If it isn't granted the lock now, it leaves.
+	TimedOut bool
 	// OnSemaphore is what Waiter would be on a semaphore. It is set only for a hub lock. A member
 	// needs it because only the hub knows whether the lock has slots.
 	OnSemaphore *v1alpha1.Waiter
@@ -65,32 +65,46 @@ type Request struct {
 	AtHub AtHub
 }
 
-// place returns the second that decides the place in the queue.
-func (r Request) place() int64 { return r.Since.Add(-r.Ahead).Unix() }
+// Position is what orders the queue (rule: order). The controller's index uses it too.
+type Position struct {
+	// Second is the Unix time at which the request joined the queue, minus its priority.
+	Second int64
+	// Stored is negative for a waiter in the stored queue, and rises along that queue.
+	Stored int
+	// Arrival orders the other requests of one second.
+	Arrival int64
+}
 
-// JoinedBefore reports whether a request's place is in an earlier second than another's.
-func (r Request) JoinedBefore(other Request) bool { return r.place() < other.place() }
+// PositionOf returns the position of a request that is not in the stored queue. See Request for the parameters.
+func PositionOf(since time.Time, inheritedOrder, firstVersion int64) Position {
+	return Position{Second: since.Unix(), Arrival: cmp.Or(inheritedOrder, firstVersion)}
+}
 
-// order breaks ties between requests with the same place.
-func (r Request) order() int64 { return cmp.Or(r.InheritedOrder, r.Seen) }
+// Compare returns a negative number if p is served before other.
+func (p Position) Compare(other Position) int {
+	return cmp.Or(cmp.Compare(p.Second, other.Second), cmp.Compare(p.Stored, other.Stored), cmp.Compare(p.Arrival, other.Arrival))
+}
 
-// InOrder sorts requests: first come, first served (rule: order). Those that run without
-// the lock come first. The others are sorted by the second in which they joined, then by
-// their place in the stored queue, then by who was seen first, then by owner.
+func (r Request) position() Position {
+	return PositionOf(r.Since.Add(-r.Ahead), r.InheritedOrder, r.FirstVersion)
+}
+
+// JoinedBefore reports whether a request's position is in an earlier second than another's.
+func (r Request) JoinedBefore(other Request) bool {
+	return r.position().Second < other.position().Second
+}
+
+// InOrder sorts requests by their Position, and then by owner. Jobs that are running without the lock come first.
 func InOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
-	place := make(map[string]int, len(stored))
+	rank := make(map[string]int, len(stored))
 	for i, w := range stored {
-		place[w.Owner] = i - len(stored) // negative, so they come before all that are not stored
+		rank[w.Owner] = i - len(stored)
 	}
 	ordered := slices.Clone(requests)
 	slices.SortFunc(ordered, func(a, b Request) int {
-		return cmp.Or(
-			cmp.Compare(boolToInt(b.Running), boolToInt(a.Running)),
-			cmp.Compare(a.place(), b.place()),
-			cmp.Compare(place[a.Owner], place[b.Owner]),
-			cmp.Compare(a.order(), b.order()),
-			cmp.Compare(a.Owner, b.Owner),
-		)
+		first, second := a.position(), b.position()
+		first.Stored, second.Stored = rank[a.Owner], rank[b.Owner]
+		return cmp.Or(cmp.Compare(boolToInt(b.Running), boolToInt(a.Running)), first.Compare(second), cmp.Compare(a.Owner, b.Owner))
 	})
 	return ordered
 }
@@ -98,12 +112,12 @@ func InOrder(stored []v1alpha1.Waiter, requests []Request) []Request {
 // BlocksLaterRequests returns a predicate that reports whether a request is certain to stay in the
 // queue unless it is granted now. It accounts for the holds that the next decision ends.
 func (s State) BlocksLaterRequests(holds map[string]HoldFacts) func(Request) bool {
-	next, e := judgeHolds(s, holds, time.Time{})
+	next, e := evaluateHolds(s, holds, time.Time{})
 	expiredClient := s.lastClientOf(e.Expired)
 	return func(r Request) bool {
 		_, isHolder := s.Hold(r.Owner)
-		leaves := r.GivesUp || next.HasDone(r.Once) || r.isAbandonedBy(expiredClient)
-		return !isHolder && !leaves && !r.Barred && r.Deferred == "" && !r.sharesWork() && !s.NeverFits(r.Waiter)
+		leaves := r.TimedOut || next.HasDone(r.Once) || r.isAbandonedBy(expiredClient)
+		return !isHolder && !leaves && !r.Ineligible && r.Deferred == "" && !r.sharesWork() && !s.ExceedsCapacity(r.Waiter)
 	}
 }
 
@@ -143,9 +157,9 @@ func queueIsOutdated(stored []v1alpha1.Waiter, waiting []Request) bool {
 	return false
 }
 
-// PlaceIn returns the place of an owner in the stored queue, 1 for the next one, and how many wait.
+// PositionIn returns the place of an owner in the stored queue, 1 for the next one, and how many wait.
 // The place is 0 if the owner is not there.
-func PlaceIn(s v1alpha1.DistLockStatus, owner string) (place, waiting int) {
+func PositionIn(s v1alpha1.DistLockStatus, owner string) (place, waiting int) {
 	place = 1 + slices.IndexFunc(s.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner })
 	return place, max(int(s.Waiting), len(s.Queue))
 }

@@ -15,7 +15,7 @@ import (
 // ask returns a request that joined so many seconds after noon. seen is its place in the
 // order in which the observer first saw the requests.
 func ask(w v1alpha1.Waiter, second int, seen int64) protocol.Request {
-	return protocol.Request{Waiter: w, Since: noon.Add(time.Duration(second) * time.Second), Seen: seen}
+	return protocol.Request{Waiter: w, Since: noon.Add(time.Duration(second) * time.Second), FirstVersion: seen}
 }
 
 // running returns the request of a Job whose pods run without the lock.
@@ -32,7 +32,7 @@ func ahead(d time.Duration, r protocol.Request) protocol.Request {
 
 // impatient returns a request that doesn't wait any longer.
 func impatient(r protocol.Request) protocol.Request {
-	r.GivesUp = true
+	r.TimedOut = true
 	return r
 }
 
@@ -69,7 +69,8 @@ func waiters(owners ...string) []v1alpha1.Waiter {
 	return ws
 }
 
-func TestRequestsAreServedInTheOrderTheyCame(t *testing.T) {
+// Requests are served in the order in which they arrived.
+func TestQueue_FIFO(t *testing.T) {
 	for name, c := range map[string]struct {
 		stored   []v1alpha1.Waiter
 		requests []protocol.Request
@@ -99,8 +100,8 @@ func TestRequestsAreServedInTheOrderTheyCame(t *testing.T) {
 		},
 		"fractions of a second do not count": {
 			requests: []protocol.Request{
-				{Waiter: exclusive("a"), Since: noon.Add(900 * time.Millisecond), Seen: 1},
-				{Waiter: exclusive("b"), Since: noon.Add(100 * time.Millisecond), Seen: 2},
+				{Waiter: exclusive("a"), Since: noon.Add(900 * time.Millisecond), FirstVersion: 1},
+				{Waiter: exclusive("b"), Since: noon.Add(100 * time.Millisecond), FirstVersion: 2},
 			},
 			want: "a b",
 		},
@@ -133,7 +134,8 @@ func TestRequestsAreServedInTheOrderTheyCame(t *testing.T) {
 	}
 }
 
-func TestWhoGivesUpIsGrantedTheLockNowOrLeaves(t *testing.T) {
+// A request that is giving up is either granted immediately or leaves the queue.
+func TestQueue_GivingUpIsGrantedOrLeaves(t *testing.T) {
 	free := protocol.State{Version: 100}
 	readers := heldBy("r")
 	readers.Status.Holders[0].Mode = v1alpha1.Shared
@@ -166,7 +168,8 @@ func TestWhoGivesUpIsGrantedTheLockNowOrLeaves(t *testing.T) {
 	}
 }
 
-func TestTheStoredQueueIsWrittenOnlyWhenItIsOutdated(t *testing.T) {
+// The stored queue is written only when it is outdated.
+func TestQueue_WrittenOnlyIfOutdated(t *testing.T) {
 	var ten []string
 	for i := range 10 {
 		ten = append(ten, fmt.Sprintf("w%02d", i))
@@ -212,7 +215,7 @@ func TestTheStoredQueueIsWrittenOnlyWhenItIsOutdated(t *testing.T) {
 
 // People who read the number should soon see the right one. But the lock must not be
 // written for each of hundreds that come.
-func TestTheNumberThatWaitsIsWrittenSoonAndSeldom(t *testing.T) {
+func TestQueue_WaiterCountIsRateLimited(t *testing.T) {
 	s := heldBy("h")
 	s.Status.Queue, s.Status.Waiting = waiters("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7"), 8
 	o := protocol.Observed{Requests: ofOrder("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8"), MoreWaiting: 21}
@@ -221,19 +224,20 @@ func TestTheNumberThatWaitsIsWrittenSoonAndSeldom(t *testing.T) {
 		waiting int32
 		next    time.Duration
 	}{{0, 8, 3 * time.Second}, {time.Second, 8, 2 * time.Second}, {3 * time.Second, 30, 0}, {time.Hour, 30, 0}} {
-		o.CountedFor = c.counted
+		o.WaitingCountAge = c.counted
 		next, e := protocol.Decide(s, o, noon)
-		if next.Status.Waiting != c.waiting || next.Differs(s) != (c.waiting == 30) || e.Next != c.next {
-			t.Errorf("wrong for %v: %d waiting, next look in %v; want %d, %v", c.counted, next.Status.Waiting, e.Next, c.waiting, c.next)
+		if next.Status.Waiting != c.waiting || next.Differs(s) != (c.waiting == 30) || e.RequeueAfter != c.next {
+			t.Errorf("wrong for %v: %d waiting, next look in %v; want %d, %v", c.counted, next.Status.Waiting, e.RequeueAfter, c.waiting, c.next)
 		}
 	}
 	s.Status.Waiting = 30
-	if next, e := protocol.Decide(s, o, noon); next.Differs(s) || e.Next != 0 {
-		t.Errorf("it was right, and %s is written, or looked at in %v", show(next.Status), e.Next)
+	if next, e := protocol.Decide(s, o, noon); next.Differs(s) || e.RequeueAfter != 0 {
+		t.Errorf("it was right, and %s is written, or looked at in %v", show(next.Status), e.RequeueAfter)
 	}
 }
 
-func TestAWaiterThatAsksForSomethingElseIsStoredAgain(t *testing.T) {
+// A waiter whose request has changed is stored again.
+func TestQueue_ChangedRequestIsRewritten(t *testing.T) {
 	was, is := shared("a", 1), shared("a", 2)
 	s := heldBy("h")
 	s.Status.Queue = []v1alpha1.Waiter{was}
@@ -243,7 +247,8 @@ func TestAWaiterThatAsksForSomethingElseIsStoredAgain(t *testing.T) {
 	}
 }
 
-func TestTheQueueIsWrittenAlongWithAnythingElse(t *testing.T) {
+// The queue is updated along with any other write.
+func TestQueue_WrittenWithOtherChanges(t *testing.T) {
 	s := heldBy("h")
 	s.Status.Queue = waiters("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8")
 	requests := ofOrder("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8", "w9")
@@ -253,7 +258,8 @@ func TestTheQueueIsWrittenAlongWithAnythingElse(t *testing.T) {
 	}
 }
 
-func TestTheStoredQueueHasTheFirst16AndTheNumberOfAll(t *testing.T) {
+// The stored queue has the first 16 waiters and the total count.
+func TestQueue_StoresFirst16AndTotal(t *testing.T) {
 	var all []string
 	for i := range 100 {
 		all = append(all, fmt.Sprintf("w%02d", i))
@@ -264,7 +270,8 @@ func TestTheStoredQueueHasTheFirst16AndTheNumberOfAll(t *testing.T) {
 	}
 }
 
-func TestAHandoverTakesItsWaitersOffTheirNumber(t *testing.T) {
+// A handover subtracts the granted waiters from the count.
+func TestQueue_HandoverDecrementsCount(t *testing.T) {
 	s := play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{queue(shared("s", 1), shared("u", 1), exclusive("b")), nil, "a=100 < s u b"},
@@ -275,7 +282,8 @@ func TestAHandoverTakesItsWaitersOffTheirNumber(t *testing.T) {
 	}
 }
 
-func TestAnAcquireOutsideTheQueueLeavesTheNumberOfWaitersAlone(t *testing.T) {
+// An acquisition outside the queue does not change the waiter count.
+func TestQueue_DirectAcquisitionKeepsCount(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	state := s.read()
 	state.Status.Waiting = 3 // the number is wrong now
@@ -287,7 +295,8 @@ func TestAnAcquireOutsideTheQueueLeavesTheNumberOfWaitersAlone(t *testing.T) {
 	}
 }
 
-func TestARequestThatNamesNoModeFollowsTheLock(t *testing.T) {
+// A request without a mode gets the lock's default mode.
+func TestMode_DefaultFollowsLock(t *testing.T) {
 	x, sh := v1alpha1.Exclusive, v1alpha1.Shared
 	plain, sem := v1alpha1.DistLockSpec{}, semaphore(5)
 	for _, c := range []struct {

@@ -10,7 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestAnyTwoMajoritiesShareACluster(t *testing.T) {
+// Any two majorities share a cluster.
+func TestQuorum_MajoritiesIntersect(t *testing.T) {
 	for _, n := range []int{3, 5, 7} {
 		if m := Majority(n); 2*m <= n || 2*(n-m) >= n {
 			t.Errorf("%d of %d", m, n)
@@ -18,7 +19,8 @@ func TestAnyTwoMajoritiesShareACluster(t *testing.T) {
 	}
 }
 
-func TestWhoComesAfterAMarkHasAGreaterToken(t *testing.T) {
+// A grant after a mark has a greater token than the mark.
+func TestQuorum_TokenAfterMark(t *testing.T) {
 	alone := v1alpha1.Waiter{Owner: "a", Mode: v1alpha1.Exclusive, Permits: 1}
 	held, err := State{Version: 10}.Grant(alone, time.Time{})
 	if err != nil {
@@ -42,7 +44,8 @@ func TestWhoComesAfterAMarkHasAGreaterToken(t *testing.T) {
 	}
 }
 
-func TestOnlyAHolderMarks(t *testing.T) {
+// Only a holder can mark the lock with a token.
+func TestQuorum_OnlyHolderMarks(t *testing.T) {
 	held := State{Status: v1alpha1.DistLockStatus{FencingToken: 10, Holders: []v1alpha1.Hold{{Owner: "a", FencingToken: 10}}}}
 	revoked := held.clone()
 	revoked.Status.Holders[0].RevokeTime = &metav1.MicroTime{}

@@ -19,7 +19,7 @@ func (s State) Release(owner string, token int64, heldFor time.Duration, now tim
 	if err != nil {
 		return s, err
 	}
-	return next.closeFor(s.minHoldLeft(heldFor)).HandOver(now), nil
+	return next.startCooldown(s.minHoldRemaining(heldFor)).HandOver(now), nil
 }
 
 // Expire ends a hold that its holder no longer renews. Call it only if HoldIsStale said so,
@@ -30,7 +30,7 @@ func (s State) Expire(owner string, token int64, heldFor time.Duration, now time
 	if err != nil {
 		return s, err
 	}
-	return next.closeFor(max(s.minHoldLeft(heldFor), s.Spec.LockDelaySeconds)).HandOver(now), nil
+	return next.startCooldown(max(s.minHoldRemaining(heldFor), s.Spec.LockDelaySeconds)).HandOver(now), nil
 }
 
 // HandOver grants the lock to the first in the stored queue, and to those behind it, while
@@ -58,17 +58,17 @@ func (s State) queuedModesAreStale() bool {
 	return s.Status.QueuedWithCapacity && s.Spec.Permits() == nil
 }
 
-// ClosedLeft returns how much longer the lock stays closed. The caller says for how long it
+// CooldownRemaining returns how much longer the lock stays closed. The caller says for how long it
 // has seen the present closedSeconds. If minHoldSeconds or lockDelaySeconds is lowered, the
 // lock opens sooner: it never stays closed for longer than the greater of the two.
-func (s State) ClosedLeft(seen time.Duration) time.Duration {
+func (s State) CooldownRemaining(seen time.Duration) time.Duration {
 	return max(0, time.Duration(min(s.Status.ClosedSeconds, s.longestClosing()))*time.Second-seen)
 }
 
 func (s State) longestClosing() int32 { return max(s.Spec.MinHoldSeconds, s.Spec.LockDelaySeconds) }
 
-// Open clears closedSeconds. Call it only if ClosedLeft is zero.
-func (s State) Open() State {
+// EndCooldown clears closedSeconds. Call it only if CooldownRemaining is zero.
+func (s State) EndCooldown() State {
 	next := s.clone()
 	next.Status.ClosedSeconds = 0
 	return next
@@ -86,11 +86,11 @@ func (s State) removeHold(owner string, token int64) (State, error) {
 	return next, nil
 }
 
-// closeFor closes the lock for at least so many seconds from now. It uses up a token that
+// startCooldown closes the lock for at least so many seconds from now. It uses up a token that
 // nobody gets: observers count from when they first saw this token with these
 // closedSeconds. So each closing must look different from all earlier ones, even to an
 // observer that missed the end of one.
-func (s State) closeFor(seconds int32) State {
+func (s State) startCooldown(seconds int32) State {
 	if seconds <= 0 || s.Spec.Hub != nil { // the lock at the hub closes
 		return s
 	}
@@ -102,7 +102,7 @@ func (s State) closeFor(seconds int32) State {
 	return next
 }
 
-func (s State) minHoldLeft(heldFor time.Duration) int32 {
+func (s State) minHoldRemaining(heldFor time.Duration) int32 {
 	left := time.Duration(s.Spec.MinHoldSeconds)*time.Second - max(heldFor, 0)
 	if left <= 0 {
 		return 0

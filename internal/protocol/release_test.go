@@ -10,7 +10,7 @@ import (
 )
 
 // Fault 17.
-func TestALateReleaseDoesNotTouchTheNextHolder(t *testing.T) {
+func TestRelease_LateDoesNotAffectNextHolder(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{expire("a", 100, time.Hour), nil, "free"},
@@ -23,7 +23,8 @@ func TestALateReleaseDoesNotTouchTheNextHolder(t *testing.T) {
 	)
 }
 
-func TestARetriedReleaseDoesNotEndTheOwnersNextHold(t *testing.T) {
+// A retried release does not end the owner's next hold.
+func TestRelease_RetryDoesNotEndNextHold(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{release("a", 100, 0), nil, "free"},
@@ -32,7 +33,8 @@ func TestARetriedReleaseDoesNotEndTheOwnersNextHold(t *testing.T) {
 	)
 }
 
-func TestAReleaseHandsTheLockDownTheStoredQueue(t *testing.T) {
+// A release grants the lock to the head of the stored queue.
+func TestRelease_HandsOverToStoredQueue(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{queue(exclusive("b"), exclusive("c"), shared("s", 1), shared("u", 1), exclusive("d")), nil, "a=100 < b c s u d"},
@@ -45,7 +47,8 @@ func TestAReleaseHandsTheLockDownTheStoredQueue(t *testing.T) {
 	)
 }
 
-func TestAHoldHandedOverIsWhatTheWaiterAskedFor(t *testing.T) {
+// A hold that is handed over matches the waiter's request.
+func TestRelease_HandoverMatchesRequest(t *testing.T) {
 	ref := &v1alpha1.ObjectRef{APIVersion: "batch/v1", Kind: "Job", Name: "j", UID: "1"}
 	waiter := v1alpha1.Waiter{Owner: "job/j/1", Mode: v1alpha1.Shared, Permits: 2, LeaseDurationSeconds: new(int32(30)), Client: "program", Ref: ref}
 	s := play(t, semaphore(3),
@@ -60,7 +63,8 @@ func TestAHoldHandedOverIsWhatTheWaiterAskedFor(t *testing.T) {
 	}
 }
 
-func TestNobodyOvertakesTheFirstThatDoesNotFit(t *testing.T) {
+// No waiter overtakes the first one that does not fit.
+func TestRelease_BlockedHeadIsNotOvertaken(t *testing.T) {
 	play(t, semaphore(4),
 		step{acquire(shared("s", 2)), nil, "s~100x2"},
 		step{acquire(shared("u", 2)), nil, "s~100x2 u~101x2"},
@@ -71,7 +75,8 @@ func TestNobodyOvertakesTheFirstThatDoesNotFit(t *testing.T) {
 	)
 }
 
-func TestAWaiterForMoreThanTheCapacityDoesNotHoldUpThoseBehindIt(t *testing.T) {
+// A waiter for more than the capacity does not block later waiters.
+func TestRelease_SkipsWaiterExceedingCapacity(t *testing.T) {
 	lower := setSpec(func(s *v1alpha1.DistLockSpec) { s.Capacity = new(int32(2)) })
 	play(t, semaphore(5),
 		step{acquire(shared("s", 5)), nil, "s~100x5"},
@@ -82,7 +87,8 @@ func TestAWaiterForMoreThanTheCapacityDoesNotHoldUpThoseBehindIt(t *testing.T) {
 	)
 }
 
-func TestAWaiterThatHoldsTheLockAlreadyLeavesTheQueue(t *testing.T) {
+// A waiter that already holds the lock leaves the queue.
+func TestRelease_DropsWaiterThatAlreadyHolds(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(shared("s", 1)), nil, "s~100"},
 		step{acquire(shared("u", 1)), nil, "s~100 u~101"},
@@ -91,7 +97,8 @@ func TestAWaiterThatHoldsTheLockAlreadyLeavesTheQueue(t *testing.T) {
 	)
 }
 
-func TestAReleaseBeforeMinHoldClosesTheLockForTheRest(t *testing.T) {
+// A release before minHoldSeconds starts a cooldown for the remaining time.
+func TestCooldown_RemainderOfMinHold(t *testing.T) {
 	for heldFor, want := range map[time.Duration]string{
 		-time.Second:            "free closed 10s < b",
 		0:                       "free closed 10s < b",
@@ -113,23 +120,25 @@ func TestAReleaseBeforeMinHoldClosesTheLockForTheRest(t *testing.T) {
 	}
 }
 
-func TestAClosedLockIsGrantedToNobodyUntilItIsOpened(t *testing.T) {
+// A lock is not granted until its cooldown has ended.
+func TestCooldown_BlocksGrants(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{MinHoldSeconds: 10},
 		step{acquire(shared("s", 1)), nil, "s~100"},
 		step{acquire(shared("u", 1)), nil, "s~100 u~101"},
 		step{release("s", 100, time.Second), nil, "u~101 closed 9s"},
-		step{acquire(shared("v", 1)), protocol.ErrClosed, "u~101 closed 9s"},
+		step{acquire(shared("v", 1)), protocol.ErrCooldown, "u~101 closed 9s"},
 		step{acquire(shared("u", 1)), nil, "u~101 closed 9s"},
 		step{queue(shared("v", 1)), nil, "u~101 closed 9s < v"},
 		step{release("u", 101, time.Minute), nil, "free closed 9s < v"},
-		step{acquire(shared("v", 1)), protocol.ErrClosed, "free closed 9s < v"},
+		step{acquire(shared("v", 1)), protocol.ErrCooldown, "free closed 9s < v"},
 		step{handOver(), nil, "free closed 9s < v"},
 		step{open(), nil, "free < v"},
 		step{handOver(), nil, "v~106"},
 	)
 }
 
-func TestALockIsClosedForTheDelayAfterAnExpiryAndNotAfterARelease(t *testing.T) {
+// The lock delay applies after an expiry, and not after a release.
+func TestCooldown_LockDelayOnlyAfterExpiry(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{LockDelaySeconds: 7},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{queue(exclusive("b"), exclusive("c")), nil, "a=100 < b c"},
@@ -140,7 +149,8 @@ func TestALockIsClosedForTheDelayAfterAnExpiryAndNotAfterARelease(t *testing.T) 
 	)
 }
 
-func TestAnExpiryClosesTheLockForTheLongerOfDelayAndMinHold(t *testing.T) {
+// An expiry starts a cooldown for the longer of the lock delay and the minimum hold.
+func TestCooldown_LongerOfLockDelayAndMinHold(t *testing.T) {
 	for heldFor, want := range map[time.Duration]string{5 * time.Second: "free closed 15s", 14 * time.Second: "free closed 7s"} {
 		play(t, v1alpha1.DistLockSpec{LockDelaySeconds: 7, MinHoldSeconds: 20},
 			step{acquire(exclusive("a")), nil, "a=100"},
@@ -152,7 +162,7 @@ func TestAnExpiryClosesTheLockForTheLongerOfDelayAndMinHold(t *testing.T) {
 // Observers count from when they first saw this token with these closedSeconds. An observer
 // may have missed that the lock was open in between. It must still see that this is another
 // closing.
-func TestEachClosingLooksDifferentToObservers(t *testing.T) {
+func TestCooldown_DistinguishableByObservers(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{MinHoldSeconds: 10, LockDelaySeconds: 7})
 	for i := range 50 {
 		if err := acquire(shared(fmt.Sprint("s", i), 1))(s); err != nil {
@@ -185,7 +195,7 @@ func TestEachClosingLooksDifferentToObservers(t *testing.T) {
 }
 
 // The lock is closed for the longer of the two times, and not for their sum.
-func TestClosingsDoNotAddUp(t *testing.T) {
+func TestCooldown_NotCumulative(t *testing.T) {
 	for _, c := range []struct{ closed, want, is int32 }{{0, 4, 4}, {2, 4, 4}, {4, 4, 4}, {6, 4, 6}, {10, 10, 10}} {
 		s := newServer(100, v1alpha1.DistLockSpec{MinHoldSeconds: 10})
 		if err := acquire(exclusive("a"))(s); err != nil {
@@ -203,7 +213,8 @@ func TestClosingsDoNotAddUp(t *testing.T) {
 	}
 }
 
-func TestALockIsClosedNoLongerThanItsSpecSays(t *testing.T) {
+// A cooldown lasts no longer than the spec allows.
+func TestCooldown_LimitedBySpec(t *testing.T) {
 	closed := protocol.State{Spec: v1alpha1.DistLockSpec{MinHoldSeconds: 60, LockDelaySeconds: 10}, Status: v1alpha1.DistLockStatus{ClosedSeconds: 60}}
 	spec := func(minHold, lockDelay int32) protocol.State {
 		s := closed
@@ -220,7 +231,7 @@ func TestALockIsClosedNoLongerThanItsSpecSays(t *testing.T) {
 		"lowered too late": {spec(5, 10), 0},
 		"taken away":       {spec(0, 0), 0},
 	} {
-		if left := c.state.ClosedLeft(20 * time.Second); left != c.want {
+		if left := c.state.CooldownRemaining(20 * time.Second); left != c.want {
 			t.Errorf("%s: closed for another %v, want %v", name, left, c.want)
 		}
 	}

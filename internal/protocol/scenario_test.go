@@ -87,7 +87,7 @@ func expire(owner string, token int64, heldFor time.Duration) operation {
 }
 
 func open() operation {
-	return transition(func(s protocol.State) (protocol.State, error) { return s.Open(), nil })
+	return transition(func(s protocol.State) (protocol.State, error) { return s.EndCooldown(), nil })
 }
 
 func handOver() operation {

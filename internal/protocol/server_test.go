@@ -22,7 +22,7 @@ var errConflict = errors.New("conflict")
 type server struct {
 	version int64
 	lock    *v1alpha1.DistLock // nil: there is none
-	judge   judge
+	judge   evaluateHold
 }
 
 // newServer returns a server with a lock that was created as this version.
@@ -92,15 +92,15 @@ func stored(spec v1alpha1.DistLockSpec, status v1alpha1.DistLockStatus, version 
 	return l
 }
 
-// judge checks exclusion and fencing without the code under test. It looks at all versions
+// evaluateHold checks exclusion and fencing without the code under test. It looks at all versions
 // that are stored under one name, even if the lock was deleted and created again in
 // between.
-type judge struct {
+type evaluateHold struct {
 	highest int64 // the greatest token that was ever granted
 	raised  bool  // an administrator has raised the token, so tokens may be greater than versions
 }
 
-func (j *judge) stored(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus, version int64) error {
+func (j *evaluateHold) stored(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus, version int64) error {
 	was := map[string]v1alpha1.Hold{}
 	permitsBefore := 0
 	for _, h := range before.Holders {

@@ -36,13 +36,13 @@ func SessionRef(l *v1alpha1.DistLock) v1alpha1.ObjectRef {
 // InSession reports whether a hold is bound to a session.
 func InSession(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "DistLock" }
 
-// sessionIsOver reports whether a hold ends because of its session. A holder sees a revocation
+// sessionHasEnded reports whether a hold ends because of its session. A holder sees a revocation
 // before its next heartbeat counts. So it has stopped when the lease of the session has passed, and
 // then the hold ends. left is how long until then; zero: the hold is in no session, or not revoked.
-func sessionIsOver(h v1alpha1.Hold, f HoldFacts) (over bool, left time.Duration) {
+func sessionHasEnded(h v1alpha1.Hold, f HoldFacts) (over bool, left time.Duration) {
 	if h.RevokeTime == nil || f.SessionLease == 0 {
-		return f.SessionOver, 0
+		return f.SessionEnded, 0
 	}
 	left = f.SessionLease + Margin(f.SessionLease) - f.Revoked
-	return f.SessionOver || left <= 0, left
+	return f.SessionEnded || left <= 0, left
 }

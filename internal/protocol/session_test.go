@@ -11,7 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAHoldThatIsBoundToASessionEndsWithIt(t *testing.T) {
+// A hold that is bound to a session ends with it.
+func TestSession_EndsBoundHolds(t *testing.T) {
 	session := protocol.SessionRef(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "sessions.worker", UID: "7"}})
 	s := play(t, v1alpha1.DistLockSpec{}, step{acquire(exclusive("a")), nil, "a=100"})
 	before := s.read()
@@ -35,7 +36,7 @@ func TestAHoldThatIsBoundToASessionEndsWithIt(t *testing.T) {
 		ends  bool
 	}{
 		"the session goes on":    {protocol.HoldFacts{Unchanged: time.Hour}, false},
-		"the session is over":    {protocol.HoldFacts{SessionOver: true}, true},
+		"the session is over":    {protocol.HoldFacts{SessionEnded: true}, true},
 		"nobody has renewed it":  {protocol.HoldFacts{Unchanged: 2 * time.Hour}, true},
 		"its program's pod ends": {protocol.HoldFacts{Ended: true}, true},
 	} {
@@ -51,8 +52,8 @@ func TestAHoldThatIsBoundToASessionEndsWithIt(t *testing.T) {
 	for seen, ends := range map[time.Duration]bool{0: false, 16500*time.Millisecond - 1: false, 16500 * time.Millisecond: true} {
 		facts := protocol.HoldFacts{SessionLease: 15 * time.Second, Revoked: seen}
 		after, e := protocol.Decide(revoked, protocol.Observed{Holds: map[string]protocol.HoldFacts{"a": facts}}, noon)
-		if _, holds := after.Hold("a"); holds == ends || !ends && e.Next != 16500*time.Millisecond-seen {
-			t.Errorf("revoked for %s: holds %v, and is looked at in %s", seen, holds, e.Next)
+		if _, holds := after.Hold("a"); holds == ends || !ends && e.RequeueAfter != 16500*time.Millisecond-seen {
+			t.Errorf("revoked for %s: holds %v, and is looked at in %s", seen, holds, e.RequeueAfter)
 		}
 	}
 }

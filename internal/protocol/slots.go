@@ -19,9 +19,9 @@ func (s State) freeSlots() []string {
 	return slices.DeleteFunc(inTurn, func(name string) bool { return taken[name] })
 }
 
-// giveSlots gives a new hold its slots: one for each permit, or all if it is Exclusive.
+// assignSlots gives a new hold its slots: one for each permit, or all if it is Exclusive.
 // checkRoom has seen that there are enough.
-func (s State) giveSlots(r v1alpha1.Waiter) State {
+func (s State) assignSlots(r v1alpha1.Waiter) State {
 	free := s.freeSlots()
 	if r.Mode == v1alpha1.Shared {
 		free = free[:min(int(r.Permits), len(free))]
@@ -33,8 +33,8 @@ func (s State) giveSlots(r v1alpha1.Waiter) State {
 	return s
 }
 
-// HowToHaveMore says how a lock gets more permits.
-func HowToHaveMore(spec v1alpha1.DistLockSpec) string {
+// CapacityRemedy says how a lock gets more permits.
+func CapacityRemedy(spec v1alpha1.DistLockSpec) string {
 	if len(spec.Slots) > 0 {
 		return "add names to spec.slots"
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestASlotRestsWhileAnotherIsFree(t *testing.T) {
+// A released slot is not reused while another is free.
+func TestSlots_LeastRecentlyUsed(t *testing.T) {
 	s := protocol.State{Version: 7, Spec: v1alpha1.DistLockSpec{Slots: []string{"red", "blue", "green"}}}
 	for _, want := range []string{"red", "blue", "green", "red"} {
 		next, err := s.Acquire(shared("a", 1), noon)
@@ -24,7 +25,8 @@ func TestASlotRestsWhileAnotherIsFree(t *testing.T) {
 	}
 }
 
-func TestASlotThatWasRemovedIsNotGrantedAgain(t *testing.T) {
+// A removed slot is not granted again.
+func TestSlots_RemovedSlotNotGranted(t *testing.T) {
 	s := protocol.State{Version: 7, Spec: v1alpha1.DistLockSpec{Slots: []string{"red", "blue"}}}
 	s, err := s.Acquire(shared("a", 1), noon)
 	if err != nil {

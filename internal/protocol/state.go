@@ -24,8 +24,8 @@ import (
 var (
 	// ErrHeld: the present holds leave no room for the request.
 	ErrHeld = errors.New("the lock is held")
-	// ErrClosed: the lock grants nothing for a while (minHoldSeconds, lockDelaySeconds).
-	ErrClosed = errors.New("the lock is in cooldown")
+	// ErrCooldown: the lock grants nothing for a while (minHoldSeconds, lockDelaySeconds).
+	ErrCooldown = errors.New("the lock is in cooldown")
 	// ErrDeleted: the lock is being deleted. A new hold would be deleted with it.
 	ErrDeleted = errors.New("the lock is being deleted")
 	// ErrMissing: there is no such lock.

@@ -12,7 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAStateNeedsAResourceVersionThatIsAnIntegerOf63Bits(t *testing.T) {
+// A state requires a resource version that is a 63-bit integer.
+func TestState_ResourceVersionFormat(t *testing.T) {
 	const noInteger, tooLarge = "is not an integer, so", "is too large for a fencing token"
 	for _, c := range []struct {
 		version string
@@ -36,7 +37,8 @@ func TestAStateNeedsAResourceVersionThatIsAnIntegerOf63Bits(t *testing.T) {
 	}
 }
 
-func TestAHoldIsFoundByItsWholeOwner(t *testing.T) {
+// A hold is matched by its complete owner.
+func TestState_HoldFoundByFullOwner(t *testing.T) {
 	s := protocol.State{Status: v1alpha1.DistLockStatus{Holders: []v1alpha1.Hold{{Owner: "job/a/1", FencingToken: 5}, {Owner: "job/a/2", FencingToken: 6}}}}
 	if h, ok := s.Hold("job/a/2"); !ok || h.FencingToken != 6 {
 		t.Errorf("job/a/2: %v, %+v", ok, h)
@@ -50,7 +52,7 @@ func TestAHoldIsFoundByItsWholeOwner(t *testing.T) {
 
 // A caller may change the state that it gets. This must not change the state that it gave,
 // which may belong to a cache.
-func TestTheStateThatComesOutSharesNothingWithTheOneThatWentIn(t *testing.T) {
+func TestState_NoAliasing(t *testing.T) {
 	given := func() protocol.State {
 		s := newServer(100, v1alpha1.DistLockSpec{MinHoldSeconds: 5})
 		for _, do := range []operation{acquire(shared("s", 1)), acquire(bound(shared("u", 1))), revoke("u"),
@@ -69,7 +71,7 @@ func TestTheStateThatComesOutSharesNothingWithTheOneThatWentIn(t *testing.T) {
 		"Revoke":   func(s protocol.State) (protocol.State, error) { return s.Revoke("s", noon) },
 		"Release":  func(s protocol.State) (protocol.State, error) { return s.Release("s", 100, time.Second, noon) },
 		"Expire":   func(s protocol.State) (protocol.State, error) { return s.Expire("s", 100, time.Hour, noon) },
-		"Open":     func(s protocol.State) (protocol.State, error) { return s.Open(), nil },
+		"Open":     func(s protocol.State) (protocol.State, error) { return s.EndCooldown(), nil },
 		"Decide, which keeps the queue": func(s protocol.State) (protocol.State, error) {
 			next, _ := protocol.Decide(s, protocol.Observed{}, noon)
 			return next, nil

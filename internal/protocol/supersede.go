@@ -32,14 +32,9 @@ type GroupMember struct {
 	metav1.Object
 	// Request is the parsed request of the Job.
 	Request request.Request
-	// Seen is as in protocol.Request.
-	Seen int64
-	// Stopped reports whether it is suspended and gets no more pods.
-	Stopped bool
-	// WasGranted reports whether it has ever been resumed.
-	WasGranted bool
-	// Ending reports whether its outcome is decided.
-	Ending bool
+	// FirstVersion is as in protocol.Request.
+	FirstVersion int64
+	JobState
 }
 
 func (m GroupMember) owner() string { return JobOwner(m.GetName(), m.GetUID()) }
@@ -54,10 +49,10 @@ func (m GroupMember) sequence() (n int64, stored bool) {
 		return *m.Request.Sequence, true
 	}
 	inherited := m.Request.InheritedOrder != 0 || m.Request.Repositioned && m.Request.RevokedToken == 0
-	if m.WasGranted || m.Ending || inherited {
+	if m.WasGranted || m.Decided || inherited {
 		return 0, false
 	}
-	return m.Seen, false
+	return m.FirstVersion, false
 }
 
 func compareAge(a, b GroupMember) int {
@@ -121,14 +116,14 @@ func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
 		}
 		p.Older = append(p.Older, r.Owner)
 		h, holds := d.state.Hold(r.Owner)
-		if m.Stopped && !m.Ending && !r.Running && h.RevokeTime == nil {
+		if m.Stopped && !m.Decided && !r.Running && h.RevokeTime == nil {
 			p.Waiters = append(p.Waiters, r)
 			delete(d.requests, r.Owner)
 			continue
 		}
 		p.Blocked = p.Blocked || !holds
 		// Run-once work is never canceled, because it could succeed without being recorded.
-		if holds && newest.Request.CancelsRunning && !m.Ending && r.Once == "" && len(p.Annotations) == 0 {
+		if holds && newest.Request.CancelsRunning && !m.Decided && r.Once == "" && len(p.Annotations) == 0 {
 			d.cancelFor(newest, h, now)
 		}
 	}
@@ -180,7 +175,7 @@ func (d *superseding) awaitPredecessors(r Request, holds map[string]HoldFacts) R
 
 // cancelFor revokes a hold and fails its Job, unless the successor can't take its place.
 func (d *superseding) cancelFor(newest GroupMember, h v1alpha1.Hold, now time.Time) {
-	if r, active := d.requests[newest.owner()]; !active || r.Barred || d.state.NeverFits(r.Waiter) {
+	if r, active := d.requests[newest.owner()]; !active || r.Ineligible || d.state.ExceedsCapacity(r.Waiter) {
 		return
 	}
 	if h.RevokeTime == nil {
@@ -196,13 +191,13 @@ func (d *superseding) inherit(newest GroupMember, superseded []Request) (store [
 	r := d.requests[newest.owner()]
 	group := append(slices.Clone(superseded), r)
 	first := InOrder(nil, group)[0]
-	if first.place() < r.place() {
-		store = append(store, Annotation{newest, v1alpha1.QueuedAtAnnotation, time.Unix(first.place(), 0).UTC().Format(metav1.RFC3339Micro)})
+	if first.position().Second < r.position().Second {
+		store = append(store, Annotation{newest, v1alpha1.QueuedAtAnnotation, time.Unix(first.position().Second, 0).UTC().Format(metav1.RFC3339Micro)})
 	}
-	if first.order() < r.order() {
-		store = append(store, Annotation{newest, v1alpha1.QueueOrderAnnotation, strconv.FormatInt(first.order(), 10)})
+	if first.position().Arrival < r.position().Arrival {
+		store = append(store, Annotation{newest, v1alpha1.QueueOrderAnnotation, strconv.FormatInt(first.position().Arrival, 10)})
 	}
-	r.Since, r.Ahead, r.InheritedOrder = first.Since, first.Ahead, first.order()
+	r.Since, r.Ahead, r.InheritedOrder = first.Since, first.Ahead, first.position().Arrival
 	d.requests[r.Owner] = r
 	inGroup := func(w v1alpha1.Waiter) bool {
 		return slices.ContainsFunc(group, func(m Request) bool { return m.Owner == w.Owner })

@@ -43,7 +43,7 @@ func (e *observer) see(st v1alpha1.DistLockStatus, now time.Duration) protocol.O
 	if closed := fmt.Sprint(st.ClosedSeconds, st.FencingToken); closed != e.closed.what {
 		e.closed = sighting{closed, now, now}
 	}
-	o.ClosedFor = now - e.closed.changed
+	o.CooldownAge = now - e.closed.changed
 	return o
 }
 
@@ -119,8 +119,8 @@ func (n *simulation) control() error {
 		}
 		n.note()
 		if n.version == version {
-			if n.due = 0; e.Next > 0 {
-				n.due = n.now + e.Next
+			if n.due = 0; e.RequeueAfter > 0 {
+				n.due = n.now + e.RequeueAfter
 			}
 			return nil
 		}
@@ -149,7 +149,7 @@ func fails(do operation, want error) func(*simulation) error {
 func wait(ws ...v1alpha1.Waiter) func(*simulation) error {
 	return func(n *simulation) error {
 		for _, w := range ws {
-			n.requests = append(n.requests, protocol.Request{Waiter: w, Since: noon.Add(n.now), Seen: int64(len(n.log)*100 + len(n.requests))})
+			n.requests = append(n.requests, protocol.Request{Waiter: w, Since: noon.Add(n.now), FirstVersion: int64(len(n.log)*100 + len(n.requests))})
 		}
 		return nil
 	}
@@ -180,7 +180,8 @@ func expectLog(t *testing.T, n *simulation, want ...string) {
 
 const second = time.Second
 
-func TestALeaseIsWatchedAndExpiredAndTheLockHandedOnAfterTheDelay(t *testing.T) {
+// A lease is observed and expired, and the lock is handed over after the delay.
+func TestTrajectory_ExpiryAndLockDelay(t *testing.T) {
 	backwards := noon.Add(-time.Hour) // the holder's clock is wrong, and stands still
 	n := run(t, v1alpha1.DistLockSpec{LockDelaySeconds: 5},
 		event{0, try(acquire(exclusive("a")))},
@@ -209,7 +210,7 @@ func TestALeaseIsWatchedAndExpiredAndTheLockHandedOnAfterTheDelay(t *testing.T) 
 }
 
 // Faults 20 and 42.
-func TestAHolderThatRenewsIsNeverExpiredWhateverItsClockDoes(t *testing.T) {
+func TestTrajectory_RenewingHolderNeverExpires(t *testing.T) {
 	clocks := []time.Time{noon, noon, noon.Add(-time.Hour), noon.Add(time.Hour), noon, {}, noon.Add(time.Minute)}
 	events := []event{{0, try(acquire(exclusive("a")))}, {0, wait(exclusive("b"))}}
 	for at := 5 * second; at <= time.Hour; at += 5 * second {
@@ -224,7 +225,8 @@ func TestAHolderThatRenewsIsNeverExpiredWhateverItsClockDoes(t *testing.T) {
 	)
 }
 
-func TestJobsTakeTurnsAndARevokedOneGoesToTheEnd(t *testing.T) {
+// Jobs run one at a time, and a revoked Job rejoins the end of the queue.
+func TestTrajectory_JobsWithRevoke(t *testing.T) {
 	a, b, c := bound(exclusive("a")), bound(exclusive("b")), bound(exclusive("c"))
 	n := run(t, v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))},
 		event{0, wait(a, b, c)},
@@ -244,12 +246,13 @@ func TestJobsTakeTurnsAndARevokedOneGoesToTheEnd(t *testing.T) {
 	)
 }
 
-func TestARunShorterThanTheClocksDifferIsNotRunTwice(t *testing.T) {
+// A run that is shorter than the clock skew does not execute twice.
+func TestTrajectory_ShortRunWithSkewedClocks(t *testing.T) {
 	a, b := bound(exclusive("a")), bound(exclusive("b"))
 	n := run(t, v1alpha1.DistLockSpec{MinHoldSeconds: 10},
 		event{0, wait(a)},
 		event{500 * time.Millisecond, end("a")},
-		event{600 * time.Millisecond, fails(acquire(exclusive("x")), protocol.ErrClosed)},
+		event{600 * time.Millisecond, fails(acquire(exclusive("x")), protocol.ErrCooldown)},
 		event{5 * second, wait(b)},
 		event{12 * second, fails(acquire(exclusive("x")), protocol.ErrHeld)},
 	)
@@ -263,7 +266,7 @@ func TestARunShorterThanTheClocksDifferIsNotRunTwice(t *testing.T) {
 
 // An observer may have counted most of the time for which a lock is closed. It must start
 // again when the end of another hold closes the lock again.
-func TestObserversCountFromZeroWhenTheLockIsClosedAgain(t *testing.T) {
+func TestTrajectory_RepeatedCooldown(t *testing.T) {
 	n := run(t, v1alpha1.DistLockSpec{MinHoldSeconds: 10},
 		event{0, try(acquire(bound(shared("s", 1))))},
 		event{5 * second, try(acquire(bound(shared("u", 1))))},
@@ -282,7 +285,8 @@ func TestObserversCountFromZeroWhenTheLockIsClosedAgain(t *testing.T) {
 	)
 }
 
-func TestALoweredCapacityDrains(t *testing.T) {
+// Holds drain after the capacity is lowered.
+func TestTrajectory_CapacityLowered(t *testing.T) {
 	w := func(owner string) v1alpha1.Waiter { return bound(shared(owner, 1)) }
 	n := run(t, semaphore(4),
 		event{0, wait(w("s"), w("u"), w("v"), w("w"), w("x"), w("y"))},
@@ -304,7 +308,7 @@ func TestALoweredCapacityDrains(t *testing.T) {
 
 // The controller is away. Each release grants the lock to the next in the queue that it
 // left behind.
-func TestReleasersHandTheLockDownTheWholeQueueInOrder(t *testing.T) {
+func TestTrajectory_HandoversInQueueOrder(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	var ws []v1alpha1.Waiter
 	for i := range 32 {
@@ -327,7 +331,7 @@ func TestReleasersHandTheLockDownTheWholeQueueInOrder(t *testing.T) {
 }
 
 // Fault 18, in both orders.
-func TestOfARenewalAndAnExpiryExactlyOneWins(t *testing.T) {
+func TestTrajectory_RenewalRacesExpiry(t *testing.T) {
 	for _, renewalFirst := range []bool{true, false} {
 		s := newServer(100, v1alpha1.DistLockSpec{})
 		if err := acquire(exclusive("a"))(s); err != nil {

@@ -13,7 +13,7 @@ var (
 	ErrTokenDecreased  = errors.New("status.fencingToken must not decrease: write back the status as it was read")
 	ErrTokenOutOfRange = fmt.Errorf("status.fencingToken must be at most %d", int64(v1alpha1.MaxToken))
 	ErrStaleToken      = errors.New("status.holders: a new hold must carry status.fencingToken, which must increase in the same write")
-	ErrNotAlone        = errors.New("status.holders: an Exclusive hold must be the only hold")
+	ErrNotExclusive    = errors.New("status.holders: an Exclusive hold must be the only hold")
 	ErrOverCapacity    = errors.New("status.holders: a grant must not raise the total permits above spec.capacity")
 	ErrTooManyHolders  = errors.New("status.holders: at most 256")
 	ErrHoldChanged     = errors.New("the mode and permits of a hold are immutable")
@@ -30,9 +30,9 @@ const MaxTokenBefore = 1<<53 - 1
 // of an earlier version.
 var ErrOldSchema = errors.New("the CRDs of DistLock on this cluster are older than this program, and allow no fencing token so large: apply config/crd of its version")
 
-// WhyInvalid is for a status that the API server refused as invalid. It adds to the error
+// ExplainInvalid is for a status that the API server refused as invalid. It adds to the error
 // what to do about it, if that is known.
-func WhyInvalid(refused v1alpha1.DistLockStatus, err error) error {
+func ExplainInvalid(refused v1alpha1.DistLockStatus, err error) error {
 	if refused.FencingToken > MaxTokenBefore {
 		return fmt.Errorf("%w: %w", ErrOldSchema, err)
 	}
@@ -57,7 +57,7 @@ func Validate(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus)
 	}
 	s := State{Spec: spec, Status: after}
 	if len(after.Holders) > 1 && s.heldExclusively() {
-		return ErrNotAlone
+		return ErrNotExclusive
 	}
 	if len(spec.Slots) > 0 && len(after.Holders) > 0 && !s.heldExclusively() && s.permitsHeld() != int64(len(after.Slots)) {
 		return ErrSlots

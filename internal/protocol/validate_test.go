@@ -17,7 +17,7 @@ import (
 // test/integration/crd has the table of allowed and forbidden writes, and compares it with the
 // schema, too. This test compares Validate with the simulated server's judge, on random
 // writes.
-func TestValidateAndTheJudgeAgreeOnAnyWrite(t *testing.T) {
+func TestValidate_AgreesWithModel(t *testing.T) {
 	allowed, forbidden := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
 		var spec v1alpha1.DistLockSpec
@@ -32,7 +32,7 @@ func TestValidateAndTheJudgeAgreeOnAnyWrite(t *testing.T) {
 		after = *after.DeepCopy()
 		for range rapid.IntRange(1, 3).Draw(t, "changes") {
 			change(t, &after, before.FencingToken+1)
-			j := judge{highest: before.FencingToken}
+			j := evaluateHold{highest: before.FencingToken}
 			verdict := j.stored(spec, before, after, math.MaxInt64)
 			if verdict == nil {
 				allowed++
@@ -108,7 +108,8 @@ func change(t *rapid.T, st *v1alpha1.DistLockStatus, next int64) {
 	}
 }
 
-func TestValidateLimitsHoldersAndTokens(t *testing.T) {
+// Validate limits the number of holders and the token's value.
+func TestValidate_HolderAndTokenLimits(t *testing.T) {
 	full := func(n int) v1alpha1.DistLockStatus {
 		st := v1alpha1.DistLockStatus{FencingToken: 7}
 		for i := range n {

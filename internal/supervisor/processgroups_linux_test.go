@@ -10,7 +10,7 @@ import (
 
 // Each process of this group starts the next one, and ends. If a look missed one, run would release the lock while the
 // command still works.
-func TestAGroupWhoseProcessesTakeTurnsRunsUntilTheLastHasEnded(t *testing.T) {
+func TestProcessGroup_RunsUntilLastProcessExits(t *testing.T) {
 	t.Parallel()
 	done := filepath.Join(t.TempDir(), "done")
 	const next = `if [ $2 = 0 ]; then echo >"$1"; else sh -c "$0" "$0" "$1" $(($2 - 1)) & fi`

@@ -48,13 +48,13 @@ func Build(s Sources, from, now time.Time) Timeline {
 		b.narrow(&b.entries[i])
 	}
 	entries := slices.DeleteFunc(b.entries, func(e Entry) bool {
-		return e.end(now).Before(from) || e.State == Gap && e.Held(now) <= inexact
+		return e.end(now).Before(from) || e.State == Gap && e.Held(now) <= precision
 	})
-	slices.SortStableFunc(entries, b.inOrder)
+	slices.SortStableFunc(entries, b.compareEntries)
 	for i := range entries {
-		entries[i].Who = memberClaim.ReplaceAllString(entries[i].Who, "$1/$2")
+		entries[i].Holder = memberClaim.ReplaceAllString(entries[i].Holder, "$1/$2")
 	}
-	return Timeline{Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now, Entries: entries, Notes: notesOf(s.Events, entries, from)}
+	return Timeline{Incomplete: incomplete, Namespace: s.Lock.Namespace, Lock: s.Lock.Name, From: from, To: now, Entries: entries, Notes: notesFromEvents(s.Events, entries, from)}
 }
 
 // memberClaim matches the name of a member cluster's claim, which consists of the cluster and its Job.
@@ -63,29 +63,29 @@ var memberClaim = regexp.MustCompile(`^LockClaim/([^/]+)/(.+)-[0-9a-f]{8}(?:-[0-
 // end returns when an entry was over; now, if it is not, or if nobody knows.
 func (e Entry) end(now time.Time) time.Time {
 	if e.State == Deleted || e.State == Unknown && e.Until.IsZero() {
-		return firstOf(e.HeldSince, e.WaitingSince)
+		return firstNonZero(e.HeldSince, e.WaitingSince)
 	}
-	return firstOf(e.Until, now)
+	return firstNonZero(e.Until, now)
 }
 
 type builder struct {
 	Sources
-	now     time.Time
-	entries []Entry
-	places  map[string]int // of those that wait, by name
+	now       time.Time
+	entries   []Entry
+	positions map[string]int // of those that wait, by name
 }
 
-// inOrder compares two entries: those that had the lock come first, and then those that wait, by
+// compareEntries compares two entries: those that had the lock come first, and then those that wait, by
 // their place in the queue.
-func (b *builder) inOrder(x, y Entry) int {
+func (b *builder) compareEntries(x, y Entry) int {
 	if x.State == Waiting && y.State == Waiting {
-		return cmp.Or(cmp.Compare(b.places[x.Who], b.places[y.Who]), x.WaitingSince.Compare(y.WaitingSince))
+		return cmp.Or(cmp.Compare(b.positions[x.Holder], b.positions[y.Holder]), x.WaitingSince.Compare(y.WaitingSince))
 	}
 	got := func(e Entry) time.Time {
 		if e.State == Waiting {
 			return b.now
 		}
-		return firstOf(e.HeldSince, e.Until, e.WaitingSince)
+		return firstNonZero(e.HeldSince, e.Until, e.WaitingSince)
 	}
 	return cmp.Or(got(x).Compare(got(y)), cmp.Compare(x.Token, y.Token))
 }
@@ -100,7 +100,7 @@ func (b *builder) addHistory(from time.Time) {
 	}
 	for _, t := range b.History.Turns {
 		e := Entry{
-			Who: t.Holder, State: State(t.State), WaitingSince: timeOf(t.WaitingSince), HeldSince: t.HeldSince.Time, Until: timeOf(t.Until),
+			Holder: t.Holder, State: State(t.State), WaitingSince: timeOf(t.WaitingSince), HeldSince: t.HeldSince.Time, Until: timeOf(t.Until),
 			Token: t.FencingToken, Mode: t.Mode, Turns: t.Turns, FinishedAt: timeOf(t.FinishedAt),
 		}
 		if e.Token > 0 {
@@ -126,7 +126,7 @@ func (b *builder) addUnwritten(from time.Time) string {
 	incomplete := "No history has been written yet. Short holds may be missing."
 	if b.History != nil {
 		from, written = b.History.RecordedUntil.Time, b.History.FencingToken
-		incomplete = "The history was last written " + length(b.now.Sub(from)) + " ago. Short holds since then may be missing."
+		incomplete = "The history was last written " + formatDuration(b.now.Sub(from)) + " ago. Short holds since then may be missing."
 	}
 	last := b.Lock.Status.FencingToken
 	if last == written {
@@ -161,7 +161,7 @@ func (b *builder) endBeforeNext() {
 		}
 		for _, next := range b.entries {
 			alone := e.Mode == v1alpha1.Exclusive || next.Mode == v1alpha1.Exclusive
-			if alone && next.Token > e.Token && next.HeldSince.After(e.HeldSince) && next.HeldSince.Before(firstOf(e.Until, b.now)) {
+			if alone && next.Token > e.Token && next.HeldSince.After(e.HeldSince) && next.HeldSince.Before(firstNonZero(e.Until, b.now)) {
 				e.Until = next.HeldSince
 			}
 		}
@@ -177,21 +177,21 @@ func timeOf(t *metav1.Time) time.Time {
 
 func (b *builder) isHeld(e Entry) bool {
 	return slices.ContainsFunc(b.Lock.Status.Holders, func(h v1alpha1.Hold) bool {
-		return h.FencingToken == e.Token && protocol.MatchesName(e.Who, protocol.PastNameOf(h.Owner, h.Ref))
+		return h.FencingToken == e.Token && protocol.MatchesName(e.Holder, protocol.HistoryNameOf(h.Owner, h.Ref))
 	})
 }
 
 // find returns the entry of a hold, or nil.
-func (b *builder) find(who string, token int64) *Entry {
-	i := slices.IndexFunc(b.entries, func(e Entry) bool { return e.Token == token && protocol.MatchesName(e.Who, who) })
+func (b *builder) find(holder string, token int64) *Entry {
+	i := slices.IndexFunc(b.entries, func(e Entry) bool { return e.Token == token && protocol.MatchesName(e.Holder, holder) })
 	if i < 0 {
 		return nil
 	}
 	return &b.entries[i]
 }
 
-// inexact is how exact times are: Kubernetes writes whole seconds.
-const inexact = time.Second
+// precision is how exact times are: Kubernetes writes whole seconds.
+const precision = time.Second
 
 // narrow makes a gap shorter where it is known who held the lock alone: nobody else can have held
 // it then.
@@ -203,10 +203,10 @@ func (b *builder) narrow(gap *Entry) {
 				continue
 			}
 			end := e.end(b.now)
-			if end.After(gap.HeldSince) && !e.HeldSince.After(gap.HeldSince.Add(inexact)) {
+			if end.After(gap.HeldSince) && !e.HeldSince.After(gap.HeldSince.Add(precision)) {
 				gap.HeldSince, again = end, true
 			}
-			if e.HeldSince.Before(gap.Until) && !end.Before(gap.Until.Add(-inexact)) {
+			if e.HeldSince.Before(gap.Until) && !end.Before(gap.Until.Add(-precision)) {
 				gap.Until, again = e.HeldSince, true
 			}
 		}
@@ -216,14 +216,14 @@ func (b *builder) narrow(gap *Entry) {
 // addHolders adds those that hold the lock, and notes who waits at which place.
 func (b *builder) addHolders() {
 	for _, h := range b.Lock.Status.Holders {
-		if who := protocol.PastNameOf(h.Owner, h.Ref); b.find(who, h.FencingToken) == nil {
-			b.entries = append(b.entries, Entry{Who: who, State: Holding, HeldSince: h.AcquireTime.Time, Token: h.FencingToken, Mode: h.Mode})
+		if holder := protocol.HistoryNameOf(h.Owner, h.Ref); b.find(holder, h.FencingToken) == nil {
+			b.entries = append(b.entries, Entry{Holder: holder, State: Holding, HeldSince: h.AcquireTime.Time, Token: h.FencingToken, Mode: h.Mode})
 		}
 	}
-	b.places = map[string]int{}
+	b.positions = map[string]int{}
 	queue, _ := b.Queue()
 	for i, w := range queue {
-		b.places[protocol.PastNameOf(w.Owner, w.Ref)] = i - len(queue) // before those without a position
+		b.positions[protocol.HistoryNameOf(w.Owner, w.Ref)] = i - len(queue) // before those without a position
 	}
 }
 
@@ -231,9 +231,9 @@ func (b *builder) addHolders() {
 // when they wait.
 func (b *builder) addQueue() {
 	for _, w := range b.Lock.Status.Queue {
-		who := protocol.PastNameOf(w.Owner, w.Ref)
-		if !slices.ContainsFunc(b.entries, func(e Entry) bool { return e.Who == who && e.State == Waiting }) {
-			b.entries = append(b.entries, Entry{Who: who, State: Waiting})
+		holder := protocol.HistoryNameOf(w.Owner, w.Ref)
+		if !slices.ContainsFunc(b.entries, func(e Entry) bool { return e.Holder == holder && e.State == Waiting }) {
+			b.entries = append(b.entries, Entry{Holder: holder, State: Waiting})
 		}
 	}
 }

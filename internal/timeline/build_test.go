@@ -76,7 +76,8 @@ func turn(holder, state string, token int64, since, until int) v1alpha1.PastTurn
 	return t
 }
 
-func TestATimelineIsMadeOfAllThatIsKnown(t *testing.T) {
+// A timeline combines all available sources.
+func TestBuild_CombinesAllSources(t *testing.T) {
 	recorded := &v1alpha1.LockHistory{RecordedSince: at(-9000), RecordedUntil: at(60), FencingToken: 7, Turns: []v1alpha1.PastTurn{
 		turn("Job/a", v1alpha1.TurnReleased, 5, 10, 20), turn("Job/b", v1alpha1.TurnHolding, 7, 30, 0),
 	}}
@@ -154,10 +155,11 @@ func inShort(e Entry) string {
 	if !e.WaitingSince.IsZero() {
 		came = minutes(e.WaitingSince) + "/"
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s %s %s%s-%s", e.Who, e.State, came, minutes(e.HeldSince), minutes(e.Until)))
+	return strings.TrimSpace(fmt.Sprintf("%s %s %s%s-%s", e.Holder, e.State, came, minutes(e.HeldSince), minutes(e.Until)))
 }
 
-func TestThoseThatWaitAreInTheOrderOfTheQueue(t *testing.T) {
+// Waiters are listed in queue order.
+func TestBuild_WaitersInQueueOrder(t *testing.T) {
 	l := lock(1, holdOf("a", 1, 5))
 	for _, name := range []string{"urgent", "first"} {
 		l.Status.Queue = append(l.Status.Queue, v1alpha1.Waiter{Owner: name, Ref: protocol.JobRef(name, "")})
@@ -166,7 +168,7 @@ func TestThoseThatWaitAreInTheOrderOfTheQueue(t *testing.T) {
 	var got []string
 	for _, e := range all.Entries {
 		if e.State == Waiting {
-			got = append(got, e.Who)
+			got = append(got, e.Holder)
 		}
 	}
 	if s := strings.Join(got, " "); s != "Job/urgent Job/first Job/last" {
@@ -175,7 +177,7 @@ func TestThoseThatWaitAreInTheOrderOfTheQueue(t *testing.T) {
 }
 
 // Such as a Job of another namespace, or one that the user may not read.
-func TestWhoIsOnlyInTheStoredQueueWaits(t *testing.T) {
+func TestBuild_WaiterOnlyInStoredQueue(t *testing.T) {
 	l := lock(1, holdOf("a", 1, 5))
 	l.Status.Queue = []v1alpha1.Waiter{{Owner: "job/b/x", Ref: protocol.JobRef("b", "x")}}
 	all := build(inputs{Lock: l}, start, at(100).Time)
@@ -188,7 +190,8 @@ func TestWhoIsOnlyInTheStoredQueueWaits(t *testing.T) {
 	}
 }
 
-func TestEventsAreTakenForWhatTheTurnsDoNotSay(t *testing.T) {
+// Events supply what the recorded entries lack.
+func TestBuild_EventsSupplementHistory(t *testing.T) {
 	event := func(minute int, reason, about, text string) corev1.Event {
 		return corev1.Event{LastTimestamp: at(minute), Reason: reason, Message: text, InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: about}}
 	}
@@ -206,7 +209,7 @@ func TestEventsAreTakenForWhatTheTurnsDoNotSay(t *testing.T) {
 }
 
 // Such as Jobs that were deleted within the minute in which nothing is written.
-func TestEventsHaveTheTurnsThatNobodyHasRecordedYet(t *testing.T) {
+func TestBuild_UnrecordedHoldsFromEvents(t *testing.T) {
 	event := func(minute int, reason, job, text string) corev1.Event {
 		return corev1.Event{LastTimestamp: at(minute), Reason: reason, Message: text, InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: job, UID: types.UID(job)}}
 	}
@@ -230,7 +233,8 @@ func TestEventsHaveTheTurnsThatNobodyHasRecordedYet(t *testing.T) {
 	}
 }
 
-func TestTheAnswerNamesWhoHeldTheLockMeanwhile(t *testing.T) {
+// The explanation names who held the lock during the wait.
+func TestExplain_NamesHolders(t *testing.T) {
 	for _, name := range []string{"invoices", "invoices-29381180", "job/invoices-29381180", "job.batch/invoices-29381180", "jobs/invoices-29381180", "cronjob.batch/invoices"} {
 		part, ok := night().Explain(name)
 		want := "Job/invoices-29381180 waited for 39m59s from 03:00:01, and held the lock from 03:40:00 to 03:52:00, for 12m (released). " +
@@ -253,11 +257,12 @@ func TestTheAnswerNamesWhoHeldTheLockMeanwhile(t *testing.T) {
 	}
 }
 
-func TestTheAnswerIsAboutTheLatestTurnOfAJob(t *testing.T) {
+// The explanation covers the Job's latest wait.
+func TestExplain_LatestWaitOfJob(t *testing.T) {
 	all := Timeline{From: start, To: at(100).Time, Entries: []Entry{
-		{Who: "Job/a", State: Revoked, WaitingSince: at(5).Time, HeldSince: at(50).Time, Until: at(62).Time},
-		{Who: "Job/b", State: Holding, HeldSince: at(62).Time},
-		{Who: "Job/a", State: Waiting, WaitingSince: at(60).Time},
+		{Holder: "Job/a", State: Revoked, WaitingSince: at(5).Time, HeldSince: at(50).Time, Until: at(62).Time},
+		{Holder: "Job/b", State: Holding, HeldSince: at(62).Time},
+		{Holder: "Job/a", State: Waiting, WaitingSince: at(60).Time},
 	}}
 	part, _ := all.Explain("a")
 	if want := "Job/a has waited since 01:00:00, for 40m. While it waited, the lock was held by Job/a itself for 2m, then Job/b for 38m."; part.Answer != want || len(part.Entries) != 3 {
@@ -265,10 +270,11 @@ func TestTheAnswerIsAboutTheLatestTurnOfAJob(t *testing.T) {
 	}
 }
 
-func TestTheAnswerSaysForHowLongNobodyHeldTheLock(t *testing.T) {
+// The explanation says for how long the lock had no holder.
+func TestExplain_TimeWithoutHolder(t *testing.T) {
 	all := Timeline{From: start, To: at(100).Time, Entries: []Entry{
-		{Who: "Job/a", State: Released, HeldSince: at(5).Time, Until: at(20).Time}, {Who: "Job/c", State: Released, HeldSince: at(25).Time, Until: at(30).Time},
-		{Who: "Job/b", State: Holding, WaitingSince: at(10).Time, HeldSince: at(50).Time},
+		{Holder: "Job/a", State: Released, HeldSince: at(5).Time, Until: at(20).Time}, {Holder: "Job/c", State: Released, HeldSince: at(25).Time, Until: at(30).Time},
+		{Holder: "Job/b", State: Holding, WaitingSince: at(10).Time, HeldSince: at(50).Time},
 	}}
 	part, _ := all.Explain("b")
 	if want := "held by Job/a for 10m, then Job/c for 5m. No holder is recorded for the other 25m."; !strings.HasSuffix(part.Answer, want) {
@@ -276,11 +282,12 @@ func TestTheAnswerSaysForHowLongNobodyHeldTheLock(t *testing.T) {
 	}
 }
 
-func TestTheAnswerClaimsNoMoreThanIsKnown(t *testing.T) {
+// The explanation claims no more than is known.
+func TestExplain_OnlyKnownFacts(t *testing.T) {
 	all := Timeline{From: start, To: at(100).Time, Entries: []Entry{
-		{Who: "Job/a", State: Unknown, HeldSince: at(5).Time}, {State: Gap, HeldSince: at(20).Time, Until: at(30).Time},
-		{Who: "c", State: SummedUp, HeldSince: at(30).Time, Until: at(35).Time, Turns: 9, LongestSeconds: 70},
-		{Who: "Job/b", State: Holding, WaitingSince: at(10).Time, HeldSince: at(40).Time},
+		{Holder: "Job/a", State: Unknown, HeldSince: at(5).Time}, {State: Gap, HeldSince: at(20).Time, Until: at(30).Time},
+		{Holder: "c", State: SummedUp, HeldSince: at(30).Time, Until: at(35).Time, Turns: 9, LongestSeconds: 70},
+		{Holder: "Job/b", State: Holding, WaitingSince: at(10).Time, HeldSince: at(40).Time},
 	}}
 	part, _ := all.Explain("b")
 	if want := "held by Job/a for at most 30m, then unrecorded holders, if any, for 10m, then others (9 holds) for 5m, the longest by c for 1m10s."; !strings.Contains(part.Answer, want) {

@@ -19,17 +19,17 @@ func (b *builder) addGrants() {
 		written = b.History.FencingToken
 	}
 	for _, e := range b.Events {
-		who, hold := "Job/"+e.InvolvedObject.Name, diagnosis.HoldOf(&e)
-		if e.Reason != diagnosis.EventGranted || hold.Token <= written || b.find(who, hold.Token) != nil {
+		holder, hold := "Job/"+e.InvolvedObject.Name, diagnosis.HoldOf(&e)
+		if e.Reason != diagnosis.EventGranted || hold.Token <= written || b.find(holder, hold.Token) != nil {
 			continue
 		}
-		turn := Entry{Who: who, State: Unknown, HeldSince: LastSeen(e), Token: hold.Token, Mode: hold.Mode}
+		entry := Entry{Holder: holder, State: Unknown, HeldSince: LastSeen(e), Token: hold.Token, Mode: hold.Mode}
 		for _, waits := range b.Events {
-			if waits.Reason == diagnosis.EventWaiting && waits.InvolvedObject.UID == e.InvolvedObject.UID && LastSeen(waits).Before(turn.HeldSince) {
-				turn.WaitingSince = LastSeen(waits)
+			if waits.Reason == diagnosis.EventWaiting && waits.InvolvedObject.UID == e.InvolvedObject.UID && LastSeen(waits).Before(entry.HeldSince) {
+				entry.WaitingSince = LastSeen(waits)
 			}
 		}
-		b.entries = append(b.entries, turn)
+		b.entries = append(b.entries, entry)
 	}
 }
 
@@ -43,7 +43,7 @@ func (b *builder) addDeletedWaiters() {
 		known.Insert(j.UID)
 	}
 	for _, e := range b.entries {
-		lastSeen[e.Who] = laterOf(lastSeen[e.Who], e.end(b.now))
+		lastSeen[e.Holder] = laterOf(lastSeen[e.Holder], e.end(b.now))
 	}
 	queued := map[types.UID]time.Time{}
 	for _, e := range b.Events {
@@ -54,11 +54,11 @@ func (b *builder) addDeletedWaiters() {
 	for _, e := range slices.Backward(b.Events) {
 		job := e.InvolvedObject
 		if e.Reason == diagnosis.EventSuperseded && !known.Has(job.UID) {
-			b.entries = append(b.entries, Entry{Who: "Job/" + job.Name, State: Superseded, WaitingSince: queued[job.UID], Until: LastSeen(e)})
+			b.entries = append(b.entries, Entry{Holder: "Job/" + job.Name, State: Superseded, WaitingSince: queued[job.UID], Until: LastSeen(e)})
 			known.Insert(job.UID)
 		}
 		if e.Reason == diagnosis.EventWaiting && !known.Has(job.UID) && lastSeen["Job/"+job.Name].Before(LastSeen(e)) {
-			b.entries = append(b.entries, Entry{Who: "Job/" + job.Name, State: Deleted, WaitingSince: LastSeen(e)})
+			b.entries = append(b.entries, Entry{Holder: "Job/" + job.Name, State: Deleted, WaitingSince: LastSeen(e)})
 		}
 		if e.Reason == diagnosis.EventWaiting || e.Reason == diagnosis.EventGranted {
 			known.Insert(job.UID)
@@ -84,15 +84,15 @@ func (b *builder) addRevocations() {
 	}
 }
 
-// notesOf returns the events that say more than the entries. The same event can be on the lock and
+// notesFromEvents returns the events that say more than the entries. The same event can be on the lock and
 // on a Job: it counts once.
-func notesOf(events []corev1.Event, entries []Entry, from time.Time) (notes []Note) {
+func notesFromEvents(events []corev1.Event, entries []Entry, from time.Time) (notes []Note) {
 	for _, e := range events {
 		n := Note{Time: LastSeen(e), About: e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name, Reason: e.Reason, Text: e.Message}
 		isTurn := e.Reason == diagnosis.EventGranted || e.Reason == diagnosis.EventWaiting
 		switch {
 		case n.Time.Before(from):
-		case isTurn && slices.ContainsFunc(entries, func(e Entry) bool { return e.Who == n.About }):
+		case isTurn && slices.ContainsFunc(entries, func(e Entry) bool { return e.Holder == n.About }):
 		case slices.ContainsFunc(notes, func(other Note) bool { return other.Reason == n.Reason && other.Text == n.Text }):
 		default:
 			notes = append(notes, n)

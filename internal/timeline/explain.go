@@ -13,27 +13,27 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// worthExplaining is for how long a lock has to be free, while somebody waits, so that people are told.
-const worthExplaining = 10 * time.Second
+// minExplainedDelay is for how long a lock has to be free, while somebody waits, so that people are told.
+const minExplainedDelay = 10 * time.Second
 
 // Explain returns the part of a timeline that says why somebody had to wait, with the answer in
 // words. name is as in an Entry, or without its kind. It can also be a CronJob's, for its Jobs. If
 // there are several of them, it is about the one that waited for longest. Of a Job that waited more
 // than once, as after a revocation, only the last time counts. ok is false if there is none.
 func (t Timeline) Explain(name string) (part Timeline, ok bool) {
-	found, called := t.find(ShownName(name))
+	found, called := t.find(DisplayName(name))
 	if found < 0 {
 		return t, false
 	}
 	late := t.Entries[found]
-	if late.began().IsZero() || late.State == Deleted || late.State == Unguarded || late.State == Superseded && late.Waited(t.To) < worthExplaining {
+	if late.began().IsZero() || late.State == Deleted || late.State == Unguarded || late.State == Superseded && late.Waited(t.To) < minExplainedDelay {
 		part = t
 		part.Answer = t.Sentence(late) + "."
 		return part, true
 	}
-	from, until := late.began(), firstOf(late.HeldSince, late.Until, t.To)
+	from, until := late.began(), firstNonZero(late.HeldSince, late.Until, t.To)
 	part = t
-	part.From, part.To = from, firstOf(late.Until, t.To)
+	part.From, part.To = from, firstNonZero(late.Until, t.To)
 	part.Entries = nil
 	var holders []string
 	unheld, seen := time.Duration(0), from // up to then, all is known
@@ -49,12 +49,12 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 		switch own := e.isSameJob(late); { // a revoked Job queues again while it stops
 		case !own:
 			holders = append(holders, e.heldFor(overlap))
-		case overlap >= inexact:
-			e.Who += " itself" // not the lock
+		case overlap >= precision:
+			e.Holder += " itself" // not the lock
 			holders = append(holders, e.heldFor(overlap))
 		}
 		unheld += max(0, e.HeldSince.Sub(seen))
-		seen = laterOf(seen, firstOf(e.Until, t.To))
+		seen = laterOf(seen, firstNonZero(e.Until, t.To))
 	}
 	unheld += max(0, until.Sub(seen))
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
@@ -72,7 +72,7 @@ func (e Entry) explainDelay(now time.Time, queued string) string {
 		causes = append(causes, queued)
 	}
 	if !e.StartedAt.IsZero() {
-		causes = append(causes, fmt.Sprintf("It stayed suspended for %s after the grant, until the controller resumed it.", length(e.StartedAt.Sub(e.HeldSince))))
+		causes = append(causes, fmt.Sprintf("It stayed suspended for %s after the grant, until the controller resumed it.", formatDuration(e.StartedAt.Sub(e.HeldSince))))
 	}
 	return cmp.Or(strings.Join(causes, " "), "It did not have to wait for the lock.")
 }
@@ -84,7 +84,7 @@ func (t Timeline) find(name string) (found, called int) {
 		if !e.isCalled(name) {
 			continue
 		}
-		all[e.Who] = true
+		all[e.Holder] = true
 		if found < 0 || e.isSameJob(t.Entries[found]) || e.Waited(t.To) >= t.Entries[found].Waited(t.To) {
 			found = i
 		}
@@ -98,8 +98,8 @@ func whileItWaited(holders []string, unheld time.Duration) string {
 	if len(holders) > 0 {
 		answer = "While it waited, the lock was held by " + strings.Join(holders, ", then ")
 	}
-	if unheld >= worthExplaining && len(holders) > 0 {
-		answer += fmt.Sprintf(". No holder is recorded for the other %s", length(unheld))
+	if unheld >= minExplainedDelay && len(holders) > 0 {
+		answer += fmt.Sprintf(". No holder is recorded for the other %s", formatDuration(unheld))
 	}
 	return answer + "."
 }
@@ -108,7 +108,7 @@ func whileItWaited(holders []string, unheld time.Duration) string {
 func (t Timeline) pausesBetween(from, until time.Time) string {
 	var times []string
 	for _, e := range t.Entries {
-		if strings.HasPrefix(e.Who, "LockClaim/"+protocol.PausePrefix) && e.State != SummedUp && !e.began().IsZero() && e.began().Before(until) && e.end(t.To).After(from) {
+		if strings.HasPrefix(e.Holder, "LockClaim/"+protocol.PausePrefix) && e.State != SummedUp && !e.began().IsZero() && e.began().Before(until) && e.end(t.To).After(from) {
 			times = append(times, t.clockTime(e.began()))
 		}
 	}
@@ -129,13 +129,13 @@ func laterOf(a, b time.Time) time.Time {
 func (e Entry) heldFor(d time.Duration) string {
 	switch e.State { //nolint:exhaustive // all others are ordinary turns
 	case Gap:
-		return fmt.Sprintf("unrecorded holders, if any, for %s", length(d))
+		return fmt.Sprintf("unrecorded holders, if any, for %s", formatDuration(d))
 	case SummedUp:
-		return fmt.Sprintf("others (%d holds) for %s, the longest by %s for %s", e.Turns, length(d), printable.Line(e.Who), e.longest())
+		return fmt.Sprintf("others (%d holds) for %s, the longest by %s for %s", e.Turns, formatDuration(d), printable.Line(e.Holder), e.longest())
 	case Unknown:
-		return fmt.Sprintf("%s for at most %s", e.who(), length(d))
+		return fmt.Sprintf("%s for at most %s", e.holderName(), formatDuration(d))
 	}
-	return fmt.Sprintf("%s for %s", e.who(), length(d)) + e.lateRelease()
+	return fmt.Sprintf("%s for %s", e.holderName(), formatDuration(d)) + e.lateRelease()
 }
 
 // heldBetween returns for how long of a time an entry held the lock, or may have held it.
@@ -143,7 +143,7 @@ func (e Entry) heldBetween(from, until, now time.Time) time.Duration {
 	if e.HeldSince.IsZero() {
 		return 0
 	}
-	begin, end := e.HeldSince, firstOf(e.Until, now)
+	begin, end := e.HeldSince, firstNonZero(e.Until, now)
 	if begin.Before(from) {
 		begin = from
 	}
@@ -155,7 +155,7 @@ func (e Entry) heldBetween(from, until, now time.Time) time.Duration {
 
 // isSameJob reports whether both are of one Job. Programs may share a name.
 func (e Entry) isSameJob(other Entry) bool {
-	return e.Who == other.Who && strings.HasPrefix(e.Who, "Job/") && e.State != SummedUp
+	return e.Holder == other.Holder && strings.HasPrefix(e.Holder, "Job/") && e.State != SummedUp
 }
 
 // run is what a CronJob adds to its name for each Job.
@@ -164,9 +164,9 @@ var run = regexp.MustCompile(`-\d+$`)
 // printedKind is how kubectl's -o name prints the kinds that want locks.
 var printedKind = regexp.MustCompile(`(?i)^(?:(cron)?jobs?(\.batch)?|(lockclaims?|lc)(\.distlock\.dev)?)/`)
 
-// ShownName returns a name as an Entry has it, if it is given as kubectl prints it: job.batch/nightly is
+// DisplayName returns a name as an Entry has it, if it is given as kubectl prints it: job.batch/nightly is
 // Job/nightly. A CronJob stands for its Jobs.
-func ShownName(given string) string {
+func DisplayName(given string) string {
 	kind := printedKind.FindStringSubmatch(given)
 	switch {
 	case kind == nil:
@@ -181,8 +181,8 @@ func (e Entry) isCalled(name string) bool {
 	if e.State == Gap || e.State == SummedUp {
 		return false
 	}
-	kind, short, _ := strings.Cut(e.Who, "/")
-	return slices.ContainsFunc([]string{e.Who, short, path.Base(e.Who), kind + "/" + path.Base(e.Who)}, func(s string) bool {
+	kind, short, _ := strings.Cut(e.Holder, "/")
+	return slices.ContainsFunc([]string{e.Holder, short, path.Base(e.Holder), kind + "/" + path.Base(e.Holder)}, func(s string) bool {
 		return s != "" && (strings.EqualFold(s, name) || strings.EqualFold(run.ReplaceAllString(s, ""), name))
 	})
 }

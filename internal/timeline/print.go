@@ -54,27 +54,27 @@ func (t Timeline) writeTable(w io.Writer) {
 	for _, e := range t.Entries {
 		waited, held, token := "", "", ""
 		if !e.WaitingSince.IsZero() && e.State != Deleted {
-			waited = length(e.Waited(t.To))
+			waited = formatDuration(e.Waited(t.To))
 		}
 		if !e.HeldSince.IsZero() && (e.State != Unknown || !e.Until.IsZero()) {
-			held = length(e.Held(t.To))
+			held = formatDuration(e.Held(t.To))
 		}
 		switch {
 		case e.State == SummedUp:
-			held = atMost(e.longest())
+			held = truncate(e.longest())
 		case e.State == Unknown && held != "":
-			held = atMost(held)
+			held = truncate(held)
 		}
 		if e.Token > 0 {
 			token = fmt.Sprint(e.Token)
 		}
-		row(e.who(), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, string(e.State), token, "|"+t.bar(e)+"|")
+		row(e.holderName(), t.clockTime(e.WaitingSince), waited, t.clockTime(e.HeldSince), held, string(e.State), token, "|"+t.bar(e)+"|")
 	}
 	_ = table.Flush()
 }
 
-// atMost puts <= before a length, unless that says it already.
-func atMost(length string) string { return "<=" + strings.TrimPrefix(length, "<") }
+// truncate puts <= before a length, unless that says it already.
+func truncate(length string) string { return "<=" + strings.TrimPrefix(length, "<") }
 
 // bar draws an entry with characters.
 func (t Timeline) bar(e Entry) string {
@@ -86,16 +86,16 @@ func (t Timeline) bar(e Entry) string {
 		}
 	}
 	if !e.WaitingSince.IsZero() {
-		draw(e.WaitingSince, firstOf(e.HeldSince, e.end(t.To)), '.')
+		draw(e.WaitingSince, firstNonZero(e.HeldSince, e.end(t.To)), '.')
 	}
 	switch {
 	case e.HeldSince.IsZero():
 	case e.State == Gap || e.State == Unknown:
-		draw(e.HeldSince, firstOf(e.Until, t.To), '?')
+		draw(e.HeldSince, firstNonZero(e.Until, t.To), '?')
 	case e.State == Unguarded:
-		draw(e.HeldSince, firstOf(e.Until, t.To), '!')
+		draw(e.HeldSince, firstNonZero(e.Until, t.To), '!')
 	default:
-		draw(e.HeldSince, firstOf(e.Until, t.To), '#')
+		draw(e.HeldSince, firstNonZero(e.Until, t.To), '#')
 	}
 	return string(b)
 }

@@ -23,13 +23,13 @@ func night() Timeline {
 	const h, m, s = time.Hour, time.Minute, time.Second
 	return Timeline{Namespace: "billing", Lock: "ledger", From: start, To: after(8 * h), Entries: []Entry{
 		{State: Gap, HeldSince: start, Until: after(70 * m)},
-		{Who: "Job/export-29381180", State: Released, WaitingSince: after(3 * h), HeldSince: after(3*h + 2*s), Until: after(3*h + 39*m + 58*s), Token: 3411},
-		{Who: "Job/invoices-29381180", State: Released, WaitingSince: after(3*h + s), HeldSince: after(3*h + 40*m), Until: after(3*h + 52*m), Token: 3502},
-		{Who: "worker-1", State: SummedUp, HeldSince: after(4 * h), Until: after(4*h + m), Turns: 412, LongestSeconds: 2.5},
-		{Who: odd, State: Expired, WaitingSince: after(5 * h), HeldSince: after(5*h + 10*m), Until: after(5*h + 20*m), Token: 4000},
-		{Who: "Job/lost", State: Unknown, HeldSince: after(5*h + 30*m), Until: after(6*h + 20*m), Token: 4100},
-		{Who: "Job/now", State: Holding, WaitingSince: after(7 * h), HeldSince: after(7*h + 10*m), Token: 5000},
-		{Who: "LockClaim/patient", State: Waiting, WaitingSince: after(7*h + 20*m)},
+		{Holder: "Job/export-29381180", State: Released, WaitingSince: after(3 * h), HeldSince: after(3*h + 2*s), Until: after(3*h + 39*m + 58*s), Token: 3411},
+		{Holder: "Job/invoices-29381180", State: Released, WaitingSince: after(3*h + s), HeldSince: after(3*h + 40*m), Until: after(3*h + 52*m), Token: 3502},
+		{Holder: "worker-1", State: SummedUp, HeldSince: after(4 * h), Until: after(4*h + m), Turns: 412, LongestSeconds: 2.5},
+		{Holder: odd, State: Expired, WaitingSince: after(5 * h), HeldSince: after(5*h + 10*m), Until: after(5*h + 20*m), Token: 4000},
+		{Holder: "Job/lost", State: Unknown, HeldSince: after(5*h + 30*m), Until: after(6*h + 20*m), Token: 4100},
+		{Holder: "Job/now", State: Holding, WaitingSince: after(7 * h), HeldSince: after(7*h + 10*m), Token: 5000},
+		{Holder: "LockClaim/patient", State: Waiting, WaitingSince: after(7*h + 20*m)},
 	}, Notes: []Note{{Time: after(h), About: odd, Reason: "LockHeldUp", Text: odd}}}
 }
 
@@ -42,7 +42,8 @@ func printed(t *testing.T, render func(io.Writer) error) string {
 	return b.String()
 }
 
-func TestATextSaysWhoHeldTheLockWhileAJobWaited(t *testing.T) {
+// The text says who held the lock while a Job waited.
+func TestRender_TextNamesHolders(t *testing.T) {
 	text := printed(t, night().Text)
 	for _, want := range []string{
 		"DistLock ledger in namespace billing, from 2026-12-22 00:00:00 to 2026-12-22 08:00:00 UTC",
@@ -57,7 +58,8 @@ func TestATextSaysWhoHeldTheLockWhileAJobWaited(t *testing.T) {
 	}
 }
 
-func TestOddNamesStayText(t *testing.T) {
+// Unusual names are escaped.
+func TestRender_EscapesNames(t *testing.T) {
 	all := night()
 	all.Lock = odd
 	text, svg, object := printed(t, all.Text), printed(t, all.SVG), printed(t, all.JSON)
@@ -77,13 +79,13 @@ func TestOddNamesStayText(t *testing.T) {
 		}
 	}
 	var back Timeline
-	if err := json.Unmarshal([]byte(object), &back); err != nil || back.Lock != odd || back.Entries[4].Who != odd {
+	if err := json.Unmarshal([]byte(object), &back); err != nil || back.Lock != odd || back.Entries[4].Holder != odd {
 		t.Errorf("JSON changes the name to %q: %v", back.Lock, err)
 	}
 }
 
 // With DISTLOCK_TEST_SVG=FILE, this test writes the picture to a file, to be looked at.
-func TestAPictureSaysInWordsWhatItShows(t *testing.T) {
+func TestRender_SVGHasDescription(t *testing.T) {
 	all := night()
 	all.Answer = "Job/invoices-29381180 waited. " + strings.Repeat("While it waited, the lock was held by Job/export-29381180. ", 4)
 	svg := printed(t, all.SVG)
@@ -110,8 +112,8 @@ func TestAPictureSaysInWordsWhatItShows(t *testing.T) {
 }
 
 // Times may come from clocks that differ.
-func TestNothingLastsForLessThanNoTime(t *testing.T) {
-	e := Entry{Who: "a", State: Released, WaitingSince: after(3 * time.Hour), HeldSince: after(2 * time.Hour), Until: after(time.Hour)}
+func TestRender_NoNegativeDurations(t *testing.T) {
+	e := Entry{Holder: "a", State: Released, WaitingSince: after(3 * time.Hour), HeldSince: after(2 * time.Hour), Until: after(time.Hour)}
 	all := Timeline{From: start, To: after(8 * time.Hour), Entries: []Entry{e, {}, {State: Holding, HeldSince: after(9 * time.Hour)}}}
 	if e.Waited(all.To) != 0 || e.Held(all.To) != 0 {
 		t.Errorf("waited %s, held %s", e.Waited(all.To), e.Held(all.To))
@@ -121,7 +123,8 @@ func TestNothingLastsForLessThanNoTime(t *testing.T) {
 	}
 }
 
-func TestALockThatNobodyUsedHasATimeline(t *testing.T) {
+// A lock that was never used has a timeline.
+func TestRender_UnusedLock(t *testing.T) {
 	for _, render := range []func(io.Writer) error{Timeline{From: start, To: start}.Text, Timeline{}.SVG} {
 		if s := printed(t, render); !strings.Contains(s, "No holds or waits are recorded") {
 			t.Error(s)

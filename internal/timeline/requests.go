@@ -18,17 +18,17 @@ import (
 
 // addJob adds what a Job says of its wait and of its hold.
 func (b *builder) addJob(j *batchv1.Job) {
-	who, since := b.ObjectName("Job", j), request.FromJob(j).Since
+	holder, since := b.ObjectName("Job", j), request.FromJob(j).Since
 	outcome := ptr.Deref(jobstate.Outcome(j), batchv1.JobCondition{})
-	finished := outcome.LastTransitionTime.Time
+	finished, ending := outcome.LastTransitionTime.Time, protocol.EndingOf(outcome.Reason)
 	token, _ := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-	e, holds := b.find(who, token), b.holds(protocol.JobOwner(j.Name, j.UID))
+	e, holds := b.find(holder, token), b.holds(protocol.JobOwner(j.Name, j.UID))
 	switch {
-	case slices.Contains(protocol.GiveUpReasons, outcome.Reason):
-		b.entries = append(b.entries, Entry{Who: who, State: stateFor(outcome.Reason), WaitingSince: since, Until: finished})
+	case ending.IsWithoutGrant():
+		b.entries = append(b.entries, Entry{Holder: holder, State: State(ending), WaitingSince: since, Until: finished})
 		return
 	case !holds && diagnosis.IsWaiting(j):
-		b.entries = append(b.entries, Entry{Who: who, State: Waiting, WaitingSince: since}) // perhaps once more, after a revocation
+		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since}) // perhaps once more, after a revocation
 		return
 	case e != nil:
 	case holds: // the Job does not know yet
@@ -37,29 +37,19 @@ func (b *builder) addJob(j *batchv1.Job) {
 		return
 	default:
 		w := protocol.JobRequest(b.Lock.Spec, j)
-		b.entries = append(b.entries, Entry{Who: who, State: Unknown, HeldSince: j.Status.StartTime.Time, Token: token, Mode: w.Mode})
+		b.entries = append(b.entries, Entry{Holder: holder, State: Unknown, HeldSince: j.Status.StartTime.Time, Token: token, Mode: w.Mode})
 		e = &b.entries[len(b.entries)-1]
 	}
 	if e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
 		e.WaitingSince = since
 	}
 	if e.State == Unknown && !finished.IsZero() {
-		if e.State, e.Until = Released, finished; slices.Contains(protocol.FailReasons, outcome.Reason) {
-			e.State = Revoked
-		}
+		e.State, e.Until = State(ending), finished
 	}
-	if started := timeOf(j.Status.StartTime); started.Sub(e.HeldSince) >= worthExplaining {
+	if started := timeOf(j.Status.StartTime); started.Sub(e.HeldSince) >= minExplainedDelay {
 		e.StartedAt = started
 	}
 	e.FinishedAt = timeOf(diagnosis.FinishedLongBefore(j, e.end(b.now)))
-}
-
-// stateFor returns the state of a request that ended for one of protocol.GiveUpReasons.
-func stateFor(reason string) State {
-	if reason == v1alpha1.ReasonLockHeld || reason == v1alpha1.ReasonWaitTimeout {
-		return GaveUp
-	}
-	return State(reason)
 }
 
 // addUnguarded adds the Jobs that ran without passing the gate.
@@ -67,7 +57,7 @@ func (b *builder) addUnguarded() {
 	for _, j := range b.Unguarded {
 		if j.Status.StartTime != nil && !diagnosis.IsWaiting(j) {
 			until := ptr.Deref(jobstate.Outcome(j), batchv1.JobCondition{}).LastTransitionTime.Time
-			b.entries = append(b.entries, Entry{Who: b.ObjectName("Job", j), State: Unguarded, HeldSince: j.Status.StartTime.Time, Until: until})
+			b.entries = append(b.entries, Entry{Holder: b.ObjectName("Job", j), State: Unguarded, HeldSince: j.Status.StartTime.Time, Until: until})
 		}
 	}
 }
@@ -78,10 +68,10 @@ func (b *builder) holds(owner string) bool {
 
 // addClaim adds a claim that waits. One that holds the lock is there already.
 func (b *builder) addClaim(c *v1alpha1.LockClaim) {
-	who, since := b.ObjectName("LockClaim", c), c.CreationTimestamp.Time
+	holder, since := b.ObjectName("LockClaim", c), c.CreationTimestamp.Time
 	if b.holds(protocol.ClaimOwner(c.UID)) {
 		for i, e := range b.entries {
-			if e.Who == who && e.State == Holding && e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
+			if e.Holder == holder && e.State == Holding && e.WaitingSince.IsZero() && e.HeldSince.Sub(since) >= time.Second {
 				b.entries[i].WaitingSince = since
 			}
 		}
@@ -89,13 +79,13 @@ func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 	}
 	if protocol.ClaimGaveUp(c) {
 		ended := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
-		e := Entry{Who: who, State: stateFor(ended.Reason), WaitingSince: since, Until: ended.LastTransitionTime.Time}
+		e := Entry{Holder: holder, State: State(protocol.EndingOf(ended.Reason)), WaitingSince: since, Until: ended.LastTransitionTime.Time}
 		if ended.Reason == v1alpha1.ReasonWaitTimeout { // the condition was False before, so its time is older
 			e.Until = since.Add(request.FromClaim(c).Timeout)
 		}
 		b.entries = append(b.entries, e)
 	}
 	if protocol.ClaimWaits(c) {
-		b.entries = append(b.entries, Entry{Who: who, State: Waiting, WaitingSince: since})
+		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since})
 	}
 }

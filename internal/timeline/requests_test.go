@@ -13,14 +13,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestALateReleaseIsNotBlamedOnTheJob(t *testing.T) {
-	turn := v1alpha1.PastTurn{Holder: "Job/a", State: v1alpha1.TurnReleased, HeldSince: at(5), Until: new(at(40)), FencingToken: 7}
-	recorded := turn
+// A late release is not attributed to the Job.
+func TestExplain_LateRelease(t *testing.T) {
+	hold := v1alpha1.PastTurn{Holder: "Job/a", State: v1alpha1.TurnReleased, HeldSince: at(5), Until: new(at(40)), FencingToken: 7}
+	recorded := hold
 	recorded.FinishedAt = new(at(6))
 	for name, c := range map[string]struct {
 		turn v1alpha1.PastTurn
 		jobs []batchv1.Job
-	}{"the Job exists": {turn, []batchv1.Job{job("a", 7, 5, 5, 6)}}, "the Job is gone": {recorded, nil}} {
+	}{"the Job exists": {hold, []batchv1.Job{job("a", 7, 5, 5, 6)}}, "the Job is gone": {recorded, nil}} {
 		in := inputs{Lock: lock(8, holdOf("b", 8, 40)), Jobs: append(c.jobs, job("b", 8, 5, 40, 0)), History: &v1alpha1.LockHistory{FencingToken: 8, Turns: []v1alpha1.PastTurn{c.turn}}}
 		if part, _ := build(in, start, at(100).Time).Explain("b"); !strings.Contains(part.Answer, "the Job finished after 1m; the rest was spent waiting for the controller") {
 			t.Errorf("%s: %s", name, part.Answer)
@@ -28,7 +29,8 @@ func TestALateReleaseIsNotBlamedOnTheJob(t *testing.T) {
 	}
 }
 
-func TestEachOutcomeHasItsOwnState(t *testing.T) {
+// Each outcome has its own state.
+func TestBuild_StatePerOutcome(t *testing.T) {
 	done, rogue := job("done", 0, 5, 0, 6), job("rogue", 0, 10, 10, 20)
 	done.Status.Conditions[0].Reason, rogue.Labels = v1alpha1.ReasonAlreadyDone, nil
 	waited := corev1.Event{Reason: diagnosis.EventWaiting, LastTimestamp: at(30), InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: "gone", UID: "x"}}
@@ -37,14 +39,15 @@ func TestEachOutcomeHasItsOwnState(t *testing.T) {
 	all := build(inputs{Lock: lock(9, member), Jobs: []batchv1.Job{done, rogue}, Events: []corev1.Event{waited}}, start, at(100).Time)
 	got := make([]string, len(all.Entries))
 	for i, e := range all.Entries {
-		got[i] = e.Who + " " + string(e.State)
+		got[i] = e.Holder + " " + string(e.State)
 	}
 	if want := []string{"Job/done AlreadyDone", "Job/rogue Unguarded", "Job/gone Deleted", "east/nightly Holding"}; !slices.Equal(got, want) || all.Incomplete == "" {
 		t.Errorf("got %q and the note %q, want %q and a note", got, all.Incomplete, want)
 	}
 }
 
-func TestAJobThatWasFailedShowsAsRevokedBeforeItIsRecorded(t *testing.T) {
+// A Job that a revocation failed is shown as revoked before it is recorded.
+func TestBuild_FailedJobShownAsRevoked(t *testing.T) {
 	failed := job("a", 7, 99, 99, 100)
 	failed.Status.Conditions[0].Type, failed.Status.Conditions[0].Reason = batchv1.JobFailed, v1alpha1.ReasonRevoked
 	if got := build(inputs{Lock: lock(7), Jobs: []batchv1.Job{failed}}, start, at(100).Time).Entries; len(got) != 1 || got[0].State != Revoked {
@@ -52,7 +55,8 @@ func TestAJobThatWasFailedShowsAsRevokedBeforeItIsRecorded(t *testing.T) {
 	}
 }
 
-func TestASupersededJobIsShownOnceEvenAfterItsDeletion(t *testing.T) {
+// A superseded Job is shown once, even after its deletion.
+func TestBuild_SupersededJobShownOnce(t *testing.T) {
 	failed := job("old", 0, 5, 0, 6)
 	failed.Status.Conditions[0].Type, failed.Status.Conditions[0].Reason = batchv1.JobFailed, v1alpha1.ReasonSuperseded
 	about := corev1.ObjectReference{Kind: "Job", Name: "old", UID: failed.UID}
@@ -61,17 +65,18 @@ func TestASupersededJobIsShownOnceEvenAfterItsDeletion(t *testing.T) {
 	}
 	for _, jobs := range [][]batchv1.Job{{failed}, nil} {
 		got := build(inputs{Lock: lock(0), Jobs: jobs, Events: events}, start, at(100).Time).Entries
-		if want := (Entry{Who: "Job/old", State: Superseded, WaitingSince: at(5).Time, Until: at(6).Time}); len(got) != 1 || got[0] != want {
+		if want := (Entry{Holder: "Job/old", State: Superseded, WaitingSince: at(5).Time, Until: at(6).Time}); len(got) != 1 || got[0] != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 }
 
-func TestAnExplanationNamesAPauseThatWasWaitingForHolders(t *testing.T) {
+// The explanation names a pause that was waiting for holders.
+func TestExplain_PendingPause(t *testing.T) {
 	all := Timeline{From: start, To: at(100).Time, Entries: []Entry{
-		{Who: "Job/early", State: Holding, WaitingSince: at(1).Time, HeldSince: at(2).Time},
-		{Who: "LockClaim/" + protocol.PausePrefix + "ledger", State: Waiting, WaitingSince: at(10).Time},
-		{Who: "Job/late", State: Waiting, WaitingSince: at(20).Time},
+		{Holder: "Job/early", State: Holding, WaitingSince: at(1).Time, HeldSince: at(2).Time},
+		{Holder: "LockClaim/" + protocol.PausePrefix + "ledger", State: Waiting, WaitingSince: at(10).Time},
+		{Holder: "Job/late", State: Waiting, WaitingSince: at(20).Time},
 	}}
 	for name, want := range map[string]bool{"early": false, "late": true} {
 		if part, _ := all.Explain(name); strings.Contains(part.Answer, "The lock was paused at") != want {
@@ -80,14 +85,16 @@ func TestAnExplanationNamesAPauseThatWasWaitingForHolders(t *testing.T) {
 	}
 }
 
-func TestALateStartAfterTheGrantCountsAsADelay(t *testing.T) {
+// A late start after the grant counts as a delay.
+func TestExplain_LateStartAfterGrant(t *testing.T) {
 	in := inputs{Lock: lock(8, holdOf("b", 8, 40)), Jobs: []batchv1.Job{job("b", 8, 40, 42, 0)}}
 	if part, _ := build(in, start, at(100).Time).Explain("b"); !strings.Contains(part.Answer, "suspended for 2m after the grant") || strings.Contains(part.Answer, "did not have to wait") {
 		t.Error(part.Answer)
 	}
 }
 
-func TestARevokedHoldWithAnUnrecordedEndIsNotExtendedToThePresent(t *testing.T) {
+// A revoked hold with an unrecorded end is not extended to the present.
+func TestBuild_RevokedHoldWithUnrecordedEnd(t *testing.T) {
 	requeued := job("a", 0, 5, 0, 0)
 	about := corev1.ObjectReference{Kind: "Job", Name: "a", UID: requeued.UID}
 	revoked := corev1.Event{Reason: diagnosis.EventRevoked, LastTimestamp: at(10), InvolvedObject: about, Message: "Revoked the hold of job/a with fencing token 7"}

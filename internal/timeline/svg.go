@@ -116,12 +116,12 @@ func (t Timeline) x(at time.Time) float64 {
 func (t Timeline) drawRow(b *bytes.Buffer, top int, e Entry) {
 	sentence := escape(t.Sentence(e))
 	fmt.Fprintf(b, `<g role="img" aria-label="%s"><title>%s</title>`+"\n", sentence, sentence)
-	label(b, 16, top+17, "", shorten(e.who(), nameLength))
+	label(b, 16, top+17, "", shorten(e.holderName(), nameLength))
 	if !e.WaitingSince.IsZero() {
-		t.drawBar(b, top, "distlock-wait", e.WaitingSince, firstOf(e.HeldSince, e.end(t.To)))
+		t.drawBar(b, top, "distlock-wait", e.WaitingSince, firstNonZero(e.HeldSince, e.end(t.To)))
 	}
 	if !e.HeldSince.IsZero() {
-		t.drawBar(b, top, classOf(e.State), e.HeldSince, firstOf(e.Until, t.To))
+		t.drawBar(b, top, classOf(e.State), e.HeldSince, firstNonZero(e.Until, t.To))
 	}
 	label(b, chartLeft+chartWidth+12, top+17, "distlock-faint", t.lengths(e))
 	b.WriteString("</g>\n")
@@ -140,15 +140,15 @@ func classOf(s State) string {
 
 // lengths says for how long an entry waited and held.
 func (t Timeline) lengths(e Entry) string {
-	held := "held " + length(e.Held(t.To))
+	held := "held " + formatDuration(e.Held(t.To))
 	switch e.State {
 	case Gap:
-		return length(e.Held(t.To))
+		return formatDuration(e.Held(t.To))
 	case Waiting:
 		if e.WaitingSince.IsZero() {
 			return "waiting"
 		}
-		return "waiting for " + length(e.Waited(t.To))
+		return "waiting for " + formatDuration(e.Waited(t.To))
 	case GaveUp:
 		held = "gave up"
 	case AlreadyDone:
@@ -158,7 +158,7 @@ func (t Timeline) lengths(e Entry) string {
 	case Deleted:
 		return "deleted while waiting"
 	case Unguarded:
-		return "ran " + length(e.Held(t.To)) + " without the lock"
+		return "ran " + formatDuration(e.Held(t.To)) + " without the lock"
 	case Unknown:
 		held = "end not known"
 	case SummedUp:
@@ -166,10 +166,10 @@ func (t Timeline) lengths(e Entry) string {
 	case Holding, Released, Expired, Revoked:
 	}
 	if !e.FinishedAt.IsZero() {
-		return "ran " + length(e.FinishedAt.Sub(e.HeldSince)) + ", " + held
+		return "ran " + formatDuration(e.FinishedAt.Sub(e.HeldSince)) + ", " + held
 	}
 	if waited := e.Waited(t.To); waited >= time.Second {
-		return "waited " + length(waited) + ", " + held
+		return "waited " + formatDuration(waited) + ", " + held
 	}
 	return held
 }

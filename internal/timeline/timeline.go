@@ -29,10 +29,10 @@ type Timeline struct {
 
 // Entry is somebody's turn or wait, several turns in one, or a time that nobody recorded.
 type Entry struct {
-	// Who waited or held, such as Job/nightly. Programs may choose any text. For several turns,
+	// Holder waited or held, such as Job/nightly. Programs may choose any text. For several turns,
 	// it is who held the lock for longest; for a gap, it is empty.
-	Who   string `json:"who,omitempty"`
-	State State  `json:"state"`
+	Holder string `json:"who,omitempty"`
+	State  State  `json:"state"`
 	// WaitingSince is when it came; zero: not known, or it did not wait.
 	WaitingSince time.Time `json:"waitingSince,omitzero"`
 	// HeldSince is when it got the lock, or when the gap begins; zero: it never had the lock.
@@ -86,7 +86,7 @@ func (e Entry) Waited(now time.Time) time.Duration {
 	if e.WaitingSince.IsZero() {
 		return 0
 	}
-	return max(0, firstOf(e.HeldSince, e.end(now)).Sub(e.WaitingSince))
+	return max(0, firstNonZero(e.HeldSince, e.end(now)).Sub(e.WaitingSince))
 }
 
 // Held returns for how long an entry has held the lock, up to now if it still does. It is zero if
@@ -95,14 +95,14 @@ func (e Entry) Held(now time.Time) time.Duration {
 	if e.HeldSince.IsZero() || e.State == Unknown && e.Until.IsZero() {
 		return 0
 	}
-	return max(0, firstOf(e.Until, now).Sub(e.HeldSince))
+	return max(0, firstNonZero(e.Until, now).Sub(e.HeldSince))
 }
 
 // began returns when an entry came or, if that is not known, when it got the lock.
-func (e Entry) began() time.Time { return firstOf(e.WaitingSince, e.HeldSince, e.Until) }
+func (e Entry) began() time.Time { return firstNonZero(e.WaitingSince, e.HeldSince, e.Until) }
 
-// firstOf returns the first of some times that is known.
-func firstOf(times ...time.Time) time.Time {
+// firstNonZero returns the first of some times that is known.
+func firstNonZero(times ...time.Time) time.Time {
 	for _, t := range times {
 		if !t.IsZero() {
 			return t

@@ -28,8 +28,8 @@ func lines(s string, most int) (all []string) {
 	return all
 }
 
-// length writes a duration in a few characters, such as 39m58s or 2h5m.
-func length(d time.Duration) string {
+// formatDuration writes a duration in a few characters, such as 39m58s or 2h5m.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return "<1s"
@@ -59,50 +59,50 @@ func (t Timeline) clockTime(at time.Time) string {
 	return at.In(t.To.Location()).Format(format)
 }
 
-// who names an entry in a row.
-func (e Entry) who() string {
+// holderName names an entry in a row.
+func (e Entry) holderName() string {
 	switch e.State { //nolint:exhaustive // all others are somebody
 	case Gap:
 		return "(not recorded)"
 	case SummedUp:
-		return fmt.Sprintf("(%d holds) %s", e.Turns, printable.Line(e.Who))
+		return fmt.Sprintf("(%d holds) %s", e.Turns, printable.Line(e.Holder))
 	}
-	return printable.Line(e.Who)
+	return printable.Line(e.Holder)
 }
 
 // longest is how long the longest of several turns lasted.
 func (e Entry) longest() string {
-	return length(time.Duration(e.LongestSeconds * float64(time.Second)))
+	return formatDuration(time.Duration(e.LongestSeconds * float64(time.Second)))
 }
 
 // Sentence says in words what an entry is.
 func (t Timeline) Sentence(e Entry) string {
-	at, held := t.clockTime, length(e.Held(t.To))
+	at, held := t.clockTime, formatDuration(e.Held(t.To))
 	switch e.State {
 	case Gap:
 		return fmt.Sprintf("Holds from %s to %s were not recorded", at(e.HeldSince), at(e.Until))
 	case SummedUp:
-		return fmt.Sprintf("%d holds from %s to %s, the longest by %s, for %s", e.Turns, at(e.HeldSince), at(e.Until), printable.Line(e.Who), e.longest())
+		return fmt.Sprintf("%d holds from %s to %s, the longest by %s, for %s", e.Turns, at(e.HeldSince), at(e.Until), printable.Line(e.Holder), e.longest())
 	case Waiting:
 		if e.WaitingSince.IsZero() {
-			return e.who() + " is waiting since an unknown time"
+			return e.holderName() + " is waiting since an unknown time"
 		}
-		return fmt.Sprintf("%s has waited since %s, for %s", e.who(), at(e.WaitingSince), length(e.Waited(t.To)))
+		return fmt.Sprintf("%s has waited since %s, for %s", e.holderName(), at(e.WaitingSince), formatDuration(e.Waited(t.To)))
 	case GaveUp:
-		return fmt.Sprintf("%s waited from %s to %s and gave up", e.who(), at(e.WaitingSince), at(e.Until))
+		return fmt.Sprintf("%s waited from %s to %s and gave up", e.holderName(), at(e.WaitingSince), at(e.Until))
 	case AlreadyDone:
-		return fmt.Sprintf("%s did not run at %s, because its work had already succeeded", e.who(), at(e.Until))
+		return fmt.Sprintf("%s did not run at %s, because its work had already succeeded", e.holderName(), at(e.Until))
 	case Superseded:
-		return fmt.Sprintf("%s was superseded by a newer Job at %s", e.who(), at(e.Until))
+		return fmt.Sprintf("%s was superseded by a newer Job at %s", e.holderName(), at(e.Until))
 	case Deleted:
-		return fmt.Sprintf("%s was waiting at %s, and was deleted without acquiring the lock", e.who(), at(e.WaitingSince))
+		return fmt.Sprintf("%s was waiting at %s, and was deleted without acquiring the lock", e.holderName(), at(e.WaitingSince))
 	case Unguarded:
-		return fmt.Sprintf("%s ran without the lock from %s, for %s", e.who(), at(e.HeldSince), held)
+		return fmt.Sprintf("%s ran without the lock from %s, for %s", e.holderName(), at(e.HeldSince), held)
 	case Holding, Released, Expired, Revoked, Unknown:
 	}
-	s := e.who()
+	s := e.holderName()
 	if waited := e.Waited(t.To); waited >= time.Second {
-		s += fmt.Sprintf(" waited for %s from %s, and", length(waited), at(e.WaitingSince))
+		s += fmt.Sprintf(" waited for %s from %s, and", formatDuration(waited), at(e.WaitingSince))
 	}
 	switch {
 	case e.State == Holding:
@@ -120,5 +120,5 @@ func (e Entry) lateRelease() string {
 	if e.FinishedAt.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf(" (the Job finished after %s; the rest was spent waiting for the controller to release the lock)", length(e.FinishedAt.Sub(e.HeldSince)))
+	return fmt.Sprintf(" (the Job finished after %s; the rest was spent waiting for the controller to release the lock)", formatDuration(e.FinishedAt.Sub(e.HeldSince)))
 }

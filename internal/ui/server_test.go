@@ -21,7 +21,8 @@ func (nothing) Details(context.Context, string, string, string) (*Details, error
 }
 func (nothing) Revoke(_ context.Context, h HoldRef) (string, error) { return "revoked " + h.Owner, nil }
 
-func TestOnlyThePageThatKnowsTheSecretGetsData(t *testing.T) {
+// Only a page that knows the secret gets data.
+func TestServer_RequiresSecret(t *testing.T) {
 	stopped, stop := context.WithCancel(t.Context())
 	stop() // so a view is sent once
 	handler := (&Server{Source: nothing{}, Secret: secret}).handler(stopped)

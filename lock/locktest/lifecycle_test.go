@@ -32,7 +32,8 @@ func slowToStop(t *testing.T, h holder) <-chan error {
 	return result
 }
 
-func TestCloseKeepsTheLockUntilTheCallbackReturns(t *testing.T) {
+// Close keeps the lock until the callback returns.
+func TestClose_WaitsForCallback(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		did := slowToStop(t, h)
 		closed := background(func() error { return h.clients[0].Close(t.Context()) })
@@ -47,7 +48,8 @@ func TestCloseKeepsTheLockUntilTheCallbackReturns(t *testing.T) {
 	})
 }
 
-func TestCloseLetsTheLeaseExpireIfTheCallbackOutlastsItsContext(t *testing.T) {
+// Close lets the lease expire if the callback outlasts its context.
+func TestClose_CallbackOutlastsContext(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		did := slowToStop(t, h)
 		_, err := h.clients[0].Acquire(t.Context(), "b.unrelated")
@@ -65,7 +67,8 @@ func TestCloseLetsTheLeaseExpireIfTheCallbackOutlastsItsContext(t *testing.T) {
 	})
 }
 
-func TestARevocationStopsEveryRenewalAndFreezesTheDeadline(t *testing.T) {
+// A revocation stops every renewal and freezes the deadline.
+func TestRevoke_StopsAllRenewals(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, holder holder) {
 		h, err := holder.acquire(t.Context())
 		must(t, err)
@@ -87,7 +90,8 @@ func TestARevocationStopsEveryRenewalAndFreezesTheDeadline(t *testing.T) {
 	})
 }
 
-func TestALimitOnTheSessionParentEndsNoHold(t *testing.T) {
+// A hold limit on the session's parent ends no hold.
+func TestSession_ParentWithMaxHold(t *testing.T) {
 	simulate(t, "maxHoldSeconds", func(t *testing.T, s *locktest.Server) {
 		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true, MaxHoldSeconds: new(int32(30))})
 		var logged bytes.Buffer
@@ -100,7 +104,8 @@ func TestALimitOnTheSessionParentEndsNoHold(t *testing.T) {
 	})
 }
 
-func TestHooksAndTheLoggerSeeWaitsFailedRenewalsAndLosses(t *testing.T) {
+// Hooks and the logger see waits, failed renewals and losses.
+func TestHooks_WaitsFailuresAndLosses(t *testing.T) {
 	simulate(t, "partition", func(t *testing.T, s *locktest.Server) {
 		var logged bytes.Buffer
 		events := make(chan lock.Event, 1000)
@@ -132,7 +137,8 @@ func TestHooksAndTheLoggerSeeWaitsFailedRenewalsAndLosses(t *testing.T) {
 	})
 }
 
-func TestTheCallbackSeesALossAsSoonAsTheHoldDoes(t *testing.T) {
+// The callback sees a loss as soon as the hold does.
+func TestDo_CallbackSeesLossImmediately(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		name := cmp.Or(map[string]string{"multi": "b.outer"}[h.kind], "a")
 		wantIs(t, h.do(t.Context(), func(ctx context.Context) error {

@@ -75,7 +75,7 @@ func wantBusy(t *testing.T, errs []error) {
 }
 
 // A renewal does not wait for the claim deletion that precedes joining a session.
-func TestSessions_ClaimDeletionThrottled(t *testing.T) {
+func TestSession_ClaimDeletionThrottled(t *testing.T) {
 	simulate(t, "429", func(t *testing.T, s *locktest.Server) {
 		c, w := wiredClient(t, s, lock.Sessions("sessions"))
 		acquireEach(t, c, []string{"b"})

@@ -12,7 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
-func TestANestedAcquisitionFailsImmediatelyOrReenters(t *testing.T) {
+// A nested acquisition fails immediately, or shares the enclosing hold if it is reentrant.
+func TestNested_FailsOrReenters(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		outer, err := h.acquire(t.Context())
 		must(t, err)
@@ -33,7 +34,8 @@ func TestANestedAcquisitionFailsImmediatelyOrReenters(t *testing.T) {
 	})
 }
 
-func TestANestedRequestWaitsIfItCanBeGranted(t *testing.T) {
+// A nested request waits if it can be granted.
+func TestNested_WaitsIfGrantable(t *testing.T) {
 	simulate(t, "semaphore", func(t *testing.T, s *locktest.Server) {
 		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(2))})
 		c, ctx, other := s.Client(), s.Hold("a").Context(), s.Hold("a")
@@ -52,7 +54,8 @@ func TestANestedRequestWaitsIfItCanBeGranted(t *testing.T) {
 	})
 }
 
-func TestTheEnvironmentEnclosesAProcessOnlyWhileItsHoldLasts(t *testing.T) {
+// The environment encloses a process only while its hold lasts.
+func TestNested_EnvironmentOnlyWhileHeld(t *testing.T) {
 	t.Setenv(v1alpha1.LockNameEnv, "b,default/a")
 	t.Setenv(v1alpha1.TokenEnv, "1")
 	virtualtime.Run(t, func(t *testing.T) {

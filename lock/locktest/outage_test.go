@@ -67,7 +67,8 @@ func (h holder) cycle(ctx context.Context) error {
 	return held.Release(ctx)
 }
 
-func TestAnOutageIsReportedAtTheDeadlineAndNeverAsHeld(t *testing.T) {
+// An outage is reported at the deadline, and never as a held lock.
+func TestOutage_ReportedAtDeadline(t *testing.T) {
 	eachOutage(t, func(t *testing.T, _ *locktest.Server, h holder, board *switchboard) {
 		for range 2 { // without and with a cached lock
 			board.down.Store(true)
@@ -86,7 +87,8 @@ func TestAnOutageIsReportedAtTheDeadlineAndNeverAsHeld(t *testing.T) {
 	})
 }
 
-func TestAWaiterReportsAnOutageThatOutlastsItsObservation(t *testing.T) {
+// A waiter reports an outage that outlasts its observation of the lock.
+func TestOutage_OutlastsObservation(t *testing.T) {
 	eachOutage(t, func(t *testing.T, s *locktest.Server, h holder, board *switchboard) {
 		_, err := h.acquire(t.Context())
 		must(t, err)
@@ -104,7 +106,8 @@ func TestAWaiterReportsAnOutageThatOutlastsItsObservation(t *testing.T) {
 	})
 }
 
-func TestACanceledContextSendsNoRequest(t *testing.T) {
+// A call with a canceled context sends no request.
+func TestAcquire_CanceledContext(t *testing.T) {
 	eachOutage(t, func(t *testing.T, _ *locktest.Server, h holder, board *switchboard) {
 		must(t, h.cycle(t.Context()))
 		advance(time.Minute)
@@ -118,7 +121,8 @@ func TestACanceledContextSendsNoRequest(t *testing.T) {
 	})
 }
 
-func TestOnlyAStoppedControllerIsBlamed(t *testing.T) {
+// The error blames the controller only if it is stopped.
+func TestOutage_ControllerBlamedOnlyIfStopped(t *testing.T) {
 	simulate(t, "stopped", func(t *testing.T, s *locktest.Server) {
 		s.StopController()
 		for _, names := range [][]string{{"a.new"}, {"a", "b"}, {"a.1", "a.2"}} {
@@ -140,7 +144,8 @@ func TestOnlyAStoppedControllerIsBlamed(t *testing.T) {
 	})
 }
 
-func TestANewKeyCostsThreeRequestsAndNoSleep(t *testing.T) {
+// A new key costs three requests and no sleep.
+func TestPerKey_NewKeyCostsThreeRequests(t *testing.T) {
 	simulate(t, "known parent", func(t *testing.T, s *locktest.Server) {
 		var requests atomic.Int32
 		c := faultyClient(t, s, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {

@@ -27,7 +27,7 @@ func wantRecorded(t *testing.T, s *locktest.Server, want bool) {
 
 // A callback that returns nil after it was told to stop is reported as unrecorded, unless it has called
 // Complete while the hold lasted.
-func TestOnce_CallbackToldToStop(t *testing.T) {
+func TestRunOnce_CallbackToldToStop(t *testing.T) {
 	for _, by := range []string{"revocation", "caller", "Close", "expiry"} {
 		for _, explicit := range []bool{false, true} {
 			simulate(t, fmt.Sprint(by, "/Complete=", explicit), func(t *testing.T, s *locktest.Server) {

@@ -60,7 +60,8 @@ func eachPair(f func(name string, w *workload)) {
 	}
 }
 
-func TestEveryPairOfOptionsIsSafeUnderRandomFaults(t *testing.T) {
+// Every pair of options is safe under random faults.
+func TestOptionPairs_RandomFaults(t *testing.T) {
 	eachPair(func(name string, w *workload) {
 		simulate(t, name, func(t *testing.T, s *locktest.Server) { w.run(t, s, 0) })
 	})

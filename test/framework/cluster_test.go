@@ -24,7 +24,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
-func TestTwoClustersRunSideBySideAndStopLeavesNothing(t *testing.T) {
+// Two clusters run concurrently, and stopping them leaves nothing behind.
+func TestCluster_TwoConcurrently(t *testing.T) {
 	t.Parallel()
 	first, second := start(t, cluster.Options{}), shared.Cluster
 	makeConfigMap(t, first, "only-here")
@@ -54,7 +55,8 @@ func TestTwoClustersRunSideBySideAndStopLeavesNothing(t *testing.T) {
 	makeConfigMap(t, second, "still-alive")
 }
 
-func TestTheAPIServerComesBackWithItsData(t *testing.T) {
+// The API server keeps its data across a restart.
+func TestCluster_RestartKeepsData(t *testing.T) {
 	t.Parallel()
 	c := start(t, cluster.Options{NoControllerManager: true, NoPods: true})
 	makeConfigMap(t, c, "kept")
@@ -73,7 +75,8 @@ func TestTheAPIServerComesBackWithItsData(t *testing.T) {
 	}
 }
 
-func TestResourceVersionsBeginWhereTheyAreToldTo(t *testing.T) {
+// Resource versions start at the configured value.
+func TestCluster_FirstRevision(t *testing.T) {
 	c := start(t, cluster.Options{NoControllerManager: true, NoPods: true, FirstRevision: cluster.Nanoseconds})
 	makeConfigMap(t, c, "first")
 	first, err := get(t, c, "first")
@@ -86,7 +89,7 @@ func TestResourceVersionsBeginWhereTheyAreToldTo(t *testing.T) {
 }
 
 // Otherwise the API server would call webhooks on another machine.
-func TestServicesHaveAddressesOfThisMachine(t *testing.T) {
+func TestCluster_ServicesHaveLocalAddresses(t *testing.T) {
 	service, err := clientset.CoreV1().Services(metav1.NamespaceDefault).Create(t.Context(), &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "webhook-"}, Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 443}}},
 	}, metav1.CreateOptions{})
@@ -98,7 +101,8 @@ func TestServicesHaveAddressesOfThisMachine(t *testing.T) {
 	}
 }
 
-func TestAPausedAPIServerIsSilentUntilItResumes(t *testing.T) {
+// A suspended API server does not respond until it resumes.
+func TestCluster_SuspendedAPIServer(t *testing.T) {
 	c := shared.Cluster
 	if err := c.APIServer.Pause(); err != nil {
 		t.Fatal(err)
@@ -116,7 +120,8 @@ func TestAPausedAPIServerIsSilentUntilItResumes(t *testing.T) {
 	}
 }
 
-func TestAServiceAccountCanDoOnlyWhatItMay(t *testing.T) {
+// A service account has only its own permissions.
+func TestCluster_ServiceAccountPermissions(t *testing.T) {
 	t.Parallel()
 	c := shared.Cluster
 	config, err := c.ServiceAccountConfig(t.Context(), "default", "default")
@@ -143,7 +148,8 @@ func TestAServiceAccountCanDoOnlyWhatItMay(t *testing.T) {
 	}
 }
 
-func TestKubectlReportsWhatWentWrong(t *testing.T) {
+// A failed kubectl command reports its error.
+func TestCluster_KubectlErrors(t *testing.T) {
 	t.Parallel()
 	c := shared.Cluster
 	out, err := c.Kubectl(t.Context(), "version", "-o", "json")
@@ -155,7 +161,8 @@ func TestKubectlReportsWhatWentWrong(t *testing.T) {
 	}
 }
 
-func TestADeletedNamespaceGoesWithAllThatIsInIt(t *testing.T) {
+// A deleted namespace is removed with all its objects.
+func TestCluster_NamespaceDeletion(t *testing.T) {
 	t.Parallel()
 	c := shared.Cluster
 	api := clientFor(t, c.Config()).CoreV1()
@@ -183,7 +190,8 @@ func TestADeletedNamespaceGoesWithAllThatIsInIt(t *testing.T) {
 	}
 }
 
-func TestAFailedStartNamesTheReasonAndLeavesNothing(t *testing.T) {
+// A failed start reports the reason and leaves nothing behind.
+func TestCluster_FailedStart(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	_, err := cluster.Start(t.Context(), cluster.Options{APIServerArgs: []string{"--no-such-flag"}})
 	if err == nil || !strings.Contains(err.Error(), "no-such-flag") {

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 }
 
 // This test waits for nothing: the policies must be in effect when the first test begins.
-func TestThePoliciesAreInEffect(t *testing.T) {
+func TestEnv_PoliciesInEffect(t *testing.T) {
 	job := &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: shared.Namespace(t), Name: "gated",
@@ -56,7 +56,8 @@ func TestThePoliciesAreInEffect(t *testing.T) {
 	}
 }
 
-func TestTheControllerActsUnderItsOwnAccount(t *testing.T) {
+// The controller acts under its own service account.
+func TestEnv_ControllerUsesOwnAccount(t *testing.T) {
 	config, err := shared.ControllerConfig(t.Context())
 	if err != nil {
 		t.Fatal(err)

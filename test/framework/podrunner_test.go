@@ -19,7 +19,8 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-func TestACommandRunsWithItsEnvironmentAndSucceeds(t *testing.T) {
+// A command runs with its environment and succeeds.
+func TestPodRunner_CommandSucceeds(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", `echo "$TOKEN $NAME $1"`, "sh"), func(p *corev1.Pod) {
 		p.Annotations = map[string]string{"distlock.dev/fencing-token": "17"}
@@ -42,7 +43,8 @@ func TestACommandRunsWithItsEnvironmentAndSucceeds(t *testing.T) {
 	}
 }
 
-func TestAFailedCommandReportsItsExitCode(t *testing.T) {
+// A failed command reports its exit code.
+func TestPodRunner_ExitCode(t *testing.T) {
 	t.Parallel()
 	pod := until(t, run(t, container("main", "sh", "-c", "exit 7")), ended)
 	if pod.Status.Phase != corev1.PodFailed || exitCode(pod) != 7 {
@@ -50,7 +52,8 @@ func TestAFailedCommandReportsItsExitCode(t *testing.T) {
 	}
 }
 
-func TestAProgramThatIsNotThereFailsThePod(t *testing.T) {
+// A missing program fails the pod.
+func TestPodRunner_MissingProgram(t *testing.T) {
 	t.Parallel()
 	pod := until(t, run(t, container("main", "/no/such/program")), ended)
 	state := pod.Status.ContainerStatuses[0].State.Terminated
@@ -59,7 +62,8 @@ func TestAProgramThatIsNotThereFailsThePod(t *testing.T) {
 	}
 }
 
-func TestInitContainersRunFirstAndInOrder(t *testing.T) {
+// Init containers run first and in order.
+func TestPodRunner_InitContainersInOrder(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "cat steps"), func(p *corev1.Pod) {
 		p.Spec.InitContainers = []corev1.Container{
@@ -72,7 +76,8 @@ func TestInitContainersRunFirstAndInOrder(t *testing.T) {
 	wantLog(t, pod, "1\n2\n")
 }
 
-func TestAFailedInitContainerFailsThePod(t *testing.T) {
+// A failed init container fails the pod.
+func TestPodRunner_InitContainerFails(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "echo ran"), func(p *corev1.Pod) {
 		p.Spec.InitContainers = []corev1.Container{container("init", "false")}
@@ -86,7 +91,7 @@ func TestAFailedInitContainerFailsThePod(t *testing.T) {
 }
 
 // The sidecar is restarted while the pod works, and its exit codes don't count.
-func TestASidecarRunsUntilTheOthersHaveEnded(t *testing.T) {
+func TestPodRunner_SidecarOutlivesContainers(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "until test -e again; do sleep 0.1; done; echo done"), func(p *corev1.Pod) {
 		sidecar := container("sidecar", "sh", "-c", "test -e once || { touch once; exit 3; }; trap 'echo asked; exit 4' TERM; touch again; while :; do sleep 0.1; done")
@@ -101,7 +106,8 @@ func TestASidecarRunsUntilTheOthersHaveEnded(t *testing.T) {
 	wantLog(t, pod, "done\n")
 }
 
-func TestASidecarIsAskedToEndAfterTheOthersOfADeletedPod(t *testing.T) {
+// In a deleted pod, a sidecar is terminated after the other containers.
+func TestPodRunner_SidecarTerminatedLast(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "trap 'sleep 1; touch ended; exit 0' TERM; until test -e trapped; do sleep 0.1; done; echo ready; while :; do sleep 0.1; done"), keepObject, func(p *corev1.Pod) {
 		sidecar := container("sidecar", "sh", "-c", "trap 'test -e ended && exit 6' TERM; touch trapped; while :; do sleep 0.1; done")
@@ -117,7 +123,8 @@ func TestASidecarIsAskedToEndAfterTheOthersOfADeletedPod(t *testing.T) {
 	releaseObject(t, pod)
 }
 
-func TestOnFailureRestartsUntilSuccess(t *testing.T) {
+// With the restart policy OnFailure, a container restarts until it succeeds.
+func TestPodRunner_RestartOnFailure(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "test -e again || { touch again; exit 3; }"), func(p *corev1.Pod) {
 		p.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
@@ -129,7 +136,8 @@ func TestOnFailureRestartsUntilSuccess(t *testing.T) {
 	}
 }
 
-func TestADeletedPodIsTerminatedInOrder(t *testing.T) {
+// A deleted pod is terminated gracefully.
+func TestPodRunner_GracefulDeletion(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "trap 'echo bye; exit 5' TERM; echo ready; while :; do sleep 0.1; done"), keepObject)
 	untilLog(t, pod, "ready\n")
@@ -146,7 +154,8 @@ func TestADeletedPodIsTerminatedInOrder(t *testing.T) {
 	untilGone(t, pod)
 }
 
-func TestAPodThatIgnoresSIGTERMIsKilledAfterItsGrace(t *testing.T) {
+// A pod that ignores SIGTERM is killed after its grace period.
+func TestPodRunner_KilledAfterGracePeriod(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.1; done"), keepObject)
 	untilLog(t, pod, "ready\n")
@@ -162,7 +171,8 @@ func TestAPodThatIgnoresSIGTERMIsKilledAfterItsGrace(t *testing.T) {
 	releaseObject(t, pod)
 }
 
-func TestASecondDeletionShortensTheGrace(t *testing.T) {
+// A second deletion shortens the grace period.
+func TestPodRunner_SecondDeletionShortensGrace(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.1; done"))
 	untilLog(t, pod, "ready\n")
@@ -171,7 +181,8 @@ func TestASecondDeletionShortensTheGrace(t *testing.T) {
 	untilGone(t, pod)
 }
 
-func TestAPodDeletedByForceIsKilled(t *testing.T) {
+// A force-deleted pod is killed.
+func TestPodRunner_ForceDeletion(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "trap 'echo asked' TERM; echo ready; while :; do sleep 600 & wait; done"))
 	untilLog(t, pod, "ready\n")
@@ -180,7 +191,8 @@ func TestAPodDeletedByForceIsKilled(t *testing.T) {
 	untilLog(t, pod, "asked\n")
 }
 
-func TestWithoutACommandAPodRunsUntilSomebodySaysOtherwise(t *testing.T) {
+// A pod without a command runs until it is ended externally.
+func TestPodRunner_NoCommand(t *testing.T) {
 	t.Parallel()
 	pod := until(t, run(t, container("main")), func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
 	setPhase(t, pod, corev1.PodSucceeded)
@@ -196,7 +208,8 @@ func TestWithoutACommandAPodRunsUntilSomebodySaysOtherwise(t *testing.T) {
 	releaseObject(t, deleted)
 }
 
-func TestKubectlLogsShowsAndFollowsTheOutput(t *testing.T) {
+// kubectl logs shows and follows a container's output.
+func TestPodRunner_Logs(t *testing.T) {
 	t.Parallel()
 	pod := run(t, container("main", "sh", "-c", "echo one; echo two; while ! test -e go; do sleep 0.1; done; echo three"))
 	untilLog(t, pod, "two\n")
@@ -220,7 +233,8 @@ func TestKubectlLogsShowsAndFollowsTheOutput(t *testing.T) {
 	}
 }
 
-func TestAJobCompletesThroughItsPods(t *testing.T) {
+// A Job completes through its pods.
+func TestPodRunner_JobCompletes(t *testing.T) {
 	t.Parallel()
 	job := &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "job-", Namespace: "default"},

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-func TestABoundIsKeptOrNot(t *testing.T) {
+// Each bound is reported as kept or not kept.
+func TestBounds_KeptOrExceeded(t *testing.T) {
 	r := report{
 		comparison: comparison{alone: []figure{
 			{Name: "acquire", Ratio: 1.4}, {Name: "acquire-baseline", Ratio: 2}, {Name: "release", Ratio: 2.4}, {Name: "release-baseline", Ratio: 2},

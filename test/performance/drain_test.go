@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-func TestTheShareOfSomeDrainsIsTheirMedian(t *testing.T) {
+// The share of several drains is their median.
+func TestDrain_MedianShare(t *testing.T) {
 	of := func(rates ...float64) (all []drained) {
 		for _, r := range rates {
 			all = append(all, drained{waiters: 100, rate: r, bareRate: 200})
@@ -27,7 +28,8 @@ func TestTheShareOfSomeDrainsIsTheirMedian(t *testing.T) {
 	}
 }
 
-func TestWhatADrainPutsOnTheWireIsCountedForEachThatWaited(t *testing.T) {
+// A drain's traffic is counted per waiter.
+func TestDrain_TrafficPerWaiter(t *testing.T) {
 	got := map[string]float64{}
 	for _, m := range measuresOf([]drained{
 		{waiters: 100, rate: 50, bareRate: 100, events: 100, spent: spent{0, 0, 40 * time.Millisecond}, requests: map[string]int{"clients PUT distlocks/status": 101}},
@@ -45,7 +47,8 @@ func TestWhatADrainPutsOnTheWireIsCountedForEachThatWaited(t *testing.T) {
 	}
 }
 
-func TestEveryEventOfAWatchIsCountedHoweverItArrives(t *testing.T) {
+// Every watch event is counted, however it arrives.
+func TestWire_CountsEveryWatchEvent(t *testing.T) {
 	stream := strings.Repeat("{\"type\":\"MODIFIED\",\"object\":{}}\n", 5)
 	for size := 1; size <= len(stream); size++ {
 		var events atomic.Int64
@@ -61,7 +64,8 @@ func TestEveryEventOfAWatchIsCountedHoweverItArrives(t *testing.T) {
 	}
 }
 
-func TestPhasesOfPackageLockShareAStage(t *testing.T) {
+// The phases that measure the Go client share a stage.
+func TestPhases_ClientPhasesShareStage(t *testing.T) {
 	got := onStages([]string{"rounds", "idle", "client", "drain"})
 	want := [][]string{{"rounds"}, {"idle"}, {"client", "drain"}}
 	if !slices.EqualFunc(got, want, slices.Equal[[]string]) {

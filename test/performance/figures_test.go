@@ -17,7 +17,8 @@ func upTo(n int) []time.Duration {
 	return all
 }
 
-func TestTheMedianIsTheMiddleOrTheMeanOfTheMiddleTwo(t *testing.T) {
+// The median is the middle sample, or the mean of the middle two.
+func TestFigures_Median(t *testing.T) {
 	for _, c := range []struct {
 		samples []time.Duration
 		want    time.Duration
@@ -37,7 +38,8 @@ func TestTheMedianIsTheMiddleOrTheMeanOfTheMiddleTwo(t *testing.T) {
 	}
 }
 
-func TestP99LeavesOneInAHundredAbove(t *testing.T) {
+// One sample in a hundred is above the 99th percentile.
+func TestFigures_P99(t *testing.T) {
 	for _, c := range []struct {
 		n    int
 		want time.Duration
@@ -48,7 +50,8 @@ func TestP99LeavesOneInAHundredAbove(t *testing.T) {
 	}
 }
 
-func TestStatisticsLeaveTheSamplesInTheirOrder(t *testing.T) {
+// Computing statistics does not reorder the samples.
+func TestFigures_SamplesNotReordered(t *testing.T) {
 	samples := []time.Duration{3, 1, 2}
 	median(samples)
 	quantile(samples, 0.99)
@@ -57,7 +60,8 @@ func TestStatisticsLeaveTheSamplesInTheirOrder(t *testing.T) {
 	}
 }
 
-func TestEveryFigureIsComparedWithTheFloor(t *testing.T) {
+// Every figure is compared with the floor.
+func TestFigures_RatioToFloor(t *testing.T) {
 	s := samples{
 		floor: []time.Duration{10, 10, 30}, freeLock: []time.Duration{25},
 		nextFromComplete: []time.Duration{35}, nextFromPod: []time.Duration{45}, complete: []time.Duration{100},

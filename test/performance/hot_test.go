@@ -18,7 +18,8 @@ func (blockedTurn) acquire(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func TestABlockedLockFailsTheRunInsteadOfScoringZero(t *testing.T) {
+// A blocked lock fails the run instead of scoring zero.
+func TestHot_BlockedLockFailsRun(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		c := contest{from: time.Now(), until: time.Now().Add(time.Second)}
 		if err := c.run(t.Context(), []turn{blockedTurn{}}); !errors.Is(err, errBlocked) {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-func TestWhatCostsNothingIsLeftOutOfALogarithmicPlot(t *testing.T) {
+// Zero values are omitted from a logarithmic plot.
+func TestPlot_OmitsZeroOnLogScale(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "plots", "x.svg")
 	g := growth{name: "x", of: "things", each: "second", delay: "from here to there", steps: []step{{Of: 1}, {Of: 10, Writes: 2, Latency: 30}}}
 	if err := g.plot(file); err != nil {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-func TestTheKernelsFilesAreRead(t *testing.T) {
+// The kernel's process files are parsed.
+func TestProc_ParsesKernelFiles(t *testing.T) {
 	peak, err := parsePeak("Name:\tmanager\nVmPeak:\t 2000000 kB\nVmHWM:\t   74560 kB\nVmRSS:\t   70000 kB\n")
 	if err != nil || peak != 74560*1024 {
 		t.Errorf("got %v, %v", peak, err)

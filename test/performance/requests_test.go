@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-func TestOnlyTheControllersOwnRequestsAreRead(t *testing.T) {
+// Only the controller's own requests are read.
+func TestRequests_OnlyFromController(t *testing.T) {
 	log := strings.Join([]string{
 		`I0730 12:00:00.000001    7 httplog.go:141] "HTTP" verb="PUT" URI="/apis/distlock.dev/v1alpha1/namespaces/bench/distlocks/lock/status" latency="4ms" userAgent="manager/v0.0.0 (linux/amd64) kubernetes/$Format" audit-ID="x" srcIP="127.0.0.1:1" apf_pl="workload-low" resp=200`,
 		`I0730 12:00:01.000000    7 httplog.go:141] "HTTP" verb="LIST" URI="/api/v1/namespaces/bench/pods?limit=1&labelSelector=a%3Db" latency="1ms" userAgent="manager/v0.0.0" resp=200`,
@@ -35,7 +36,8 @@ func TestOnlyTheControllersOwnRequestsAreRead(t *testing.T) {
 	}
 }
 
-func TestRequestsCountForTheActInWhichTheyWereReceived(t *testing.T) {
+// A request counts for the step during which it was received.
+func TestRequests_AttributedByReceiveTime(t *testing.T) {
 	at := func(second int) time.Time { return time.Date(2030, 1, 1, 0, 0, second, 0, time.UTC) }
 	put := func(second int) request {
 		return request{received: at(second), verb: "PUT", resource: "distlocks/status", code: "200"}
@@ -54,7 +56,8 @@ func TestRequestsCountForTheActInWhichTheyWereReceived(t *testing.T) {
 	}
 }
 
-func TestRequestsAreCountedByWhoMadeThem(t *testing.T) {
+// Requests are counted by their user.
+func TestRequests_CountedByUser(t *testing.T) {
 	began := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(second int, agent, verb, resource, code string) request {
 		return request{agent: agent, received: began.Add(time.Duration(second) * time.Second), verb: verb, resource: resource, code: code}
@@ -74,7 +77,8 @@ func TestRequestsAreCountedByWhoMadeThem(t *testing.T) {
 	}
 }
 
-func TestAResourceIsNamedWithItsSubresource(t *testing.T) {
+// A resource is named with its subresource.
+func TestRequests_SubresourceInName(t *testing.T) {
 	for path, want := range map[string]string{
 		"/api/v1/namespaces/a/pods/b/status":                   "pods/status",
 		"/api/v1/nodes/b":                                      "nodes",
@@ -91,7 +95,8 @@ func TestAResourceIsNamedWithItsSubresource(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatMayChangeSomethingIsAWrite(t *testing.T) {
+// Only a request that can change something counts as a write.
+func TestRequests_WriteClassification(t *testing.T) {
 	began := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(second int, verb, resource string) request {
 		return request{received: began.Add(time.Duration(second) * time.Second), verb: verb, resource: resource}

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-func TestATableIsPutIntoItsPlaceAgainAndAgain(t *testing.T) {
+// Putting a table into the page is repeatable.
+func TestTable_PutIsIdempotent(t *testing.T) {
 	page := "prose\n<!-- measured: a -->\n<!-- end -->\nmore\n<!-- measured: b -->\nold\n<!-- end -->\n"
 	for range 2 {
 		var err error
@@ -24,7 +25,8 @@ func TestATableIsPutIntoItsPlaceAgainAndAgain(t *testing.T) {
 	}
 }
 
-func TestThePageHasAPlaceForEachTable(t *testing.T) {
+// The performance page has a marker for each table.
+func TestTable_PageHasEachMarker(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/performance.md")
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +38,8 @@ func TestThePageHasAPlaceForEachTable(t *testing.T) {
 	}
 }
 
-func TestEachLockHasOneRowWithTheResultsOfAllPhases(t *testing.T) {
+// Each lock has one row with the results of all phases.
+func TestTable_OneRowPerLock(t *testing.T) {
 	c := comparison{
 		alone:     []figure{{Name: "acquire", Label: "Acquire"}, {Name: "alone-redis", Label: "Redis", Ratio: 2}},
 		handovers: []figure{{Name: "handover-redis", Label: "Redis", Median: 3 * time.Millisecond, Ratio: 4}},

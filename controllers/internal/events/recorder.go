@@ -54,30 +54,30 @@ func NewRecorder(api eventsclient.EventsV1Interface, scheme *runtime.Scheme, clk
 // Eventf implements events.EventRecorder. It returns at once, and the event is stored
 // later.
 func (r *Recorder) Eventf(regarding, related runtime.Object, eventtype, reason, action, note string, args ...any) {
-	about, err := reference.GetReference(r.scheme, regarding)
+	subject, err := reference.GetReference(r.scheme, regarding)
 	if err != nil {
 		log.Log.Error(err, "can't create an event: its object is of an unknown kind", "reason", reason)
 		return
 	}
-	var beside *corev1.ObjectReference
+	var relatedRef *corev1.ObjectReference
 	if related != nil {
-		beside, _ = reference.GetReference(r.scheme, related) // if this fails, the event names no related object
+		relatedRef, _ = reference.GetReference(r.scheme, related) // if this fails, the event names no related object
 	}
 	now := r.clock.Now()
-	note = shorten(fmt.Sprintf(note, args...))
+	note = truncate(fmt.Sprintf(note, args...))
 	unique := now.UnixNano()
-	if isOfHold(reason) {
-		unique = hashOf(string(about.UID), reason, note)
+	if isHoldEvent(reason) {
+		unique = hashOf(string(subject.UID), reason, note)
 	}
 	e := &eventsv1.Event{
-		ObjectMeta:          metav1.ObjectMeta{Namespace: about.Namespace, Name: util.GenerateEventName(about.Name, unique)},
+		ObjectMeta:          metav1.ObjectMeta{Namespace: subject.Namespace, Name: util.GenerateEventName(subject.Name, unique)},
 		EventTime:           metav1.NewMicroTime(now),
 		ReportingController: v1alpha1.ControllerServiceAccount,
 		ReportingInstance:   v1alpha1.ControllerServiceAccount + "-" + r.host,
 		Action:              action,
 		Reason:              reason,
-		Regarding:           *about,
-		Related:             beside,
+		Regarding:           *subject,
+		Related:             relatedRef,
 		Note:                note,
 		Type:                eventtype,
 	}
@@ -94,10 +94,10 @@ func (r *Recorder) Eventf(regarding, related runtime.Object, eventtype, reason, 
 	}
 }
 
-// isOfHold reports whether events with this reason tell what became of a hold. Their note has its
+// isHoldEvent reports whether events with this reason tell what became of a hold. Their note has its
 // token, so no two are the same. When a replica dies, another one may tell the same once more. So
 // the name of such an event depends on nothing else, and the second one is refused.
-func isOfHold(reason string) bool {
+func isHoldEvent(reason string) bool {
 	return reason == Granted || reason == Revoked || reason == Expired
 }
 
@@ -109,8 +109,8 @@ func hashOf(parts ...string) int64 {
 	return int64(h.Sum64() >> 1) // it must not be negative
 }
 
-// shorten cuts a note that is too long: the API server accepts 1024 bytes.
-func shorten(note string) string {
+// truncate cuts a note that is too long: the API server accepts 1024 bytes.
+func truncate(note string) string {
 	if len(note) > 900 {
 		return strings.ToValidUTF8(note[:900], "") + "…"
 	}
@@ -134,14 +134,14 @@ func (r *Recorder) Start(ctx context.Context) error {
 	}
 }
 
-// longestPause is the longest pause between two tries.
-const longestPause = 10 * time.Second
+// maxRetryDelay is the longest pause between two tries.
+const maxRetryDelay = 10 * time.Second
 
 // store tries to store an event until it is stored or refused. It gives up after some
 // minutes.
 func (r *Recorder) store(ctx context.Context, e *eventsv1.Event) {
 	var last error
-	err := wait.ExponentialBackoffWithContext(ctx, wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Jitter: 0.5, Steps: 12, Cap: longestPause}, func(ctx context.Context) (bool, error) {
+	err := wait.ExponentialBackoffWithContext(ctx, wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Jitter: 0.5, Steps: 12, Cap: maxRetryDelay}, func(ctx context.Context) (bool, error) {
 		_, last = r.api.Events(e.Namespace).Create(ctx, e, metav1.CreateOptions{})
 		switch {
 		case last == nil, apierrors.IsAlreadyExists(last): // it was stored before, but the answer was lost

@@ -89,7 +89,7 @@ func (f Reconciler) finish(ctx context.Context, job *batchv1.Job) error {
 	}
 	if alreadyDone { // the Job controller reports the reason of a failure, but not of a success
 		f.Events.Eventf(job, nil, corev1.EventTypeNormal, events.AlreadyDone, "Complete",
-			"Completed without running a pod: DistLock %s has already recorded the work %s", request.LockOf(job), objects.FactsOf(job).Once)
+			"Completed without running a pod: DistLock %s has already recorded the work %s", request.LockOf(job), jobstate.Of(job).Once)
 	}
 	return nil
 }

@@ -23,11 +23,11 @@ const (
 
 // batch has the turns of a lock that have yet to be stored. The zero value has none.
 type batch struct {
-	lock   *v1alpha1.DistLock // the last version in which a hold began or ended
-	before int64              // the lock's version before the first change
-	token  int64              // the lock's token then
-	since  time.Time          // when the first change was seen
-	turns  []turn
+	lock    *v1alpha1.DistLock // the last version in which a hold began or ended
+	before  int64              // the lock's version before the first change
+	token   int64              // the lock's token then
+	since   time.Time          // when the first change was seen
+	entries []entry
 	// Which write it is after a pause in which nothing happened.
 	isFirst, isSecond bool
 }
@@ -44,17 +44,17 @@ func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldCh
 	version, skipped := objects.VersionOf(now), skippedVersions(before, now)
 	for _, c := range changes {
 		from := now
-		if c.Ended {
+		if c.Ending != "" {
 			from = before
 		}
 		i := slices.IndexFunc(from.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == c.Owner && h.FencingToken == c.Token })
 		if i < 0 {
 			continue // the lock was deleted and created again meanwhile
 		}
-		b.put(turnOf(from.Status.Holders[i], c, version, skipped, at))
+		b.put(entryOf(from.Status.Holders[i], c, version, skipped, at))
 	}
-	slices.SortStableFunc(b.turns, inOrder)
-	b.turns = sumUp(b.turns, maxPending, at)
+	slices.SortStableFunc(b.entries, compareEntries)
+	b.entries = compact(b.entries, maxPending, at)
 }
 
 func versionBefore(l *v1alpha1.DistLock) int64 {
@@ -74,9 +74,9 @@ func skippedVersions(before, now *v1alpha1.DistLock) bool {
 	})
 }
 
-func turnOf(h v1alpha1.Hold, c metrics.HoldChange, version int64, skipped bool, at time.Time) turn {
-	t := turn{PastTurn: v1alpha1.PastTurn{
-		Holder: protocol.PastNameOf(h.Owner, h.Ref), State: v1alpha1.TurnHolding, HeldSince: metav1.NewTime(c.Since), FencingToken: h.FencingToken,
+func entryOf(h v1alpha1.Hold, c metrics.HoldChange, version int64, skipped bool, at time.Time) entry {
+	t := entry{PastTurn: v1alpha1.PastTurn{
+		Holder: protocol.HistoryNameOf(h.Owner, h.Ref), State: v1alpha1.TurnHolding, HeldSince: metav1.NewTime(c.Since), FencingToken: h.FencingToken,
 	}}
 	if h.Mode != v1alpha1.Exclusive {
 		t.Mode = h.Mode
@@ -84,56 +84,49 @@ func turnOf(h v1alpha1.Hold, c metrics.HoldChange, version int64, skipped bool, 
 	if !c.Waited.IsZero() && c.Since.Sub(c.Waited) >= time.Second {
 		t.WaitingSince = &metav1.Time{Time: c.Waited}
 	}
-	if !c.Ended {
-		t.began = version
+	if c.Ending == "" {
+		t.startedAt = version
 		return t
 	}
 	t.earlier, t.ended, t.Until = true, version, &metav1.Time{Time: at}
-	switch {
-	case skipped:
+	if t.State = string(c.Ending); skipped {
 		t.State = v1alpha1.TurnUnknown
-	case h.RevokeTime != nil:
-		t.State = v1alpha1.TurnRevoked
-	case c.Expired:
-		t.State = v1alpha1.TurnExpired
-	default:
-		t.State = v1alpha1.TurnReleased
 	}
 	return t
 }
 
 // put adds a turn, in place of what was known when it began.
-func (b *batch) put(t turn) {
-	if i := slices.IndexFunc(b.turns, t.continues); i >= 0 {
-		t.began, t.earlier = b.turns[i].began, b.turns[i].earlier
+func (b *batch) put(t entry) {
+	if i := slices.IndexFunc(b.entries, t.continues); i >= 0 {
+		t.startedAt, t.earlier = b.entries[i].startedAt, b.entries[i].earlier
 		if t.WaitingSince == nil { // after a restart, nobody has seen it wait
-			t.WaitingSince = b.turns[i].WaitingSince
+			t.WaitingSince = b.entries[i].WaitingSince
 		}
-		b.turns[i] = t
+		b.entries[i] = t
 		return
 	}
-	b.turns = append(b.turns, t)
+	b.entries = append(b.entries, t)
 }
 
 // continues reports whether a turn is another one that had not ended yet.
-func (t turn) continues(earlier turn) bool {
+func (t entry) continues(earlier entry) bool {
 	return earlier.isOpen() && protocol.MatchesName(earlier.Holder, t.Holder) && earlier.FencingToken == t.FencingToken
 }
 
-func inOrder(a, b turn) int {
+func compareEntries(a, b entry) int {
 	return cmp.Or(a.HeldSince.Compare(b.HeldSince.Time), cmp.Compare(a.FencingToken, b.FencingToken))
 }
 
-// then returns the batch with what came after it.
-func (b *batch) then(later *batch) *batch {
+// followedBy returns the batch with what came after it.
+func (b *batch) followedBy(later *batch) *batch {
 	if later.lock == nil {
 		return b
 	}
 	b.lock = later.lock
-	for _, t := range later.turns {
+	for _, t := range later.entries {
 		b.put(t)
 	}
-	b.turns = sumUp(b.turns, maxPending, later.since)
+	b.entries = compact(b.entries, maxPending, later.since)
 	return b
 }
 
@@ -145,11 +138,11 @@ func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool
 	if h.LockVersion >= version {
 		return false
 	}
-	stored := make([]turn, 0, len(h.Turns)+len(b.turns)+1)
+	stored := make([]entry, 0, len(h.Turns)+len(b.entries)+1)
 	for _, t := range h.Turns {
-		stored = append(stored, turn{PastTurn: t})
+		stored = append(stored, entry{PastTurn: t})
 	}
-	all := batch{turns: stored}
+	all := batch{entries: stored}
 	switch {
 	case h.LockVersion == 0 && b.token == 0:
 		h.RecordedSince = b.lock.CreationTimestamp
@@ -162,51 +155,51 @@ func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool
 		}
 		all.put(gap(h.RecordedUntil.Time, until))
 	}
-	for _, t := range b.turns {
+	for _, t := range b.entries {
 		switch {
-		case max(t.began, t.ended) <= h.LockVersion: // it is in there
-		case t.State == v1alpha1.TurnsSummedUp && t.began <= h.LockVersion: // a part of it is
+		case max(t.startedAt, t.ended) <= h.LockVersion: // it is in there
+		case t.State == v1alpha1.TurnsSummedUp && t.startedAt <= h.LockVersion: // a part of it is
 			all.put(gap(h.RecordedUntil.Time, t.end()))
 		default:
 			all.put(t)
 		}
 	}
-	for i := range all.turns {
-		all.turns[i].earlier = false
+	for i := range all.entries {
+		all.entries[i].earlier = false
 	}
-	all.endUnseen(b.lock, watchedSince)
-	slices.SortStableFunc(all.turns, inOrder)
-	h.Turns = bound(h, all.turns, now)
+	all.closeUnobserved(b.lock, watchedSince)
+	slices.SortStableFunc(all.entries, compareEntries)
+	h.Turns = trim(h, all.entries, now)
 	h.LockVersion, h.FencingToken, h.RecordedUntil = version, b.lock.Status.FencingToken, metav1.NewTime(now)
 	return true
 }
 
 // gap is a time in which there may have been turns that nobody recorded. It is never negative,
 // although the times may be of two clocks.
-func gap(from, to time.Time) turn {
+func gap(from, to time.Time) entry {
 	if to.Before(from) {
 		to = from
 	}
-	return turn{PastTurn: v1alpha1.PastTurn{State: v1alpha1.TurnsMissing, HeldSince: metav1.NewTime(from), Until: &metav1.Time{Time: to}}}
+	return entry{PastTurn: v1alpha1.PastTurn{State: v1alpha1.TurnsMissing, HeldSince: metav1.NewTime(from), Until: &metav1.Time{Time: to}}}
 }
 
-// endUnseen ends the turns that had not ended when they were stored, and that ended while nobody
+// closeUnobserved ends the turns that had not ended when they were stored, and that ended while nobody
 // watched.
-func (b *batch) endUnseen(lock *v1alpha1.DistLock, watchedSince time.Time) {
-	for i, t := range b.turns {
+func (b *batch) closeUnobserved(lock *v1alpha1.DistLock, watchedSince time.Time) {
+	for i, t := range b.entries {
 		held := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool {
-			return h.FencingToken == t.FencingToken && protocol.MatchesName(t.Holder, protocol.PastNameOf(h.Owner, h.Ref))
+			return h.FencingToken == t.FencingToken && protocol.MatchesName(t.Holder, protocol.HistoryNameOf(h.Owner, h.Ref))
 		})
 		if t.isOpen() && !held {
-			b.turns[i].State = v1alpha1.TurnUnknown
-			b.turns[i].Until = gap(t.HeldSince.Time, watchedSince).Until
+			b.entries[i].State = v1alpha1.TurnUnknown
+			b.entries[i].Until = gap(t.HeldSince.Time, watchedSince).Until
 		}
 	}
 }
 
-// bound returns the turns that a history keeps. If it forgets some, RecordedSince says so.
-func bound(h *v1alpha1.LockHistory, turns []turn, now time.Time) []v1alpha1.PastTurn {
-	turns = sumUp(turns, maxStored, now)
+// trim returns the turns that a history keeps. If it forgets some, RecordedSince says so.
+func trim(h *v1alpha1.LockHistory, turns []entry, now time.Time) []v1alpha1.PastTurn {
+	turns = compact(turns, maxStored, now)
 	kept := make([]v1alpha1.PastTurn, 0, len(turns))
 	for i, t := range turns {
 		tooMany := len(turns)-i > maxStored

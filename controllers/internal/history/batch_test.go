@@ -51,7 +51,7 @@ func (w *watched) write(after time.Duration, decide func(protocol.State) (protoc
 	var changes []metrics.HoldChange
 	for _, h := range before.Status.Holders {
 		if !slices.ContainsFunc(w.lock.Status.Holders, func(o v1alpha1.Hold) bool { return o.FencingToken == h.FencingToken }) {
-			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.got[h.Owner], Waited: w.came[h.Owner], Ended: true})
+			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.got[h.Owner], Waited: w.came[h.Owner], Ending: protocol.Released})
 		}
 	}
 	for _, h := range w.lock.Status.Holders {
@@ -103,7 +103,8 @@ func want(t *testing.T, h *v1alpha1.LockHistory, want string) {
 	}
 }
 
-func TestAHistoryHasWhoWaitedAndWhoHeld(t *testing.T) {
+// A history records both waits and holds.
+func TestHistory_WaitersAndHolders(t *testing.T) {
 	w, h, b := newLock(t), &v1alpha1.LockHistory{}, &batch{}
 	w.grant(0, "export", b)
 	b.addTo(h, start, w.now)
@@ -120,7 +121,8 @@ func TestAHistoryHasWhoWaitedAndWhoHeld(t *testing.T) {
 	}
 }
 
-func TestWhatIsStoredAlreadyIsNotStoredTwice(t *testing.T) {
+// Entries that are already stored are not stored again.
+func TestHistory_NoDuplicates(t *testing.T) {
 	w, h, b, other := newLock(t), &v1alpha1.LockHistory{}, &batch{}, &batch{}
 	w.grant(0, "a", b, other)
 	w.release(time.Minute, b, other)
@@ -135,7 +137,7 @@ func TestWhatIsStoredAlreadyIsNotStoredTwice(t *testing.T) {
 }
 
 // A replica has summed up turns of which another one has stored a part.
-func TestAPartOfASumIsAGapAndNotCountedTwice(t *testing.T) {
+func TestHistory_PartialSummaryIsGap(t *testing.T) {
 	w, h, b, other := newLock(t), &v1alpha1.LockHistory{}, &batch{}, &batch{}
 	for i := range 10 * maxPending {
 		w.grant(time.Second, fmt.Sprint(i), b, other)
@@ -163,7 +165,8 @@ func turnsIn(h *v1alpha1.LockHistory) (n int64) {
 	return n
 }
 
-func TestANewLeaderRecordsAGapOnlyWhereTurnsMayBeMissing(t *testing.T) {
+// A new leader records a gap only where entries might be missing.
+func TestHistory_GapOnlyWhereEntriesMayBeMissing(t *testing.T) {
 	recorded := func() (*watched, *v1alpha1.LockHistory) {
 		w, h, b := newLock(t), &v1alpha1.LockHistory{}, &batch{}
 		w.grant(0, "a", b)
@@ -187,7 +190,8 @@ func TestANewLeaderRecordsAGapOnlyWhereTurnsMayBeMissing(t *testing.T) {
 	want(t, h, "a Unknown 5m, Gap 4m, c Holding")
 }
 
-func TestAnInterruptedWatchInventsNoEnd(t *testing.T) {
+// An interrupted watch does not record an end that it did not observe.
+func TestHistory_InterruptedWatch(t *testing.T) {
 	w, b := newLock(t), &batch{}
 	w.grant(0, "a", b)
 	before := w.lock
@@ -196,7 +200,7 @@ func TestAnInterruptedWatchInventsNoEnd(t *testing.T) {
 	w.release(time.Minute)
 	w.grant(time.Minute, "c")
 	b.observe(before, w.lock, []metrics.HoldChange{
-		{Owner: "a", Token: before.Status.FencingToken, Since: start, Ended: true}, {Owner: "c", Token: w.lock.Status.FencingToken, Since: w.now},
+		{Owner: "a", Token: before.Status.FencingToken, Since: start, Ending: protocol.Released}, {Owner: "c", Token: w.lock.Status.FencingToken, Since: w.now},
 	}, w.now)
 	h := &v1alpha1.LockHistory{}
 	b.addTo(h, start, w.now)
@@ -205,7 +209,7 @@ func TestAnInterruptedWatchInventsNoEnd(t *testing.T) {
 
 // A busy lock changes hands hundreds of times a second. No turn is lost, and long ones can still be
 // seen.
-func TestAHotLockNeedsLittleRoom(t *testing.T) {
+func TestHistory_HotLockStaysSmall(t *testing.T) {
 	w, h, turns := newLock(t), &v1alpha1.LockHistory{}, int64(0)
 	for minute := range 200 {
 		b := &batch{}
@@ -219,8 +223,8 @@ func TestAHotLockNeedsLittleRoom(t *testing.T) {
 			w.release(30*time.Minute, b)
 			turns++
 		}
-		if len(b.turns) > maxPending {
-			t.Fatalf("%d turns in memory", len(b.turns))
+		if len(b.entries) > maxPending {
+			t.Fatalf("%d turns in memory", len(b.entries))
 		}
 		w.now = w.now.Add(59 * time.Second)
 		b.addTo(h, start, w.now)
@@ -233,7 +237,8 @@ func TestAHotLockNeedsLittleRoom(t *testing.T) {
 	}
 }
 
-func TestAHistoryIsBoundedInBytesAndAge(t *testing.T) {
+// A history is limited in size and age.
+func TestHistory_BoundedBySizeAndAge(t *testing.T) {
 	w, h := newLock(t), &v1alpha1.LockHistory{}
 	for i := range 3 * maxStored {
 		b := &batch{}

@@ -33,23 +33,23 @@ import (
 )
 
 const (
-	// firstPause is how long after the first change a history is written, so that a release and
+	// initialDelay is how long after the first change a history is written, so that a release and
 	// the next grant are one write.
-	firstPause = 2 * time.Second
-	// pause is the time between two writes of the same history. After a quiet one, the second write
+	initialDelay = 2 * time.Second
+	// writeInterval is the time between two writes of the same history. After a quiet one, the second write
 	// comes as soon as the first. So mostly the end of a turn is recorded at once, too.
-	pause = time.Minute
-	// writesInASecond bounds the writes of all histories together. etcd keeps old versions for some
+	writeInterval = time.Minute
+	// writesPerSecond bounds the writes of all histories together. etcd keeps old versions for some
 	// minutes: at this rate, they need about 30 MB.
-	writesInASecond = 10
+	writesPerSecond = 10
 	// maxLocks is how many locks can have holds that have yet to be written. Those of further locks
 	// are shown as a gap.
 	maxLocks = 20_000
-	// lastTime is how long the last writes of a replica that ends may take. The process ends five
+	// flushTimeout is how long the last writes of a replica that ends may take. The process ends five
 	// seconds after it was told to.
-	lastTime = 4 * time.Second
-	// lastWriters is how many of them are made at the same time.
-	lastWriters = 32
+	flushTimeout = 4 * time.Second
+	// flushWorkers is how many of them are made at the same time.
+	flushWorkers = 32
 )
 
 // Recorder records what the watch on locks shows, while this replica leads. It is safe for
@@ -65,11 +65,11 @@ type Recorder struct {
 	batches map[types.NamespacedName]*batch // also those that were written less than a pause ago
 	counts  map[string]int                  // of batches, by namespace
 
-	rest sync.WaitGroup // the last writes
+	flushing sync.WaitGroup // the last writes
 
 	// Only Start uses these.
-	began time.Time // when this replica began to lead
-	told  bool      // that histories can't be written
+	startedAt   time.Time // when this replica began to lead
+	errorLogged bool      // that histories can't be written
 }
 
 // +kubebuilder:rbac:groups=distlock.dev,resources=lockhistories,verbs=get;create;update
@@ -101,34 +101,34 @@ func (r *Recorder) Observe(before, now *v1alpha1.DistLock, changes []metrics.Hol
 	defer r.mu.Unlock()
 	b := r.batches[key]
 	if b == nil {
-		if !fair.HasShare(r.counts[key.Namespace], maxLocks-len(r.batches)) || protocol.MadeFor(now) != nil && !anyWaited(changes) {
+		if !fair.HasShare(r.counts[key.Namespace], maxLocks-len(r.batches)) || protocol.ParentRef(now) != nil && !anyWaited(changes) {
 			return // there may be a lock for every order, and mostly nobody waits for it
 		}
 		b = &batch{isFirst: true}
 		r.batches[key] = b
 		r.counts[key.Namespace]++
-		r.queue.AddAfter(key, firstPause)
+		r.queue.AddAfter(key, initialDelay)
 	} else if b.isSecond && b.lock == nil {
-		r.queue.AddAfter(key, firstPause)
+		r.queue.AddAfter(key, initialDelay)
 	}
 	b.observe(before, now, changes, r.clock.Now())
 	if before != nil {
-		r.noteLateReleases(b, before)
+		r.recordLateReleases(b, before)
 	}
 }
 
-// noteLateReleases records when a Job finished, if its hold outlasted it. The Job may soon be deleted.
-func (r *Recorder) noteLateReleases(b *batch, before *v1alpha1.DistLock) {
+// recordLateReleases records when a Job finished, if its hold outlasted it. The Job may soon be deleted.
+func (r *Recorder) recordLateReleases(b *batch, before *v1alpha1.DistLock) {
 	for _, h := range before.Status.Holders {
-		i := slices.IndexFunc(b.turns, func(t turn) bool {
-			return t.Until != nil && t.FencingToken == h.FencingToken && t.Holder == protocol.PastNameOf(h.Owner, h.Ref)
+		i := slices.IndexFunc(b.entries, func(t entry) bool {
+			return t.Until != nil && t.FencingToken == h.FencingToken && t.Holder == protocol.HistoryNameOf(h.Owner, h.Ref)
 		})
 		if i < 0 || !diagnosis.IsJob(h) {
 			continue
 		}
 		job, key := &batchv1.Job{}, types.NamespacedName{Namespace: protocol.NamespaceOf(h.Ref, before.Namespace), Name: h.Ref.Name}
 		if r.locks.Get(context.Background(), key, job) == nil && job.UID == h.Ref.UID {
-			b.turns[i].FinishedAt = diagnosis.FinishedLongBefore(job, b.turns[i].Until.Time)
+			b.entries[i].FinishedAt = diagnosis.FinishedLongBefore(job, b.entries[i].Until.Time)
 		}
 	}
 }
@@ -145,13 +145,13 @@ func anyWaited(changes []metrics.HoldChange) bool {
 // Start implements manager.Runnable. Only the leader runs it. It writes until ctx ends. What is left
 // then is written while the manager ends, because that gives up the lead only after Start has returned.
 func (r *Recorder) Start(ctx context.Context) error {
-	r.began = r.clock.Now()
+	r.startedAt = r.clock.Now()
 	defer context.AfterFunc(ctx, r.queue.ShutDown)()
-	limit := rate.NewLimiter(writesInASecond, 1)
+	limit := rate.NewLimiter(writesPerSecond, 1)
 	for {
 		key, stopped := r.queue.Get()
 		if stopped {
-			r.rest.Go(func() { r.writeRest(ctx) })
+			r.flushing.Go(func() { r.flush(ctx) })
 			return nil
 		}
 		if b := r.take(key); b != nil {
@@ -160,10 +160,10 @@ func (r *Recorder) Start(ctx context.Context) error {
 				err = r.store(ctx, key, b)
 			}
 			if err != nil {
-				r.putBack(key, b)
+				r.requeue(key, b)
 			}
-			r.tell(ctx, err)
-			r.queue.AddAfter(key, pause)
+			r.logError(ctx, err)
+			r.queue.AddAfter(key, writeInterval)
 		}
 		r.queue.Done(key)
 	}
@@ -186,19 +186,19 @@ func (r *Recorder) take(key types.NamespacedName) *batch {
 	return b
 }
 
-// putBack keeps a batch that could not be written for the next time.
-func (r *Recorder) putBack(key types.NamespacedName, b *batch) {
+// requeue keeps a batch that could not be written for the next time.
+func (r *Recorder) requeue(key types.NamespacedName, b *batch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.batches[key] = b.then(r.batches[key])
+	r.batches[key] = b.followedBy(r.batches[key])
 }
 
-// errEarlierLock: the history is that of an earlier lock of the same name, and about to be deleted.
-var errEarlierLock = errors.New("the history of an earlier lock of this name is still there")
+// errPreviousLock: the history is that of an earlier lock of the same name, and about to be deleted.
+var errPreviousLock = errors.New("the history of an earlier lock of this name is still there")
 
 // store writes the history of a lock, with what a batch adds to it.
 func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch) error {
-	ctx, cancel := context.WithTimeout(ctx, pause) // a request that hangs must not hold up the others for ever
+	ctx, cancel := context.WithTimeout(ctx, writeInterval) // a request that hangs must not hold up the others for ever
 	defer cancel()
 	lock := &v1alpha1.DistLock{}
 	if err := r.locks.Get(ctx, key, lock); apierrors.IsNotFound(err) || err == nil && lock.UID != b.lock.UID {
@@ -212,9 +212,9 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	}
 	owner := metav1.OwnerReference{APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock", Name: key.Name, UID: lock.UID}
 	if len(h.OwnerReferences) > 0 && h.OwnerReferences[0].UID != owner.UID {
-		return errEarlierLock
+		return errPreviousLock
 	}
-	if !b.addTo(h, r.began, r.clock.Now()) {
+	if !b.addTo(h, r.startedAt, r.clock.Now()) {
 		return nil
 	}
 	h.OwnerReferences = []metav1.OwnerReference{owner}
@@ -230,43 +230,43 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	return err
 }
 
-// tell logs that histories can't be written: once, until one is written again. If their kind is
+// logError logs that histories can't be written: once, until one is written again. If their kind is
 // missing, no other can be written either, and tell returns after a pause.
-func (r *Recorder) tell(ctx context.Context, err error) {
+func (r *Recorder) logError(ctx context.Context, err error) {
 	switch {
 	case err == nil:
-		r.told = false
-	case r.told || ctx.Err() != nil:
-	case errors.Is(err, errEarlierLock), apierrors.IsConflict(err), apierrors.IsAlreadyExists(err): // the next try succeeds
+		r.errorLogged = false
+	case r.errorLogged || ctx.Err() != nil:
+	case errors.Is(err, errPreviousLock), apierrors.IsConflict(err), apierrors.IsAlreadyExists(err): // the next try succeeds
 	default:
 		advice := "retrying"
 		if meta.IsNoMatchError(err) || apierrors.IsForbidden(err) {
 			advice = "apply the CRDs and the roles of this version"
 		}
-		r.told = true
+		r.errorLogged = true
 		log.FromContext(ctx).Error(err, "can't write LockHistories, which affects only kubectl distlock timeline; "+advice)
 	}
 	if meta.IsNoMatchError(err) {
 		select {
-		case <-time.After(pause):
+		case <-time.After(writeInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
 // Wait waits until what was left is written, when the manager has ended.
-func (r *Recorder) Wait() { r.rest.Wait() }
+func (r *Recorder) Wait() { r.flushing.Wait() }
 
-// writeRest writes what is left when this replica ends, as far as there is time.
-func (r *Recorder) writeRest(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastTime)
+// flush writes what is left when this replica ends, as far as there is time.
+func (r *Recorder) flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
 	defer cancel()
 	r.mu.Lock()
 	left := r.batches
 	r.batches = map[types.NamespacedName]*batch{}
 	r.mu.Unlock()
 	var writers errgroup.Group
-	writers.SetLimit(lastWriters)
+	writers.SetLimit(flushWorkers)
 	for key, b := range left {
 		if b.lock != nil && ctx.Err() == nil {
 			writers.Go(func() error {

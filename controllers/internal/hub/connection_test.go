@@ -23,7 +23,8 @@ type overdue struct{ context.Context }
 
 func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
-func TestRequestsToAHubAreNotThrottled(t *testing.T) {
+// The client does not throttle requests to a hub.
+func TestHub_RequestsNotThrottled(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	c, err := dial(fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "hub", "clusters": [{"name": "hub", "cluster": {"server": %q}}],
@@ -36,7 +37,8 @@ func TestRequestsToAHubAreNotThrottled(t *testing.T) {
 	}
 }
 
-func TestRelativePathsResolveAgainstTheKubeconfigsDirectory(t *testing.T) {
+// Relative paths are resolved against the kubeconfig's directory.
+func TestHub_RelativeKubeconfigPaths(t *testing.T) {
 	server := httptest.NewTLSServer(http.NotFoundHandler())
 	defer server.Close()
 	dir := t.TempDir()

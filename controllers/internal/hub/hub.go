@@ -33,19 +33,19 @@ type Hub struct {
 	Namespace string // of this cluster's LockClaims
 
 	kubeconfig []byte
-	own        member
+	member     member
 	stop       context.CancelFunc
 	client     client.Client // reads at the hub
 	startWatch WatchFunc
 	wake       func(context.Context, types.NamespacedName)
-	silent     chan struct{} // receives when a request had no answer
+	timedOut   chan struct{} // receives when a request had no answer
 
-	mu      sync.Mutex
-	claims  watch
-	trouble error
-	since   time.Time                      // when the trouble began
-	asked   sets.Set[types.NamespacedName] // locks to wake when the hub answers again
-	rests   map[types.NamespacedName]rest
+	mu       sync.Mutex
+	claims   watch
+	err      error
+	since    time.Time                      // when the trouble began
+	pending  sets.Set[types.NamespacedName] // locks to wake when the hub answers again
+	backoffs map[types.NamespacedName]backoff
 }
 
 // watch is a watch on this cluster's claims at a hub.
@@ -55,17 +55,17 @@ type watch struct {
 	stop   context.CancelFunc
 }
 
-// rest is a pause before a lock is asked for again.
-type rest struct {
+// backoff is a pause before a lock is asked for again.
+type backoff struct {
 	until time.Time
 	why   error
 }
 
-// ErrNew means that the hub has yet to answer for the first time.
-var ErrNew = errors.New("still connecting")
+// ErrConnecting means that the hub has yet to answer for the first time.
+var ErrConnecting = errors.New("still connecting")
 
-// errOther begins what is said if the kubeconfig of this cluster is in use elsewhere.
-var errOther = errors.New("another cluster")
+// errSharedKubeconfig begins what is said if the kubeconfig of this cluster is in use elsewhere.
+var errSharedKubeconfig = errors.New("another cluster")
 
 // byLock is the index of claims by the lock that they ask for.
 const byLock = "spec.lockName"
@@ -85,10 +85,10 @@ func (h *Hub) watch(ctx context.Context) error {
 		stop()
 		return err
 	}
-	held := h.own.held(ctx, h.Name)
+	held := h.member.held(ctx, h.Name)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.asked.Insert(held...)
+	h.pending.Insert(held...)
 	if h.claims.stop != nil {
 		h.claims.stop()
 	}
@@ -106,7 +106,7 @@ func isRenewal(before, after *v1alpha1.LockClaim) bool {
 // Claims returns the claims of this cluster for a lock, by the uid of the Job or claim that each stands
 // for. It fails if the hub can't be asked now.
 func (h *Hub) Claims(ctx context.Context, lock types.NamespacedName) (map[types.UID]*v1alpha1.LockClaim, error) {
-	claims, err := h.askable(lock)
+	claims, err := h.availableClaims(lock)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (h *Hub) Claims(ctx context.Context, lock types.NamespacedName) (map[types.
 	found := make(map[types.UID]*v1alpha1.LockClaim, len(list.Items))
 	for i := range list.Items {
 		c := &list.Items[i]
-		if ref, _ := protocol.StandsFor(c); ref != nil {
+		if ref, _ := protocol.RepresentedBy(c); ref != nil {
 			found[ref.UID] = c
 		}
 	}
@@ -138,7 +138,7 @@ func (h *Hub) Create(ctx context.Context, c *v1alpha1.LockClaim) error {
 	if err == nil && (c.Spec.Once != wanted.Once || (c.Spec.RenewSeconds == nil) != (wanted.RenewSeconds == nil)) {
 		return errors.Join(fmt.Errorf("hub %s: its DistLock version does not support this request: upgrade the hub", h.Name), h.Delete(ctx, c))
 	}
-	return h.failed(err)
+	return h.wrapError(err)
 }
 
 // Renew renews the claim with a name, and returns it as it is stored now, or nil if there is none. Each
@@ -147,8 +147,8 @@ func (h *Hub) Renew(ctx context.Context, claim string, now time.Time) (*v1alpha1
 	return h.annotate(ctx, claim, v1alpha1.RenewedAnnotation, now.UTC().Format(time.RFC3339)+" "+string(uuid.NewUUID()))
 }
 
-// Done says that the work under a claim has succeeded.
-func (h *Hub) Done(ctx context.Context, claim string) error {
+// MarkDone says that the work under a claim has succeeded.
+func (h *Hub) MarkDone(ctx context.Context, claim string) error {
 	_, err := h.annotate(ctx, claim, v1alpha1.DoneAnnotation, "true")
 	return err
 }
@@ -164,7 +164,7 @@ func (h *Hub) annotate(ctx context.Context, claim, name, value string) (*v1alpha
 	if err = h.client.Patch(ctx, stored, client.RawPatch(types.MergePatchType, data)); apierrors.IsNotFound(err) {
 		return nil, nil
 	}
-	return stored, h.failed(err)
+	return stored, h.wrapError(err)
 }
 
 // Delete gives up a claim, and its hold. It does nothing if the claim has changed since it was read: the hub
@@ -176,20 +176,20 @@ func (h *Hub) Delete(ctx context.Context, c *v1alpha1.LockClaim) error {
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil
 	}
-	return h.failed(err)
+	return h.wrapError(err)
 }
 
-// failed says which hub an error is from, and notes if it did not answer. It returns nil for nil.
-func (h *Hub) failed(err error) error {
+// wrapError says which hub an error is from, and notes if it did not answer. It returns nil for nil.
+func (h *Hub) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
-	if !refused(err) {
+	if !isStatusError(err) {
 		h.mu.Lock()
-		h.setTrouble(err)
+		h.setErr(err)
 		h.mu.Unlock()
 		select {
-		case h.silent <- struct{}{}:
+		case h.timedOut <- struct{}{}:
 		default: // greet knows already
 		}
 	}
@@ -200,16 +200,16 @@ func (h *Hub) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case refused(err), errors.Is(err, errOther):
+	case isStatusError(err), errors.Is(err, errSharedKubeconfig):
 		return fmt.Errorf("hub %s: %w", h.Name, err)
-	case errors.Is(err, ErrNew):
+	case errors.Is(err, ErrConnecting):
 		return fmt.Errorf("hub %s has not responded yet: %w", h.Name, err)
 	}
 	return fmt.Errorf("hub %s is unreachable: %w", h.Name, err)
 }
 
-// refused reports whether an error is an answer of the API server.
-func refused(err error) bool {
+// isStatusError reports whether an error is an answer of the API server.
+func isStatusError(err error) bool {
 	var status apierrors.APIStatus
 	return errors.As(err, &status)
 }
@@ -218,16 +218,16 @@ func refused(err error) bool {
 func (h *Hub) BackOff(lock types.NamespacedName, until time.Time, why error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.rests[lock] = rest{until, why}
+	h.backoffs[lock] = backoff{until, why}
 }
 
 // BackoffReason returns why a lock is not asked for now, or nil.
 func (h *Hub) BackoffReason(lock types.NamespacedName, now time.Time) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	r, found := h.rests[lock]
+	r, found := h.backoffs[lock]
 	if found && !now.Before(r.until) {
-		delete(h.rests, lock)
+		delete(h.backoffs, lock)
 		return nil
 	}
 	return r.why

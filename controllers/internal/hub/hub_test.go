@@ -22,7 +22,7 @@ import (
 
 // One replica gives up a claim that waits. Before its request arrives, the hub grants the lock, and another
 // replica renews the claim and starts the Job.
-func TestALateDeletionDoesNotEndAHoldThatIsUsed(t *testing.T) {
+func TestHub_LateClaimDeletion(t *testing.T) {
 	scheme := runtime.NewScheme()
 	if err := v1alpha1.AddToScheme(scheme); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestALateDeletionDoesNotEndAHoldThatIsUsed(t *testing.T) {
 
 // The API server drops fields that its LockClaims don't have yet. That is an answer: other locks must not
 // wait for this hub as for one that is silent.
-func TestAHubWithAnOlderDistLockAnswers(t *testing.T) {
+func TestHub_OlderVersion(t *testing.T) {
 	scheme := runtime.NewScheme()
 	if err := v1alpha1.AddToScheme(scheme); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestAHubWithAnOlderDistLockAnswers(t *testing.T) {
 	if err := h.Create(t.Context(), claim); err == nil || !strings.Contains(err.Error(), "hub main: its DistLock version does not support") {
 		t.Errorf("the error is %v", err)
 	}
-	if err := h.Trouble(); err != nil {
+	if err := h.Err(); err != nil {
 		t.Errorf("the hub counts as silent: %v", err)
 	}
 	if err := h.client.Get(t.Context(), client.ObjectKeyFromObject(claim), claim); !apierrors.IsNotFound(err) {
@@ -74,22 +74,22 @@ func TestAHubWithAnOlderDistLockAnswers(t *testing.T) {
 }
 
 // If one late answer counted, a Job that skips a lock that is held would skip a free one, too.
-func TestAHubIsAwayOnlyAfterAWhile(t *testing.T) {
-	h := &Hub{Name: "main", trouble: ErrNew}
-	late := func() { _ = h.failed(context.DeadlineExceeded) }
+func TestHub_UnavailableAfterDelay(t *testing.T) {
+	h := &Hub{Name: "main", err: ErrConnecting}
+	late := func() { _ = h.wrapError(context.DeadlineExceeded) }
 	for _, step := range []struct {
 		what string
 		do   func()
 		away bool
 	}{
-		{"new", func() { h.since = h.since.Add(-awayAfter) }, false},
+		{"new", func() { h.since = h.since.Add(-unreachableAfter) }, false},
 		{"late", late, false},
-		{"late again, ten seconds later", func() { h.since = h.since.Add(-awayAfter); late() }, true},
-		{"there again", func() { h.setTrouble(nil) }, false},
+		{"late again, ten seconds later", func() { h.since = h.since.Add(-unreachableAfter); late() }, true},
+		{"there again", func() { h.setErr(nil) }, false},
 		{"late once more", late, false},
 	} {
 		step.do()
-		if h.IsAway() != step.away {
+		if h.Unreachable() != step.away {
 			t.Errorf("a hub that is %s: away is %t", step.what, !step.away)
 		}
 	}
@@ -106,7 +106,7 @@ func TestReachable_UnusableKubeconfig(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, file), []byte("not a kubeconfig"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := hubs.Of(file); err == nil {
+		if _, err := hubs.Get(file); err == nil {
 			t.Fatalf("%s was accepted", file)
 		}
 	}

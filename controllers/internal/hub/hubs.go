@@ -27,12 +27,12 @@ import (
 
 // Hubs has the connections to all hubs. It is safe for concurrent use.
 type Hubs struct {
-	// Woken receives the locks of this cluster of which a hub has news.
-	Woken chan event.GenericEvent
+	// Events receives the locks of this cluster of which a hub has news.
+	Events chan event.GenericEvent
 
-	ctx context.Context //nolint:containedctx // of the connections, which outlive the reconcile that makes them
-	dir string
-	own member
+	ctx    context.Context //nolint:containedctx // of the connections, which outlive the reconcile that makes them
+	dir    string
+	member member
 
 	mu   sync.Mutex
 	hubs map[string]*Hub
@@ -41,8 +41,8 @@ type Hubs struct {
 // ErrUnknown means that no kubeconfig has the name of a hub.
 var ErrUnknown = errors.New("has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs in the controller's namespace")
 
-// readEvery is how often the kubeconfigs are read.
-const readEvery = time.Second
+// reloadInterval is how often the kubeconfigs are read.
+const reloadInterval = time.Second
 
 // member is what a hub has to know of this cluster and this replica.
 type member struct {
@@ -57,7 +57,7 @@ type member struct {
 func New(ctx context.Context, dir string, identity func(context.Context) (string, error), leads func() bool,
 	held func(ctx context.Context, hub string) []types.NamespacedName,
 ) *Hubs {
-	return &Hubs{Woken: make(chan event.GenericEvent), ctx: ctx, dir: dir, own: member{identity, leads, held}, hubs: map[string]*Hub{}}
+	return &Hubs{Events: make(chan event.GenericEvent), ctx: ctx, dir: dir, member: member{identity, leads, held}, hubs: map[string]*Hub{}}
 }
 
 // Start implements manager.Runnable. It keeps the connections to all hubs as the kubeconfigs say. So this
@@ -65,10 +65,10 @@ func New(ctx context.Context, dir string, identity func(context.Context) (string
 func (h *Hubs) Start(ctx context.Context) error {
 	for ctx.Err() == nil {
 		for _, name := range h.names() {
-			_, _ = h.Of(name) // the locks that need it say what is wrong
+			_, _ = h.Get(name) // the locks that need it say what is wrong
 		}
 		select {
-		case <-time.After(readEvery):
+		case <-time.After(reloadInterval):
 		case <-ctx.Done():
 		}
 	}
@@ -92,8 +92,8 @@ func (h *Hubs) names() []string {
 // NeedLeaderElection implements manager.LeaderElectionRunnable.
 func (h *Hubs) NeedLeaderElection() bool { return false }
 
-// Others returns all hubs but one to which this replica is connected.
-func (h *Hubs) Others(but string) []*Hub {
+// Except returns all hubs but one to which this replica is connected.
+func (h *Hubs) Except(but string) []*Hub {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var others []*Hub
@@ -105,9 +105,9 @@ func (h *Hubs) Others(but string) []*Hub {
 	return others
 }
 
-// Of returns the connection to a hub. It is made when it is needed for the first time, and made again
+// Get returns the connection to a hub. It is made when it is needed for the first time, and made again
 // when the kubeconfig has changed.
-func (h *Hubs) Of(name string) (*Hub, error) {
+func (h *Hubs) Get(name string) (*Hub, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.hubs[name]
@@ -149,7 +149,7 @@ func (h *Hubs) connect(ctx context.Context, name string, kubeconfig []byte) (*Hu
 		stop()
 		return nil, err
 	}
-	go next.greet(ctx)
+	go next.probeLoop(ctx)
 	return next, nil
 }
 
@@ -168,8 +168,8 @@ func (h *Hubs) Attach(name string, c Connection, wake func(context.Context, type
 
 func (h *Hubs) newHub(name string, c Connection, wake func(context.Context, types.NamespacedName)) *Hub {
 	return &Hub{
-		Name: name, Namespace: c.Namespace, client: c.Client, startWatch: c.Watch, own: h.own, wake: wake, silent: make(chan struct{}, 1),
-		trouble: ErrNew, asked: sets.New[types.NamespacedName](), rests: map[types.NamespacedName]rest{},
+		Name: name, Namespace: c.Namespace, client: c.Client, startWatch: c.Watch, member: h.member, wake: wake, timedOut: make(chan struct{}, 1),
+		err: ErrConnecting, pending: sets.New[types.NamespacedName](), backoffs: map[types.NamespacedName]backoff{},
 	}
 }
 
@@ -189,14 +189,14 @@ func (h *Hubs) Reachable(ctx context.Context, cache client.Reader) map[string]bo
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for name, hub := range h.hubs {
-		reachable[name] = hub.Trouble() == nil
+		reachable[name] = hub.Err() == nil
 	}
 	return reachable
 }
 
 func (h *Hubs) wake(ctx context.Context, lock types.NamespacedName) {
 	select {
-	case h.Woken <- event.GenericEvent{Object: &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: lock.Namespace, Name: lock.Name}}}:
+	case h.Events <- event.GenericEvent{Object: &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: lock.Namespace, Name: lock.Name}}}:
 	case <-ctx.Done():
 	}
 }

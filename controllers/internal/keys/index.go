@@ -77,7 +77,7 @@ func (x *Index) Observe(l *v1alpha1.DistLock) []types.NamespacedName {
 	_, known := x.keys[key]
 	known = known && !x.pending.Has(key)
 	x.remove(key)
-	if protocol.MadeFor(l) == nil {
+	if protocol.ParentRef(l) == nil {
 		return nil
 	}
 	x.add(key)

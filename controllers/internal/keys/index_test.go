@@ -19,7 +19,8 @@ func key(parent string, n int, done ...string) *v1alpha1.DistLock {
 	return l
 }
 
-func TestPressureEvictsTheLeastRecentlyUsedIdleKey(t *testing.T) {
+// Under pressure, the least recently used idle key is evicted.
+func TestPerKey_EvictsLeastRecentlyUsed(t *testing.T) {
 	x := NewIndex()
 	x.Limits = Limits{Max: 6, Retention: time.Minute}
 	var evicted []types.NamespacedName
@@ -36,7 +37,8 @@ func TestPressureEvictsTheLeastRecentlyUsedIdleKey(t *testing.T) {
 	}
 }
 
-func TestABacklogIsEvictedGraduallyButEachNewKeyEvictsOne(t *testing.T) {
+// A backlog is evicted gradually, but each new key evicts one.
+func TestPerKey_BacklogEvictedGradually(t *testing.T) {
 	x := NewIndex()
 	var pending []types.NamespacedName
 	for n := range 2 * pressureThreshold { // as listed at startup

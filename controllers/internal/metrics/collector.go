@@ -39,11 +39,11 @@ type Collector struct {
 	// before Watch. before is nil for a new lock. It must return soon.
 	OnHolds func(before, now *v1alpha1.DistLock, changes []HoldChange)
 
-	wait, hold                          *prometheus.HistogramVec
-	conflicts, jobsWithoutLock, refused prometheus.Counter
+	wait, hold                             *prometheus.HistogramVec
+	conflicts, jobsWithoutLock, rejections prometheus.Counter
 
 	mu          sync.Mutex
-	locks       map[types.NamespacedName]*lockFigures
+	locks       map[types.NamespacedName]*lockStats
 	series      seriesIndex
 	namespaces  map[string]int             // their locks
 	since       map[types.UID]time.Time    // when a Job or claim was first seen to wait
@@ -70,8 +70,8 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		hold:            histogram("hold_seconds", "Duration of holds."),
 		conflicts:       counter("conflicts_total", "Lock status updates that conflicted and were retried."),
 		jobsWithoutLock: counter("intruders_total", "Jobs found running without their lock."),
-		refused:         counter("refused_job_updates_total", "Attempts to resume or suspend a Job that another policy or webhook rejected."),
-		locks:           map[types.NamespacedName]*lockFigures{},
+		rejections:      counter("refused_job_updates_total", "Attempts to resume or suspend a Job that another policy or webhook rejected."),
+		locks:           map[types.NamespacedName]*lockStats{},
 		series:          seriesIndex{byLabel: map[types.NamespacedName]*series{}, namedKeys: map[types.NamespacedName]int{}},
 		namespaces:      map[string]int{},
 		since:           map[types.UID]time.Time{},
@@ -150,20 +150,20 @@ func (m *Collector) objectDeleted(o client.Object) {
 	delete(m.countedJobs, o.GetUID())
 }
 
-// NoteRevocations records why the controller is about to revoke holds. Call it before the write: any
+// RecordRevocations records why the controller is about to revoke holds. Call it before the write: any
 // other revocation is attributed to an administrator.
-func (m *Collector) NoteRevocations(lock *v1alpha1.DistLock, revoked []v1alpha1.Hold, facts map[string]protocol.HoldFacts) {
+func (m *Collector) RecordRevocations(lock *v1alpha1.DistLock, revoked []v1alpha1.Hold, facts map[string]protocol.HoldFacts) {
 	if len(revoked) == 0 {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	f := m.figures(lock)
+	f := m.statsOf(lock)
 	for _, h := range revoked {
-		if was := f.hold(h); was != nil {
-			was.why = byJob
+		if previous := f.hold(h); previous != nil {
+			previous.cause = byJob
 			if protocol.ExceedsMaxHold(lock.Spec, facts[h.Owner]) {
-				was.why = byMaxHold
+				previous.cause = byMaxHold
 			}
 		}
 	}
@@ -186,7 +186,7 @@ func (m *Collector) RecordDecision(d Decision) {
 	e := d.Effects
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if f := m.figures(d.Lock); f != nil {
+	if f := m.statsOf(d.Lock); f != nil {
 		f.waiting, f.waitingSince, f.waitingFor = 0, time.Time{}, ""
 		if len(e.Waiting) > 0 { // otherwise the others are from namespaces that the lock doesn't allow
 			f.waiting, f.waitingFor = len(e.Waiting)+d.MoreWaiting, d.WaitingFor
@@ -228,7 +228,7 @@ func (m *Collector) countJobWithoutLock(job types.UID) {
 func (m *Collector) CountGivenUp(lock *v1alpha1.DistLock, reason string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if f := m.figures(lock); f != nil {
+	if f := m.statsOf(lock); f != nil {
 		f.givenUp = maps.Clone(f.givenUp) // a scrape may still read the old one
 		if f.givenUp == nil {
 			f.givenUp = map[string]uint64{}
@@ -237,8 +237,8 @@ func (m *Collector) CountGivenUp(lock *v1alpha1.DistLock, reason string) {
 	}
 }
 
-// CountRefusal counts a Job update that another policy or webhook rejected.
-func (m *Collector) CountRefusal() { m.refused.Inc() }
+// CountRejection counts a Job update that another policy or webhook rejected.
+func (m *Collector) CountRejection() { m.rejections.Inc() }
 
 // CountConflict counts an error that is a conflict, and returns every error as it is.
 func (m *Collector) CountConflict(err error) error {

@@ -24,7 +24,7 @@ var (
 	heldSinceDesc    = newDesc("held_since_timestamp_seconds", "When the oldest hold was granted. Absent while the lock is free.", "namespace", "lock")
 	waitingSinceDesc = newDesc("waiting_since_timestamp_seconds", "When the first waiter joined the queue. Absent without waiters.", "namespace", "lock")
 	waitingForDesc   = newDesc("waiting_for", "1 for the reason that blocks the first waiter. Absent without waiters.", "namespace", "lock", "reason")
-	closedDesc       = newDesc("closed_seconds", "Length of the current cooldown. Absent otherwise.", "namespace", "lock")
+	cooldownDesc     = newDesc("closed_seconds", "Length of the current cooldown. Absent otherwise.", "namespace", "lock")
 	alertAfterDesc   = newDesc("alert_after_seconds", "The annotation distlock.dev/alert-after; +Inf for never. Absent without it.", "namespace", "lock")
 	grantsDesc       = newDesc("grants_total", "Holds granted.", "namespace", "lock")
 	releasesDesc     = newDesc("releases_total", "Holds that ended other than by lease expiry.", "namespace", "lock")
@@ -35,11 +35,11 @@ var (
 
 // Describe implements prometheus.Collector.
 func (m *Collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, c := range []prometheus.Collector{m.wait, m.hold, m.conflicts, m.jobsWithoutLock, m.refused} {
+	for _, c := range []prometheus.Collector{m.wait, m.hold, m.conflicts, m.jobsWithoutLock, m.rejections} {
 		c.Describe(ch)
 	}
 	for _, d := range []*prometheus.Desc{
-		missingDesc, missingLockDesc, problemDesc, alertAfterDesc, hubDesc, holdsDesc, waitingDesc, heldSinceDesc, waitingSinceDesc, waitingForDesc, closedDesc,
+		missingDesc, missingLockDesc, problemDesc, alertAfterDesc, hubDesc, holdsDesc, waitingDesc, heldSinceDesc, waitingSinceDesc, waitingForDesc, cooldownDesc,
 		grantsDesc, releasesDesc, expiriesDesc, revocationsDesc, givenUpDesc, keysDesc, keysLimitDesc,
 	} {
 		ch <- d
@@ -49,7 +49,7 @@ func (m *Collector) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector. A replica that doesn't lead shows no metrics of
 // locks.
 func (m *Collector) Collect(ch chan<- prometheus.Metric) {
-	for _, c := range []prometheus.Collector{m.conflicts, m.jobsWithoutLock, m.refused} {
+	for _, c := range []prometheus.Collector{m.conflicts, m.jobsWithoutLock, m.rejections} {
 		c.Collect(ch)
 	}
 	rows, missing := m.rows()
@@ -75,7 +75,7 @@ func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- p
 	}
 	for _, r := range rows {
-		r.show(ch)
+		r.collect(ch)
 	}
 }
 
@@ -86,7 +86,7 @@ type row struct {
 	held, waiting       int
 	since, waitingSince time.Time // the oldest hold and waiter; zero if there is none
 	waitingFor          []string
-	closed              int32
+	cooldown            int32
 	alertAfter          float64
 }
 
@@ -103,8 +103,8 @@ func (m *Collector) rows() (rows map[types.NamespacedName]*row, missing int) {
 	return rows, m.missing
 }
 
-func (r *row) add(f *lockFigures) {
-	r.held, r.waiting, r.closed = r.held+len(f.holds), r.waiting+f.waiting, max(r.closed, f.closed)
+func (r *row) add(f *lockStats) {
+	r.held, r.waiting, r.cooldown = r.held+len(f.holds), r.waiting+f.waiting, max(r.cooldown, f.cooldown)
 	r.alertAfter = max(r.alertAfter, f.alertAfter)
 	r.waitingSince = earliest(r.waitingSince, f.waitingSince)
 	for _, h := range f.holds {
@@ -123,8 +123,8 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// show sends the metrics of one lock.
-func (r *row) show(ch chan<- prometheus.Metric) {
+// collect sends the metrics of one lock.
+func (r *row) collect(ch chan<- prometheus.Metric) {
 	send := func(d *prometheus.Desc, t prometheus.ValueType, v float64, reason ...string) {
 		ch <- prometheus.MustNewConstMetric(d, t, v, append([]string{r.lock.Namespace, r.lock.Name}, reason...)...)
 	}
@@ -139,8 +139,8 @@ func (r *row) show(ch chan<- prometheus.Metric) {
 	for _, reason := range r.waitingFor {
 		send(waitingForDesc, prometheus.GaugeValue, 1, reason)
 	}
-	if r.closed > 0 {
-		send(closedDesc, prometheus.GaugeValue, float64(r.closed))
+	if r.cooldown > 0 {
+		send(cooldownDesc, prometheus.GaugeValue, float64(r.cooldown))
 	}
 	if r.alertAfter > 0 {
 		send(alertAfterDesc, prometheus.GaugeValue, r.alertAfter)
@@ -152,7 +152,7 @@ func (r *row) show(ch chan<- prometheus.Metric) {
 		send(givenUpDesc, prometheus.CounterValue, float64(r.givenUp[reason]), reason)
 	}
 	for by, n := range r.revocations {
-		send(revocationsDesc, prometheus.CounterValue, float64(n), revoker(by).String())
+		send(revocationsDesc, prometheus.CounterValue, float64(n), revocationCause(by).String())
 	}
 }
 

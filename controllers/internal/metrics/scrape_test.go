@@ -21,7 +21,8 @@ import (
 // docRow is a row of the table in docs/reference/metrics.md: metric, type, labels, meaning.
 var docRow = regexp.MustCompile("(?m)^\\| `(distlock_[a-z_]+)` \\| (gauge|counter|histogram) \\|([^|]*)\\| [^|]+ \\|$")
 
-func TestTheTableInTheDocsHasEveryMetricWithItsTypeAndLabels(t *testing.T) {
+// The metrics reference lists every metric with its type and labels.
+func TestMetrics_Documented(t *testing.T) {
 	docs, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +52,8 @@ func TestTheTableInTheDocsHasEveryMetricWithItsTypeAndLabels(t *testing.T) {
 	}
 }
 
-func TestMissingPoliciesAreShownOnceTheyWereLookedFor(t *testing.T) {
+// Missing policies are reported once they have been checked.
+func TestMetrics_MissingPoliciesAfterFirstCheck(t *testing.T) {
 	m := New(clock.RealClock{}, leads(true))
 	before := len(gather(t, m))
 	m.SetMissingPolicies(0)
@@ -60,7 +62,8 @@ func TestMissingPoliciesAreShownOnceTheyWereLookedFor(t *testing.T) {
 	}
 }
 
-func TestAReplicaThatDoesNotLeadShowsNothingOfLocks(t *testing.T) {
+// A replica that is not the leader exports no lock metrics.
+func TestMetrics_FollowerExportsNoLockSeries(t *testing.T) {
 	m := busy(3)
 	m.leads = leads(false)
 	for _, f := range gather(t, m) {
@@ -71,7 +74,8 @@ func TestAReplicaThatDoesNotLeadShowsNothingOfLocks(t *testing.T) {
 	}
 }
 
-func TestALockHasABoundedNumberOfSeries(t *testing.T) {
+// Each lock has a bounded number of series.
+func TestMetrics_BoundedSeriesPerLock(t *testing.T) {
 	count := func(locks int) (n int) {
 		for _, f := range gather(t, busy(locks)) {
 			n += len(f.GetMetric())

@@ -17,7 +17,7 @@ const (
 // counters are the counters of one value of the lock label.
 type counters struct {
 	grants, releases, expiries uint64
-	revocations                [byOthers + 1]uint64
+	revocations                [byAdmin + 1]uint64
 	givenUp                    map[string]uint64 // by reason; copied on write
 }
 
@@ -44,7 +44,7 @@ func parentOf(key types.NamespacedName) types.NamespacedName {
 // assign returns a new lock's series, and whether the lock is a key with a series of its own.
 func (x *seriesIndex) assign(l *v1alpha1.DistLock) (s *series, namedKey bool) {
 	label := types.NamespacedName{Namespace: l.Namespace, Name: l.Name}
-	parent, isKey := parentOf(label), protocol.MadeFor(l) != nil
+	parent, isKey := parentOf(label), protocol.ParentRef(l) != nil
 	overflowed := x.byLabel[parent] != nil && x.byLabel[parent].overflowed
 	namedKey = isKey && !overflowed && x.namedKeys[parent] < maxNamedKeysPerParent && x.allNamedKeys < maxNamedKeys
 	if namedKey {

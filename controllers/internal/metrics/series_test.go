@@ -12,7 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestKeysBeyondTheLimitAreAggregatedUnderTheirParent(t *testing.T) {
+// Keys beyond the limit are aggregated under their parent.
+func TestMetrics_PerKeyAggregation(t *testing.T) {
 	m := New(clock.RealClock{}, leads(true))
 	hold := func(name string, from, to int) (keys []*v1alpha1.DistLock) {
 		parent := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name, ResourceVersion: "1"}, Spec: v1alpha1.DistLockSpec{PerKey: true}}

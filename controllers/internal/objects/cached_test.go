@@ -26,16 +26,17 @@ import (
 // be the same as with the whole object. So these tests read objects with any fields set in
 // both ways.
 
-func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
+// A trimmed, cached object yields the same facts as the full object.
+func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 	sayTheSame(t, func(j *batchv1.Job) map[string]any {
-		f := objects.FactsOf(j)
+		f := jobstate.Of(j)
 		says := map[string]any{
-			"asker":   objects.ContenderOfJob(j),
+			"asker":   objects.EntryOfJob(j),
 			"joined":  metrics.WaitsSince(j),
 			"lock":    objects.LocksOf(j),
 			"made by": metav1.GetControllerOfNoCopy(j),
 			"owner":   objects.JobOwner(j),
-			"patch":   append(append(objects.Unchanged(j, true), objects.SetHoldOfPods(j, "1", "red")...), objects.MarkPodsGated(j)),
+			"patch":   append(append(objects.TestUnchanged(j, true), objects.SetPodHold(j, "1", "red")...), objects.MarkPodsGated(j)),
 			"ref":     protocol.JobRef(j.Name, j.UID),
 			"mode":    ptr.Deref(j.Spec.CompletionMode, ""),
 			"stuck":   jobstate.AwaitsFinalizerRemoval(j),
@@ -45,17 +46,17 @@ func TestACachedObjectSaysWhatTheWholeOneSays(t *testing.T) {
 		err := r.Invalid
 		r.Invalid = nil // compared separately
 		says["request"], says["bad"] = r, fmt.Sprint(err)
-		for fact := range reflect.TypeFor[objects.JobFacts]().Fields() {
+		for fact := range reflect.TypeFor[protocol.JobState]().Fields() {
 			says[fact.Name] = fmt.Sprint(reflect.ValueOf(f).FieldByIndex(fact.Index))
 		}
 		return says
 	})
 	sayTheSame(t, func(p *corev1.Pod) map[string]any {
-		return map[string]any{"ended": objects.Terminal(p), "lock": request.LockOf(p)}
+		return map[string]any{"ended": objects.IsTerminal(p), "lock": request.LockOf(p)}
 	})
 	sayTheSame(t, func(c *v1alpha1.LockClaim) map[string]any {
 		return map[string]any{
-			"asker":   objects.ContenderOfClaim(c),
+			"asker":   objects.EntryOfClaim(c),
 			"granted": objects.ClaimIsGranted(c, 1),
 			"joined":  metrics.WaitsSince(c),
 			"lock":    objects.LocksOfClaim(c),

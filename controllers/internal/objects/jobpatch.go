@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -32,10 +33,10 @@ func (JobPatch) Type() types.PatchType { return types.JSONPatchType }
 // Data implements client.Patch.
 func (p JobPatch) Data(client.Object) ([]byte, error) { return json.Marshal(p) }
 
-// Unchanged returns tests that a Job is still the one that was read, and has not been resumed, suspended
+// TestUnchanged returns tests that a Job is still the one that was read, and has not been resumed, suspended
 // or requeued since. Each of these changes spec.suspend, or one of DistLock's annotations. The other
 // annotations are not cached.
-func Unchanged(job *batchv1.Job, suspended bool) JobPatch {
+func TestUnchanged(job *batchv1.Job, suspended bool) JobPatch {
 	return slices.Concat(JobPatch{Test("/metadata/uid", job.UID), Test("/spec/suspend", suspended)},
 		testAnnotations("/metadata/annotations", job.Annotations, jobAnnotations),
 		testAnnotations(templatePath, job.Spec.Template.Annotations, templateAnnotations))
@@ -86,9 +87,9 @@ func SetLabel(key, value string) PatchOp {
 	return Set("/metadata/labels/"+pointerEscape.Replace(key), value)
 }
 
-// SetHoldOfPods passes the token and the slots of a hold to a Job's pods, as annotations of the pod template.
+// SetPodHold passes the token and the slots of a hold to a Job's pods, as annotations of the pod template.
 // It also adds the gate's annotations, which an adopted Job lacks: its template was immutable while it was running.
-func SetHoldOfPods(job *batchv1.Job, token, slots string) (ops JobPatch) {
+func SetPodHold(job *batchv1.Job, token, slots string) (ops JobPatch) {
 	if job.Spec.Template.Annotations == nil {
 		ops = JobPatch{Set(templatePath, map[string]string{})}
 	}
@@ -116,6 +117,6 @@ var pointerEscape = strings.NewReplacer("~", "~0", "/", "~1")
 
 // SameForPatch reports whether the tests of a patch have the same result for both Jobs.
 func SameForPatch(a, b *batchv1.Job) bool {
-	return FactsOf(a) == FactsOf(b) && (a.Status.StartTime == nil) == (b.Status.StartTime == nil) &&
-		equality.Semantic.DeepEqual(a.Status.Conditions, b.Status.Conditions) && slices.Equal(Unchanged(a, true), Unchanged(b, true))
+	return jobstate.Of(a) == jobstate.Of(b) && (a.Status.StartTime == nil) == (b.Status.StartTime == nil) &&
+		equality.Semantic.DeepEqual(a.Status.Conditions, b.Status.Conditions) && slices.Equal(TestUnchanged(a, true), TestUnchanged(b, true))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Otherwise a patch that came too late would be reported as refused by somebody's policy.
-func TestAJobWithOtherConditionsIsNotTheSameForAPatch(t *testing.T) {
+func TestJobPatch_ConditionsChanged(t *testing.T) {
 	before, now := &batchv1.Job{}, &batchv1.Job{}
 	if !objects.SameForPatch(before, now) {
 		t.Error("a Job has changed by itself")

@@ -11,8 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Requester is a Job or a LockClaim. Rules see both only through this interface, so a check can't
-// exist for one and be missing for the other.
+// Requester is a Job or a LockClaim. It has what both have in common. Starting and stopping
+// differ, so code that does either tests for the kind.
 type Requester interface {
 	// Request returns what it requests of a lock with this spec.
 	Request(spec v1alpha1.DistLockSpec) protocol.Request
@@ -45,7 +45,7 @@ func (j Job) Locks() []types.NamespacedName { return LocksOf(j) }
 
 // AwaitsStart implements Requester.
 func (j Job) AwaitsStart() bool {
-	return jobstate.Verdict(j.Job).Pods == protocol.StoppedUntilResumed
+	return jobstate.Of(j.Job).Pods == protocol.StoppedUntilResumed
 }
 
 // Claim is the Requester for a LockClaim.

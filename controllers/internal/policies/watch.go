@@ -26,8 +26,8 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 )
 
-// lookAgainAfter is the pause after a look at the policies that failed.
-const lookAgainAfter = time.Second
+// retryInterval is the pause after a look at the policies that failed.
+const retryInterval = time.Second
 
 // Watch tells people, on every replica, when the policies that gate Jobs are not as they
 // must be: in the log, in an event and by Ready. It stops nothing. Those that already hold
@@ -40,10 +40,10 @@ type Watch struct {
 	gate    []client.Object // the gate's policies that are built into this version
 	others  []client.Object
 	options Options
-	changed Bell // wakes Start
+	changed Signal // wakes Start
 
 	mu      sync.Mutex
-	looked  bool
+	checked bool
 	faults  []string
 	webhook bool      // the webhook is configured
 	served  bool      // this Kubernetes has the kinds of the gate's policies, and they are watched
@@ -57,13 +57,13 @@ type Options struct {
 	// Namespace is the one in which the controller runs. The policies name it.
 	Namespace string
 	Events    clientevents.EventRecorder
-	// About is the object that the events are on. It should be one that an operator looks
+	// Subject is the object that the events are on. It should be one that an operator looks
 	// at.
-	About runtime.Object
+	Subject runtime.Object
 	// Count is called with the number of faults, after each look at the policies.
 	Count func(faults int)
 	// Changed rings when one of the policies has changed.
-	Changed Bell
+	Changed Signal
 	// Failure returns another reason why this replica is not ready, or nil.
 	Failure func() error
 }
@@ -74,7 +74,7 @@ func NewWatch(ctx context.Context, mgr ctrl.Manager, o Options) (*Watch, error) 
 	if err != nil {
 		return nil, err
 	}
-	p := &Watch{cluster: mgr.GetCache(), kinds: mgr.GetRESTMapper(), gate: mutating, others: others, options: o, changed: NewBell()}
+	p := &Watch{cluster: mgr.GetCache(), kinds: mgr.GetRESTMapper(), gate: mutating, others: others, options: o, changed: NewSignal()}
 	if err := p.observe(ctx, policyKinds()); err != nil {
 		return nil, err
 	}
@@ -83,13 +83,13 @@ func NewWatch(ctx context.Context, mgr ctrl.Manager, o Options) (*Watch, error) 
 
 // observe watches policies of these kinds, and rings both bells when one changes.
 func (p *Watch) observe(ctx context.Context, kinds []client.Object) error {
-	ring := func(obj any) {
+	notify := func(obj any) {
 		if gone, ok := obj.(toolscache.DeletedFinalStateUnknown); ok {
 			obj = gone.Obj
 		}
 		if o, ok := obj.(client.Object); ok && strings.HasPrefix(o.GetName(), policyPrefix) {
-			p.changed.Ring()
-			p.options.Changed.Ring()
+			p.changed.Notify()
+			p.options.Changed.Notify()
 		}
 	}
 	for _, kind := range kinds {
@@ -98,7 +98,7 @@ func (p *Watch) observe(ctx context.Context, kinds []client.Object) error {
 			return fmt.Errorf("watching %T: %w", kind, err)
 		}
 		if _, err := informer.AddEventHandler(toolscache.ResourceEventHandlerFuncs{
-			AddFunc: ring, UpdateFunc: func(_, obj any) { ring(obj) }, DeleteFunc: ring,
+			AddFunc: notify, UpdateFunc: func(_, obj any) { notify(obj) }, DeleteFunc: notify,
 		}); err != nil {
 			return fmt.Errorf("watching %T: %w", kind, err)
 		}
@@ -113,25 +113,25 @@ func (p *Watch) NeedLeaderElection() bool { return false }
 // Start implements manager.Runnable.
 func (p *Watch) Start(ctx context.Context) error {
 	for {
-		var again <-chan time.Time
-		if faults, _, err := p.Look(ctx); err == nil {
-			p.tell(ctx, faults)
+		var retry <-chan time.Time
+		if faults, _, err := p.Check(ctx); err == nil {
+			p.report(ctx, faults)
 		} else { // the API server may be away, and before Kubernetes 1.36 it is asked
 			ctrl.LoggerFrom(ctx).WithName("policies").Error(err, "Failed to check the admission policies; retrying")
-			again = time.After(lookAgainAfter)
+			retry = time.After(retryInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-p.changed:
-		case <-again:
+		case <-retry:
 		}
 	}
 }
 
-// Look returns the faults of the policies, and the fingerprint of findFaults. The gate
+// Check returns the faults of the policies, and the fingerprint of findFaults. The gate
 // works if either its policies or the webhook are as they must be.
-func (p *Watch) Look(ctx context.Context) (faults []string, fingerprint string, err error) {
+func (p *Watch) Check(ctx context.Context) (faults []string, fingerprint string, err error) {
 	faults, fingerprint, err = findFaults(ctx, p.cluster, p.others)
 	if err != nil {
 		return nil, "", err
@@ -184,16 +184,16 @@ func (p *Watch) gateIsServed(ctx context.Context) (bool, error) {
 	return p.served, err
 }
 
-// tell tells people if the faults have changed since the last look.
-func (p *Watch) tell(ctx context.Context, faults []string) {
+// report tells people if the faults have changed since the last look.
+func (p *Watch) report(ctx context.Context, faults []string) {
 	webhook := p.cluster.Get(ctx, client.ObjectKey{Name: policy.WebhookName}, &admissionregistrationv1.MutatingWebhookConfiguration{}) == nil
 	p.mu.Lock()
 	p.webhook = webhook
-	before, first := p.faults, !p.looked
-	p.faults, p.looked = faults, true
-	open := "Annotated Jobs may start without their lock: apply config/policy of this version"
+	before, first := p.faults, !p.checked
+	p.faults, p.checked = faults, true
+	warning := "Annotated Jobs may start without their lock: apply config/policy of this version"
 	if !p.served {
-		open = "Annotated Jobs may start without their lock: apply config/older/policy of this version"
+		warning = "Annotated Jobs may start without their lock: apply config/older/policy of this version"
 	}
 	p.mu.Unlock()
 	p.options.Count(len(faults))
@@ -202,12 +202,12 @@ func (p *Watch) tell(ctx context.Context, faults []string) {
 	case !first && slices.Equal(before, faults), first && len(faults) == 0:
 	case len(faults) == 0:
 		log.Info("The admission policies are restored")
-		p.options.Events.Eventf(p.options.About, nil, corev1.EventTypeNormal, events.PoliciesSound, "Gate",
+		p.options.Events.Eventf(p.options.Subject, nil, corev1.EventTypeNormal, events.PoliciesRestored, "Gate",
 			"The admission policies are restored; adopting Jobs and CronJobs that were annotated in the meantime")
 	default:
-		log.Error(errFaulty(faults), open)
-		p.options.Events.Eventf(p.options.About, nil, corev1.EventTypeWarning, events.PoliciesFaulty, "Gate", "%s",
-			open+". "+errFaulty(faults).Error())
+		log.Error(errFaulty(faults), warning)
+		p.options.Events.Eventf(p.options.Subject, nil, corev1.EventTypeWarning, events.PoliciesFaulty, "Gate", "%s",
+			warning+". "+errFaulty(faults).Error())
 	}
 }
 
@@ -221,7 +221,7 @@ func errFaulty(faults []string) error { return errors.New(strings.Join(faults, "
 func (p *Watch) Ready(*http.Request) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.looked {
+	if !p.checked {
 		return errors.New("the admission policies have not been checked yet")
 	}
 	if p.webhook {
@@ -233,15 +233,15 @@ func (p *Watch) Ready(*http.Request) error {
 	return p.options.Failure()
 }
 
-// Bell wakes whoever receives from it. If it rings several times before that, it wakes only
+// Signal wakes whoever receives from it. If it rings several times before that, it wakes only
 // once.
-type Bell chan struct{}
+type Signal chan struct{}
 
-// NewBell returns a Bell that has not rung yet.
-func NewBell() Bell { return make(Bell, 1) }
+// NewSignal returns a Bell that has not rung yet.
+func NewSignal() Signal { return make(Signal, 1) }
 
-// Ring wakes the receiver without blocking.
-func (b Bell) Ring() {
+// Notify wakes the receiver without blocking.
+func (b Signal) Notify() {
 	select {
 	case b <- struct{}{}:
 	default:

@@ -16,15 +16,15 @@ import (
 )
 
 // Before Kubernetes 1.36 the API server is asked whether it has the gate's policies by now.
-func TestAnAPIServerThatIsAwayDoesNotEndTheWatch(t *testing.T) {
+func TestPolicyWatch_SurvivesOutage(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	looked := make(chan int, 1)
 	w := &Watch{
 		cluster: noPolicies{Reader: fake.NewClientBuilder().WithScheme(clientgoscheme.Scheme).Build()},
 		kinds:   &awayAtFirst{},
-		changed: NewBell(),
+		changed: NewSignal(),
 		options: Options{
-			Events: clientevents.NewFakeRecorder(1), About: &corev1.ObjectReference{Kind: "Pod", Name: "controller"},
+			Events: clientevents.NewFakeRecorder(1), Subject: &corev1.ObjectReference{Kind: "Pod", Name: "controller"},
 			Count: func(faults int) { looked <- faults },
 		},
 	}

@@ -8,26 +8,26 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-func (l *contendersOfLock) joinGroup(a *Contender) {
+func (l *lockEntries) joinGroup(e *Entry) {
 	switch {
-	case a.Group == "":
+	case e.Group == "":
 	case l.groups == nil:
-		l.groups = map[string]sets.Set[types.UID]{a.Group: sets.New(a.UID)}
-	case l.groups[a.Group] == nil:
-		l.groups[a.Group] = sets.New(a.UID)
+		l.groups = map[string]sets.Set[types.UID]{e.Group: sets.New(e.UID)}
+	case l.groups[e.Group] == nil:
+		l.groups[e.Group] = sets.New(e.UID)
 	default:
-		l.groups[a.Group].Insert(a.UID)
+		l.groups[e.Group].Insert(e.UID)
 	}
 }
 
-func (l *contendersOfLock) leaveGroup(a *Contender) {
-	if l.groups[a.Group].Delete(a.UID).Len() == 0 {
-		delete(l.groups, a.Group)
+func (l *lockEntries) leaveGroup(e *Entry) {
+	if l.groups[e.Group].Delete(e.UID).Len() == 0 {
+		delete(l.groups, e.Group)
 	}
 }
 
 // ContestedGroups returns the groups that protocol.Observed needs, each sorted from oldest to newest.
-func (s *Contenders) ContestedGroups(lock types.NamespacedName) (groups [][]Contender) {
+func (s *Index) ContestedGroups(lock types.NamespacedName) (groups [][]Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.locks[lock]
@@ -38,29 +38,29 @@ func (s *Contenders) ContestedGroups(lock types.NamespacedName) (groups [][]Cont
 		if len(members) == 1 {
 			continue
 		}
-		if group := l.relevant(members); len(group) > 1 && slices.ContainsFunc(group, Contender.Waits) {
+		if group := l.relevant(members); len(group) > 1 && slices.ContainsFunc(group, Entry.IsActive) {
 			groups = append(groups, group)
 		}
 	}
-	slices.SortFunc(groups, func(a, b []Contender) int { return cmp.Compare(a[0].Group, b[0].Group) })
+	slices.SortFunc(groups, func(e, b []Entry) int { return cmp.Compare(e[0].Group, b[0].Group) })
 	return groups
 }
 
 // relevant returns the members that are unfinished or may be the newest.
-func (l *contendersOfLock) relevant(members sets.Set[types.UID]) (group []Contender) {
+func (l *lockEntries) relevant(members sets.Set[types.UID]) (group []Entry) {
 	var latest int64
 	for uid := range members {
-		if a := l.byUID[uid]; !a.Gone {
-			latest = max(latest, a.Created)
+		if e := l.byUID[uid]; !e.Deleted {
+			latest = max(latest, e.Created)
 		}
 	}
 	for uid := range members {
-		if a := l.byUID[uid]; !a.Gone && (a.Waits() || a.Created == latest) {
-			group = append(group, *a)
+		if e := l.byUID[uid]; !e.Deleted && (e.IsActive() || e.Created == latest) {
+			group = append(group, *e)
 		}
 	}
-	slices.SortFunc(group, func(a, b Contender) int {
-		return cmp.Or(cmp.Compare(a.Created, b.Created), cmp.Compare(a.Seen, b.Seen))
+	slices.SortFunc(group, func(e, b Entry) int {
+		return cmp.Or(cmp.Compare(e.Created, b.Created), cmp.Compare(e.FirstVersion, b.FirstVersion))
 	})
 	return group
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // MultiLockWaiters returns the first n multi-lock requests that are waiting for a lock, in order.
-func (s *Contenders) MultiLockWaiters(lock types.NamespacedName, n int) []Contender {
+func (s *Index) MultiLockWaiters(lock types.NamespacedName, n int) []Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.locks[lock]
@@ -20,13 +20,13 @@ func (s *Contenders) MultiLockWaiters(lock types.NamespacedName, n int) []Conten
 }
 
 // unstartedMultiLock returns the first n multi-lock requests, excluding Jobs that have pods.
-func (l *contendersOfLock) unstartedMultiLock(n int) (found []Contender) {
-	for _, a := range l.multiLock {
+func (l *lockEntries) unstartedMultiLock(n int) (found []Entry) {
+	for _, e := range l.multiLock {
 		if len(found) == n {
 			break
 		}
-		if a.Phase == Waiting {
-			found = append(found, *a)
+		if e.Phase == Waiting {
+			found = append(found, *e)
 		}
 	}
 	return found
@@ -34,27 +34,27 @@ func (l *contendersOfLock) unstartedMultiLock(n int) (found []Contender) {
 
 // MultiLockWaitersIn returns all waiting multi-lock requests of a namespace, in an order on which all
 // replicas agree. Seen can't break ties, because it differs after a restart.
-func (s *Contenders) MultiLockWaitersIn(namespace string) []Contender {
+func (s *Index) MultiLockWaitersIn(namespace string) []Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var all []Contender
+	var all []Entry
 	for lock, l := range s.locks {
 		if lock.Namespace == namespace {
 			all = append(all, l.unstartedMultiLock(len(l.multiLock))...)
 		}
 	}
-	slices.SortFunc(all, func(a, b Contender) int {
-		return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID))
+	slices.SortFunc(all, func(e, b Entry) int {
+		return cmp.Or(cmp.Compare(e.Since.Unix(), b.Since.Unix()), cmp.Compare(e.Name, b.Name), cmp.Compare(e.UID, b.UID))
 	})
-	return slices.CompactFunc(all, func(a, b Contender) bool { return a.UID == b.UID })
+	return slices.CompactFunc(all, func(e, b Entry) bool { return e.UID == b.UID })
 }
 
 // WaitingBefore iterates over the single-lock requests that precede a multi-lock request, in order.
-func (s *Contenders) WaitingBefore(lock types.NamespacedName, request types.UID) iter.Seq[Contender] {
-	return func(yield func(Contender) bool) {
+func (s *Index) WaitingBefore(lock types.NamespacedName, request types.UID) iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
 		limit, _ := s.Find(lock, request)
-		next := s.WaitingAfter(lock, Contender{}, 1)
-		for len(next) > 0 && next[0].before(&limit) < 0 && yield(next[0]) {
+		next := s.WaitingAfter(lock, Entry{}, 1)
+		for len(next) > 0 && next[0].compare(&limit) < 0 && yield(next[0]) {
 			next = s.WaitingAfter(lock, next[0], 1)
 		}
 	}

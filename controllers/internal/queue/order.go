@@ -10,8 +10,8 @@ import (
 )
 
 // CompareLocks orders lock keys by namespace, then by name.
-func CompareLocks(a, b types.NamespacedName) int {
-	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+func CompareLocks(e, b types.NamespacedName) int {
+	return cmp.Or(cmp.Compare(e.Namespace, b.Namespace), cmp.Compare(e.Name, b.Name))
 }
 
 // ByUID iterates over a map in key order. Use it wherever the loop sends requests, so that a

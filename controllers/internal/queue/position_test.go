@@ -7,11 +7,12 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-func TestAGrantedClaimHasNoPosition(t *testing.T) {
-	s, lock := New(), types.NamespacedName{Name: "a"}
-	s.Update(lock, Contender{Kind: Claim, UID: "urgent", Phase: Waiting, Since: time.Unix(1, 0)})
-	s.Update(lock, Contender{Kind: Claim, UID: "holder", Phase: Granted, Since: time.Unix(2, 0)})
-	if position, of := s.Position(lock, "holder"); position != 0 || of != 1 {
-		t.Errorf("got position %d of %d, want 0 of 1", position, of)
+// A granted claim has no queue position.
+func TestQueue_GrantedClaimHasNoPosition(t *testing.T) {
+	s, lock := NewIndex(), types.NamespacedName{Name: "a"}
+	s.Update(lock, Entry{Kind: Claim, UID: "urgent", Phase: Waiting, Since: time.Unix(1, 0)})
+	s.Update(lock, Entry{Kind: Claim, UID: "holder", Phase: Granted, Since: time.Unix(2, 0)})
+	if position, total := s.Position(lock, "holder"); position != 0 || total != 1 {
+		t.Errorf("got position %d of %d, want 0 of 1", position, total)
 	}
 }

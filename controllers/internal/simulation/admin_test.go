@@ -69,7 +69,7 @@ func (c *cluster) failJobs(name string) {
 
 // canRecreate reports whether deleting a lock loses nothing but its queue and its token.
 func canRecreate(l *v1alpha1.DistLock) bool {
-	return len(l.Status.Holders) == 0 && len(l.Status.Done) == 0 && !l.Spec.PerKey && l.Spec.Hub == nil && protocol.MadeFor(l) == nil
+	return len(l.Status.Holders) == 0 && len(l.Status.Done) == 0 && !l.Spec.PerKey && l.Spec.Hub == nil && protocol.ParentRef(l) == nil
 }
 
 // recreate deletes and recreates a lock, and restores a raised token.

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-func TestRemovingTheCapacityWithoutAControllerAdmitsOneWaiterAtATime(t *testing.T) {
+// Removing the capacity while no controller is running admits one waiter at a time.
+func TestSpecChange_CapacityRemovedWithoutController(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(1))}, "a")
 		for range 4 {

@@ -19,7 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-func TestTheModelRespondsLikeARealAPIServer_Slow(t *testing.T) {
+// The model responds like a real API server.
+func TestAPIServerModel_Conformance_Slow(t *testing.T) {
 	e, err := env.Start(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -88,9 +89,9 @@ func send(ctx context.Context, c client.Client, operation string, o client.Objec
 		o.Status.FencingToken = int64(value + 1)
 	case *batchv1.Job:
 		if operation == "status" || operation == "update" { // the controller only patches Jobs
-			return c.Status().Patch(ctx, o, append(objects.Unchanged(clone(o), true), objects.TestConditions(o), objects.Set("/status/active", value+1)))
+			return c.Status().Patch(ctx, o, append(objects.TestUnchanged(clone(o), true), objects.TestConditions(o), objects.Set("/status/active", value+1)))
 		}
-		patch = append(objects.Unchanged(clone(o), value > 0), objects.SetAnnotation("example.com/a", fmt.Sprint(value)))
+		patch = append(objects.TestUnchanged(clone(o), value > 0), objects.SetAnnotation("example.com/a", fmt.Sprint(value)))
 	}
 	switch operation {
 	case "get":

@@ -108,7 +108,7 @@ func (g *generator) administer() {
 	case authoritative && l.Spec.Slots == nil && g.use("edit-capacity", 0.5):
 		capacity := nonZero(pick[int32](w, 0, 0, 1, 3))
 		c.editSpec(l.Name, func(s *spec) { s.Capacity = capacity })
-	case c == w.local && protocol.MadeFor(l) == nil && g.use("edit-namespaces", 0.5):
+	case c == w.local && protocol.ParentRef(l) == nil && g.use("edit-namespaces", 0.5):
 		c.editSpec(l.Name, func(s *spec) { s.AllowedNamespaces = pick(w, nil, nil, []string{guestNamespace}) })
 	case canRecreate(l) && g.use("recreate", 1):
 		c.recreate(l.Name)

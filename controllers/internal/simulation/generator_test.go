@@ -264,7 +264,7 @@ func (g *generator) makeSatisfiable() {
 			if g.used.Has("permits") && ptr.Deref(l.Spec.Capacity, 2) < 2 {
 				c.editSpec(l.Name, func(s *spec) { s.Capacity = new(int32(2)) })
 			}
-			if l.Spec.AllowedNamespaces == nil && protocol.MadeFor(l) == nil {
+			if l.Spec.AllowedNamespaces == nil && protocol.ParentRef(l) == nil {
 				c.editSpec(l.Name, func(s *spec) { s.AllowedNamespaces = []string{guestNamespace} })
 			}
 		}

@@ -13,7 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAMemberWhoseTokensAreAheadOfTheHubBlocksNoOtherCluster(t *testing.T) {
+// A member whose tokens are ahead of the hub's blocks no other cluster.
+func TestHub_MemberTokenAhead(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.local.raise("a", 900_000)
@@ -28,7 +29,8 @@ func TestAMemberWhoseTokensAreAheadOfTheHubBlocksNoOtherCluster(t *testing.T) {
 	})
 }
 
-func TestReadersInAMemberNeverGetTokensAboveTheNextWriter(t *testing.T) {
+// Readers in a member never get a greater token than the next writer.
+func TestHub_ReaderTokensBelowNextWriter(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, firstWriter requestKind) {
 		w.withHubLock(spec{})
 		w.hub.raise("a", 1_000_000)
@@ -42,7 +44,8 @@ func TestReadersInAMemberNeverGetTokensAboveTheNextWriter(t *testing.T) {
 	})
 }
 
-func TestSlotsAreSharedAsBeforeAfterAMoveToAHub(t *testing.T) {
+// Slots are shared as before after the lock moves to a hub.
+func TestHub_SlotsAfterMove(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{Slots: []string{"a1", "a2", "a3"}})
 		w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
@@ -51,7 +54,8 @@ func TestSlotsAreSharedAsBeforeAfterAMoveToAHub(t *testing.T) {
 	})
 }
 
-func TestAWaiterInALostClusterBlocksNoOne(t *testing.T) {
+// A waiter in a lost member blocks no other waiter.
+func TestHub_WaiterInLostMember(t *testing.T) {
 	for name, held := range map[string]time.Duration{"lost before its turn": 90 * time.Second, "granted before it counts as lost": 10 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			forKinds(t, allKinds, func(w *world, holder requestKind) {
@@ -66,7 +70,8 @@ func TestAWaiterInALostClusterBlocksNoOne(t *testing.T) {
 	}
 }
 
-func TestAHolderInALostClusterKeepsItsLock(t *testing.T) {
+// A holder in a lost member keeps its lock.
+func TestHub_HolderInLostMember(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.local.start(request{kind: kind, locks: "a", duration: 10 * time.Minute})
@@ -76,7 +81,8 @@ func TestAHolderInALostClusterKeepsItsLock(t *testing.T) {
 	})
 }
 
-func TestASlowHubDoesNotDelayALocalLock(t *testing.T) {
+// A slow hub does not delay a local lock.
+func TestHub_SlowHubDoesNotDelayLocalLock(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{PerKey: true})
 		w.withLocks(spec{}, "b")
@@ -94,7 +100,8 @@ func TestASlowHubDoesNotDelayALocalLock(t *testing.T) {
 	})
 }
 
-func TestAMemberRenewsItsHubClaimsAndThenForgetsThem(t *testing.T) {
+// A member renews its hub claims, and forgets them when they end.
+func TestHub_ClaimsRenewedThenForgotten(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{})
 		w.local.editSpec("a", func(s *spec) { s.Hub.LostAfterSeconds = new(int32(300)) })
@@ -106,7 +113,7 @@ func TestAMemberRenewsItsHubClaimsAndThenForgetsThem(t *testing.T) {
 			w.failf("the waiter's hub claim expired")
 		}
 		w.settle()
-		observations := reflect.ValueOf(w.local.replicas[0].engine.Seen).Elem()
+		observations := reflect.ValueOf(w.local.replicas[0].engine.Tracker).Elem()
 		lock := observations.FieldByName("locks").MapIndex(reflect.ValueOf(w.local.lock("a").UID))
 		if observations.FieldByName("renewals").Len() > 0 || lock.FieldByName("hubRenewals").Len() > 0 {
 			w.failf("the renewal of a deleted hub claim is still in memory")
@@ -114,7 +121,8 @@ func TestAMemberRenewsItsHubClaimsAndThenForgetsThem(t *testing.T) {
 	})
 }
 
-func TestAWaiterWithAWithdrawnHubTokenStartsOnARecreatedLocalLock(t *testing.T) {
+// A waiter with a withdrawn hub token starts on a recreated local lock.
+func TestHub_WithdrawnTokenOnRecreatedLock(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.local.raise("a", 900_000)
@@ -126,7 +134,8 @@ func TestAWaiterWithAWithdrawnHubTokenStartsOnARecreatedLocalLock(t *testing.T) 
 	})
 }
 
-func TestAJobDoesNotKeepItsOldTokenUnderALaterGrantAtTheHub(t *testing.T) {
+// A Job does not keep its old token under a later grant at the hub.
+func TestHub_LaterGrantReplacesToken(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{})
 		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Minute})
@@ -141,7 +150,8 @@ func TestAJobDoesNotKeepItsOldTokenUnderALaterGrantAtTheHub(t *testing.T) {
 	})
 }
 
-func TestAMemberWithoutACapacityStaysExclusiveOnTheHubsSemaphore(t *testing.T) {
+// A member without a capacity stays exclusive on the hub's semaphore.
+func TestHub_MemberWithoutCapacity(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.hub.editSpec("a", func(s *spec) { s.Capacity = new(int32(2)) })
@@ -152,7 +162,8 @@ func TestAMemberWithoutACapacityStaysExclusiveOnTheHubsSemaphore(t *testing.T) {
 	})
 }
 
-func TestATryLockThatOnlyTheHubHasRoomForDoesNotWait(t *testing.T) {
+// A try-lock does not wait if only the hub has room for it.
+func TestHub_TryLockWithoutLocalCapacity(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{Capacity: new(int32(1))})
 		w.hub.editSpec("a", func(s *spec) { s.Capacity = new(int32(2)) })
@@ -161,7 +172,8 @@ func TestATryLockThatOnlyTheHubHasRoomForDoesNotWait(t *testing.T) {
 	})
 }
 
-func TestSharedClaimsForDifferentWorkShareAHubsSemaphore(t *testing.T) {
+// Shared claims for different work share a hub's semaphore.
+func TestHub_SharedClaimsForDifferentWork(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Capacity: new(int32(2)), Remember: 5})
 		for _, work := range []string{"w", "x"} {
@@ -170,7 +182,8 @@ func TestSharedClaimsForDifferentWorkShareAHubsSemaphore(t *testing.T) {
 	})
 }
 
-func TestAHubsRejectionIsShownOnlyOnTheRejectedClaim(t *testing.T) {
+// A hub's rejection is shown only on the rejected claim.
+func TestHub_RejectionOnlyOnRejectedClaim(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Slots: []string{"a1", "a2"}})
 		w.hub.start(request{kind: claim, locks: "a", mode: v1alpha1.Exclusive, duration: time.Minute})
@@ -186,7 +199,8 @@ func TestAHubsRejectionIsShownOnlyOnTheRejectedClaim(t *testing.T) {
 	})
 }
 
-func TestALaggingHubWatchCausesNoWriteLoop(t *testing.T) {
+// A lagging hub watch causes no write loop.
+func TestHub_LaggingWatch(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.followerDelay = 0
@@ -203,7 +217,8 @@ func TestALaggingHubWatchCausesNoWriteLoop(t *testing.T) {
 	})
 }
 
-func TestADuplicateHubClaimForFinishedWorkIsDeleted(t *testing.T) {
+// A duplicate hub claim for finished work is deleted.
+func TestHub_DuplicateClaimForFinishedWork(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Remember: 5})
 		w.local.start(request{kind: job, locks: "a", once: "w"})

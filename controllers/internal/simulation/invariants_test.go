@@ -39,7 +39,7 @@ type specVersion struct {
 
 // recordSpec tracks who may use a lock, and its capacity, which for a hub lock is the hub's.
 func (w *world) recordSpec(l *v1alpha1.DistLock) {
-	if w.local.lock(l.Name) == l && protocol.MadeFor(l) == nil {
+	if w.local.lock(l.Name) == l && protocol.ParentRef(l) == nil {
 		if _, barred := w.guestBarredSince[l.Name]; slices.Contains(l.Spec.AllowedNamespaces, guestNamespace) {
 			delete(w.guestBarredSince, l.Name)
 		} else if !barred {

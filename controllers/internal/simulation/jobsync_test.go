@@ -61,9 +61,9 @@ func (s *jobSync) countPods() {
 	s.completed, s.lostIndexes = parseIndexes(status.CompletedIndexes), parseIndexes(ptr.Deref(status.FailedIndexes, ""))
 	for _, p := range s.pods {
 		switch {
-		case !objects.Terminal(p) && p.DeletionTimestamp == nil:
+		case !objects.IsTerminal(p) && p.DeletionTimestamp == nil:
 			s.active = append(s.active, p)
-		case !objects.Terminal(p):
+		case !objects.IsTerminal(p):
 			s.terminating++
 		case !s.isUncounted(p):
 		case p.Status.Phase == corev1.PodSucceeded:
@@ -154,7 +154,7 @@ func (s *jobSync) managePods() {
 		return
 	}
 	for index := 0; missing > 0 && (!isIndexed(s.job) || index < int(*s.job.Spec.Completions)); index++ {
-		inUse := func(p *corev1.Pod) bool { return !objects.Terminal(p) && indexOf(p) == index }
+		inUse := func(p *corev1.Pod) bool { return !objects.IsTerminal(p) && indexOf(p) == index }
 		if isIndexed(s.job) && (s.completed.Has(index) || s.lostIndexes.Has(index) || slices.ContainsFunc(s.pods, inUse)) {
 			continue
 		}
@@ -218,7 +218,7 @@ func (s *jobSync) record() bool {
 func (s *jobSync) listEndedPods() (ended []*corev1.Pod) {
 	listed := s.job.Status.UncountedTerminatedPods
 	for _, p := range s.pods {
-		if len(p.Finalizers) == 0 || !objects.Terminal(p) && s.decision == nil {
+		if len(p.Finalizers) == 0 || !objects.IsTerminal(p) && s.decision == nil {
 			continue
 		}
 		ended = append(ended, p)

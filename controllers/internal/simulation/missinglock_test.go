@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-func TestWaitersForAMissingLockAreCountedUntilTheyLeave(t *testing.T) {
+// Waiters for a missing lock are counted until they leave.
+func TestMissingLock_WaitersCounted(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "ledger")
 		registry := prometheus.NewRegistry()
@@ -33,7 +33,8 @@ func TestWaitersForAMissingLockAreCountedUntilTheyLeave(t *testing.T) {
 	})
 }
 
-func TestAClaimIsNotReportedLostByAReplicaThatSawItsLockMissing(t *testing.T) {
+// A replica that saw a lock missing does not report its claim as lost.
+func TestMissingLock_ClaimNotReportedLost(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{})
 		leader, reads := w.local.replicas[0], 0

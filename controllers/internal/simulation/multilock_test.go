@@ -43,7 +43,8 @@ func delayRollback(w *world, kind requestKind, delay time.Duration) *request {
 	return both
 }
 
-func TestALateRollbackDoesNotReleaseALockThatIsInUse(t *testing.T) {
+// A late rollback does not release a lock that is in use.
+func TestMultiLock_LateRollback(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		both := delayRollback(w, kind, 20*time.Second)
 		if w.runUntil(time.Minute, func() bool { return len(w.local.lock("a").Status.Holders) == 0 }) {
@@ -52,7 +53,8 @@ func TestALateRollbackDoesNotReleaseALockThatIsInUse(t *testing.T) {
 	})
 }
 
-func TestRevokeStopsAJobThatStartedAfterAnInterruptedRollback(t *testing.T) {
+// A revocation stops a Job that started after an interrupted rollback.
+func TestMultiLock_RevokeAfterInterruptedRollback(t *testing.T) {
 	scenario(t, func(w *world) {
 		both := delayRollback(w, job, 24*time.Hour)
 		w.local.revoke("a")
@@ -61,7 +63,8 @@ func TestRevokeStopsAJobThatStartedAfterAnInterruptedRollback(t *testing.T) {
 	})
 }
 
-func TestRevokingAReservationReleasesIt(t *testing.T) {
+// Revoking a reservation releases it.
+func TestMultiLock_RevokedReservation(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a", duration: 5 * time.Second})
@@ -75,7 +78,8 @@ func TestRevokingAReservationReleasesIt(t *testing.T) {
 	})
 }
 
-func TestARunningMultiLockJobDoesNotPreventReservations(t *testing.T) {
+// A running multi-lock Job does not prevent other reservations.
+func TestMultiLock_RunningJobAllowsReservations(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p", "q")
 		w.local.start(request{kind: job, locks: "p,q", ahead: 600, duration: 10 * time.Minute})
@@ -88,7 +92,8 @@ func TestARunningMultiLockJobDoesNotPreventReservations(t *testing.T) {
 	})
 }
 
-func TestARestartedReplicaAgreesOnWhichRequestReserves(t *testing.T) {
+// A restarted replica agrees on which request reserves locks.
+func TestMultiLock_RestartedReplicaAgreesOnReservation(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.start(request{kind: claim, locks: "a", duration: 2 * time.Minute})
@@ -108,7 +113,8 @@ func TestARestartedReplicaAgreesOnWhichRequestReserves(t *testing.T) {
 	})
 }
 
-func TestAMultiLockRequestDoesNotOvertakeAWaiterThatIsNotYetStored(t *testing.T) {
+// A multi-lock request does not overtake a waiter that is not yet in the stored queue.
+func TestMultiLock_DoesNotOvertakeUnstoredWaiter(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b")
 		w.local.crashControllers()
@@ -129,7 +135,8 @@ func TestAMultiLockRequestDoesNotOvertakeAWaiterThatIsNotYetStored(t *testing.T)
 	})
 }
 
-func TestRequestsThatNameLocksInOppositeOrdersDoNotDeadlock(t *testing.T) {
+// Requests that name locks in opposite orders do not deadlock.
+func TestMultiLock_OppositeOrders(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "c")
 		for _, locks := range []string{"a,b", "b,a", "c,a,b", "b,c"} {

@@ -32,7 +32,8 @@ func (c *cluster) checkPause(l *v1alpha1.DistLock) {
 	}
 }
 
-func TestAPausePrecedesWaitersOfAnyAgeAndPriority(t *testing.T) {
+// A pause precedes waiters of any age and priority.
+func TestPause_PrecedesAllWaiters(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{Capacity: new(int32(1))}, "a")
 		holder := w.local.start(request{kind: kind, locks: "a", duration: time.Minute})
@@ -47,7 +48,8 @@ func TestAPausePrecedesWaitersOfAnyAgeAndPriority(t *testing.T) {
 	})
 }
 
-func TestATimedPauseEndsOnTimeDespiteMaxHoldAndARestart(t *testing.T) {
+// A timed pause ends on time, despite maxHoldSeconds and a restart.
+func TestPause_TimedEnd(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MaxHoldSeconds: new(int32(15))}, "a")
 		w.local.pauseLock("a", 10*time.Minute)
@@ -62,7 +64,8 @@ func TestATimedPauseEndsOnTimeDespiteMaxHoldAndARestart(t *testing.T) {
 	})
 }
 
-func TestEveryWaitingClaimShowsTheReasonOnlyDuringThePause(t *testing.T) {
+// Every waiting claim shows the reason, and only during the pause.
+func TestPause_ReasonOnWaitingClaims(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -81,7 +84,8 @@ func TestEveryWaitingClaimShowsTheReasonOnlyDuringThePause(t *testing.T) {
 	})
 }
 
-func TestResumingStartsNoCooldown(t *testing.T) {
+// Resuming a lock starts no cooldown.
+func TestPause_NoCooldownAfterResume(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{MinHoldSeconds: 60}, "a")
 		pause := w.local.pauseLock("a", 0)

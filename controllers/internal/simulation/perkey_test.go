@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-func TestExistingKeysFollowTheirParentToAHub(t *testing.T) {
+// Existing keys follow their parent to a hub.
+func TestPerKey_FollowsParentToHub(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.addHub()
 		w.withLocks(spec{PerKey: true, Remember: 5}, "a")
@@ -16,7 +17,8 @@ func TestExistingKeysFollowTheirParentToAHub(t *testing.T) {
 	})
 }
 
-func TestAllowingANamespaceWakesItsWaitersForNewAndExistingKeys(t *testing.T) {
+// Allowing a namespace wakes its waiters for new and existing keys.
+func TestPerKey_NamespaceAllowed(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true}, "a")
 		w.local.complete(request{kind: kind, locks: "a.old"})
@@ -28,7 +30,8 @@ func TestAllowingANamespaceWakesItsWaitersForNewAndExistingKeys(t *testing.T) {
 	})
 }
 
-func TestARemovedNamespaceGetsNoNewGrantOnAnExistingKey(t *testing.T) {
+// A removed namespace gets no new grant on an existing key.
+func TestPerKey_NamespaceRemoved(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{PerKey: true, AllowedNamespaces: []string{guestNamespace}}, "a")
 		holder := w.local.start(request{kind: kind, locks: "a.1", guest: true, duration: 20 * time.Second})

@@ -70,7 +70,7 @@ func (p *pod) release() {
 	p.edit("kubelet", func(*corev1.Pod) {})
 }
 
-func (p *pod) mayRun() bool { return p.stored != nil && !objects.Terminal(p.stored) }
+func (p *pod) mayRun() bool { return p.stored != nil && !objects.IsTerminal(p.stored) }
 
 func exitCodeOf(p *corev1.Pod) int32 {
 	if len(p.Status.ContainerStatuses) == 0 {

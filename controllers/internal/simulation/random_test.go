@@ -17,7 +17,8 @@ var (
 	maxFailures = flag.Int("max-failures", 1, "number of failing seeds after which to stop")
 )
 
-func TestRandomSchedulesKeepEveryInvariant(t *testing.T) {
+// Random schedules keep every invariant.
+func TestRandomSchedules_Invariants(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the live heap is tiny
 	covered, failures := coverage{}, 0
 	for seed := *firstSeed; seed < *firstSeed+*seeds && failures < *maxFailures; seed++ {
@@ -32,7 +33,8 @@ func TestRandomSchedulesKeepEveryInvariant(t *testing.T) {
 	}
 }
 
-func TestASeedReplaysExactly(t *testing.T) {
+// The same seed replays the same schedule.
+func TestSeed_ReplaysExactly(t *testing.T) {
 	for seed := range uint64(10) {
 		schedule := func(w *world) { randomSchedule(w) }
 		if !slices.Equal(simulate(t, seed, schedule).trace, simulate(t, seed, schedule).trace) {

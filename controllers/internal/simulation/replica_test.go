@@ -19,10 +19,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/engine"
 	"github.com/distlock-dev/distlock/controllers/internal/finish"
-	"github.com/distlock-dev/distlock/controllers/internal/gather"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
+	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 )
 
 // replica is one controller process: the real engine, with a model of the manager and its work queue.
@@ -30,7 +29,7 @@ type replica struct {
 	workqueue.TypedRateLimitingInterface[reconcile.Request] // nil: handlers call only Add and AddAfter
 	*process
 	world     *world
-	engine    *engine.Engine
+	engine    *reconciler.Reconciler
 	elected   chan struct{}
 	informers map[string]*informer
 
@@ -50,14 +49,14 @@ func (c *cluster) startReplica() *replica {
 	c.replicas = append(c.replicas, r)
 	w.logf("%s starts", r.name)
 	live := &connection{cluster: c, process: r.process}
-	e := engine.New(&gather.Cluster{
+	e := reconciler.New(&reconciler.Cluster{
 		Client: &connection{cluster: c, process: r.process, informers: r.informers}, Live: live,
 		Clock: clock.RealClock{}, Events: &clientevents.FakeRecorder{}, Elected: r.elected,
 	})
-	r.engine, e.Backoff, e.Pods = e, w.sleep, gather.NewPodEnds(w.ctx, nil)
-	e.Server = must(gather.NewServerClock(e.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live}))
+	r.engine, e.Backoff, e.Pods = e, w.sleep, reconciler.NewHolderPodWatcher(w.ctx, nil)
+	e.Server = must(reconciler.NewServerClock(e.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live}))
 	e.Wake = func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) }
-	e.Hubs = hub.New(w.ctx, "", e.Identity, e.Leads, e.HeldFrom)
+	e.Hubs = hub.New(w.ctx, "", e.ClusterID, e.Leads, e.LocksHeldAt)
 	r.watch(c, "DistLock", e.OnLocks())
 	r.watch(c, "LockClaim", e.OnClaims())
 	r.watch(c, "Job", e.OnJobs())
@@ -65,7 +64,7 @@ func (c *cluster) startReplica() *replica {
 	if w.hub != nil && c != w.hub {
 		r.join(w.hub)
 	}
-	for range engine.Workers {
+	for range reconciler.Workers {
 		w.spawn(r.process, r.runWorker)
 	}
 	return r
@@ -158,7 +157,7 @@ func (r *replica) runWorker() {
 		after, err := r.engine.Reconcile(r.world.ctx, key)
 		r.active[key] = false
 		if err != nil {
-			after = min(5*time.Millisecond<<min(r.failures[key], 20), gather.MaxBackoff)
+			after = min(5*time.Millisecond<<min(r.failures[key], 20), reconciler.MaxBackoff)
 			r.failures[key]++
 		} else {
 			delete(r.failures, key)

@@ -10,7 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestMaxHoldPolicyFailEndsAHungJob(t *testing.T) {
+// With maxHoldPolicy Fail, a hung Job fails.
+func TestMaxHold_FailPolicy(t *testing.T) {
 	for _, locks := range []string{"a", "a,b"} {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{MaxHoldSeconds: new(int32(15)), MaxHoldPolicy: v1alpha1.MaxHoldFail}, "a")
@@ -24,7 +25,8 @@ func TestMaxHoldPolicyFailEndsAHungJob(t *testing.T) {
 	}
 }
 
-func TestAJobThatIsAlreadyBeingRequeuedCanStillBeFailed(t *testing.T) {
+// A Job that is already being requeued can still be failed.
+func TestRevoke_FailWhileRequeueing(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		hung := w.local.start(request{kind: job, locks: "a", duration: time.Hour})
@@ -38,7 +40,8 @@ func TestAJobThatIsAlreadyBeingRequeuedCanStillBeFailed(t *testing.T) {
 	})
 }
 
-func TestAJobThatSucceedsWhileItIsRequeuedIsNotGrantedAgain(t *testing.T) {
+// A Job that succeeds while it is being requeued is not granted the lock again.
+func TestRevoke_JobSucceedsWhileRequeueing(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.followerDelay = 0
 		w.withLocks(spec{}, "a")
@@ -64,7 +67,8 @@ func TestAJobThatSucceedsWhileItIsRequeuedIsNotGrantedAgain(t *testing.T) {
 	})
 }
 
-func TestALaggingReplicaDoesNotRestoreARevokedJobsPosition(t *testing.T) {
+// A lagging replica does not restore a revoked Job's earlier position.
+func TestRevoke_LaggingReplicaKeepsNewPosition(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})
@@ -84,7 +88,7 @@ func TestALaggingReplicaDoesNotRestoreARevokedJobsPosition(t *testing.T) {
 }
 
 // The Job controller can count a failed pod after the revoked hold has ended, when the Job is waiting again.
-func TestARevokedJobWhosePodWasEvictedFails(t *testing.T) {
+func TestRevoke_EvictedPodFailsJob(t *testing.T) {
 	for name, r := range map[string]request{
 		"alone":      {locks: "a"},
 		"multi-lock": {locks: "a,b"},
@@ -123,7 +127,7 @@ func TestARevokedJobWhosePodWasEvictedFails(t *testing.T) {
 }
 
 // A Job whose pods keep succeeding always has one that is not counted yet. It is stopped all the same.
-func TestRevocation_PodsKeepSucceeding(t *testing.T) {
+func TestRevoke_PodsKeepSucceeding(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		busy := w.local.start(request{kind: job, locks: "a", duration: 50 * time.Millisecond, jobShape: jobShape{parallelism: 3, completions: 90}})
@@ -166,7 +170,7 @@ func TestJobRelease_PodWithoutTheLockAnnotation(t *testing.T) {
 }
 
 // The node is lost after the work has ended, so the pod never terminates.
-func TestRevocation_SidecarNeverStops(t *testing.T) {
+func TestRevoke_SidecarNeverStops(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: job, locks: "a", duration: time.Second, jobShape: jobShape{sidecarStop: 2 * time.Minute}})

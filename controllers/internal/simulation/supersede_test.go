@@ -93,7 +93,8 @@ func (w *world) expectRuns(want ...*request) {
 	}
 }
 
-func TestTheNewestJobTakesItsGroupsPosition(t *testing.T) {
+// The newest Job takes its group's queue position.
+func TestSupersede_InheritsPosition(t *testing.T) {
 	for _, interval := range []time.Duration{10 * time.Millisecond, 2 * time.Second} {
 		scenario(t, func(w *world) {
 			w.withLocks(spec{}, "a")
@@ -112,7 +113,8 @@ func TestTheNewestJobTakesItsGroupsPosition(t *testing.T) {
 	}
 }
 
-func TestASteadyStreamStarvesNeitherTheGroupNorOthers(t *testing.T) {
+// A steady stream of Jobs starves neither the group nor other waiters.
+func TestSupersede_NoStarvation(t *testing.T) {
 	for _, setUp := range []func(*world){func(w *world) { w.withLocks(spec{}, "a") }, func(w *world) { w.withHubLock(spec{}) }} {
 		scenario(t, func(w *world) {
 			setUp(w)
@@ -132,7 +134,8 @@ func TestASteadyStreamStarvesNeitherTheGroupNorOthers(t *testing.T) {
 	}
 }
 
-func TestAnInheritedPositionDoesNotShortenTheTimeout(t *testing.T) {
+// An inherited position does not shorten the timeout.
+func TestSupersede_TimeoutCountsFromOwnCreation(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -142,7 +145,8 @@ func TestAnInheritedPositionDoesNotShortenTheTimeout(t *testing.T) {
 	})
 }
 
-func TestAHandoverDuringAnOutageDoesNotStartASupersededJob(t *testing.T) {
+// A handover during an outage does not start a superseded Job.
+func TestSupersede_HandoverDuringOutage(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		holder := w.local.start(request{kind: program, locks: "a", duration: 30 * time.Second})
@@ -158,7 +162,8 @@ func TestAHandoverDuringAnOutageDoesNotStartASupersededJob(t *testing.T) {
 	})
 }
 
-func TestARevokedJobDoesNotRunAgainAfterItsSuccessorHasFinished(t *testing.T) {
+// A revoked Job does not run again after its successor has finished.
+func TestSupersede_RevokedJobAfterSuccessorFinished(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
 		old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: time.Minute})
@@ -169,7 +174,8 @@ func TestARevokedJobDoesNotRunAgainAfterItsSuccessorHasFinished(t *testing.T) {
 	})
 }
 
-func TestASuccessorCancelsTheRunningJobAndWaitsForItsPod(t *testing.T) {
+// A successor cancels the running Job and waits for its pod.
+func TestSupersede_CancelsRunningJob(t *testing.T) {
 	for _, s := range []spec{{}, {Capacity: new(int32(2))}} {
 		scenario(t, func(w *world) {
 			w.withLocks(s, "a")
@@ -182,7 +188,8 @@ func TestASuccessorCancelsTheRunningJobAndWaitsForItsPod(t *testing.T) {
 	}
 }
 
-func TestReplicasThatSawJobsInOppositeOrdersKeepExactlyOne(t *testing.T) {
+// Replicas that observed Jobs in opposite orders keep exactly one of them.
+func TestSupersede_ReplicasSeeOppositeOrders(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
@@ -207,7 +214,8 @@ func TestReplicasThatSawJobsInOppositeOrdersKeepExactlyOne(t *testing.T) {
 	})
 }
 
-func TestAJobThatStartedBeforeARestartIsNotTakenForTheNewest(t *testing.T) {
+// A Job that started before a restart is not mistaken for the newest.
+func TestSupersede_StartedBeforeRestart(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		old := w.local.start(deploy())
@@ -218,7 +226,8 @@ func TestAJobThatStartedBeforeARestartIsNotTakenForTheNewest(t *testing.T) {
 	})
 }
 
-func TestAScheduledRunThatCannotBeDeletedDoesNotBlockItsSuccessor(t *testing.T) {
+// A scheduled run that cannot be deleted does not block its successor.
+func TestSupersede_UndeletableScheduledRun(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.denyDeletions = true
@@ -228,7 +237,8 @@ func TestAScheduledRunThatCannotBeDeletedDoesNotBlockItsSuccessor(t *testing.T) 
 	})
 }
 
-func TestASuccessorsHoldTimeExcludesWaitingForItsPredecessor(t *testing.T) {
+// A successor's hold time excludes the wait for its predecessor.
+func TestSupersede_HoldTimeExcludesWait(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
 		old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: time.Minute})
@@ -240,7 +250,8 @@ func TestASuccessorsHoldTimeExcludesWaitingForItsPredecessor(t *testing.T) {
 	})
 }
 
-func TestASuccessorStaysAheadOfAWaiterFromItsPredecessorsSecond(t *testing.T) {
+// A successor stays ahead of a waiter that was created in the same second as its predecessor.
+func TestSupersede_WaiterFromSameSecond(t *testing.T) {
 	for _, earlier := range []int{0, v1alpha1.MaxQueue} {
 		for _, interval := range []time.Duration{time.Millisecond, 5 * time.Millisecond, 3 * time.Second} {
 			scenario(t, func(w *world) {
@@ -260,7 +271,8 @@ func TestASuccessorStaysAheadOfAWaiterFromItsPredecessorsSecond(t *testing.T) {
 	}
 }
 
-func TestLaterRequestsDoNotOvertakeASuccessorWhileItsPredecessorTerminates(t *testing.T) {
+// Later requests do not overtake a successor while its predecessor is terminating.
+func TestSupersede_NotOvertakenWhilePredecessorStops(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(2))}, "a")
 		old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: time.Minute})
@@ -269,7 +281,8 @@ func TestLaterRequestsDoNotOvertakeASuccessorWhileItsPredecessorTerminates(t *te
 	})
 }
 
-func TestARevocationBeforeATieIsStoredDoesNotMakeTheNewestJobTheOldest(t *testing.T) {
+// A revocation before a tie-breaker is stored does not make the newest Job the oldest.
+func TestSupersede_RevokeBeforeTieIsStored(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.crashControllers()

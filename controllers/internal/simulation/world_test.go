@@ -19,6 +19,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
@@ -154,8 +155,8 @@ func describe(c change) string {
 	case *v1alpha1.LockClaim:
 		words = append(words, fmt.Sprintf("%s token=%d done=%t", objects.ClaimReason(o), o.Status.FencingToken, protocol.ClaimIsDone(o)))
 	case *batchv1.Job:
-		f := objects.FactsOf(o)
-		words = append(words, fmt.Sprintf("suspend=%t token=%s revoked=%d active=%d succeeded=%d", f.Suspended, f.Token, f.Revoked, o.Status.Active, o.Status.Succeeded))
+		f := jobstate.Of(o)
+		words = append(words, fmt.Sprintf("suspend=%t token=%s revoked=%d active=%d succeeded=%d", f.Suspended, f.Token, f.RevokedToken, o.Status.Active, o.Status.Succeeded))
 		for _, c := range o.Status.Conditions {
 			words = append(words, string(c.Type)+"/"+c.Reason)
 		}

@@ -36,7 +36,8 @@ func writeScript(t *testing.T, path, script string) {
 	}
 }
 
-func TestKubebuilderAssetsIsUsedWhenComplete(t *testing.T) {
+// A complete KUBEBUILDER_ASSETS directory is used.
+func TestFind_CompleteKubebuilderAssets(t *testing.T) {
 	want := fakeFolder(t, "v1.36.0", Names...)
 	t.Setenv("KUBEBUILDER_ASSETS", want)
 	for name, call := range map[string]func() (string, error){
@@ -49,7 +50,8 @@ func TestKubebuilderAssetsIsUsedWhenComplete(t *testing.T) {
 	}
 }
 
-func TestKubebuilderAssetsWithoutControllerManagerIsPassedOver(t *testing.T) {
+// A KUBEBUILDER_ASSETS directory without the controller manager is ignored.
+func TestFind_IncompleteKubebuilderAssets(t *testing.T) {
 	t.Setenv("KUBEBUILDER_ASSETS", fakeFolder(t, "v1.37.0", "etcd", "kube-apiserver", "kubectl"))
 	var log strings.Builder
 	got, err := fromEnv(t.Context(), &log)
@@ -61,7 +63,8 @@ func TestKubebuilderAssetsWithoutControllerManagerIsPassedOver(t *testing.T) {
 	}
 }
 
-func TestMistakesInTheEnvironmentAreErrorsThatSayWhatToDo(t *testing.T) {
+// Invalid environment variables cause errors that give the remedy.
+func TestFind_InvalidEnvironment(t *testing.T) {
 	oldEtcd := fakeFolder(t, "v1.34.3", Names...)
 	writeScript(t, filepath.Join(oldEtcd, "etcd"), "#!/bin/sh\necho etcd Version: 3.4.16\n")
 	for _, test := range []struct{ name, variable, value, want string }{
@@ -80,13 +83,15 @@ func TestMistakesInTheEnvironmentAreErrorsThatSayWhatToDo(t *testing.T) {
 	}
 }
 
-func TestAVersionThatIsNotHereIsNamedWithThoseThatAre(t *testing.T) {
+// The error for an unavailable version lists the available ones.
+func TestFind_UnknownVersion(t *testing.T) {
 	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.31"}); err == nil || !strings.Contains(err.Error(), `"1.31": set KUBERNETES to one of 1.32, 1.33, 1.34, 1.35, newest`) {
 		t.Errorf("got error %v", err)
 	}
 }
 
-func TestAnOlderControlPlaneHasAFolderOfItsOwn(t *testing.T) {
+// An older control plane has its own directory.
+func TestCache_DirectoryPerVersion(t *testing.T) {
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
 	for _, minor := range []string{"1.32", "1.33", "1.34", "1.35"} {
 		what, err := candidates(minor)
@@ -100,7 +105,8 @@ func TestAnOlderControlPlaneHasAFolderOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestWithoutACacheFindSaysHowToFillIt(t *testing.T) {
+// With an empty cache, Find reports how to fill it.
+func TestFind_EmptyCache(t *testing.T) {
 	t.Setenv("KUBEBUILDER_ASSETS", "")
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
 	if _, err := Find(t.Context()); !errors.Is(err, ErrNone) || !strings.Contains(err.Error(), "make assets") {
@@ -108,7 +114,8 @@ func TestWithoutACacheFindSaysHowToFillIt(t *testing.T) {
 	}
 }
 
-func TestAPartialFolderNeverLooksComplete(t *testing.T) {
+// A partial directory never looks complete.
+func TestCache_PartialDirectory(t *testing.T) {
 	if missing := Missing(fakeFolder(t, "v1.37.2", Names...)); missing != nil {
 		t.Fatalf("complete, but %v is missing", missing)
 	}
@@ -134,7 +141,7 @@ func TestAPartialFolderNeverLooksComplete(t *testing.T) {
 
 // Every test needs the control plane, and only a few need the programs of a node. So
 // neither waits for the other, and a change of one doesn't build the other again.
-func TestANodesProgramsHaveAFolderOfTheirOwn(t *testing.T) {
+func TestNode_OwnDirectory(t *testing.T) {
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
 	folders := map[string]bool{}
 	for _, what := range []programs{controlPlane, node} {
@@ -149,7 +156,8 @@ func TestANodesProgramsHaveAFolderOfTheirOwn(t *testing.T) {
 	}
 }
 
-func TestANodesProgramsAreDownloadedWhereReleasesCanBeReached(t *testing.T) {
+// A node's programs are downloaded if the releases are reachable.
+func TestNode_Downloaded(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the kubelet is released only for Linux")
 	}
@@ -175,7 +183,8 @@ func TestANodesProgramsAreDownloadedWhereReleasesCanBeReached(t *testing.T) {
 	}
 }
 
-func TestTheVersionComesFromGoMod(t *testing.T) {
+// The Kubernetes version comes from go.mod.
+func TestVersion_FromGoMod(t *testing.T) {
 	c := testCache(t)
 	if c.version == "" || !strings.Contains(c.folder(), c.version) {
 		t.Errorf("version %q, folder %q", c.version, c.folder())
@@ -188,7 +197,8 @@ func TestTheVersionComesFromGoMod(t *testing.T) {
 	}
 }
 
-func TestASecondRunWaitsForTheFirst(t *testing.T) {
+// A second installation waits for the first.
+func TestInstall_ConcurrentRuns(t *testing.T) {
 	c := testCache(t)
 	unlock, err := c.lock(t.Context(), io.Discard)
 	if err != nil {
@@ -212,7 +222,8 @@ func TestASecondRunWaitsForTheFirst(t *testing.T) {
 	}
 }
 
-func TestAFailedRunLeavesNothingBehind(t *testing.T) {
+// A failed installation leaves no files behind.
+func TestInstall_FailureLeavesNothing(t *testing.T) {
 	c := testCache(t)
 	c.source = t.TempDir() // there is nothing to build here
 	if err := os.MkdirAll(filepath.Dir(c.folder()), 0o755); err != nil {
@@ -226,7 +237,8 @@ func TestAFailedRunLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-func TestADownloadThatDoesNotMatchItsSumIsRefused(t *testing.T) {
+// A download that does not match its checksum is rejected.
+func TestInstall_ChecksumMismatch(t *testing.T) {
 	binary := []byte("binary")
 	sums := map[string]string{
 		"/good": fmt.Sprintf("%x\n", sha256.Sum256(binary)),
@@ -250,7 +262,8 @@ func TestADownloadThatDoesNotMatchItsSumIsRefused(t *testing.T) {
 	}
 }
 
-func TestAMachineWithoutReleasesGoesOnToBuild(t *testing.T) {
+// If the releases are unreachable, the binaries are built from source.
+func TestInstall_FallsBackToBuild(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)
 	before := releases
@@ -269,7 +282,8 @@ func TestAMachineWithoutReleasesGoesOnToBuild(t *testing.T) {
 	}
 }
 
-func TestABuildDoesNotMeetWhatADownloadLeft(t *testing.T) {
+// A build does not see the files of a failed download.
+func TestInstall_BuildIgnoresPartialDownload(t *testing.T) {
 	kubelet := []byte("kubelet")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -296,14 +310,16 @@ func TestABuildDoesNotMeetWhatADownloadLeft(t *testing.T) {
 	}
 }
 
-func TestAnUnknownSourceIsNamed(t *testing.T) {
+// The error for an unknown source names it.
+func TestInstall_UnknownSource(t *testing.T) {
 	_, err := EnsureNode(t.Context(), Options{From: []Source{"moon"}})
 	if err == nil || !strings.Contains(err.Error(), `"moon"`) {
 		t.Errorf("got error %v", err)
 	}
 }
 
-func TestACancelledRunDoesNotGoOnToBuild(t *testing.T) {
+// A canceled installation does not fall back to a build.
+func TestInstall_CanceledDoesNotBuild(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var log strings.Builder

@@ -47,7 +47,8 @@ func seedCache(t *testing.T, what programs) string {
 	return c.folder()
 }
 
-func TestCondaForgeIsPreferredToASourceBuild(t *testing.T) {
+// conda-forge is preferred to a source build.
+func TestSources_CondaForgeBeforeBuild(t *testing.T) {
 	for _, manager := range []string{"micromamba", "mamba", "conda"} {
 		t.Run(manager, func(t *testing.T) {
 			offline(t, manager)
@@ -66,7 +67,8 @@ func TestCondaForgeIsPreferredToASourceBuild(t *testing.T) {
 	}
 }
 
-func TestTheNewestCachedControlPlaneIsTheDefault(t *testing.T) {
+// The newest cached control plane is the default.
+func TestSources_NewestCachedIsDefault(t *testing.T) {
 	offline(t)
 	for _, version := range []string{newestOnConda, Newest} {
 		want := seedCache(t, controlPlanes[version])
@@ -76,7 +78,8 @@ func TestTheNewestCachedControlPlaneIsTheDefault(t *testing.T) {
 	}
 }
 
-func TestARequestedVersionIsNeverSubstituted(t *testing.T) {
+// A requested version is never replaced by another.
+func TestSources_RequestedVersionNotSubstituted(t *testing.T) {
 	offline(t, "micromamba")
 	t.Setenv("KUBEBUILDER_ASSETS", seedCache(t, controlPlanes[newestOnConda]))
 	for version, want := range map[string]string{Newest: exec.ErrNotFound.Error(), "1.33": "no such package"} {
@@ -86,14 +89,16 @@ func TestARequestedVersionIsNeverSubstituted(t *testing.T) {
 	}
 }
 
-func TestWithoutAPackageManagerTheErrorNamesOne(t *testing.T) {
+// Without a package manager, the error suggests one.
+func TestSources_NoPackageManager(t *testing.T) {
 	offline(t)
 	if _, err := Ensure(t.Context(), Options{Kubernetes: "1.32"}); err == nil || !strings.Contains(err.Error(), "install micromamba") {
 		t.Errorf("got error %v", err)
 	}
 }
 
-func TestThePinnedReleaseIsPreferredToCondaForge(t *testing.T) {
+// The pinned release is preferred to conda-forge.
+func TestSources_ReleaseBeforeCondaForge(t *testing.T) {
 	offline(t, "micromamba")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body := []byte("#!/bin/sh\necho Kubernetes " + strings.Split(r.URL.Path, "/")[1])
@@ -115,7 +120,8 @@ func TestThePinnedReleaseIsPreferredToCondaForge(t *testing.T) {
 	}
 }
 
-func TestAPinnedVersionCanBeSpelledInFull(t *testing.T) {
+// A pinned version can be given in full.
+func TestSources_FullVersionAccepted(t *testing.T) {
 	offline(t)
 	want := seedCache(t, controlPlane)
 	full, _, _ := strings.Cut(filepath.Base(want), "-")

@@ -56,7 +56,8 @@ func own(folder string) error {
 	return nil
 }
 
-func TestNothingIsLeftOfAProcessHoweverItEnds(t *testing.T) {
+// Nothing is left of a process, however it exits.
+func TestCaretaker_CleansUpAfterAnyExit(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("SKIPPED: only Linux shows the environment of processes")
 	}

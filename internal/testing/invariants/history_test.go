@@ -72,7 +72,8 @@ func unmarked(v Version) Version {
 	return v
 }
 
-func TestEachBreakOfTheLawIsFound(t *testing.T) {
+// The checker finds each violation of the invariants.
+func TestChecker_FindsEachViolation(t *testing.T) {
 	exclusive, shared := v1alpha1.Exclusive, v1alpha1.Shared
 	gone := podAt(14, "a", corev1.PodRunning)
 	gone.Deleted = true
@@ -118,7 +119,8 @@ func TestEachBreakOfTheLawIsFound(t *testing.T) {
 	}
 }
 
-func TestPermitsBeyondTheCapacityAreFoundWhenTheyAreGranted(t *testing.T) {
+// Permits beyond the capacity are found when they are granted.
+func TestChecker_CapacityExceeded(t *testing.T) {
 	capacity := func(v Version, n int32) Version {
 		v.Object.(*v1alpha1.DistLock).Spec.Capacity = new(n)
 		return v

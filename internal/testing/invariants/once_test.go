@@ -36,7 +36,8 @@ func withSlot(v Version, slot string) Version {
 	return v
 }
 
-func TestBreaksByTheKindsOfLocksAreFound(t *testing.T) {
+// The checker finds violations that are specific to a lock type.
+func TestChecker_LockTypeViolations(t *testing.T) {
 	const once, skip = v1alpha1.OnceAnnotation, v1alpha1.IfHeldAnnotation
 	held := func() Version { return lockAt(10, 5, holdBy("a", 5, v1alpha1.Shared)) }
 	next := func(work ...string) Version {

@@ -14,7 +14,8 @@ func queuedAt(v Version, owners ...string) Version {
 	return v
 }
 
-func TestWhoGetsPastTheStoredQueueIsFound(t *testing.T) {
+// The checker finds a request that overtakes the stored queue.
+func TestChecker_StoredQueueOvertaken(t *testing.T) {
 	alone := func(owner string) v1alpha1.Hold { // asks directly
 		return v1alpha1.Hold{Owner: owner, Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 7}
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestVersionsAreJudgedInOrderWhicheverWatchIsAhead(t *testing.T) {
+// Versions are checked in order, whichever watch is ahead.
+func TestStream_OrdersVersionsAcrossWatches(t *testing.T) {
 	var broken []string
 	var shown []int64
 	s := newStream(func(b string) { broken = append(broken, b) }, func(v Version) { shown = append(shown, v.number()) })
@@ -29,7 +30,8 @@ func TestVersionsAreJudgedInOrderWhicheverWatchIsAhead(t *testing.T) {
 	}
 }
 
-func TestABreakIsFoundLongBeforeTheEnd(t *testing.T) {
+// A violation is found long before the stream ends.
+func TestStream_ReportsViolationEarly(t *testing.T) {
 	var broken []string
 	s := newStream(func(b string) { broken = append(broken, b) }, nil)
 	s.add(lockAt(1, 0))
@@ -47,7 +49,8 @@ func TestABreakIsFoundLongBeforeTheEnd(t *testing.T) {
 	}
 }
 
-func TestWhatWasJudgedIsNotKept(t *testing.T) {
+// Versions are not retained after they are checked.
+func TestStream_DiscardsCheckedVersions(t *testing.T) {
 	s := newStream(func(b string) { t.Error(b) }, nil)
 	for version := int64(1); version < 100*judgeAfter; version += 3 {
 		s.add(lockAt(version, 0))

@@ -8,7 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-func TestVariablesAreExpandedAsKubernetesDoes(t *testing.T) {
+// Variables are expanded as in Kubernetes.
+func TestEnv_VariableExpansion(t *testing.T) {
 	env := map[string]string{"A": "1", "B": ""}
 	for in, want := range map[string]string{
 		"$(A)": "1", "x$(A)y$(B)z": "x1yz", "$(UNKNOWN)": "$(UNKNOWN)", "$$(A)": "$(A)", "$A": "$A", "100$": "100$", "$(A": "$(A", "": "",
@@ -19,7 +20,8 @@ func TestVariablesAreExpandedAsKubernetesDoes(t *testing.T) {
 	}
 }
 
-func TestTheDownwardAPIIsResolved(t *testing.T) {
+// Downward API references are resolved.
+func TestEnv_DownwardAPI(t *testing.T) {
 	pod := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: "ns", Name: "pod", UID: "uid-1",
@@ -52,7 +54,8 @@ func TestTheDownwardAPIIsResolved(t *testing.T) {
 	}
 }
 
-func TestAnEnvironmentThatCannotBeResolvedIsAnError(t *testing.T) {
+// An environment that cannot be resolved is an error.
+func TestEnv_Unresolvable(t *testing.T) {
 	for name, container := range map[string]corev1.Container{
 		"envFrom": {EnvFrom: []corev1.EnvFromSource{{}}},
 		"fieldRef": {Env: []corev1.EnvVar{{Name: "SECRET", ValueFrom: &corev1.EnvVarSource{

@@ -9,7 +9,7 @@ import (
 )
 
 // A process may end between SIGTERM and the next look at it. Then it has its own exit code.
-func TestAnEndThatWasNotTakenInYetKeepsItsExitCode(t *testing.T) {
+func TestWorker_UnprocessedExitKeepsCode(t *testing.T) {
 	now := metav1.Now()
 	w := terminatingWorker(t, &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: "pod", DeletionTimestamp: &now, DeletionGracePeriodSeconds: ptr.To(int64(60))},
@@ -37,7 +37,8 @@ func TestAnEndThatWasNotTakenInYetKeepsItsExitCode(t *testing.T) {
 	}
 }
 
-func TestAContainerThatWaitsForItsNextStartEndsWithItsPod(t *testing.T) {
+// A container that is waiting to restart ends with its pod.
+func TestWorker_RestartingContainerEndsWithPod(t *testing.T) {
 	now := metav1.Now()
 	w := terminatingWorker(t, &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: "pod", DeletionTimestamp: &now},

@@ -34,7 +34,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestAChildDiesWithAKilledParent(t *testing.T) {
+// A child dies when its parent is killed.
+func TestProcess_DiesWithParent(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux can")
 	}
@@ -64,7 +65,8 @@ func TestAChildDiesWithAKilledParent(t *testing.T) {
 	}
 }
 
-func TestExitCodesAreTheShells(t *testing.T) {
+// Exit codes follow the shell's convention.
+func TestProcess_ShellExitCodes(t *testing.T) {
 	for script, want := range map[string]int{"exit 0": 0, "exit 3": 3, "kill -TERM $$": 143, "kill -KILL $$": 137} {
 		p := start(t, script)
 		if got := p.ExitCode(); got != want {
@@ -79,7 +81,8 @@ func TestExitCodesAreTheShells(t *testing.T) {
 	}
 }
 
-func TestOnlyTheChildIsAskedToStop(t *testing.T) {
+// A request to terminate signals only the child, and not its descendants.
+func TestProcess_TerminatesOnlyChild(t *testing.T) {
 	dir := t.TempDir()
 	inner := filepath.Join(dir, "inner")
 	script := "trap ': > " + dir + "/asked' TERM; while :; do : > " + dir + "/turn; sleep 0.02; done"
@@ -108,7 +111,8 @@ func TestOnlyTheChildIsAskedToStop(t *testing.T) {
 	}
 }
 
-func TestStopReachesTheWholeGroup(t *testing.T) {
+// Stop reaches the whole process group.
+func TestStop_WholeGroup(t *testing.T) {
 	p := start(t, "sleep 600 & sleep 600; true")
 	if !p.Stop(time.Minute) {
 		t.Error("not in time")
@@ -118,7 +122,8 @@ func TestStopReachesTheWholeGroup(t *testing.T) {
 	}
 }
 
-func TestStopKillsWhatIgnoresSIGTERM(t *testing.T) {
+// Stop kills a process that ignores SIGTERM.
+func TestStop_SIGTERMIgnored(t *testing.T) {
 	trapped := filepath.Join(t.TempDir(), "trapped")
 	p := start(t, "trap '' TERM; : > "+trapped+"; while :; do sleep 1; done")
 	if err := eventually(t, func() bool { return exists(trapped) }); err != nil {
@@ -132,7 +137,8 @@ func TestStopKillsWhatIgnoresSIGTERM(t *testing.T) {
 	}
 }
 
-func TestStopEndsAPausedChild(t *testing.T) {
+// Stop ends a suspended child.
+func TestStop_SuspendedChild(t *testing.T) {
 	p := start(t, "sleep 600")
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -142,7 +148,8 @@ func TestStopEndsAPausedChild(t *testing.T) {
 	}
 }
 
-func TestAMissingProgramIsAnError(t *testing.T) {
+// A missing program is an error.
+func TestProcess_MissingProgram(t *testing.T) {
 	if _, err := Start(exec.Command("/no/such/program")); err == nil {
 		t.Error("no error")
 	}

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-func TestSlowTestsRunOnlyWhenSelected(t *testing.T) {
+// Slow tests run only when they are selected.
+func TestSlowTests_RunOnlyIfSelected(t *testing.T) {
 	for args, want := range map[string]string{"": "_Slow$", "-test.parallel=2": "_Slow$", "-test.run=.": "", "-test.skip=Other": "Other"} {
 		flags := flag.NewFlagSet("test", flag.PanicOnError)
 		flags.String("test.run", "", "")
@@ -27,7 +28,8 @@ type outcome struct {
 func (o *outcome) Skipf(string, ...any)  { o.verdict = "skip" }
 func (o *outcome) Fatalf(string, ...any) { o.verdict = "fail" }
 
-func TestAMissingToolFailsOnlyInCI(t *testing.T) {
+// A missing tool fails a test only in CI.
+func TestMissingTool_FailsOnlyInCI(t *testing.T) {
 	for ci, want := range map[string]string{"": "skip", "true": "fail"} {
 		t.Setenv("CI", ci)
 		got := &outcome{TB: t}

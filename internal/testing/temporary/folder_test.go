@@ -8,7 +8,8 @@ import (
 	"weak"
 )
 
-func TestOnlyFoldersOfKilledOwnersAreSwept(t *testing.T) {
+// Only the directories of killed owners are swept.
+func TestFolder_SweptOnlyIfOwnerDied(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	owned, err := New("ours-")
 	if err != nil {
@@ -39,7 +40,8 @@ func TestOnlyFoldersOfKilledOwnersAreSwept(t *testing.T) {
 	}
 }
 
-func TestAFolderOutlivesItsLastReference(t *testing.T) {
+// A directory stays locked after its last reference is dropped.
+func TestFolder_SurvivesGarbageCollection(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	folder, err := New("kept-")
 	if err != nil {

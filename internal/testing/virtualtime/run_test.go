@@ -8,7 +8,7 @@ import (
 )
 
 // With synctest.Test instead of Run, the race detector crashes in this test.
-func TestExpiredTimersCanBeReceivedConcurrently(t *testing.T) {
+func TestTimers_ConcurrentReceive(t *testing.T) {
 	before := runtime.GOMAXPROCS(0)
 	Run(t, func(t *testing.T) {
 		var receivers sync.WaitGroup

@@ -76,7 +76,7 @@ func (b *Backend) change() {
 
 // View returns the locks and the requests that fit a query.
 func (b *Backend) View(q ui.Query) ui.View {
-	search := strings.ToLower(timeline.ShownName(strings.TrimSpace(q.Search)))
+	search := strings.ToLower(timeline.DisplayName(strings.TrimSpace(q.Search)))
 	snapshot := b.snapshot()
 	usages := snapshot.Usages()
 	found := choose(snapshot.Locks, func(l *v1alpha1.DistLock) bool {

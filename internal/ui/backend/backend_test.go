@@ -39,7 +39,7 @@ func must(t *testing.T, err error) {
 }
 
 // A Job that waits because no controller runs has no other reason that a user could find.
-func TestTheBoardSeesThatNoControllerRuns(t *testing.T) {
+func TestBackend_NoController(t *testing.T) {
 	t.Parallel()
 	longAgo, justNow := metav1.NewTime(time.Now().Add(-time.Hour)), metav1.Now()
 	job := func(change ...func(*batchv1.Job)) *batchv1.Job {
@@ -100,7 +100,8 @@ func TestTheBoardSeesThatNoControllerRuns(t *testing.T) {
 	}
 }
 
-func TestAJobThatWaitsForALockForAKeyIsNotToldToCreateIt(t *testing.T) {
+// A Job that is waiting for a per-key lock gets no advice to create the lock.
+func TestBackend_PerKeyWaiterGetsNoCreateHint(t *testing.T) {
 	t.Parallel()
 	b := storedBoard()
 	j := gated("billing", "nightly")
@@ -112,7 +113,8 @@ func TestAJobThatWaitsForALockForAKeyIsNotToldToCreateIt(t *testing.T) {
 	}
 }
 
-func TestThePageFlagsAMisspelledLockAndAnUnguardedJob(t *testing.T) {
+// The backend flags a misspelled lock, and a Job that is running without its lock.
+func TestBackend_MissingLockAndRunningWithoutLock(t *testing.T) {
 	b, typo, rogue := storedBoard(), gated("billing", "typo"), gated("billing", "rogue")
 	typo.Spec.Suspend, typo.Annotations[v1alpha1.LockAnnotation], rogue.Labels = new(true), "ledgr", nil
 	must(t, b.jobs.Replace([]any{typo, rogue}, ""))
@@ -125,7 +127,8 @@ func TestThePageFlagsAMisspelledLockAndAnUnguardedJob(t *testing.T) {
 	}
 }
 
-func TestAPerKeyLockIsFoundByItsKey(t *testing.T) {
+// A per-key lock is found by its original key.
+func TestBackend_PerKeySearch(t *testing.T) {
 	t.Parallel()
 	b, hashed := storedBoard(), strings.Repeat("Long:", 30)
 	for _, key := range []string{"pi_3MtwBw", "user:42", hashed} {

@@ -133,7 +133,7 @@ func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner 
 	part, _ := t.Explain(r.Name)
 	var latest timeline.Entry // its last turn or wait
 	for _, e := range part.Entries {
-		if e.Who == r.Name {
+		if e.Holder == r.Name {
 			latest = e
 		}
 	}

@@ -53,7 +53,8 @@ func openBoard(t *testing.T, in *browser.Browser, of ui.Source) *browser.Page {
 	return in.Open(t, "http://"+listener.Addr().String()+"/#secret=test")
 }
 
-func TestThePageSaysWhereItHasSearchedAndThatNoControllerRuns_Slow(t *testing.T) {
+// The page shows where it has searched, and that no controller is running.
+func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 	b := storedBoard()
 	waits := gated("billing", "nightly-1")
 	waits.UID, waits.Spec.Suspend, waits.CreationTimestamp = "x", new(true), metav1.NewTime(time.Now().Add(-time.Hour))
@@ -77,7 +78,7 @@ func TestThePageSaysWhereItHasSearchedAndThatNoControllerRuns_Slow(t *testing.T)
 }
 
 // The locks come from no API server: it would need minutes for so many.
-func TestThePageIsQuickWithFiveThousandLocksThatChange_Slow(t *testing.T) {
+func TestPage_FiveThousandChangingLocks_Slow(t *testing.T) {
 	b := storedBoard()
 	p := openBoard(t, browser.Start(t), b)
 	p.Shows(t, "Loading locks")

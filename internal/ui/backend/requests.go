@@ -103,7 +103,7 @@ func jobState(u *diagnosis.Usage, j *batchv1.Job) string {
 
 func finishedState(j *batchv1.Job) string {
 	switch outcome := jobstate.Outcome(j); {
-	case slices.Contains(protocol.GiveUpReasons, outcome.Reason):
+	case protocol.EndingOf(outcome.Reason).IsWithoutGrant():
 		return "did not start: " + outcome.Message
 	case j.Status.StartTime == nil:
 		return "finished without starting"

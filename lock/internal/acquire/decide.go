@@ -19,7 +19,7 @@ type decision struct {
 
 // IsContention reports whether the protocol denied a grant only for the time being.
 func IsContention(denied error) bool {
-	return errors.Is(denied, protocol.ErrHeld) || errors.Is(denied, protocol.ErrClosed) || errors.Is(denied, protocol.ErrQueued)
+	return errors.Is(denied, protocol.ErrHeld) || errors.Is(denied, protocol.ErrCooldown) || errors.Is(denied, protocol.ErrQueued)
 }
 
 func (t *target) decide(lock *v1alpha1.DistLock) decision {

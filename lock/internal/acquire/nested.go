@@ -26,7 +26,7 @@ func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLoc
 		return nil
 	}
 	ahead := lock.Status.Queue
-	if position, _ := protocol.PlaceIn(lock.Status, owner); position > 0 {
+	if position, _ := protocol.PositionIn(lock.Status, owner); position > 0 {
 		ahead = ahead[:position-1]
 	} else if o.Ahead != nil { // it might overtake them
 		ahead = nil

@@ -209,7 +209,7 @@ func (s *single) checkClaim(ctx context.Context) error {
 		return nil
 	}
 	s.disruptions = disruptions
-	if position, _ := protocol.PlaceIn(status, s.request.owner); position > 0 {
+	if position, _ := protocol.PositionIn(status, s.request.owner); position > 0 {
 		return nil
 	}
 	return s.request.refreshClaim(ctx)
@@ -227,7 +227,7 @@ func (s *single) reportPosition() bool {
 	if r.options.OnWait == nil || r.options.NoWait || lock == nil || s.creation != nil {
 		return true
 	}
-	if position, _ := protocol.PlaceIn(lock.Status, r.owner); position == 0 && s.polls == 0 {
+	if position, _ := protocol.PositionIn(lock.Status, r.owner); position == 0 && s.polls == 0 {
 		return false
 	}
 	(*r.options.OnWait)(lock, r.owner)

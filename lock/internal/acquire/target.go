@@ -153,7 +153,7 @@ func (t *target) write(ctx context.Context, lock *v1alpha1.DistLock, next protoc
 	case retry.DeniedByPolicy(err) && r.claim != nil: // the controller grants the lock
 		return true, nil
 	case apierrors.IsInvalid(err):
-		err = protocol.WhyInvalid(next.Status, err)
+		err = protocol.ExplainInvalid(next.Status, err)
 	}
 	if err != nil {
 		return true, fmt.Errorf("writing DistLock %s: %w", lockerr.LockName(lock.Name), err)

@@ -25,7 +25,8 @@ func inDir(t *testing.T, claims string) string {
 	return dir
 }
 
-func TestAPodFindsOutWhichItIs(t *testing.T) {
+// A client in a pod determines which pod it is.
+func TestIdentity_DetectsPod(t *testing.T) {
 	const bound = `{"kubernetes.io":{"namespace":"reports","pod":{"name":"worker-0","uid":"u-1"}}}`
 	downward := map[string]string{envNamespace: "reports", envPodName: "worker-0", envPodUID: "u-1"}
 	inPod := Identity{Namespace: "reports", pod: "worker-0", uid: "u-1", name: "pod/worker-0/u-1"}
@@ -55,7 +56,8 @@ func TestAPodFindsOutWhichItIs(t *testing.T) {
 	}
 }
 
-func TestOwnersAreUniqueAndFit(t *testing.T) {
+// Owner names are unique and within the length limit.
+func TestIdentity_OwnersUniqueAndBounded(t *testing.T) {
 	id := Identity{name: "client/" + strings.Repeat("n", 400)}
 	a, b := id.NewOwner(), id.NewOwner()
 	if a == b || len(a) > 320 {
@@ -69,7 +71,8 @@ func TestOwnersAreUniqueAndFit(t *testing.T) {
 	}
 }
 
-func TestOnlyALockInItsOwnNamespaceNamesThePod(t *testing.T) {
+// Only a lock in the pod's own namespace refers to the pod.
+func TestIdentity_PodReferenceOnlyInOwnNamespace(t *testing.T) {
 	id := Identity{Namespace: "reports", pod: "worker-0", uid: "u-1"}
 	if pod := id.PodIn("reports"); pod == nil || pod.Kind != "Pod" || pod.Name != "worker-0" || pod.UID != "u-1" {
 		t.Errorf("got %+v", pod)

@@ -45,8 +45,8 @@ type Cluster struct {
 // entry is a lock and the controller's observations of it.
 type entry struct {
 	lock     *v1alpha1.DistLock
-	holds    map[string]protocol.HoldSeen[time.Time]
-	cooldown protocol.ClosingSeen[time.Time]
+	holds    map[string]protocol.ObservedHold[time.Time]
+	cooldown protocol.ObservedCooldown[time.Time]
 	timer    *time.Timer
 }
 

@@ -13,11 +13,11 @@ import (
 // observe records a new version of a lock, and marks the locks that it can affect.
 func (c *Cluster) observe(e *entry) {
 	name, status, now := e.lock.Name, e.lock.Status, time.Now()
-	holds := map[string]protocol.HoldSeen[time.Time]{}
+	holds := map[string]protocol.ObservedHold[time.Time]{}
 	for _, h := range status.Holders {
-		holds[h.Owner] = e.holds[h.Owner].See(h, now)
+		holds[h.Owner] = e.holds[h.Owner].Observe(h, now)
 	}
-	e.holds, e.cooldown = holds, e.cooldown.See(status, now)
+	e.holds, e.cooldown = holds, e.cooldown.Observe(status, now)
 	for _, h := range status.Holders {
 		switch {
 		case protocol.InSession(h):
@@ -46,7 +46,7 @@ func firstWaiters(s protocol.State, waiting []*claim) []*claim {
 		if fitting == window {
 			return waiting[:i]
 		}
-		if !s.NeverFits(protocol.ClaimWaiter(s.Spec, claim.LockClaim)) {
+		if !s.ExceedsCapacity(protocol.ClaimWaiter(s.Spec, claim.LockClaim)) {
 			fitting++
 		}
 	}
@@ -94,8 +94,8 @@ func (c *Cluster) reconcile(name string) {
 	if e.timer != nil {
 		e.timer.Stop()
 	}
-	if effects.Next > 0 {
-		e.timer = time.AfterFunc(effects.Next, func() { c.transact(func() { c.dirty.Insert(name) }) })
+	if effects.RequeueAfter > 0 {
+		e.timer = time.AfterFunc(effects.RequeueAfter, func() { c.transact(func() { c.dirty.Insert(name) }) })
 	}
 }
 
@@ -104,10 +104,10 @@ func heldExclusively(l *v1alpha1.DistLock) bool {
 }
 
 func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
-	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, ClosedFor: time.Since(e.cooldown.First), CountedFor: time.Hour} // status.waiting is always exact
+	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, CooldownAge: time.Since(e.cooldown.First), WaitingCountAge: time.Hour} // status.waiting is always exact
 	for _, claim := range waiting {
 		o.Requests = append(o.Requests, protocol.Request{
-			Waiter: protocol.ClaimWaiter(e.lock.Spec, claim.LockClaim), Since: claim.CreationTimestamp.Time, Seen: claim.created,
+			Waiter: protocol.ClaimWaiter(e.lock.Spec, claim.LockClaim), Since: claim.CreationTimestamp.Time, FirstVersion: claim.created,
 			Ahead: protocol.ClaimAhead(claim.LockClaim), MultiLock: protocol.IsMultiLock(claim.Spec.LockName),
 		})
 	}
@@ -122,7 +122,7 @@ func (c *Cluster) gather(e *entry, waiting []*claim) protocol.Observed {
 		}
 		if protocol.InSession(h) {
 			heartbeats := c.state(h.Ref.Name).Status.Holders
-			if facts.SessionOver = len(heartbeats) == 0; !facts.SessionOver {
+			if facts.SessionEnded = len(heartbeats) == 0; !facts.SessionEnded {
 				facts.SessionLease = protocol.Lease(heartbeats[0])
 			}
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/lock/internal/backend"
 )
 
-func TestAMajorityIsValidForAsLongAsItsFirstHold(t *testing.T) {
+// A quorum hold is valid for as long as a majority of its holds is.
+func TestQuorum_ValidUntilMajorityExpires(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		left     []time.Duration
@@ -31,7 +32,8 @@ func TestAMajorityIsValidForAsLongAsItsFirstHold(t *testing.T) {
 	}
 }
 
-func TestWhoWantsAMajorityWaitsWhereTheLockIsHeld(t *testing.T) {
+// A quorum request waits in the cluster where the lock is held.
+func TestQuorum_WaitsWhereLockIsHeld(t *testing.T) {
 	t.Parallel()
 	b := &backend.Backend{Config: backend.Config{REST: &rest.Config{}}}
 	held, silent, none := lockerr.ErrHeld, lockerr.ErrNoResponse, lockerr.ErrNoLock

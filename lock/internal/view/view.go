@@ -37,8 +37,8 @@ type View struct {
 	lock     *v1alpha1.DistLock
 	version  int64
 	observed clock.Instant // when version was first observed
-	holds    map[string]protocol.HoldSeen[clock.Instant]
-	cooldown protocol.ClosingSeen[clock.Instant]
+	holds    map[string]protocol.ObservedHold[clock.Instant]
+	cooldown protocol.ObservedCooldown[clock.Instant]
 }
 
 // Snapshot is a lock as the API server had it at some time after Sent.
@@ -97,14 +97,14 @@ func (v *View) Observe(l *v1alpha1.DistLock) {
 		return
 	}
 	now := v.now()
-	holds := make(map[string]protocol.HoldSeen[clock.Instant], len(l.Status.Holders))
+	holds := make(map[string]protocol.ObservedHold[clock.Instant], len(l.Status.Holders))
 	for _, h := range l.Status.Holders {
-		holds[h.Owner] = v.holds[h.Owner].See(h, now)
+		holds[h.Owner] = v.holds[h.Owner].Observe(h, now)
 	}
 	if len(l.Status.Queue) > 0 {
 		v.Unattended.Store(false)
 	}
-	v.cooldown = v.cooldown.See(l.Status, now)
+	v.cooldown = v.cooldown.Observe(l.Status, now)
 	v.lock, v.version, v.holds, v.observed = l, version, holds, now
 }
 
@@ -162,8 +162,8 @@ func (v *View) ExpireOrOpen(s protocol.State) (protocol.State, *v1alpha1.Hold) {
 		}
 	}
 	seconds := s.Status.ClosedSeconds
-	if seconds > 0 && v.cooldown.Token == s.Status.FencingToken && v.cooldown.Seconds == seconds && s.ClosedLeft(now.Observed(v.cooldown.First)) == 0 {
-		return s.Open(), nil
+	if seconds > 0 && v.cooldown.Token == s.Status.FencingToken && v.cooldown.Seconds == seconds && s.CooldownRemaining(now.Observed(v.cooldown.First)) == 0 {
+		return s.EndCooldown(), nil
 	}
 	return s, nil
 }

@@ -37,7 +37,7 @@ func expires(t *testing.T, v *View, l *v1alpha1.DistLock) bool {
 
 // What was seen of one version says nothing of another one in which the hold was
 // renewed or is another.
-func TestOnlyAHoldThatWasSeenAsItIsIsOverdue(t *testing.T) {
+func TestView_OverdueOnlyIfUnchanged(t *testing.T) {
 	now := &manualClock{}
 	v := New(nil, "ledger", now.read)
 	t0 := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -69,7 +69,7 @@ func TestOnlyAHoldThatWasSeenAsItIsIsOverdue(t *testing.T) {
 }
 
 // An observation is of the monotonic clock, from when a version was seen.
-func TestAClosedLockIsOpenedAfterItWasSeenClosedForSoLong(t *testing.T) {
+func TestView_CooldownEndsAfterObservedDuration(t *testing.T) {
 	now := &manualClock{}
 	v := New(nil, "ledger", now.read)
 	closed := &v1alpha1.DistLock{

@@ -15,7 +15,7 @@ import (
 )
 
 // Somebody has saved the kubeconfig of the hub under a second name. Locks that name either one work.
-func TestAHubWithTwoNamesIsOneHub(t *testing.T) {
+func TestHub_TwoNamesForOneHub(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	must(t, east.AddHub("second", east.Hub(fleet.HubName)))
@@ -52,7 +52,7 @@ func TestAHubWithTwoNamesIsOneHub(t *testing.T) {
 }
 
 // Who sets a capacity in the clusters, and forgets it in the hub, must not find that all work at once.
-func TestACapacityThatTheHubDoesNotHaveLetsNobodyElseIn(t *testing.T) {
+func TestHub_CapacityOnlyInMember(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{Capacity: ptr.To[int32](3)}), t.TempDir()
 	jobIn(t, east, ns, "first", work(dir, "first"))
@@ -68,7 +68,8 @@ func TestACapacityThatTheHubDoesNotHaveLetsNobodyElseIn(t *testing.T) {
 	untilJob(t, west, ns, "second", hasEnded)
 }
 
-func TestAFreeLockIsNotSkippedBeforeAFarHubHasAnswered(t *testing.T) {
+// A try-lock does not skip a free lock before a distant hub has responded.
+func TestHub_TryLockWaitsForSlowHub(t *testing.T) {
 	// not parallel: it restarts a controller
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
 	east.Link.Slow(150 * time.Millisecond)
@@ -80,7 +81,8 @@ func TestAFreeLockIsNotSkippedBeforeAFarHubHasAnswered(t *testing.T) {
 	}
 }
 
-func TestOnlyAHubThatStaysAwayMakesAJobSkipItsLock(t *testing.T) {
+// A Job skips its lock only if the hub stays unavailable.
+func TestHub_TryLockSkipsAfterLongOutage(t *testing.T) {
 	// not parallel: it cuts off a cluster
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
 	t.Cleanup(func() { east.Link.Cut(false) })

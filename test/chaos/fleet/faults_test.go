@@ -60,7 +60,7 @@ func workIn(dir string) int {
 
 // Jobs of three clusters share a lock, while clusters are cut off, controllers are killed, and holds are
 // revoked. Each has to run once, alone, and with a greater token than all before it.
-func TestJobsOfThreeClustersNeverOverlapWhateverFails(t *testing.T) {
+func TestHub_NoOverlapUnderRandomFaults(t *testing.T) {
 	// not parallel: it cuts off clusters
 	for seed := range *seeds {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {

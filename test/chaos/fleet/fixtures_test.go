@@ -31,7 +31,7 @@ import (
 // namespace.
 func shared(t *testing.T, atHub, here v1alpha1.DistLockSpec) string {
 	t.Helper()
-	ns := strings.ToLower(strings.ReplaceAll(t.Name(), "/", "-"))
+	ns := strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name()))
 	atHub.AllowedNamespaces = []string{east.Name, west.Name}
 	here.Hub = &v1alpha1.Hub{Name: fleet.HubName}
 	for c, spec := range map[*fleet.Cluster]v1alpha1.DistLockSpec{all.Hub: atHub, east: here, west: here} {

@@ -64,7 +64,8 @@ func run(m *testing.M) int {
 	return code
 }
 
-func TestJobsOfTwoClustersTakeTurns(t *testing.T) {
+// Jobs of two clusters run one at a time.
+func TestHub_MutualExclusion(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", work(dir, "first"))
@@ -87,7 +88,7 @@ func TestJobsOfTwoClustersTakeTurns(t *testing.T) {
 }
 
 // The Job controller takes a while to say that a Job is complete. Until then, the Job could be started again.
-func TestAfterAnOrdinaryRunTheLockGoesOnAtOnce(t *testing.T) {
+func TestHub_PromptHandover(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
 	for i := range 3 {
@@ -105,7 +106,8 @@ func TestAfterAnOrdinaryRunTheLockGoesOnAtOnce(t *testing.T) {
 	}
 }
 
-func TestWhileTheHubIsAwayNobodyStartsAndHoldersGoOn(t *testing.T) {
+// While the hub is unavailable, holders continue and nothing starts.
+func TestHub_OutageKeepsHoldersAndBlocksWaiters(t *testing.T) {
 	// not parallel: it cuts off a cluster
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", work(dir, "first"))
@@ -133,7 +135,8 @@ func TestWhileTheHubIsAwayNobodyStartsAndHoldersGoOn(t *testing.T) {
 	untilNothingIsLeft(t, ns)
 }
 
-func TestARevocationAtTheHubStopsAJobOfAMember(t *testing.T) {
+// A revocation at the hub stops a member's Job.
+func TestHub_RevokeStopsMemberJob(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
@@ -152,7 +155,7 @@ func TestARevocationAtTheHubStopsAJobOfAMember(t *testing.T) {
 }
 
 // Nothing else looks at the lock: nobody in the cluster waits for it.
-func TestAClusterWithANewKubeconfigHearsWhatItHasMissed(t *testing.T) {
+func TestHub_NewKubeconfigCatchesUp(t *testing.T) {
 	// not parallel: other locks would have the kubeconfig read
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
@@ -168,7 +171,8 @@ func TestAClusterWithANewKubeconfigHearsWhatItHasMissed(t *testing.T) {
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) > one })
 }
 
-func TestAClusterThatIsCutOffForTooLongStopsItsJobs(t *testing.T) {
+// A member that is partitioned for too long stops its Jobs.
+func TestHub_LongPartitionStopsJobs(t *testing.T) {
 	// not parallel: it cuts off a cluster
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	l := &v1alpha1.DistLock{}
@@ -196,7 +200,8 @@ func TestAClusterThatIsCutOffForTooLongStopsItsJobs(t *testing.T) {
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) > one })
 }
 
-func TestAClaimOfAMemberTakesItsTurn(t *testing.T) {
+// A member's claim acquires the lock in its turn.
+func TestHub_MemberClaim(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "by-hand"}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
@@ -219,7 +224,7 @@ func TestAClaimOfAMemberTakesItsTurn(t *testing.T) {
 }
 
 // A program at the hub hands over to a cluster's claim, and the hold is revoked before the claim is told of it.
-func TestAHoldThatIsRevokedBeforeItsClaimKnowsOfItIsGivenUp(t *testing.T) {
+func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 	// not parallel: it stops the hub's controller
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	c, err := lock.NewClient(all.Hub.Config(), lock.Namespace(ns))
@@ -248,7 +253,7 @@ func TestAHoldThatIsRevokedBeforeItsClaimKnowsOfItIsGivenUp(t *testing.T) {
 
 // Another replica may be about to start such a Job. Its claim must not go to anybody else before it is sure
 // that the Job has ended.
-func TestAJobThatCannotGiveUpKeepsItsPlaceAtTheHub(t *testing.T) {
+func TestHub_JobThatCannotGiveUpKeepsPosition(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, west, ns, "first", work(dir, "first"))
@@ -282,7 +287,8 @@ func TestAJobThatCannotGiveUpKeepsItsPlaceAtTheHub(t *testing.T) {
 	untilNothingIsLeft(t, ns)
 }
 
-func TestWhatADeletedNamespaceHadAtTheHubIsGivenUp(t *testing.T) {
+// The hub claims of a deleted namespace are released.
+func TestHub_DeletedNamespaceReleasesClaims(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", work(dir, "first"))
@@ -295,7 +301,7 @@ func TestWhatADeletedNamespaceHadAtTheHubIsGivenUp(t *testing.T) {
 }
 
 // A Secret that was copied to another cluster would let the two delete each other's claims.
-func TestTwoClustersDoNotShareAPlaceAtTheHub(t *testing.T) {
+func TestHub_MembersDoNotShareClaim(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
 	must(t, west.AddHub("copied", east.Hub(fleet.HubName)))
@@ -305,7 +311,8 @@ func TestTwoClustersDoNotShareAPlaceAtTheHub(t *testing.T) {
 	untilTold(t, west, ns, "hub copied: another cluster uses namespace east at the hub")
 }
 
-func TestAHubWhoseControllerIsAwayIsNamed(t *testing.T) {
+// A hub whose controller is unavailable is reported by name.
+func TestHub_ControllerUnavailable(t *testing.T) {
 	// not parallel: it stops the hub's controller
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
 	goOn := all.Hub.Controller.Halt()
@@ -316,7 +323,8 @@ func TestAHubWhoseControllerIsAwayIsNamed(t *testing.T) {
 	untilJob(t, east, ns, "waits", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 }
 
-func TestAHubThatIsNotConnectedIsNamed(t *testing.T) {
+// A hub that is not connected is reported by name.
+func TestHub_NotConnected(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "nowhere"}}}

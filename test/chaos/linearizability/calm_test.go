@@ -7,7 +7,8 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-func TestWhatHoldsWhileNothingFailsIsSeenToBreak(t *testing.T) {
+// The checker finds violations of the properties that hold without faults.
+func TestCalm_CheckerFindsViolations(t *testing.T) {
 	const s = int64(time.Second)
 	first, second := turn("a", 0, 1, 2*s, 11*s, 14*s), turn("b", 0, 2, 13*s, 15*s, 16*s)
 	first.Until, second.Until = 100*s, 100*s
@@ -44,7 +45,7 @@ func TestWhatHoldsWhileNothingFailsIsSeenToBreak(t *testing.T) {
 
 // While nothing fails, requests come for as long as calm - settling. If that isn't longer
 // than what is allowed, the checks can't find anything.
-func TestARunIsCalmForLongEnoughToSeeABreak(t *testing.T) {
+func TestCalm_LongEnoughToFindViolations(t *testing.T) {
 	if window := calm - settling; window < 3*sameTime || window < 3*prompt {
 		t.Errorf("turns are judged that were asked for within %s, and what is broken is what took longer than %s or %s", window, sameTime, prompt)
 	}

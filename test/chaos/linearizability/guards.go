@@ -68,13 +68,13 @@ var guards = []guard{
 	{
 		"the controller counts leases on its monotonic clock",
 		[]string{"controllers' clocks set"},
-		[]patch{{"controllers/internal/seen/observations.go", "return now.Sub(seen.Changed), now.Sub(seen.First)", "return now.Round(0).Sub(seen.Changed), now.Sub(seen.First)"}},
+		[]patch{{"controllers/internal/tracker/tracker.go", "return now.Sub(seen.Changed), now.Sub(seen.First)", "return now.Round(0).Sub(seen.Changed), now.Sub(seen.First)"}},
 		false,
 	},
 	{
 		"a controller decides again when another has written",
 		[]string{"two leaders", "controller frozen"},
-		[]patch{{"controllers/internal/engine/engine.go", "if apierrors.IsInvalid(err) {", "if apierrors.IsConflict(err) {\n\t\treturn lock, nil\n\t}\n\tif apierrors.IsInvalid(err) {"}},
+		[]patch{{"controllers/internal/reconciler/reconciler.go", "if apierrors.IsInvalid(err) {", "if apierrors.IsConflict(err) {\n\t\treturn lock, nil\n\t}\n\tif apierrors.IsInvalid(err) {"}},
 		false,
 	},
 	{
@@ -93,14 +93,14 @@ var guards = []guard{
 		"a Job holds its lock until its pods have ended, and not until none is active",
 		[]string{"pod deleted"},
 		[]patch{podsForgotten, {
-			"internal/protocol/verdict.go", "Finished: j.Final ||", "Finished: j.Final || j.HasStartTime && j.Active == 0 ||",
+			"internal/jobstate/jobstate.go", "s.Finished = Outcome(job) != nil ||", "s.Finished = Outcome(job) != nil || job.Status.StartTime != nil && job.Status.Active == 0 ||",
 		}},
 		false,
 	},
 	{
 		"a deleted Job holds its lock until its pods have ended",
 		[]string{"Job deleted"},
-		[]patch{{"controllers/internal/gather/holds.go", "allPodsSeen bool) (bool, error) {", "allPodsSeen bool) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}},
+		[]patch{{"controllers/internal/reconciler/job_pods.go", "allPodsSeen bool) (bool, error) {", "allPodsSeen bool) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}},
 		false,
 	},
 	{
@@ -115,7 +115,7 @@ var guards = []guard{
 	{
 		"a Job starts only when it has all its locks",
 		[]string{"requests fail"},
-		[]patch{{"controllers/internal/apply/apply.go", "case f.CanResume(h) && protocol.IsMultiLock(f.Lock):", "case f.CanResume(h) && protocol.IsMultiLock(f.Lock) && false:"}},
+		[]patch{{"controllers/internal/reconciler/job.go", "case f.CanResume(h) && protocol.IsMultiLock(f.Lock):", "case f.CanResume(h) && protocol.IsMultiLock(f.Lock) && false:"}},
 		false,
 	},
 	{
@@ -145,4 +145,4 @@ var guards = []guard{
 }
 
 // podsForgotten makes the controller believe that a Job's pods have always ended.
-var podsForgotten = patch{"controllers/internal/gather/lookup.go", "podsEnded(ctx context.Context, g *Facts, job types.UID) (bool, error) {", "podsEnded(ctx context.Context, g *Facts, job types.UID) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}
+var podsForgotten = patch{"controllers/internal/reconciler/job_pods.go", "podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {", "podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}

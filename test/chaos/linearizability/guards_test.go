@@ -14,7 +14,8 @@ import (
 
 var withoutGuards = flag.Bool("faults.guards", false, "see each guard missed when it is switched off, by each class of faults; a minute or more for each")
 
-func TestEachGuardIsMissed(t *testing.T) {
+// A checker fails when any one safeguard is disabled.
+func TestEachGuard_RemovalIsDetected(t *testing.T) {
 	if !*withoutGuards {
 		t.Skip("only with -faults.guards")
 	}
@@ -49,7 +50,8 @@ func missed(t *testing.T, g guard, class string, on ground) {
 	t.Errorf("with %q nothing was broken without %q", class, g.name)
 }
 
-func TestEveryClassOfFaultsHasItsGuard(t *testing.T) {
+// Every class of faults has a safeguard.
+func TestGuards_CoverEveryFaultClass(t *testing.T) {
 	guarded := map[string]bool{}
 	for _, g := range guards {
 		for _, class := range g.classes {

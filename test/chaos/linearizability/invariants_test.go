@@ -6,7 +6,8 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-func TestTheInvariantsAreSeenToBreak(t *testing.T) {
+// The checker finds violations of each invariant.
+func TestInvariants_CheckerFindsViolations(t *testing.T) {
 	capacity := map[string]int{"x": 3}
 	holding := func(turns ...*history.Turn) []string { return append(together(turns, capacity), taken(turns)...) }
 	gone := turn("a", 0, 1, 1, 2, 5)

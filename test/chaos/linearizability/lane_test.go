@@ -8,7 +8,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
-func TestASeedRepeatsTheFaults(t *testing.T) {
+// The same seed repeats the same faults.
+func TestSeed_RepeatsFaults(t *testing.T) {
 	steps := func(seed uint64) (all []step) {
 		l := lane{every: 5 * time.Second, faults: []fault{{longest: time.Second}, {longest: time.Minute}, {longest: time.Hour}}}
 		d := faults.NewDice(seed, 1)

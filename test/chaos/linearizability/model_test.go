@@ -30,7 +30,8 @@ func wrote(called, returned int64, before, value string, outcome history.Outcome
 	return history.Write{Called: called, Returned: returned, Before: before, Value: value, Outcome: outcome}
 }
 
-func TestTheModelTellsWhatTheLawAllows(t *testing.T) {
+// The model accepts exactly the histories that the invariants allow.
+func TestModel_AllowedHistories(t *testing.T) {
 	const accepted, rejected, unknown = history.Accepted, history.Rejected, history.Unknown
 	for _, c := range []struct {
 		name  string

@@ -7,7 +7,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-func TestThePatchesFitTheProduct(t *testing.T) {
+// The patches that disable safeguards apply to the current source.
+func TestPatches_ApplyToSource(t *testing.T) {
 	for _, g := range guards {
 		if _, err := overlay(env.Root(t), t.TempDir(), slices.Concat(always, g.off)); err != nil {
 			t.Errorf("%s: %v", g.name, err)

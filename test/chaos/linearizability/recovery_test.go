@@ -13,7 +13,8 @@ func on(lock string, t *history.Turn) *history.Turn {
 	return t
 }
 
-func TestARecoveryLastsAsLongAsALockIsFreeThatSomebodyWaitsFor(t *testing.T) {
+// A recovery lasts for as long as a lock with waiters stays free.
+func TestRecovery_FreeLockWithWaiters(t *testing.T) {
 	keeps := &history.Turn{Lock: "lock1", With: "lock1,lock2", Asked: 3, Refused: 33}
 	turns := []*history.Turn{
 		keeps, on("lock1", turn("g", 0, 7, 5, 34, 34)),

@@ -43,7 +43,8 @@ const (
 	patience = 2 * time.Minute
 )
 
-func TestThereIsAnOrderWhileEverythingFails(t *testing.T) {
+// The history is linearizable under all faults.
+func TestLinearizability_WhileEverythingFails(t *testing.T) {
 	if *seed == 0 {
 		*seed = uint64(time.Now().Unix())
 	}

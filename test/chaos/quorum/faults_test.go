@@ -21,7 +21,7 @@ var (
 // Programs at three sites share a lock over three clusters, while links are cut, API servers are killed, and the programs
 // are frozen and killed. They must never hold it at the same time, tokens must rise, and each must get its turn when all is
 // well again.
-func TestProgramsNeverOverlapWhateverFails(t *testing.T) {
+func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 	// not parallel: it kills API servers
 	for seed := range *seeds {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {

@@ -42,7 +42,8 @@ func judge(notes ...string) (wrong []string, turns int) {
 	return wrong, len(all)
 }
 
-func TestTheJudgeFindsWhatIsWrong(t *testing.T) {
+// The checker finds violations in a history.
+func TestChecker_FindsViolations(t *testing.T) {
 	for name, c := range map[string]struct {
 		notes []string
 		wrong int

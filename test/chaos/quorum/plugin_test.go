@@ -14,7 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-func TestThePluginRunsACommandOverClusters(t *testing.T) {
+// The plugin runs a command under a quorum lock.
+func TestQuorum_PluginRun(t *testing.T) {
 	t.Parallel()
 	name, s, dir := newLock(t), newSite(t), t.TempDir()
 	all := clientcmdapi.NewConfig()

@@ -30,7 +30,8 @@ func holders(t *testing.T, name string) (n int) {
 	return n
 }
 
-func TestTheNextHolderWaitsAndHasAGreaterToken(t *testing.T) {
+// The next holder waits and gets a greater token.
+func TestQuorum_NextHolderHasGreaterToken(t *testing.T) {
 	t.Parallel()
 	name, q, other := newLock(t), newSite(t).quorum(t), newSite(t).quorum(t)
 	first := acquire(t, q, name)
@@ -57,7 +58,8 @@ func TestTheNextHolderWaitsAndHasAGreaterToken(t *testing.T) {
 	}
 }
 
-func TestALostClusterCostsNothingAndIsTakenBack(t *testing.T) {
+// The holder survives the loss of a cluster, and reacquires it when it returns.
+func TestQuorum_MinorityLostAndReacquired(t *testing.T) {
 	t.Parallel()
 	for away, where := range []string{"first", "second", "third"} {
 		t.Run(where, func(t *testing.T) {
@@ -79,7 +81,7 @@ func TestALostClusterCostsNothingAndIsTakenBack(t *testing.T) {
 }
 
 // The first cluster has the greatest tokens, and the second holder never asks it.
-func TestTokensRiseOverDifferentMajorities(t *testing.T) {
+func TestQuorum_TokensIncreaseAcrossMajorities(t *testing.T) {
 	t.Parallel()
 	name, here, there := newLock(t), newSite(t), newSite(t)
 	here.links[2].Cut(true)
@@ -109,7 +111,8 @@ func heldAlone(t *testing.T, h *lock.QuorumHold, name string, takenBack int) boo
 	return held.RenewTime.Sub(held.AcquireTime.Time) > 7*time.Second && time.Until(h.ValidUntil()) > 0
 }
 
-func TestAHoldIsLostWithItsMajority(t *testing.T) {
+// A hold is lost with its majority.
+func TestQuorum_MajorityLost(t *testing.T) {
 	t.Parallel()
 	name, s := newLock(t), newSite(t)
 	other := newSite(t).quorum(t)
@@ -133,7 +136,8 @@ func TestAHoldIsLostWithItsMajority(t *testing.T) {
 	must(t, next.Release(t.Context()))
 }
 
-func TestARevocationInOneClusterRevokesTheWholeHold(t *testing.T) {
+// A revocation in one cluster revokes the whole hold.
+func TestQuorum_RevokeInOneCluster(t *testing.T) {
 	t.Parallel()
 	name, q := newLock(t), newSite(t).quorum(t)
 	held, revoked := make(chan *lock.QuorumHold), make(chan error)
@@ -164,7 +168,7 @@ func TestARevocationInOneClusterRevokesTheWholeHold(t *testing.T) {
 }
 
 // Somebody may take the lock in one cluster alone. That costs the others one cluster, and no more.
-func TestAHolderInOneClusterKeepsNobodyOut(t *testing.T) {
+func TestQuorum_MinorityHolderDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	name, q, other := newLock(t), newSite(t).quorum(t), newSite(t).quorum(t)
 	alone, err := lock.NewClient(members[0].Config(), lock.Namespace("default"))
@@ -180,7 +184,8 @@ func TestAHolderInOneClusterKeepsNobodyOut(t *testing.T) {
 	must(t, (<-got).Release(t.Context()))
 }
 
-func TestWhatCannotWorkIsRefusedAtOnce(t *testing.T) {
+// A request that cannot succeed is rejected immediately.
+func TestQuorum_InvalidRequests(t *testing.T) {
 	t.Parallel()
 	name, s := newLock(t), newSite(t)
 	q := s.quorum(t)

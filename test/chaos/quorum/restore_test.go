@@ -37,7 +37,7 @@ func (c *member) data() string { return filepath.Join(c.Dir(), "etcd") }
 
 // This is a limit, and not a promise: docs/advanced/quorum.md says what to do before such a cluster comes back. If this test fails,
 // because a restore is found out by itself, change that page.
-func TestWithoutTheProcedureARestoredClusterLetsASecondHolderIn(t *testing.T) {
+func TestQuorum_RestoreWithoutProcedure(t *testing.T) {
 	// not parallel: it restores a cluster
 	name, here, there := newLock(t), newSite(t), newSite(t)
 	backup := members[1].backUp(t)
@@ -55,7 +55,8 @@ func TestWithoutTheProcedureARestoredClusterLetsASecondHolderIn(t *testing.T) {
 	_ = first.Release(t.Context()) // the restored cluster does not know it
 }
 
-func TestWithTheProcedureARestoredClusterLetsNobodyInTooEarly(t *testing.T) {
+// With the documented procedure, a restored cluster admits no second holder.
+func TestQuorum_RestoreWithProcedure(t *testing.T) {
 	// not parallel: it restores a cluster
 	const lease = 6 * time.Second // the first holder has to last while a busy machine stands still
 	name, here, there := newLock(t), newSite(t), newSite(t)

@@ -46,7 +46,8 @@ func setUp(ctx context.Context, e *env.Env) error {
 	return e.Client().Create(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}})
 }
 
-func TestFault22TheAPIServerRestarts(t *testing.T) {
+// Locks keep working across a restart of the API server.
+func TestOutage_APIServerRestarts(t *testing.T) {
 	startController(t)
 	for name, end := range map[string]func(*cluster.Component){
 		"in order": (*cluster.Component).Stop,

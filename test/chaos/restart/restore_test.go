@@ -15,7 +15,7 @@ import (
 
 // The same backup is restored twice. The second time, it doesn't have the tokens that were
 // raised after the first time.
-func TestAfterARestoreRaisedTokensAreGreaterThanAllBefore(t *testing.T) {
+func TestRestore_RaisedTokensExceedEarlierOnes(t *testing.T) {
 	ns, backup := controlPlane.Namespace(t), filepath.Join(t.TempDir(), "etcd")
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})
 	last := turn(t, ns, "ledger")

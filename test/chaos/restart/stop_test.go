@@ -23,7 +23,7 @@ import (
 
 // The API server doesn't answer the controller's lists and watches, as if it had just gone
 // away.
-func TestTheControllerEndsWhenItIsToldToBeforeItHasSeenTheCluster(t *testing.T) {
+func TestShutdown_BeforeCacheSync(t *testing.T) {
 	binary := env.BuildController(t)
 	kubeconfig, err := controlPlane.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	must(t, err)

@@ -63,7 +63,8 @@ type soak struct {
 	freezes   int
 }
 
-func TestTheLawHoldsWhileLeadersAreKilledAndRequestsFail(t *testing.T) {
+// The invariants hold while leaders are killed and requests fail.
+func TestSoak_InvariantsUnderFaults(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	s, err := newSoak(t.Context(), env.BuildController(t))
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 
 // If users delete dist/install.yaml, this deletes the CRDs, and so the locks, while the
 // controller still runs.
-func TestDeletingTheCRDsStopsNoJobThatRuns(t *testing.T) {
+func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	e, err := env.Start(t.Context(), env.Pods)
 	must(t, err)
 	t.Cleanup(func() { must(t, e.Stop()) })

@@ -14,7 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-func TestAWebhookReplicaStaysReadyOnManagedClustersAndDuringUpgrades(t *testing.T) {
+// A webhook replica stays ready on managed clusters and during upgrades.
+func TestWebhook_StaysReady(t *testing.T) {
 	e, err := env.Start(t.Context())
 	must(t, err)
 	t.Cleanup(func() { must(t, e.Stop()) })

@@ -22,7 +22,8 @@ func withEachHelm(t *testing.T, test func(t *testing.T, render func(args ...stri
 	t.Run("Helm 4", func(t *testing.T) { run(t, env.Helm4(t, nil)) })
 }
 
-func TestHelmsOwnVersionDoesNotSelectTheGate(t *testing.T) {
+// Helm's default Kubernetes version does not select the gate.
+func TestChart_DefaultKubeVersionDoesNotSelectGate(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
 		for flags, webhook := range map[string]bool{
 			"": true, "--set=gate=null": true, "--set=gate=policy": false, "--kube-version=1.36.2": false, "--kube-version=1.35.2": true,
@@ -40,7 +41,8 @@ func TestHelmsOwnVersionDoesNotSelectTheGate(t *testing.T) {
 	})
 }
 
-func TestTheChartWorksAsASubchartWithValuesAsTyped(t *testing.T) {
+// The chart works as a subchart, with values as users type them.
+func TestChart_Subchart(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
 		parent := t.TempDir()
 		must(t, os.CopyFS(filepath.Join(parent, "charts", "distlock"), os.DirFS(env.Chart(t))))
@@ -66,7 +68,8 @@ func TestTheChartWorksAsASubchartWithValuesAsTyped(t *testing.T) {
 	})
 }
 
-func TestHelm4AdoptsAKubectlInstallation(t *testing.T) {
+// Helm 4 adopts an installation that was made with kubectl.
+func TestChart_Helm4AdoptsKubectlInstallation(t *testing.T) {
 	s := newStage(t)
 	env.RequireMutatingPolicies(t, s.Cluster)
 	s.try = env.Helm4(t, s.Cluster)

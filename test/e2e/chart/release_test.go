@@ -81,7 +81,8 @@ func (s stage) gates() string {
 	return strings.Join(gates, " ")
 }
 
-func TestJobsGoOnWhateverHelmDoes(t *testing.T) {
+// Jobs continue through every Helm operation.
+func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 	s := newStage(t)
 	s.helm("install", "one", env.Chart(t), "--namespace=locks", "--create-namespace")
 	must(t, s.AwaitPolicies(t.Context()))
@@ -133,7 +134,7 @@ func TestJobsGoOnWhateverHelmDoes(t *testing.T) {
 }
 
 // The control plane can't reach the webhook's Service. So no Job is created here.
-func TestTheOldGateGoesAfterTheNewOneWorks(t *testing.T) {
+func TestChart_GateSwitchWithoutGap(t *testing.T) {
 	s := newStage(t)
 	upgrade := func(gate, want string) {
 		t.Helper()

@@ -18,7 +18,7 @@ import (
 )
 
 // Some templates are made by hand. With the default values, they must say the same as config/.
-func TestTheChartInstallsWhatTheManifestsInstall(t *testing.T) {
+func TestChart_MatchesManifests(t *testing.T) {
 	helm := env.Helm(t, nil)
 	for version, file := range map[string]string{"v1.36.1": "install.yaml", "v1.35.9-gke.1": "install-older.yaml"} {
 		text, err := os.ReadFile(filepath.Join(env.Root(t), "dist", file))
@@ -74,7 +74,8 @@ func singleSpaced(value any) any {
 	return value
 }
 
-func TestEachValueTakesEffect(t *testing.T) {
+// Each chart value takes effect.
+func TestChart_EachValueTakesEffect(t *testing.T) {
 	helm := env.Helm(t, nil)
 	rendered := func(args ...string) string {
 		t.Helper()
@@ -127,7 +128,8 @@ func TestEachValueTakesEffect(t *testing.T) {
 	}
 }
 
-func TestABadValueIsRefusedByItsName(t *testing.T) {
+// An invalid value is rejected by name.
+func TestChart_InvalidValue(t *testing.T) {
 	helm := env.Helm(t, nil)
 	for set, want := range map[string]string{
 		"replicas=two":             "replicas",

@@ -12,7 +12,7 @@ import (
 
 // This is the Job of docs/tasks/agent.md. The kubelet starts the main container when the probe of the
 // sidecar has succeeded. There it asks the agent in the same way, because the image has no Python.
-func TestTheAgentIsASidecarThatLetsItsJobComplete(t *testing.T) {
+func TestAgent_SidecarJobCompletes(t *testing.T) {
 	s := newStage(t)
 	s.account()
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "tasks", "agent.md"))

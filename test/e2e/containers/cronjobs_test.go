@@ -14,7 +14,7 @@ import (
 )
 
 // Both are due in the same second of every minute, and work for some time.
-func TestTwoCronJobsOnOneLockNeverRunAtATime(t *testing.T) {
+func TestCronJobs_MutualExclusion(t *testing.T) {
 	s := newStage(t)
 	l := s.lock("ledger")
 	granted := s.grants(l)

@@ -12,7 +12,7 @@ import (
 )
 
 // This test runs before the parallel ones, because DistLock is not installed during it.
-func TestItIsRemovedInTheDocumentedOrderAndItsPartsComeBackInAnyOther(t *testing.T) {
+func TestUninstall_AndReinstallInAnyOrder(t *testing.T) {
 	s := lawlessStage(t, testSite.Nodes()[0])
 	d := &appsv1.Deployment{}
 	s.must(c.Get(t.Context(), client.ObjectKeyFromObject(deployment()), d))

@@ -42,7 +42,7 @@ func (s *stage) lose() {
 
 // Nobody knows what runs on a node that doesn't answer. So the lock waits, even if the pod
 // is told to end, and even if its process has ended.
-func TestFault04ALostNodeThatComesBackHasKeptItsLocks(t *testing.T) {
+func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	s := onSecondNode(t)
 	for _, name := range []string{"stays", "evicted", "finishes"} {
 		s.lock(name)
@@ -88,7 +88,7 @@ func TestFault04ALostNodeThatComesBackHasKeptItsLocks(t *testing.T) {
 // nothing runs there. If that is wrong, two processes run at the same time. If the hold was
 // revoked before, they have different tokens. A pod that replaces another one of its own
 // Job has the same token.
-func TestFault04ALostNodeThatIsRemovedMayStillRunWhatItRan(t *testing.T) {
+func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	s := onSecondNode(t)
 	s.lock("revoked")
 	s.lock("replaced")

@@ -17,7 +17,7 @@ import (
 
 // This is the Job of examples/container. Behind its entry point, it has another program,
 // because the image has no shell.
-func TestTheContainersOfAJobTakeTurnsBehindKubectlDistlockRun(t *testing.T) {
+func TestRun_MutualExclusion(t *testing.T) {
 	s := newStage(t)
 	s.account()
 	s.lock("reports")
@@ -35,7 +35,8 @@ func TestTheContainersOfAJobTakeTurnsBehindKubectlDistlockRun(t *testing.T) {
 	s.neverTogether()
 }
 
-func TestKubectlDistlockRunEndsAsItsCommandDoes(t *testing.T) {
+// The run subcommand exits with its command's code.
+func TestRun_ExitCode(t *testing.T) {
 	s := newStage(t)
 	s.account()
 	s.lock("ledger")
@@ -50,7 +51,7 @@ func TestKubectlDistlockRunEndsAsItsCommandDoes(t *testing.T) {
 
 // A pod is deleted. The command gets SIGTERM, and the time that it needs. Only then the
 // lock is released, and this happens at once.
-func TestKubectlDistlockRunPassesSIGTERMOnAndReleasesTheLockAfterwards(t *testing.T) {
+func TestRun_ForwardsSIGTERM(t *testing.T) {
 	s := newStage(t)
 	s.account()
 	s.lock("ledger")
@@ -67,7 +68,8 @@ func TestKubectlDistlockRunPassesSIGTERMOnAndReleasesTheLockAfterwards(t *testin
 	}
 }
 
-func TestKubectlDistlockRunStopsACommandWhoseHoldIsRevoked(t *testing.T) {
+// The run subcommand stops a command whose hold is revoked.
+func TestRun_Revoked(t *testing.T) {
 	s := newStage(t)
 	s.account()
 	s.lock("ledger")
@@ -84,7 +86,7 @@ func TestKubectlDistlockRunStopsACommandWhoseHoldIsRevoked(t *testing.T) {
 }
 
 // The packets of the pod are lost, and the command ignores SIGTERM.
-func TestKubectlDistlockRunStopsACommandWhosePodIsCutOffBeforeTheLeaseEnds(t *testing.T) {
+func TestRun_PodPartitioned(t *testing.T) {
 	s := newStage(t)
 	s.account()
 	s.lock("ledger")

@@ -19,7 +19,7 @@ const mariadbd = "usr/sbin/mariadbd"
 
 // The driver can count affected rows in two ways, and can write parameters into the
 // statement.
-func TestMariaDB(t *testing.T) {
+func TestFence_MariaDB(t *testing.T) {
 	s := database.New(t, mariadbd)
 	socket := filepath.Join(s.Dir, "socket")
 	server := open(t, socket, "", "")

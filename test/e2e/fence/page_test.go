@@ -29,7 +29,8 @@ func page(t *testing.T) string {
 	return string(text)
 }
 
-func TestThePageHasTheDefinitionsOfTheTable(t *testing.T) {
+// The fencing page has the table definitions that the package uses.
+func TestFence_DocumentedTableDefinitions(t *testing.T) {
 	text := strings.Join(strings.Fields(page(t)), " ")
 	for _, d := range []fence.Dialect{fence.PostgreSQL, fence.MySQL, fence.SQLite} {
 		if ddl := strings.Join(strings.Fields(d.DDL()), " "); ddl == "" || !strings.Contains(text, ddl) {

@@ -14,7 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
-func TestPostgreSQL(t *testing.T) {
+// The fence keeps its guarantees on PostgreSQL.
+func TestFence_PostgreSQL(t *testing.T) {
 	s, source := database.StartPostgreSQL(t)
 	pool, err := sql.Open("pgx", source)
 	if err != nil {

@@ -13,11 +13,12 @@ import (
 )
 
 // By default, a transaction is deferred: it becomes a writer with its first write.
-func TestSQLite(t *testing.T) {
+func TestFence_SQLite(t *testing.T) {
 	keepsItsPromises(t, openSQLite(t, "_pragma=journal_mode(WAL)&_pragma=busy_timeout(20000)"))
 }
 
-func TestSQLiteInOtherModes(t *testing.T) {
+// The fence keeps its guarantees in SQLite's other modes.
+func TestFence_SQLiteOtherModes(t *testing.T) {
 	for name, params := range map[string]string{
 		"rollback journal":                   "_pragma=busy_timeout(20000)",
 		"rollback journal, begins immediate": "_pragma=busy_timeout(20000)&_txlock=immediate",

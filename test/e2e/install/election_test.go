@@ -17,7 +17,7 @@ import (
 )
 
 // Each answer of the API server says in which queue the request has waited.
-func TestFault11TheElectionDoesNotWaitBehindTheControllersOtherRequests(t *testing.T) {
+func TestElection_NotDelayedByOtherRequests(t *testing.T) {
 	schema := &flowcontrolv1.FlowSchema{}
 	must(t, testEnv.Client().Get(t.Context(), client.ObjectKey{Name: "distlock-leader-election"}, schema))
 	config, err := testEnv.ControllerConfig(t.Context())

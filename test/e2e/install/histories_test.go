@@ -14,7 +14,7 @@ import (
 )
 
 // The controller may be upgraded before the CRDs.
-func TestWithoutTheKindOfHistoriesLocksAreGrantedAndTheLogSaysItOnce(t *testing.T) {
+func TestHistory_CRDMissing(t *testing.T) {
 	const said = "can't write LockHistories"
 	ns := testEnv.Namespace(t)
 	testEnv.Shell(t, env.Root(t), ns, "kubectl delete crd lockhistories.distlock.dev")

@@ -19,7 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-func TestItRunsInAnotherNamespaceAndOnlyInOne(t *testing.T) {
+// DistLock runs in another namespace, and in only one at a time.
+func TestInstall_OtherNamespace(t *testing.T) {
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	const elsewhere = "locks" // as the page says
 	tree := t.TempDir()
@@ -90,7 +91,8 @@ func startController(t *testing.T, namespace string) (controller *process.Proces
 	return controller, log
 }
 
-func TestAControllerWithoutItsKubeconfigNamesTheFile(t *testing.T) {
+// A controller whose kubeconfig is missing names the file.
+func TestController_MissingKubeconfig(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	cmd := exec.CommandContext(t.Context(), env.BuildController(t))
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+missing)

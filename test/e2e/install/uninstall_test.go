@@ -28,7 +28,8 @@ func TestMain(m *testing.M) {
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { testEnv = e; return nil }, env.Pods))
 }
 
-func TestUninstallingLeavesEveryJobAsItWas(t *testing.T) {
+// Uninstalling neither stops nor starts any Job.
+func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	ns := testEnv.Namespace(t)
 	testEnv.RunController(t)

@@ -41,7 +41,7 @@ const auditPolicy = `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitSt
 // The controller does everything that it can do. None of its requests may be refused, and
 // it must have used each of its rights. If the controller gets a new feature, add it to
 // this test.
-func TestTheControllerMayDoWhatItDoesAndNothingElse(t *testing.T) {
+func TestControllerRole_LeastPrivilege(t *testing.T) {
 	dir := t.TempDir()
 	policy, log := filepath.Join(dir, "policy"), filepath.Join(dir, "log")
 	must(t, os.WriteFile(policy, []byte(auditPolicy), 0o600))
@@ -274,7 +274,7 @@ func usedRights(t *testing.T, log string) map[string]bool {
 // needed reports whether a right was used. The right to watch may also need the right to
 // list: some API servers don't begin a watch with the objects that are there, and are asked
 // for a list first. The controller deletes a lock only when nobody has used it for an hour.
-// TestALockForAKeyIsRemovedWhenNobodyUsesIt in controllers needs that right.
+// TestPerKey_IdleLockIsDeleted in controllers needs that right.
 func needed(used map[string]bool, right string) bool {
 	return used[right] || used[strings.Replace(right, ": list ", ": watch ", 1)] || right == "distlock-manager-role: delete distlock.dev/distlocks"
 }

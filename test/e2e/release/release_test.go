@@ -13,7 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-func TestTheManifestsOfAReleaseNameTheImageOfItsVersion(t *testing.T) {
+// A release's manifests reference the image of its version.
+func TestRelease_ManifestsReferenceVersionedImage(t *testing.T) {
 	folder := t.TempDir()
 	run(t, env.Root(t), nil, "hack/install-yaml.sh "+folder+" v1.2.3")
 	for _, file := range []string{"install.yaml", "install-older.yaml"} {
@@ -24,7 +25,8 @@ func TestTheManifestsOfAReleaseNameTheImageOfItsVersion(t *testing.T) {
 	}
 }
 
-func TestTheNotesOfAReleaseAreItsSectionOfTheChangelog(t *testing.T) {
+// A release's notes are its section of the changelog.
+func TestRelease_NotesFromChangelog(t *testing.T) {
 	root := t.TempDir()
 	write(t, root, "hack/release-notes.sh", read(t, env.Root(t), "hack/release-notes.sh"))
 	write(t, root, "CHANGELOG.md", `# Changelog
@@ -60,7 +62,8 @@ first.
 	}
 }
 
-func TestTheImageIsBuiltFromAllThatItsProgramsNeed(t *testing.T) {
+// The image is built from all the sources that its programs need.
+func TestRelease_ImageHasAllSources(t *testing.T) {
 	root := env.Root(t)
 	ignored := strings.Split(read(t, root, ".dockerignore"), "\n")
 	var copied []string

@@ -59,7 +59,8 @@ var lockTypes = map[string]lockType{
 	"hub":             {lock: "global"},
 }
 
-func TestEveryLockTypeSurvivesARollingUpgrade(t *testing.T) {
+// Every lock type survives a rolling upgrade.
+func TestUpgrade_EveryLockType(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	for _, version := range []string{secondRelease, thirdRelease} {
 		t.Run(version, func(t *testing.T) { upgradeEveryLockType(t, newStage(t, version), newStage(t, version)) })

@@ -13,7 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
-func TestAReplicaThatIgnoresGroupsKeepsTheirOrderAndStartsNoSupersededJob(t *testing.T) {
+// A replica that ignores supersede groups keeps their order and starts no superseded Job.
+func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
 	s := newStage(t, secondRelease)
 	defer s.startController(t, "old", s.manager)()
 	must(t, s.Install(t.Context(), env.Root(t)))

@@ -72,7 +72,8 @@ type stage struct {
 	dir       string // the folder with the files that make Jobs and commands end
 }
 
-func TestHoldersAndWaitersSurviveAnUpgrade(t *testing.T) {
+// Holders and waiters survive an upgrade.
+func TestUpgrade_HoldersAndWaiters(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	for version := range releases {
 		t.Run(version, func(t *testing.T) { upgradeWithHoldersAndWaiters(t, newStage(t, version)) })
@@ -138,7 +139,7 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 }
 
 // The first release starts a Job that holds its lock. It doesn't know that a Job may want several.
-func TestTheFirstReleaseDoesNotStartAJobThatHasOneOfItsLocks(t *testing.T) {
+func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	s := newStage(t, firstRelease)
 	stopOld := s.startController(t, "old", s.manager)
@@ -174,7 +175,7 @@ func TestTheFirstReleaseDoesNotStartAJobThatHasOneOfItsLocks(t *testing.T) {
 }
 
 // Helm takes over what kubectl has installed, while the old controller goes on.
-func TestHelmTakesOverTheFirstRelease(t *testing.T) {
+func TestUpgrade_HelmAdoptsFirstVersion(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	env.Helm(t, nil) // or the test ends here
 	s := newStage(t, firstRelease)

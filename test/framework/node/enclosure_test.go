@@ -67,7 +67,8 @@ func makeAMess() int {
 	return 3
 }
 
-func TestAnEnclosureLeavesNothing(t *testing.T) {
+// An enclosure leaves nothing behind.
+func TestEnclosure_CleansUp(t *testing.T) {
 	needRoot(t)
 	folder, err := temporary.New("distlock-test-")
 	if err != nil {
@@ -83,7 +84,8 @@ func TestAnEnclosureLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestAnEnclosureThatIsGivenUpLeavesNothing(t *testing.T) {
+// An abandoned enclosure leaves nothing behind.
+func TestEnclosure_CleansUpWhenAbandoned(t *testing.T) {
 	needRoot(t)
 	t.Setenv(enclosing, "1") // with this, it would go on for ever
 	folder, err := temporary.New("distlock-test-")
@@ -117,7 +119,8 @@ func TestAnEnclosureThatIsGivenUpLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestOfAnEnclosureThatIsKilledTheNextOneLeavesNothing(t *testing.T) {
+// The next enclosure removes what a killed one left behind.
+func TestEnclosure_CleansUpKilledPredecessor(t *testing.T) {
 	needRoot(t)
 	killed := exec.CommandContext(t.Context(), os.Args[0])
 	killed.Env = append(os.Environ(), enclosing+"=1")
@@ -137,7 +140,7 @@ func TestOfAnEnclosureThatIsKilledTheNextOneLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = killed.Wait()
-	TestAnEnclosureLeavesNothing(t)
+	TestEnclosure_CleansUp(t)
 	err = wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
 		return len(left(name)) == 0, nil // the kernel takes some time
 	})

@@ -17,7 +17,7 @@ import (
 // The protocol makes random changes to a lock on a real API server, which must accept all
 // of them. Before each, the test changes the write in some way and tries it without storing
 // it. Both sets of rules must agree on that, too.
-func TestTheAPIServerAgreesWithTheProtocolOnRandomWrites(t *testing.T) {
+func TestTransitions_RandomWrites(t *testing.T) {
 	accepted, spoilt, refused := 0, 0, 0
 	ctx := t.Context()
 	rapid.Check(t, func(t *rapid.T) {
@@ -122,15 +122,15 @@ func operate(t *rapid.T, s protocol.State) (next protocol.State) {
 	case 4:
 		next, _ = s.Expire(h.Owner, h.FencingToken, held, now)
 	case 5:
-		next = s.Open()
+		next = s.EndCooldown()
 	}
 	return next
 }
 
 func drawObserved(t *rapid.T, s protocol.State) protocol.Observed {
-	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, ClosedFor: time.Hour}
+	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, CooldownAge: time.Hour}
 	for i := range rapid.IntRange(0, 5).Draw(t, "requests") {
-		r := protocol.Request{Waiter: drawWaiter(t), Seen: int64(i), Running: rapid.IntRange(0, 5).Draw(t, "running") == 0}
+		r := protocol.Request{Waiter: drawWaiter(t), FirstVersion: int64(i), Running: rapid.IntRange(0, 5).Draw(t, "running") == 0}
 		r.Owner = fmt.Sprint(i, r.Owner)
 		o.Requests = append(o.Requests, r)
 	}

@@ -26,7 +26,8 @@ func object(kind string, spec map[string]any) *unstructured.Unstructured {
 
 type spec = map[string]any
 
-func TestABadSpecIsRefusedWithAMessageThatNamesTheField(t *testing.T) {
+// An invalid spec is rejected with a message that names the field.
+func TestSchema_InvalidSpec(t *testing.T) {
 	long := strings.Repeat("x", 254)
 	for _, c := range []struct {
 		kind string
@@ -100,7 +101,8 @@ func TestABadSpecIsRefusedWithAMessageThatNamesTheField(t *testing.T) {
 	}
 }
 
-func TestALockWithoutASpecHasTheDefaultLease(t *testing.T) {
+// A lock without a spec has the default lease.
+func TestSchema_DefaultLease(t *testing.T) {
 	u := object("DistLock", nil)
 	delete(u.Object, "spec")
 	if err := admin.Create(t.Context(), u, client.DryRunAll); err != nil {
@@ -111,7 +113,8 @@ func TestALockWithoutASpecHasTheDefaultLease(t *testing.T) {
 	}
 }
 
-func TestTheSpecOfALockClaimIsImmutable(t *testing.T) {
+// A LockClaim's spec is immutable.
+func TestSchema_ClaimSpecImmutable(t *testing.T) {
 	claim := object("LockClaim", spec{"lockName": "l", "mode": "Shared"})
 	if err := admin.Create(t.Context(), claim); err != nil {
 		t.Fatal(err)
@@ -143,7 +146,7 @@ func heldLock(t *testing.T) *v1alpha1.DistLock {
 
 // If this rule were below status in the schema, it would not run when the whole status is
 // removed.
-func TestTheStatusOfAHeldLockCannotBeTakenAway(t *testing.T) {
+func TestSchema_HeldStatusCannotBeRemoved(t *testing.T) {
 	l := heldLock(t)
 	for _, patch := range []string{
 		`[{"op":"remove","path":"/status"}]`,
@@ -163,7 +166,7 @@ func TestTheStatusOfAHeldLockCannotBeTakenAway(t *testing.T) {
 
 // Fault 28, as far as the schema can prevent it: manifests have no status, and if one has,
 // it is ignored.
-func TestWritingTheSpecDoesNotTouchWhoHoldsTheLock(t *testing.T) {
+func TestSchema_SpecWriteKeepsHolders(t *testing.T) {
 	l := heldLock(t)
 	bare := &v1alpha1.DistLock{ObjectMeta: l.ObjectMeta, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(4)), LeaseDurationSeconds: 30}}
 	bare.Status = status(99, x("thief", 99))
@@ -179,7 +182,8 @@ func TestWritingTheSpecDoesNotTouchWhoHoldsTheLock(t *testing.T) {
 	}
 }
 
-func TestALockIsCreatedWithoutAnyHold(t *testing.T) {
+// A lock is created without any hold.
+func TestSchema_CreatedWithoutHolds(t *testing.T) {
 	l := &v1alpha1.DistLock{Status: status(99, x("thief", 99))}
 	l.Namespace, l.Name = "default", fmt.Sprintf("thief-%d", locks.Add(1))
 	if err := admin.Create(t.Context(), l); err != nil {
@@ -190,7 +194,8 @@ func TestALockIsCreatedWithoutAnyHold(t *testing.T) {
 	}
 }
 
-func TestAStatusBeyondItsBoundsIsRefused(t *testing.T) {
+// A status that exceeds its bounds is rejected.
+func TestSchema_StatusBounds(t *testing.T) {
 	l := heldLock(t)
 	with := func(change func(*v1alpha1.DistLockStatus)) v1alpha1.DistLockStatus {
 		st := *l.Status.DeepCopy()

@@ -86,12 +86,12 @@ var fencing = []transition{
 var exclusion = []transition{
 	{name: "an Exclusive hold of many permits", capacity: 2, write: status(7, x("a", 7, permits(9)))},
 
-	{name: "two Exclusive holds are granted", write: status(7, x("a", 7), x("b", 7)), want: protocol.ErrNotAlone},
-	{name: "an Exclusive hold is granted beside an Exclusive one", history: history{status(7, x("a", 7))}, write: status(8, x("a", 7), x("b", 8)), want: protocol.ErrNotAlone},
-	{name: "an Exclusive hold is granted beside a Shared one", history: history{status(7, s("a", 7))}, write: status(8, s("a", 7), x("b", 8)), want: protocol.ErrNotAlone},
-	{name: "a Shared hold is granted beside an Exclusive one", history: history{status(7, x("a", 7))}, write: status(8, x("a", 7), s("b", 8)), want: protocol.ErrNotAlone},
-	{name: "an Exclusive hold comes first of two", write: status(7, x("a", 7), s("b", 7)), want: protocol.ErrNotAlone},
-	{name: "a Shared hold comes first of two", write: status(7, s("a", 7), x("b", 7)), want: protocol.ErrNotAlone},
+	{name: "two Exclusive holds are granted", write: status(7, x("a", 7), x("b", 7)), want: protocol.ErrNotExclusive},
+	{name: "an Exclusive hold is granted beside an Exclusive one", history: history{status(7, x("a", 7))}, write: status(8, x("a", 7), x("b", 8)), want: protocol.ErrNotExclusive},
+	{name: "an Exclusive hold is granted beside a Shared one", history: history{status(7, s("a", 7))}, write: status(8, s("a", 7), x("b", 8)), want: protocol.ErrNotExclusive},
+	{name: "a Shared hold is granted beside an Exclusive one", history: history{status(7, x("a", 7))}, write: status(8, x("a", 7), s("b", 8)), want: protocol.ErrNotExclusive},
+	{name: "an Exclusive hold comes first of two", write: status(7, x("a", 7), s("b", 7)), want: protocol.ErrNotExclusive},
+	{name: "a Shared hold comes first of two", write: status(7, s("a", 7), x("b", 7)), want: protocol.ErrNotExclusive},
 
 	{name: "a Shared hold becomes Exclusive", history: history{status(7, s("a", 7))}, write: status(7, x("a", 7)), want: protocol.ErrHoldChanged},
 	{name: "an Exclusive hold becomes Shared", history: history{status(7, x("a", 7))}, write: status(7, s("a", 7)), want: protocol.ErrHoldChanged},

@@ -22,7 +22,8 @@ func specOf(capacity, remember int32, slots ...string) v1alpha1.DistLockSpec {
 	return spec
 }
 
-func TestTheProtocolJudgesEveryTransitionAsTheTableSays(t *testing.T) {
+// The protocol accepts or rejects each transition as the table specifies.
+func TestTransitions_Protocol(t *testing.T) {
 	for _, c := range table {
 		t.Run(c.name, func(t *testing.T) {
 			spec, stored := specOf(c.capacity, c.remember, c.slots...), v1alpha1.DistLockStatus{}
@@ -42,7 +43,8 @@ func TestTheProtocolJudgesEveryTransitionAsTheTableSays(t *testing.T) {
 	}
 }
 
-func TestTheAPIServerJudgesEveryTransitionAsTheTableSays(t *testing.T) {
+// The API server accepts or rejects each transition as the table specifies.
+func TestTransitions_APIServer(t *testing.T) {
 	for _, c := range table {
 		t.Run(c.name, func(t *testing.T) {
 			l, err := newLock(t.Context(), specOf(c.capacity, c.remember, c.slots...))
@@ -71,7 +73,8 @@ func TestTheAPIServerJudgesEveryTransitionAsTheTableSays(t *testing.T) {
 	}
 }
 
-func TestEveryRuleOfTheLawIsBrokenInTheTable(t *testing.T) {
+// The table has a violation of every rule.
+func TestTransitions_TableCoversEveryRule(t *testing.T) {
 	for _, law := range laws {
 		if !slices.ContainsFunc(table, func(c transition) bool { return errors.Is(c.want, law) }) {
 			t.Errorf("no transition breaks: %v", law)
@@ -81,12 +84,13 @@ func TestEveryRuleOfTheLawIsBrokenInTheTable(t *testing.T) {
 
 // laws has all errors that protocol.Validate returns.
 var laws = []error{
-	protocol.ErrTokenDecreased, protocol.ErrTokenOutOfRange, protocol.ErrStaleToken, protocol.ErrNotAlone,
+	protocol.ErrTokenDecreased, protocol.ErrTokenOutOfRange, protocol.ErrStaleToken, protocol.ErrNotExclusive,
 	protocol.ErrOverCapacity, protocol.ErrTooManyHolders, protocol.ErrHoldChanged, protocol.ErrRevokedRenewed,
 	protocol.ErrOldWriter, protocol.ErrSlots,
 }
 
-func TestTheSchemaHasNoOtherRulesThanTheLaw(t *testing.T) {
+// The schema has no rules other than the invariants.
+func TestTransitions_SchemaHasNoOtherRules(t *testing.T) {
 	raw, err := os.ReadFile("../../../config/crd/bases/distlock.dev_distlocks.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -127,7 +131,7 @@ func rulesOf(schema apiextensionsv1.JSONSchemaProps) (messages []string) {
 }
 
 // Otherwise those who hold it would have no slot, or too many would hold it.
-func TestAHeldLockKeepsItsSlots(t *testing.T) {
+func TestTransitions_HeldLockKeepsSlots(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +146,7 @@ func TestAHeldLockKeepsItsSlots(t *testing.T) {
 }
 
 // Otherwise what is done now would not be remembered.
-func TestAHeldLockGoesOnRemembering(t *testing.T) {
+func TestTransitions_HeldLockKeepsRemember(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +168,8 @@ func TestAHeldLockGoesOnRemembering(t *testing.T) {
 	}
 }
 
-func TestRenewing256HoldsOverAndOverStaysWithinTheServersLimits_Slow(t *testing.T) {
+// Repeatedly renewing 256 holds stays within the API server's limits.
+func TestTransitions_RenewalCostWith256Holds_Slow(t *testing.T) {
 	l, err := newLock(t.Context(), v1alpha1.DistLockSpec{})
 	if err != nil {
 		t.Fatal(err)
@@ -183,7 +188,7 @@ func TestRenewing256HoldsOverAndOverStaysWithinTheServersLimits_Slow(t *testing.
 		{status(7, many(0, 256, 7, revoked)...), nil},
 		{status(7, many(0, 256, 7, revoked, renewed(1))...), protocol.ErrRevokedRenewed},
 		{status(8, many(1, 257, 8)...), nil},
-		{status(9, append(many(1, 256, 8), x("a", 9))...), protocol.ErrNotAlone},
+		{status(9, append(many(1, 256, 8), x("a", 9))...), protocol.ErrNotExclusive},
 	} {
 		rules, err := write(t.Context(), l, c.write)
 		if err != nil {
@@ -197,7 +202,7 @@ func TestRenewing256HoldsOverAndOverStaysWithinTheServersLimits_Slow(t *testing.
 }
 
 // Otherwise two clusters could hold it.
-func TestAHeldLockStaysWhereItLives(t *testing.T) {
+func TestTransitions_HeldLockKeepsHub(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 0))
 	if err != nil {
 		t.Fatal(err)

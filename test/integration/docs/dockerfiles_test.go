@@ -22,7 +22,8 @@ var (
 	goBuild         = regexp.MustCompile(`go build .* -o \S+ (.*)`)
 )
 
-func TestEveryDockerfileFindsItsSourcesInTheBuildContext(t *testing.T) {
+// Every Dockerfile finds its sources in the build context.
+func TestDockerfiles_SourcesInBuildContext(t *testing.T) {
 	tree := os.DirFS(env.Root(t))
 	dockerfiles, err := fs.Glob(tree, "*/*/Dockerfile")
 	must(t, err)

@@ -7,7 +7,8 @@ import (
 
 // Without a controller all Jobs wait.
 
-func TestApplyingAgainChangesNothing(t *testing.T) {
+// Reapplying the manifests changes nothing.
+func TestGitOps_ReapplyChangesNothing(t *testing.T) {
 	for how, flags := range map[string]string{"client-side": "", "server-side": " --server-side"} {
 		t.Run(how, func(t *testing.T) {
 			ns := namespace(t, lock)
@@ -23,7 +24,8 @@ func TestApplyingAgainChangesNothing(t *testing.T) {
 	}
 }
 
-func TestApplyingALockAgainTouchesNoHold(t *testing.T) {
+// Reapplying a lock does not affect its holds.
+func TestGitOps_ReapplyKeepsHolds(t *testing.T) {
 	ns := namespace(t, lock)
 	manifest := "cat >lock.yaml <<'EOF'\n" + lock + "\nEOF\n"
 	shell(t, ns, manifest+`kubectl apply -f lock.yaml
@@ -46,7 +48,8 @@ kubectl patch distlock ledger --subresource=status --type=merge -p '{"status": {
 	}
 }
 
-func TestAWaitingJobIsNotStartedByHand(t *testing.T) {
+// A waiting Job cannot be resumed manually.
+func TestGitOps_WaitingJobCannotBeResumed(t *testing.T) {
 	ns := namespace(t, lock)
 	shell(t, ns, "cat >job.yaml <<'EOF'\n"+job("waiter")+"\nEOF\nkubectl apply -f job.yaml")
 	const says = "spec.suspend: is managed by DistLock in a Job with distlock.dev/lock"

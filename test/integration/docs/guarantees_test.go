@@ -8,7 +8,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-func TestEveryGuaranteeNamesItsTests(t *testing.T) {
+// Every guarantee is one sentence and names its tests.
+func TestGuarantees_Format(t *testing.T) {
 	guarantees := matches(read(t, path(t, "docs/concepts/guarantees.md")), `^- .+(\n {2}.+)*`, "$0")
 	if len(guarantees) < 40 {
 		t.Errorf("found only %d guarantees: has their format changed?", len(guarantees))
@@ -23,7 +24,8 @@ func TestEveryGuaranteeNamesItsTests(t *testing.T) {
 	}
 }
 
-func TestTheTestsNamedInTheDocsExist(t *testing.T) {
+// The tests that the docs name exist.
+func TestPages_NamedTestsExist(t *testing.T) {
 	declarations := output(t, "grep", "-rh", "--include=*_test.go", "--exclude-dir=bin", "^func Test", env.Root(t))
 	tests := matches(declarations, `^func (Test\w+?)(_Slow)?\(`, "$1")
 	for _, page := range pages(t) {

@@ -21,7 +21,7 @@ const golden = "testdata/interface.golden"
 var update = flag.Bool("update", false, "add new flags, exit codes, metrics and reasons to "+golden)
 
 // Scripts, dashboards and alerts depend on each line of the golden file, so -update only adds lines.
-func TestFlagsExitCodesMetricsAndReasonsAreStable(t *testing.T) {
+func TestInterface_NamesAreStable(t *testing.T) {
 	t.Parallel()
 	plugin := buildPlugin(t)
 	_, global, _ := strings.Cut(output(t, plugin, "list", "--help"), "Global Flags:")
@@ -29,7 +29,7 @@ func TestFlagsExitCodesMetricsAndReasonsAreStable(t *testing.T) {
 		matches(output(t, env.BuildController(t), "--help"), `^  -([\w-]+)( \w+)?$`, "flag manager --$1$2"),
 		matches(global, flagLine, "flag distlock $2$3 $1"),
 		subcommands(t, plugin),
-		matches(read(t, path(t, "cmd/kubectl-distlock/exitcodes.go")), `^\texit(\w+) += (\d+)`, "exit-code $1 $2"),
+		matches(read(t, path(t, "cmd/kubectl-distlock/internal/cli/exitcodes.go")), `^\tExit(\w+) += (\d+)`, "exit-code $1 $2"),
 		matches(read(t, path(t, "controllers/internal/events/reasons.go")), `^\t\w+ += "(\w+)"`, "event-reason $1"),
 		matches(output(t, "go", "doc", "-C", env.Root(t), "-all", "./api/v1alpha1"), `\bReason\w+ += "(\w+)"`, "condition-reason $1"),
 		metrics(),

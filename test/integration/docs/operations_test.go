@@ -15,7 +15,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-func TestAStuckLockIsFreedInOrder(t *testing.T) {
+// The documented steps release a stuck lock.
+func TestOperations_ReleaseStuckLock(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	ns := namespace(t, lock, job("stuck"))
@@ -59,7 +60,7 @@ func TestAStuckLockIsFreedInOrder(t *testing.T) {
 
 // No Job can be created here without being gated. So the command is changed to list the
 // gated ones.
-func TestAnnotatedJobsAreListed(t *testing.T) {
+func TestOperations_ListAnnotatedJobs(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t, lock, job("annotated"), strings.Replace(job("ordinary"), ", annotations: {distlock.dev/lock: ledger}", "", 1))
 	ungated := env.Commands(t, operations, "ungated")
@@ -76,7 +77,8 @@ func TestAnnotatedJobsAreListed(t *testing.T) {
 	}
 }
 
-func TestTokensAreRaisedForAllLocks(t *testing.T) {
+// The documented script raises the tokens of all locks.
+func TestOperations_RaiseAllTokens(t *testing.T) {
 	ns := namespace(t, lock, strings.ReplaceAll(lock, "ledger", "reports"))
 	untilNoOtherLocks(t, ns)
 	raise := env.Commands(t, "docs/operations/backup.md", "raise")
@@ -115,7 +117,7 @@ func untilNoOtherLocks(t *testing.T, ns string) {
 
 // The locks come from a cluster whose resourceVersions are nanoseconds. One of them was
 // granted for the first time after the backup, so the backup has none of its tokens.
-func TestLocksWithLargeTokensAreRaisedAboveThem(t *testing.T) {
+func TestOperations_RaiseLargeTokens(t *testing.T) {
 	ns := namespace(t, lock, strings.ReplaceAll(lock, "ledger", "reports"))
 	t.Cleanup(func() { // how far other locks are raised depends on this one
 		if err := testEnv.Client().DeleteAllOf(context.WithoutCancel(t.Context()), &v1alpha1.DistLock{}, client.InNamespace(ns)); err != nil {

@@ -15,7 +15,8 @@ import (
 
 const operations = "docs/operations.md"
 
-func TestEveryEventHasItsSection(t *testing.T) {
+// Every event has a section in the runbook.
+func TestRunbook_EveryEvent(t *testing.T) {
 	reason := regexp.MustCompile(`(?m)^\t[A-Z]\w+ += "(\w+)"$`)
 	var reasons []string
 	for _, m := range reason.FindAllStringSubmatch(read(t, path(t, "controllers/internal/events/reasons.go")), -1) {
@@ -27,7 +28,8 @@ func TestEveryEventHasItsSection(t *testing.T) {
 	wantSections(t, sections(t, "Events"), reasons)
 }
 
-func TestEveryAlertHasTheSectionThatItsRunbookNames(t *testing.T) {
+// Every alert has the section that its runbook URL names.
+func TestRunbook_EveryAlert(t *testing.T) {
 	var manifest struct {
 		Spec struct {
 			Groups []struct {
@@ -83,7 +85,8 @@ func sections(t *testing.T, under string) []string {
 	return names
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
+// Every relative link and anchor resolves.
+func TestPages_LinksResolve(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	code := regexp.MustCompile("`[^`\n]+`")
 	checked := 0

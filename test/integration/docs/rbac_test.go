@@ -21,7 +21,8 @@ type access struct {
 	allowed                           bool
 }
 
-func TestTheClustersOwnRolesHaveTheLocksInThem(t *testing.T) {
+// The cluster's built-in roles include permissions for locks.
+func TestRBAC_AggregatedRoles(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	read := []access{
@@ -61,7 +62,8 @@ func TestTheClustersOwnRolesHaveTheLocksInThem(t *testing.T) {
 	}
 }
 
-func TestTheLabelGuardsTheHoldsOfANamespace(t *testing.T) {
+// The namespace label enforces hold ownership.
+func TestRBAC_HoldOwnershipLabel(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t, lock)
 	shell(t, ns, "kubectl create rolebinding holder --clusterrole=distlock-holder-role --user=holder-of-"+ns)
@@ -72,7 +74,8 @@ func TestTheLabelGuardsTheHoldsOfANamespace(t *testing.T) {
 	until(t, ns, "("+raise+" 2>&1 || true) | grep -o 'requires the verb oversee'", "requires the verb oversee")
 }
 
-func TestTheExampleRoleIsForOneLock(t *testing.T) {
+// The example Role grants access to only one lock.
+func TestRBAC_ExampleRoleCoversOneLock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	testEnv.Shell(t, env.Root(t), ns, "kubectl apply -f config/samples/one-lock.yaml")
@@ -109,7 +112,7 @@ func TestTheExampleRoleIsForOneLock(t *testing.T) {
 
 // A list is authorized by its field selector. So this test really lists the lock by its
 // name.
-func TestTheExampleRoleListsItsLockByName(t *testing.T) {
+func TestRBAC_ExampleRoleListsByName(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t, strings.ReplaceAll(lock, "ledger", "reports"), lock)
 	testEnv.Shell(t, env.Root(t), ns, "kubectl apply -f config/samples/one-lock.yaml")

@@ -11,7 +11,7 @@ import (
 
 // If both shells used the same name for their claim, the second one would wait for the
 // claim of the first.
-func TestShellsWithTheClaimOfTheDocsTakeTurns(t *testing.T) {
+func TestClaim_DocumentedScript(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
 	ns, dir := namespace(t, lock), t.TempDir()
@@ -36,7 +36,7 @@ func TestShellsWithTheClaimOfTheDocsTakeTurns(t *testing.T) {
 }
 
 // kubectl 1.32 treats a manifest that begins with a brace as JSON.
-func TestNoManifestInAPageBeginsWithABrace(t *testing.T) {
+func TestPages_NoManifestStartsWithBrace(t *testing.T) {
 	for _, page := range append(pages(t), path(t, "charts/distlock/templates/NOTES.txt")) {
 		if m := regexp.MustCompile("EOF'?\n *\\{[a-z].*").FindString(read(t, page)); m != "" {
 			t.Errorf("%s: %s", page, m)
@@ -45,7 +45,7 @@ func TestNoManifestInAPageBeginsWithABrace(t *testing.T) {
 }
 
 // The Go code in the README is the same as in an Example, so it compiles.
-func TestTheGoCodeOfTheREADMEIsThatOfAnExample(t *testing.T) {
+func TestREADME_GoCodeMatchesExample(t *testing.T) {
 	examples := strings.ReplaceAll(read(t, path(t, "lock/example_test.go")), "\n\t\t", "\n")
 	examples = regexp.MustCompile(` //nolint:.*`).ReplaceAllString(examples, "")
 	blocks := regexp.MustCompile("(?s)\n```go\n(.*?)\n```").FindAllStringSubmatch(read(t, path(t, "README.md")), -1)

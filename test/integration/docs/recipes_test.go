@@ -11,7 +11,7 @@ import (
 )
 
 // No controller runs, so every Job that is put behind its lock waits.
-func TestEachRecipeIsPutBehindItsLock(t *testing.T) {
+func TestRecipes_JobsAreGated(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "recipes.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -37,7 +37,7 @@ func health(t *testing.T, kind string, o client.Object) string {
 }
 
 //nolint:dupword // each expectation has one word per health check
-func TestArgoCDAndFluxSeeTheTrueStateOfAJob_Slow(t *testing.T) {
+func TestGitOps_ArgoCDAndFluxHealth_Slow(t *testing.T) {
 	const succeeded = "Healthy Healthy Current Current"
 	ns, end := withLedger(t), filepath.Join(t.TempDir(), "end")
 	expect := func(state string, j *batchv1.Job, want string) {
@@ -79,7 +79,8 @@ func TestArgoCDAndFluxSeeTheTrueStateOfAJob_Slow(t *testing.T) {
 	expect("suspended without a lock", queued, "Suspended Suspended Current Current")
 }
 
-func TestASkippedRunDoesNotDegradeACronJobInArgoCD_Slow(t *testing.T) {
+// A skipped run does not degrade a CronJob in Argo CD.
+func TestGitOps_SkippedRunInArgoCD_Slow(t *testing.T) {
 	earlier, now := metav1.NewTime(time.Now().Add(-time.Hour)), metav1.Now()
 	missed := batchv1.CronJobStatus{LastScheduleTime: &now, LastSuccessfulTime: &earlier}
 	for _, c := range []struct {

@@ -27,7 +27,8 @@ func withEachHelm(t *testing.T, test func(t *testing.T, ns string, deploy func(a
 	t.Run("Helm 4", func(t *testing.T) { run(t, env.Helm4(t, testEnv.Cluster), "--rollback-on-failure") })
 }
 
-func TestTheExampleChartMigratesOncePerVersionAndNeverAfterARollback_Slow(t *testing.T) {
+// The example chart migrates once per version, and never after a rollback.
+func TestHelm_ExampleChartMigratesOnce_Slow(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, ns string, deploy func(...string) error) {
 		log := filepath.Join(t.TempDir(), "log")
 		migrate := func(version int, flags ...string) error {
@@ -51,7 +52,8 @@ func TestTheExampleChartMigratesOncePerVersionAndNeverAfterARollback_Slow(t *tes
 	})
 }
 
-func TestHelmDoesNotWaitForAJobThatIsAlreadyDone_Slow(t *testing.T) {
+// Helm does not wait for a Job whose work is already done.
+func TestHelm_AlreadyDoneJob_Slow(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, ns string, deploy func(...string) error) {
 		chart, job := t.TempDir(), newJob(ns, "migration-{{.Release.Revision}}", "true")
 		job.APIVersion, job.Kind, job.Annotations[v1alpha1.OnceAnnotation] = "batch/v1", "Job", "schema-42"

@@ -43,7 +43,8 @@ func TestMain(m *testing.M) {
 	}, env.Pods))
 }
 
-func TestJobsTakeTurnsAndARevokedOneRunsAgain(t *testing.T) {
+// Jobs run one at a time, and a revoked Job runs again.
+func TestJobs_MutualExclusionAndRevoke(t *testing.T) {
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
@@ -65,7 +66,8 @@ func TestJobsTakeTurnsAndARevokedOneRunsAgain(t *testing.T) {
 	}
 }
 
-func TestAJobThatGivesUpWaitingFailsWithoutAPod(t *testing.T) {
+// A Job that gives up waiting fails without a pod.
+func TestTimeout_JobFailsWithoutPod(t *testing.T) {
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
@@ -89,7 +91,8 @@ func TestAJobThatGivesUpWaitingFailsWithoutAPod(t *testing.T) {
 	}
 }
 
-func TestAJobWhoseWorkIsDoneSucceedsWithoutAPod(t *testing.T) {
+// A Job whose work is already done succeeds without a pod.
+func TestRunOnce_AlreadyDoneJobHasNoPod(t *testing.T) {
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
@@ -114,7 +117,8 @@ func TestAJobWhoseWorkIsDoneSucceedsWithoutAPod(t *testing.T) {
 	}
 }
 
-func TestAJobFindsWhatItGotOfEachKindOfLock(t *testing.T) {
+// A Job's pods learn what they were granted, for each lock type.
+func TestJobs_VariablesForEachLockType(t *testing.T) {
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
 	ns, shared := testEnv.Namespace(t), testEnv.Namespace(t)
@@ -139,7 +143,7 @@ func TestAJobFindsWhatItGotOfEachKindOfLock(t *testing.T) {
 }
 
 // Somebody has applied config/default to an older Kubernetes, which refuses a part of it.
-func TestWhoInstalledTheWrongFolderIsToldWhichToTake_Slow(t *testing.T) {
+func TestInstall_WrongGateReported_Slow(t *testing.T) {
 	older, err := testEnv.NeedsWebhook()
 	must(t, err)
 	if !older {
@@ -161,7 +165,7 @@ func TestWhoInstalledTheWrongFolderIsToldWhichToTake_Slow(t *testing.T) {
 }
 
 // The quickstart tells users to wait for these lines before they create Jobs.
-func TestTheLogReportsWhenJobsCanBeCreated(t *testing.T) {
+func TestController_LogsReadiness(t *testing.T) {
 	testEnv.RunController(t)
 	byWebhook, err := testEnv.NeedsWebhook()
 	must(t, err)
@@ -174,7 +178,7 @@ func TestTheLogReportsWhenJobsCanBeCreated(t *testing.T) {
 }
 
 // If there is trouble with the controller, people want to pause their CronJobs.
-func TestACronJobCanBePausedWhileNoControllerRuns(t *testing.T) {
+func TestCronJobs_SuspendWithoutController(t *testing.T) {
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)

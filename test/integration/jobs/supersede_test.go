@@ -22,7 +22,8 @@ func endedAs(reason string) func(*batchv1.Job) bool {
 	return func(j *batchv1.Job) bool { return settled(j) && invariants.EndOf(j).Reason == reason }
 }
 
-func TestTheSupersedeRecipeRunsOnlyTheBackupAndTheFifthDeploy(t *testing.T) {
+// The documented example runs only the backup and the fifth deploy.
+func TestSupersede_DocumentedExample(t *testing.T) {
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
@@ -44,7 +45,8 @@ func TestTheSupersedeRecipeRunsOnlyTheBackupAndTheFifthDeploy(t *testing.T) {
 	}
 }
 
-func TestASuccessorStartsAfterTheCanceledJobsPodsHaveTerminated(t *testing.T) {
+// A successor starts after the canceled Job's pods have terminated.
+func TestSupersede_SuccessorWaitsForPods(t *testing.T) {
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
 	ns, busy := testEnv.Namespace(t), filepath.Join(t.TempDir(), "busy")

@@ -72,7 +72,8 @@ func hold(t *testing.T, ns, lock string) (release func()) {
 	return func() { must(t, admin.Delete(t.Context(), claim)) }
 }
 
-func TestAResumedJobHasNoSuspendedCondition(t *testing.T) {
+// A resumed Job has no Suspended condition.
+func TestJobs_NoSuspendedConditionAfterResume(t *testing.T) {
 	ns := withLedger(t)
 	release := hold(t, ns, "ledger")
 	jobOn(t, ns, "hook", "sleep", "1000")
@@ -83,7 +84,8 @@ func TestAResumedJobHasNoSuspendedCondition(t *testing.T) {
 	}
 }
 
-func TestEvictedWorkThatExitsWithZeroIsRetriedAndNotRecorded_Slow(t *testing.T) {
+// Evicted work that exits with code 0 is retried and not recorded.
+func TestRunOnce_EvictedPodExitsWithZero_Slow(t *testing.T) {
 	for name, outage := range map[string]bool{"with the controller": false, "during a controller outage": true} {
 		t.Run(name, func(t *testing.T) {
 			ns, started := withLedger(t), filepath.Join(t.TempDir(), "started")
@@ -109,7 +111,8 @@ func TestEvictedWorkThatExitsWithZeroIsRetriedAndNotRecorded_Slow(t *testing.T) 
 	}
 }
 
-func TestTheRestoreProcedureKeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
+// The restore procedure keeps tokens and run-once records.
+func TestRestore_KeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
 	if _, err := exec.LookPath("jq"); err != nil {
 		suite.MissingTool(t, "jq", "run `make test-tools`")
 	}
@@ -144,7 +147,8 @@ func TestTheRestoreProcedureKeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
 	}
 }
 
-func TestWorkloadsFromBeforeTheGateAreBroughtUpToDate_Slow(t *testing.T) {
+// Workloads that were created before the gate are brought up to date.
+func TestAdoption_WorkloadsFromBeforeTheGate_Slow(t *testing.T) {
 	ns := withLedger(t)
 	hold(t, ns, "ledger")
 	withoutGate(t, func() {

@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	twinSeeds     = flag.Uint64("twin.seeds", 8, "number of pairs that TestTwins compares")
+	twinSeeds     = flag.Uint64("twin.seeds", 8, "number of pairs that TestGate_Twins compares")
 	firstTwinSeed = flag.Uint64("twin.first-seed", 0, "seed of the first pair")
 )
 
@@ -41,8 +41,8 @@ type twins struct {
 	locked, plain side
 }
 
-// TestTwins applies the same random operations to both twins. They may differ only as documented.
-func TestTwins(t *testing.T) {
+// TestGate_Twins applies the same random operations to both twins. They may differ only as documented.
+func TestGate_Twins(t *testing.T) {
 	testEnv.RunController(t)
 	must(t, testEnv.AwaitGate(t.Context()))
 	allowed := documentedDifferences(t)

@@ -37,7 +37,8 @@ func rules(t *testing.T) rulesFile {
 	return r
 }
 
-func TestTheAlertsFireWhenTheyShouldAndOnlyThen_Slow(t *testing.T) {
+// The alerts fire when they should, and only then.
+func TestAlerts_FireOnlyWhenExpected_Slow(t *testing.T) {
 	promtool := findPromtool(t)
 	var whole struct {
 		Spec any `json:"spec"`
@@ -72,7 +73,8 @@ func findPromtool(t *testing.T) string {
 	return path
 }
 
-func TestEachAlertIsTestedAndSaysWhatToDo(t *testing.T) {
+// Each alert has a test and a documented remedy.
+func TestAlerts_TestedAndDocumented(t *testing.T) {
 	var tests struct {
 		Tests []struct {
 			Cases []struct {

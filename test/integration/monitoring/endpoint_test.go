@@ -33,7 +33,8 @@ import (
 // patience is the longest time that a test waits for anything: a start, RBAC, a new leader.
 const patience = 2 * time.Minute
 
-func TestTheLeadersMetricsAreServedToThoseWhoMayReadThem(t *testing.T) {
+// The leader's metrics are served to authorized clients.
+func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	e, err := env.Start(t.Context())
 	must(t, err)

@@ -11,7 +11,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-func TestTheServiceMonitorFindsTheMetricsService(t *testing.T) {
+// The ServiceMonitor selects the metrics Service.
+func TestServiceMonitor_SelectsService(t *testing.T) {
 	var service corev1.Service
 	must(t, yaml.UnmarshalStrict(read(t, "config", "manager", "metrics_service.yaml"), &service))
 	var monitor struct {

@@ -87,7 +87,8 @@ func exprsOfDashboard(t *testing.T) []string {
 	return exprs
 }
 
-func TestAlertsAndDashboardUseMetricsOfTheTable(t *testing.T) {
+// The alerts and the dashboard use only documented metrics.
+func TestMetrics_QueriesUseDocumentedNames(t *testing.T) {
 	table := documented(t)
 	for from, exprs := range map[string][]string{"an alert": exprsOfAlerts(t), "the dashboard": exprsOfDashboard(t)} {
 		for _, expr := range exprs {
@@ -104,7 +105,8 @@ func TestAlertsAndDashboardUseMetricsOfTheTable(t *testing.T) {
 	}
 }
 
-func TestTheDashboardShowsEveryMetric(t *testing.T) {
+// The dashboard shows every metric.
+func TestDashboard_ShowsEveryMetric(t *testing.T) {
 	shown := map[string]bool{}
 	for _, expr := range exprsOfDashboard(t) {
 		for _, name := range namesIn(expr) {

@@ -131,7 +131,8 @@ func fieldEnv(name, path string) corev1.EnvVar {
 	return corev1.EnvVar{Name: name, ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: path}}}
 }
 
-func TestAJobAsksForALock(t *testing.T) {
+// A Job's request is validated.
+func TestCheckRequest_Job(t *testing.T) {
 	for _, r := range requests {
 		t.Run(r.name, func(t *testing.T) {
 			expectFrom(t, author.Create(t.Context(), newJob("default", r.edits...), client.DryRunAll), "denied request: ", r.want)
@@ -139,7 +140,8 @@ func TestAJobAsksForALock(t *testing.T) {
 	}
 }
 
-func TestACronJobAsksForALockInItsJobTemplate(t *testing.T) {
+// A request in a CronJob's job template is validated.
+func TestCheckRequest_CronJobTemplate(t *testing.T) {
 	for _, r := range requests {
 		t.Run(r.name, func(t *testing.T) {
 			at := "denied request: spec.jobTemplate."
@@ -151,7 +153,8 @@ func TestACronJobAsksForALockInItsJobTemplate(t *testing.T) {
 	}
 }
 
-func TestACronJobAsksForALockOnItsOwnMetadata(t *testing.T) {
+// A request in a CronJob's own metadata is validated.
+func TestCheckRequest_CronJobMetadata(t *testing.T) {
 	for _, r := range requests {
 		t.Run(r.name, func(t *testing.T) {
 			cron := newCronJob("default", r.edits...)
@@ -165,7 +168,8 @@ func TestACronJobAsksForALockOnItsOwnMetadata(t *testing.T) {
 	}
 }
 
-func TestACronJobIsCheckedAgainWhenItChanges(t *testing.T) {
+// A CronJob is validated again when it changes.
+func TestCheckRequest_CronJobUpdate(t *testing.T) {
 	cron := newCronJob(newNamespace(t), locked)
 	if err := author.Create(t.Context(), cron); err != nil {
 		t.Fatal(err)
@@ -175,7 +179,7 @@ func TestACronJobIsCheckedAgainWhenItChanges(t *testing.T) {
 }
 
 // A CronJob may have had an annotation without a value for long. It must go on making Jobs.
-func TestAnAnnotationWithoutValueThatWasThereIsNoHarm(t *testing.T) {
+func TestCheckRequest_ExistingEmptyAnnotation(t *testing.T) {
 	cron := newCronJob(newNamespace(t), annotate("b", ""))
 	if err := author.Create(t.Context(), cron); err != nil {
 		t.Fatal(err)
@@ -200,7 +204,7 @@ func expectFrom(t *testing.T, err error, at, want string) {
 
 // manualSelector is only valid with a selector. The API server itself refuses it for a
 // CronJob.
-func TestAJobWithItsOwnSelectorIsRefused(t *testing.T) {
+func TestCheckRequest_ManualSelector(t *testing.T) {
 	own := func(t *batchv1.JobTemplateSpec) {
 		t.Spec.ManualSelector = ptr.To(true)
 		t.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{"app": "x"}}
@@ -211,7 +215,8 @@ func TestAJobWithItsOwnSelectorIsRefused(t *testing.T) {
 	expect(t, author.Create(t.Context(), newCronJob("default", own), client.DryRunAll), "spec.jobTemplate.spec.manualSelector: Unsupported value")
 }
 
-func TestWithoutAMarkNothingIsChecked(t *testing.T) {
+// Objects without a DistLock annotation or label are not validated.
+func TestCheckRequest_UnmarkedObjects(t *testing.T) {
 	edits := []edit{
 		managedBy("example.com/other"), label("kueue.x-k8s.io/queue-name", "q"),
 		variables(corev1.EnvVar{Name: "DISTLOCK_NAME", Value: "other"}), annotate("example.com/distlock.dev", "x"),

@@ -111,7 +111,7 @@ func TestGateJobs_ManualRunFromTheWholeTemplateHasNoWork(t *testing.T) {
 }
 
 // GitOps tools do this. Their manifest doesn't have the copied annotations.
-func TestApplyingACronJobAgainChangesNothing(t *testing.T) {
+func TestReapply_CronJob(t *testing.T) {
 	const manifest = `{"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "nightly", "annotations": {"distlock.dev/lock": "a"}},
 		"spec": {"schedule": "0 0 1 1 *", "jobTemplate": {"spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "x"}]}}}}}}`
 	namespace := newNamespace(t)
@@ -174,7 +174,8 @@ func (w *warnings) all() []string {
 	return slices.Clone(w.said)
 }
 
-func TestFault40ReplaceIsRefusedWithALock(t *testing.T) {
+// The concurrency policy Replace is rejected on a CronJob with a lock.
+func TestCheckCronJobs_ReplaceRejected(t *testing.T) {
 	const want = "spec.concurrencyPolicy: Replace would delete a waiting Job"
 	onCron := func(c *batchv1.CronJob) { c.Annotations = annotations{"distlock.dev/lock": "a"} }
 	onJobs := func(c *batchv1.CronJob) { c.Spec.JobTemplate.Annotations = annotations{"distlock.dev/lock": "a"} }
@@ -220,7 +221,7 @@ func TestFault40ReplaceIsRefusedWithALock(t *testing.T) {
 
 // The CronJob is older than DistLock, and is invalid. The garbage collector must still be
 // able to remove its finalizer.
-func TestACronJobThatIsBeingDeletedIsNotChecked(t *testing.T) {
+func TestCheckCronJobs_BeingDeleted(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	cron.Finalizers = []string{"example.com/hold"}
 	cron.Annotations = annotations{"distlock.dev/lock": "a"}
@@ -240,7 +241,8 @@ func TestACronJobThatIsBeingDeletedIsNotChecked(t *testing.T) {
 	}
 }
 
-func TestTheLockOfACronJobCannotBeChangedThroughItsStatus(t *testing.T) {
+// A CronJob's lock cannot be changed through its status.
+func TestGuardCronJobs_StatusWrite(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	cron.Annotations = annotations{"distlock.dev/lock": "a"}
 	if err := author.Create(t.Context(), cron); err != nil {

@@ -29,7 +29,8 @@ func gateMissing(job *batchv1.Job) []string {
 	return missing
 }
 
-func TestAJobWithTheAnnotationIsGated(t *testing.T) {
+// An annotated Job is gated.
+func TestGateJobs_Annotated(t *testing.T) {
 	for _, r := range []struct {
 		name  string
 		edits []edit
@@ -69,7 +70,8 @@ func TestAJobWithTheAnnotationIsGated(t *testing.T) {
 	}
 }
 
-func TestAJobWithoutTheAnnotationIsLeftAsItIs(t *testing.T) {
+// A Job without the annotation is unchanged.
+func TestGateJobs_NotAnnotated(t *testing.T) {
 	job := newJob("default", initContainer(corev1.EnvVar{Name: "A", Value: "a"}))
 	if err := author.Create(t.Context(), job, client.DryRunAll); err != nil {
 		t.Fatal(err)
@@ -88,7 +90,7 @@ func TestAJobWithoutTheAnnotationIsLeftAsItIs(t *testing.T) {
 }
 
 // This happens after a backup, or with a copy to another namespace: all marks are there.
-func TestAnExportedJobIsCreatedAgainAsItWas(t *testing.T) {
+func TestGateJobs_ExportedJob(t *testing.T) {
 	first := newJob(newNamespace(t), locked, mode("Shared"), permits("2"), initContainer(),
 		variables(corev1.EnvVar{Name: "A", Value: "$(DISTLOCK_NAME)"}))
 	if err := author.Create(t.Context(), first); err != nil {
@@ -117,7 +119,7 @@ func exported(job *batchv1.Job) *batchv1.Job {
 
 // The API server limits the cost of CEL expressions. A Job that is almost too large to be
 // stored must stay within the limit.
-func TestAHugeJobIsGated_Slow(t *testing.T) {
+func TestGateJobs_HugeJob_Slow(t *testing.T) {
 	const containers, variables = 100, 100
 	huge := spec(func(s *batchv1.JobSpec) {
 		s.Template.Spec.Containers = nil

@@ -13,7 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAHandoverAtTheDocumentedMaximumsStaysWithinTheCELBudget(t *testing.T) {
+// A handover at the documented maximums stays within the CEL cost budget.
+func TestGuardHolds_HandoverWithinCELBudget(t *testing.T) {
 	ns := guardedNamespace(t)
 	pod := newCaller(t, ns, strings.Repeat("p", 253), holder)
 	lock := newLock(ns, "devices")

@@ -8,7 +8,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-func TestAGuardedHolderRecordsItsWorkWithoutEvictingTicks(t *testing.T) {
+// Under hold ownership, a holder records its work without evicting scheduled runs.
+func TestGuardHolds_RunOnceKeepsScheduledRecords(t *testing.T) {
 	ns := guardedNamespace(t)
 	me := newCaller(t, ns, "me", holder)
 	lock := stored(t, ns, v1alpha1.DistLockSpec{Remember: 100}, []v1alpha1.Waiter{me.request(v1alpha1.Exclusive)}, nil)
@@ -24,7 +25,8 @@ func TestAGuardedHolderRecordsItsWorkWithoutEvictingTicks(t *testing.T) {
 	}), doneRule)
 }
 
-func TestAGuardedHolderHandsOverExclusivelyOnlyAfterTheCapacityWasRemoved(t *testing.T) {
+// Under hold ownership, a holder hands over exclusively only after the capacity was removed.
+func TestGuardHolds_HandoverAfterCapacityRemoved(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
 	lock := stored(t, ns, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{me.request(v1alpha1.Shared)},

@@ -167,7 +167,8 @@ func release(c *caller, l *v1alpha1.DistLock) func(protocol.State) (protocol.Sta
 	}
 }
 
-func TestOnlyTheHolderEndsItsHold(t *testing.T) {
+// Only the holder can end its hold.
+func TestGuardHolds_OnlyHolderEndsHold(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other, third := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder), newCaller(t, ns, "third", holder)
 	overseer := newCaller(t, ns, "overseer", holder, overseeing)
@@ -274,7 +275,8 @@ func TestOnlyTheHolderEndsItsHold(t *testing.T) {
 	}
 }
 
-func TestOthersKeepTheirSlots(t *testing.T) {
+// A holder cannot change the slots of other holders.
+func TestGuardHolds_SlotsOfOthers(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
 	spec := v1alpha1.DistLockSpec{Slots: []string{"a", "b", "c"}}
@@ -291,7 +293,8 @@ func TestOthersKeepTheirSlots(t *testing.T) {
 	expect(t, try(t, me, lock, by(t, release(me, lock))), "")
 }
 
-func TestOutsideOfAGuardedNamespaceNothingIsRefused(t *testing.T) {
+// Nothing is rejected in a namespace without hold ownership.
+func TestGuardHolds_OtherNamespaces(t *testing.T) {
 	ns := newNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
 	lock := stored(t, ns, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{other.request(v1alpha1.Exclusive)}, nil)
@@ -307,7 +310,8 @@ func newClaim(namespace, name string, lease *int32) *v1alpha1.LockClaim {
 	}
 }
 
-func TestAPodMakesAndDeletesOnlyItsOwnClaims(t *testing.T) {
+// A pod can create and delete only its own claims.
+func TestGuardClaims_PodManagesOnlyOwnClaims(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other, person := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder), newCaller(t, ns, "", holder)
 	const nameRule, leaseRule = "metadata.name: in this namespace, a pod can change only its own LockClaims", "spec.leaseDurationSeconds: in this namespace"
@@ -329,7 +333,7 @@ func TestAPodMakesAndDeletesOnlyItsOwnClaims(t *testing.T) {
 }
 
 // Outside of a pod, nobody has a hold of their own.
-func TestFromOutsideOfAPodALockIsTakenByAClaim(t *testing.T) {
+func TestGuardHolds_OutsidePodUsesClaim(t *testing.T) {
 	ns := guardedNamespace(t)
 	person := newCaller(t, ns, "", holder)
 	lock := stored(t, ns, v1alpha1.DistLockSpec{}, nil, nil)
@@ -341,7 +345,7 @@ func TestFromOutsideOfAPodALockIsTakenByAClaim(t *testing.T) {
 
 // The API server refuses a write if the policy costs too much. This lock is as full as it can
 // be.
-func TestALockWithAllItsHoldersIsGuarded(t *testing.T) {
+func TestGuardHolds_MaximumHolders(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
 	for name, owner := range map[string]*caller{"others": other, "its own": me} {

@@ -14,7 +14,7 @@ import (
 )
 
 // byHand is the name that kubectl patch gives itself. If others change the fields that
-// DistLock owns, these are put back, and nothing is refused: see apply_test.go.
+// DistLock owns, these are put back, and nothing is refused: see reapply_test.go.
 const byHand = client.FieldOwner("kubectl-patch")
 
 // change is a merge patch of a Job, or of its status subresource, by hand.
@@ -74,7 +74,8 @@ var guarded = []change{
 	{"its counts are changed", true, `{"status": {"failed": 1}}`, ""},
 }
 
-func TestAWaitingJobIsGuarded(t *testing.T) {
+// A waiting Job cannot be resumed, and its request cannot be changed.
+func TestGuardJobs_Waiting(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	for _, c := range guarded {
 		c.try(t, author, job)
@@ -104,7 +105,8 @@ func TestAWaitingJobIsGuarded(t *testing.T) {
 	change{"it is started by system:masters", false, `{"spec": {"suspend": false}}`, suspendIsOur}.try(t, admin, job)
 }
 
-func TestARunningJobIsGuarded(t *testing.T) {
+// A running Job's request and token cannot be changed.
+func TestGuardJobs_Running(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	for _, c := range guarded {
 		c.try(t, author, job)
@@ -118,7 +120,7 @@ func TestARunningJobIsGuarded(t *testing.T) {
 }
 
 // Fault 7, step by step. Each step is refused.
-func TestAWaitingJobIsNotStartedInTwoSteps(t *testing.T) {
+func TestGuardJobs_TwoStepResume(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	for _, step := range []struct{ patch, want string }{
 		{`{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, fixed},
@@ -139,7 +141,7 @@ func TestAWaitingJobIsNotStartedInTwoSteps(t *testing.T) {
 }
 
 // Only the controller can put a Job behind a lock later.
-func TestAJobIsPutBehindALockAtCreationOnly(t *testing.T) {
+func TestGuardJobs_AnnotationOnlyAtCreation(t *testing.T) {
 	job := newJob(newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) }))
 	if err := author.Create(t.Context(), job); err != nil {
 		t.Fatal(err)
@@ -161,7 +163,7 @@ func TestAJobIsPutBehindALockAtCreationOnly(t *testing.T) {
 
 // The annotated Job is older than the policies. The controller finds it and puts it behind
 // its lock.
-func TestAnAnnotatedJobFromBeforeIsGuardedUntilTheControllerTakesItIn(t *testing.T) {
+func TestGuardJobs_BeforeAdoption(t *testing.T) {
 	job := newJob(newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) }))
 	if err := author.Create(t.Context(), job); err != nil {
 		t.Fatal(err)
@@ -179,7 +181,8 @@ func TestAnAnnotatedJobFromBeforeIsGuardedUntilTheControllerTakesItIn(t *testing
 	change{"the controller adds the label", false, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}, "spec": {"podReplacementPolicy": "Failed"}}`, ""}.try(t, controller, job)
 }
 
-func TestTheControllerMayDoWhatTheGuardsForbid(t *testing.T) {
+// The controller is exempt from the guards.
+func TestGuardJobs_ControllerExempt(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	for _, c := range []change{
 		{"start", false, `{"spec": {"suspend": false, "template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "7"}}}}}`, ""},
@@ -192,7 +195,8 @@ func TestTheControllerMayDoWhatTheGuardsForbid(t *testing.T) {
 	change{"suspend", false, `{"spec": {"suspend": true}, "metadata": {"annotations": {"distlock.dev/queued-at": "2026-01-01T00:00:00.000000Z"}}}`, ""}.try(t, controller, running)
 }
 
-func TestTheControllerDeletesOnlyJobsThatSkipAndHaveNeverRun(t *testing.T) {
+// The controller can delete only Jobs that are skipped and have never run.
+func TestGuardDeletes_OnlySkippedRuns(t *testing.T) {
 	ns := newNamespace(t)
 	skips := annotate("distlock.dev/if-held", "Skip")
 	ordinary := newJob(ns)
@@ -207,7 +211,8 @@ func TestTheControllerDeletesOnlyJobsThatSkipAndHaveNeverRun(t *testing.T) {
 	must(t, controller.Delete(t.Context(), waitingJob(t, ns, skips)))
 }
 
-func TestAFinishedJobIsFree(t *testing.T) {
+// The guard does not apply to a finished Job.
+func TestGuardJobs_FinishedJobExempt(t *testing.T) {
 	namespace := newNamespace(t)
 	complete := finishedJob(t, namespace, batchv1.JobComplete, command("true"))
 	failed := finishedJob(t, namespace, batchv1.JobFailed, command("false"), spec(func(s *batchv1.JobSpec) { s.BackoffLimit = ptr.To[int32](0) }))
@@ -226,7 +231,7 @@ func TestAFinishedJobIsFree(t *testing.T) {
 }
 
 // The status of the condition counts, and not that the condition is there.
-func TestAJobThatIsSaidNotToBeCompleteIsGuarded(t *testing.T) {
+func TestGuardJobs_CompleteConditionFalse(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	said := `{"status": {"conditions": [{"type": "Complete", "status": "False"}, {"type": "Failed", "status": "Unknown"}]}}`
 	if err := author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(said))); err != nil {
@@ -238,7 +243,7 @@ func TestAJobThatIsSaidNotToBeCompleteIsGuarded(t *testing.T) {
 // A finished Job is not guarded. Somebody who can write jobs/status can mark a waiting Job
 // as complete. That is safe: the API server doesn't let anybody undo it, and the Job
 // controller doesn't start the Job.
-func TestAJobCalledFinishedNeverRuns(t *testing.T) {
+func TestGuardJobs_ForgedCompletionNeverRuns(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	called := `{"status": {"conditions": [{"type": "Complete", "status": "True"}, {"type": "SuccessCriteriaMet", "status": "True"}], "startTime": "2026-01-01T00:00:00Z", "completionTime": "2026-01-01T00:00:00Z"}}`
 	if err := author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(called))); err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-func TestTheControllerMakesAndRemovesOnlyLocksForKeys(t *testing.T) {
+// The controller can create and delete only per-key locks.
+func TestGuardKeys_OnlyPerKeyLocks(t *testing.T) {
 	namespace := newNamespace(t)
 	parent := newLock(namespace, "orders")
 	parent.Spec.PerKey = true

@@ -21,7 +21,7 @@ import (
 const heldBy = "status.holders: held by "
 
 // Fault 32.
-func TestAHeldLockIsNotDeleted(t *testing.T) {
+func TestGuardLocks_HeldLock(t *testing.T) {
 	namespace := newNamespace(t)
 	lock := heldLock(t, namespace, "job/nightly/1")
 	expect(t, author.Delete(t.Context(), lock), heldBy+"job/nightly/1; before deleting the lock")
@@ -40,7 +40,7 @@ func TestAHeldLockIsNotDeleted(t *testing.T) {
 }
 
 // Fault 32. To replace a lock by force is to delete it and to create it again.
-func TestAHeldLockIsNotReplacedByForce(t *testing.T) {
+func TestGuardLocks_ForceReplace(t *testing.T) {
 	lock := heldLock(t, newNamespace(t), "job/nightly/1")
 	manifest := filepath.Join(t.TempDir(), "lock.yaml")
 	if err := os.WriteFile(manifest, []byte("---\n{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: "+lock.Name+"}}"), 0o600); err != nil {
@@ -54,12 +54,14 @@ func TestAHeldLockIsNotReplacedByForce(t *testing.T) {
 	}
 }
 
-func TestARefusalNamesOneHolderAndCountsTheOthers(t *testing.T) {
+// The rejection names one holder and counts the others.
+func TestGuardLocks_MessageNamesOneHolder(t *testing.T) {
 	lock := heldLock(t, newNamespace(t), "job/a/1", "job/b/2", "job/c/3")
 	expect(t, author.Delete(t.Context(), lock), heldBy+"job/a/1 and 2 more;")
 }
 
-func TestALockThatNobodyHoldsIsDeleted(t *testing.T) {
+// A lock without holders can be deleted.
+func TestGuardLocks_FreeLock(t *testing.T) {
 	namespace := newNamespace(t)
 	for _, name := range []string{"a", "b"} {
 		if err := author.Create(t.Context(), newLock(namespace, name)); err != nil {
@@ -72,7 +74,7 @@ func TestALockThatNobodyHoldsIsDeleted(t *testing.T) {
 
 // Faults 30 and 32. If its namespace is deleted, a held lock is deleted, too, and so is a
 // gated Job with its pod.
-func TestAHeldLockGoesWithItsNamespace(t *testing.T) {
+func TestGuardLocks_NamespaceDeletion(t *testing.T) {
 	namespace := newNamespace(t)
 	heldLock(t, namespace, "job/nightly/1")
 	runningJob(t, namespace, spec(func(s *batchv1.JobSpec) {

@@ -10,7 +10,7 @@ import (
 )
 
 // Fault 33.
-func TestThePodsOfAGatedJobAreGuarded(t *testing.T) {
+func TestGuardPods_GatedPods(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	pod := podsOf(t, job)[0]
 	const known = ": is immutable, because DistLock uses it to track gated pods"
@@ -36,7 +36,8 @@ func TestThePodsOfAGatedJobAreGuarded(t *testing.T) {
 	change{"by the controller", false, `{"metadata": {"annotations": {"distlock.dev/fencing-token": "8"}}}`, ""}.try(t, controller, &pod)
 }
 
-func TestAPodDoesNotBecomeAGatedJobsLater(t *testing.T) {
+// A pod cannot be made part of a gated Job later.
+func TestGuardPods_CannotBecomeGated(t *testing.T) {
 	pod := newPod(newNamespace(t))
 	if err := author.Create(t.Context(), pod); err != nil {
 		t.Fatal(err)
@@ -51,7 +52,7 @@ func TestAPodDoesNotBecomeAGatedJobsLater(t *testing.T) {
 }
 
 // These subresources are not guarded, because they change no metadata.
-func TestSubresourcesOfAPodChangeNoMetadata(t *testing.T) {
+func TestGuardPods_Subresources(t *testing.T) {
 	// If the pod were on the tests' node, that would refuse any resize.
 	job := runningJob(t, newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Template.Spec.SchedulerName = "nobody" }))
 	pod := podsOf(t, job)[0]

@@ -115,7 +115,8 @@ func manifests(file string) ([]*unstructured.Unstructured, error) {
 	}
 }
 
-func TestEveryFileIsInTheKustomization(t *testing.T) {
+// The kustomization lists every policy file.
+func TestInstall_KustomizationListsEveryFile(t *testing.T) {
 	listed, err := policyFiles()
 	if err != nil {
 		t.Fatal(err)
@@ -144,7 +145,7 @@ func failurePolicyOf(policy string) admissionregistrationv1.FailurePolicyType {
 
 // The policies compile even if everything else is missing: they have no parameters. And
 // they fail closed.
-func TestEveryPolicyStandsAloneAndFailsClosed(t *testing.T) {
+func TestInstall_PoliciesStandAloneAndFailClosed(t *testing.T) {
 	var mutating admissionregistrationv1.MutatingAdmissionPolicyList
 	var validating admissionregistrationv1.ValidatingAdmissionPolicyList
 	must(t, admin.List(t.Context(), &validating))
@@ -184,7 +185,7 @@ func TestEveryPolicyStandsAloneAndFailsClosed(t *testing.T) {
 
 // kube-controller-manager checks the types in validating policies. It writes what it finds
 // into their status.
-func TestNoPolicyHasExpressionWarnings(t *testing.T) {
+func TestInstall_NoExpressionWarnings(t *testing.T) {
 	err := eventually(t.Context(), func(ctx context.Context) error {
 		var policies admissionregistrationv1.ValidatingAdmissionPolicyList
 		if err := admin.List(ctx, &policies); err != nil {
@@ -205,7 +206,8 @@ func TestNoPolicyHasExpressionWarnings(t *testing.T) {
 	}
 }
 
-func TestTheSamplesAreAdmitted(t *testing.T) {
+// The sample manifests are admitted.
+func TestInstall_SamplesAdmitted(t *testing.T) {
 	out, err := controlPlane.Kubectl(t.Context(), "apply", "--server-side", "--dry-run=server", "--namespace", newNamespace(t), "-k", "../../../config/samples")
 	if err != nil {
 		t.Errorf("%v: %s", err, out)

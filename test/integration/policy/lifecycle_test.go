@@ -18,7 +18,7 @@ import (
 
 // The guards must not keep the Job controller, the scheduler and the kubelet from their
 // work.
-func TestAGatedJobRunsToItsEndWithItsTokenOnceTheControllerStartsIt(t *testing.T) {
+func TestGatedJob_CompletesWithToken(t *testing.T) {
 	const name, container = "nightly", "main"
 	job := newJob(newNamespace(t), locked, command("sh", "-c", `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN $MINE"`),
 		variables(corev1.EnvVar{Name: "MINE", Value: "$(DISTLOCK_FENCING_TOKEN)"}))
@@ -42,7 +42,8 @@ func TestAGatedJobRunsToItsEndWithItsTokenOnceTheControllerStartsIt(t *testing.T
 	}
 }
 
-func TestTheJobControllerSuspendsAGatedJobWhenTheControllerSaysSo(t *testing.T) {
+// The Job controller suspends a gated Job when the DistLock controller requests it.
+func TestGatedJob_SuspendedByController(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	patchAs(t, controller, job, `{"spec": {"suspend": true}, "metadata": {"annotations": {"distlock.dev/queued-at": "2026-01-01T00:00:00.000000Z"}}}`)
 	awaitJob(t, job, "is suspended", func() bool { return isTrue(job, batchv1.JobSuspended) && job.Status.Active == 0 })
@@ -53,7 +54,8 @@ func TestTheJobControllerSuspendsAGatedJobWhenTheControllerSaysSo(t *testing.T) 
 	awaitJob(t, job, "has a pod", func() bool { return job.Status.Active == 1 })
 }
 
-func TestTheGarbageCollectorRemovesAGatedJobAndItsPods(t *testing.T) {
+// The garbage collector removes a gated Job and its pods.
+func TestGatedJob_GarbageCollected(t *testing.T) {
 	for _, policy := range []metav1.DeletionPropagation{metav1.DeletePropagationForeground, metav1.DeletePropagationBackground} {
 		t.Run(string(policy), func(t *testing.T) {
 			job := runningJob(t, newNamespace(t))

@@ -13,7 +13,8 @@ import (
 func supersede(group string) edit        { return annotate(v1alpha1.SupersedeAnnotation, group) }
 func supersedeRunning(value string) edit { return annotate(v1alpha1.SupersedeRunningAnnotation, value) }
 
-func TestSupersedingRunsNeedTheConcurrencyPolicyAllow(t *testing.T) {
+// Superseding a CronJob's runs requires the concurrency policy Allow.
+func TestSupersede_RequiresConcurrencyPolicyAllow(t *testing.T) {
 	cron := newCronJob(newNamespace(t), locked, supersede("deploy"))
 	create := func(c client.Client) error { return c.Create(t.Context(), cron.DeepCopy()) }
 	cron.Spec.ConcurrencyPolicy = batchv1.AllowConcurrent
@@ -24,7 +25,8 @@ func TestSupersedingRunsNeedTheConcurrencyPolicyAllow(t *testing.T) {
 	expect(t, create(author), "use Allow with distlock.dev/supersede")
 }
 
-func TestACopiedJobDoesNotKeepItsSequenceNumber(t *testing.T) {
+// A copied Job does not keep its sequence number.
+func TestSupersede_CopiedJobLosesSequence(t *testing.T) {
 	job := newJob("default", locked, supersede("deploy"), annotate(v1alpha1.SequenceAnnotation, "7"))
 	must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if n, kept := job.Annotations[v1alpha1.SequenceAnnotation]; kept {
@@ -32,7 +34,8 @@ func TestACopiedJobDoesNotKeepItsSequenceNumber(t *testing.T) {
 	}
 }
 
-func TestAJobsAnnotationOnALockClaimCausesAWarning(t *testing.T) {
+// A Job's annotation on a LockClaim causes a warning.
+func TestWarnWorkloads_JobAnnotationOnClaim(t *testing.T) {
 	for key, want := range map[string]string{
 		v1alpha1.SupersedeAnnotation: "has no effect on a LockClaim", v1alpha1.WaitTimeoutAnnotation: "kubectl explain lockclaim.spec", v1alpha1.RenewedAnnotation: "",
 	} {

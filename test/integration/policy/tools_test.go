@@ -26,7 +26,8 @@ func trigger(t *testing.T, cron *batchv1.CronJob) *batchv1.Job {
 	return job
 }
 
-func TestAJobTriggeredFromADashboardFollowsItsCronJobsRequest(t *testing.T) {
+// A Job that is triggered from a dashboard follows its CronJob's request.
+func TestGateJobs_TriggeredFromDashboard(t *testing.T) {
 	for place, requestOf := range map[string]func(*batchv1.CronJob) *map[string]string{
 		"metadata":    func(c *batchv1.CronJob) *map[string]string { return &c.Annotations },
 		"jobTemplate": func(c *batchv1.CronJob) *map[string]string { return &c.Spec.JobTemplate.Annotations },
@@ -55,7 +56,8 @@ func TestAJobTriggeredFromADashboardFollowsItsCronJobsRequest(t *testing.T) {
 	}
 }
 
-func TestARestoredJobQueuesWithoutItsEarlierHold(t *testing.T) {
+// A restored Job queues without its earlier hold.
+func TestGateJobs_RestoredJob(t *testing.T) {
 	fresh := waitingJob(t, newNamespace(t))
 	for key, withState := range map[string]func(string, string) edit{
 		v1alpha1.QueuedAtAnnotation: annotate, v1alpha1.RevokedTokenAnnotation: annotate,
@@ -72,13 +74,15 @@ func TestARestoredJobQueuesWithoutItsEarlierHold(t *testing.T) {
 	}
 }
 
-func TestARestoredPodIsRejected(t *testing.T) {
+// A restored pod is rejected.
+func TestCheckPods_RestoredPod(t *testing.T) {
 	pod := podsOf(t, runningJob(t, newNamespace(t)))[0]
 	pod.ObjectMeta = metav1.ObjectMeta{Namespace: pod.Namespace, Name: "restored", Labels: pod.Labels, Annotations: pod.Annotations}
 	expect(t, author.Create(t.Context(), &pod, client.DryRunAll), "would run without the lock; restore or recreate the Job")
 }
 
-func TestATypedRequestOnBothAJobAndItsPodTemplateCanBeReapplied(t *testing.T) {
+// A non-canonical request on both a Job and its pod template can be reapplied.
+func TestReapply_RequestOnJobAndPodTemplate(t *testing.T) {
 	job := newJob("", lock("a, b"), mode("shared"), annotate(v1alpha1.WaitTimeoutAnnotation, "1d"))
 	job.APIVersion, job.Kind, job.Name, job.Spec.Template.Annotations = "batch/v1", "Job", "typed", job.Annotations
 	manifest, err := json.Marshal(job)
@@ -96,13 +100,15 @@ func TestATypedRequestOnBothAJobAndItsPodTemplateCanBeReapplied(t *testing.T) {
 	}
 }
 
-func TestAnEmptyAnnotationIsAcceptedUnlessItMayBeALock(t *testing.T) {
+// An empty annotation is accepted unless it might be a lock name.
+func TestCheckRequest_EmptyAnnotation(t *testing.T) {
 	expect(t, author.Create(t.Context(), newJob("default", locked, annotate("description", "")), client.DryRunAll), "")
 	expect(t, author.Create(t.Context(), newJob("default", lock("a,b"), annotate("ticket", "")), client.DryRunAll), "")
 	expect(t, author.Create(t.Context(), newJob("default", lock("a"), annotate("description", ""), annotate("b", "")), client.DryRunAll), "[b]: has no value")
 }
 
-func TestOnlyAnInterruptedPodIsMarkedAsFailed(t *testing.T) {
+// Only an interrupted pod is marked as failed.
+func TestGatePodStatus_OnlyInterruptedPodFails(t *testing.T) {
 	once := annotate(v1alpha1.OnceAnnotation, "schema-42")
 	ownPolicy := spec(func(s *batchv1.JobSpec) { s.PodReplacementPolicy = new(batchv1.Failed) })
 	ns := newNamespace(t)
@@ -149,6 +155,7 @@ func TestOnlyAnInterruptedPodIsMarkedAsFailed(t *testing.T) {
 	}
 }
 
-func TestAnInvalidKeyIsRejectedWithTheCommandThatMapsIt(t *testing.T) {
+// An invalid key is rejected with the command that maps it to a lock name.
+func TestCheckRequest_InvalidPerKeyName(t *testing.T) {
 	expect(t, author.Create(t.Context(), newJob("default", lock("orders.pi_3Mtw")), client.DryRunAll), "kubectl distlock key PARENT KEY")
 }

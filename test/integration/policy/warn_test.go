@@ -25,7 +25,8 @@ func expectWarning(t *testing.T, want string, request func(client.Client) error)
 	}
 }
 
-func TestDeletingALockWithARaisedTokenWarnsWithTheRaiseCommand(t *testing.T) {
+// Deleting a lock with a raised token warns and gives the raise command.
+func TestWarnLocks_DeletingRaisedLock(t *testing.T) {
 	ns := newNamespace(t)
 	parent, key := newLock(ns, "orders"), newLock(ns, "orders.1")
 	for _, l := range []*v1alpha1.DistLock{parent, key} {
@@ -41,7 +42,8 @@ func TestDeletingALockWithARaisedTokenWarnsWithTheRaiseCommand(t *testing.T) {
 	}
 }
 
-func TestARunOnceCronJobWithoutHistoryIsWarnedAbout(t *testing.T) {
+// A run-once CronJob without a Job history causes a warning.
+func TestWarnRunOnce_CronJobWithoutHistory(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	create := func(c client.Client) error { return c.Create(t.Context(), cron.DeepCopy()) }
 	cron.Annotations, cron.Spec.SuccessfulJobsHistoryLimit = map[string]string{v1alpha1.LockAnnotation: "nightly"}, new(int32(0))
@@ -52,7 +54,8 @@ func TestARunOnceCronJobWithoutHistoryIsWarnedAbout(t *testing.T) {
 	expectWarning(t, "", create)
 }
 
-func TestDeletingAClaimBeforeItsWorkIsRecordedWarns(t *testing.T) {
+// Deleting a claim before its work is recorded causes a warning.
+func TestWarnRunOnce_ClaimDeletedBeforeRecord(t *testing.T) {
 	claim := &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: newNamespace(t), Name: "migration", Annotations: map[string]string{v1alpha1.DoneAnnotation: "true"}},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "db", Once: "schema-42"},
@@ -71,7 +74,8 @@ func TestDeletingAClaimBeforeItsWorkIsRecordedWarns(t *testing.T) {
 	}
 }
 
-func TestDeletingOrMovingAParentWarnsAboutItsKeys(t *testing.T) {
+// Deleting or moving a parent warns about its keys.
+func TestWarnLocks_PerKeyParentDeletedOrMoved(t *testing.T) {
 	parent := newLock(newNamespace(t), "orders")
 	parent.Spec.PerKey = true
 	must(t, admin.Create(t.Context(), parent))

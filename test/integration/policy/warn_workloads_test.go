@@ -21,7 +21,8 @@ func expectWarningOnCreate(t *testing.T, want string, objects ...client.Object) 
 	}
 }
 
-func TestALockOnAnotherKindOfWorkloadWarnsWithTheAlternative(t *testing.T) {
+// A lock on another kind of workload causes a warning that gives the alternative.
+func TestWarnWorkloads_UnsupportedKind(t *testing.T) {
 	const alternative = "kubectl distlock run LOCK"
 	for key, want := range map[string]string{v1alpha1.LockAnnotation: alternative, "distlock.io/lock": alternative, "distribution": ""} {
 		plain := metav1.ObjectMeta{Namespace: "default", Name: "app"}
@@ -40,7 +41,8 @@ func TestALockOnAnotherKindOfWorkloadWarnsWithTheAlternative(t *testing.T) {
 	}
 }
 
-func TestAdmissionAndGoAgreeOnMisspelledAnnotations(t *testing.T) {
+// Admission and the Go code agree on which annotations are misspelled.
+func TestWarnWorkloads_MisspellingsAgreeWithGo(t *testing.T) {
 	for correct, keys := range map[string][]string{
 		v1alpha1.LockAnnotation:        {"DistLock.dev/lock", "distlock.io/lock", "distlok.dev/lock", "distlock/lock", "dist-lock.dev/locks", "distlock.dev.lock", "distlock"},
 		v1alpha1.WaitTimeoutAnnotation: {"distlock.k8s.io/wait-timeout", "dsitlock.dev/Wait-Timeout"},
@@ -61,14 +63,16 @@ func TestAdmissionAndGoAgreeOnMisspelledAnnotations(t *testing.T) {
 	}
 }
 
-func TestAnotherLockInThePodTemplateWarns(t *testing.T) {
+// A different lock in the pod template causes a warning.
+func TestWarnWorkloads_OtherLockInPodTemplate(t *testing.T) {
 	for name, want := range map[string]string{"other": `names DistLock "other", which is ignored`, "nightly": ""} {
 		inPods := annotatePods(v1alpha1.LockAnnotation, name)
 		expectWarningOnCreate(t, want, newJob("default", locked, inPods), newCronJob("default", locked, inPods))
 	}
 }
 
-func TestOnceAsASwitchWarns(t *testing.T) {
+// Using the once annotation as a switch causes a warning.
+func TestWarnWorkloads_RunOnceAsSwitch(t *testing.T) {
 	for name, want := range map[string]string{"true": "not a switch", "False": "not a switch", "schema-42": ""} {
 		once, claim := annotate(v1alpha1.OnceAnnotation, name), newClaim("default", "once", nil)
 		claim.Spec.Once = name
@@ -76,7 +80,8 @@ func TestOnceAsASwitchWarns(t *testing.T) {
 	}
 }
 
-func TestOnceWarnsOnAJobThatSucceedsWithItsFirstPod(t *testing.T) {
+// Run-once work causes a warning on a Job that succeeds with its first pod.
+func TestWarnWorkloads_RunOnceWithoutCompletions(t *testing.T) {
 	once := annotate(v1alpha1.OnceAnnotation, "schema-42")
 	workQueue := spec(func(s *batchv1.JobSpec) { s.Parallelism = new(int32(2)) })
 	counted := spec(func(s *batchv1.JobSpec) { s.Parallelism, s.Completions = new(int32(2)), new(int32(2)) })
@@ -86,7 +91,8 @@ func TestOnceWarnsOnAJobThatSucceedsWithItsFirstPod(t *testing.T) {
 		newJob("default", locked, annotate(v1alpha1.ModeAnnotation, "Shared"), workQueue))
 }
 
-func TestAnIgnoredDoneValueWarns(t *testing.T) {
+// An ignored value of the done annotation causes a warning.
+func TestWarnWorkloads_IgnoredDoneValue(t *testing.T) {
 	for value, want := range map[string]string{"yes": `set it to "true"`, "True": "", "false": ""} {
 		claim := newClaim("default", "once", nil)
 		claim.Spec.Once, claim.Annotations = "schema-42", map[string]string{v1alpha1.DoneAnnotation: value}
@@ -94,7 +100,8 @@ func TestAnIgnoredDoneValueWarns(t *testing.T) {
 	}
 }
 
-func TestLockingACronJobWithAnActiveRunWarns(t *testing.T) {
+// Locking a CronJob with an active run causes a warning.
+func TestWarnCronJobs_ActiveRun(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	job := newJob(cron.Namespace, spec(func(s *batchv1.JobSpec) { s.Suspend = new(true) }))
 	must(t, admin.Create(t.Context(), cron))
@@ -110,7 +117,8 @@ func TestLockingACronJobWithAnActiveRunWarns(t *testing.T) {
 	expectWarning(t, "", addLock)
 }
 
-func TestDeletingALockWithRunOnceRecordsWarns(t *testing.T) {
+// Deleting a lock with run-once records causes a warning.
+func TestWarnLocks_DeletingRunOnceRecords(t *testing.T) {
 	l := newLock(newNamespace(t), "db")
 	must(t, admin.Create(t.Context(), l))
 	l.Status.Done = []string{"schema-41", "schema-42"}
@@ -118,7 +126,8 @@ func TestDeletingALockWithRunOnceRecordsWarns(t *testing.T) {
 	expectWarning(t, `"schema-42" can run again`, func(c client.Client) error { return c.Delete(t.Context(), l) })
 }
 
-func TestAMaxHoldPolicyWithoutALimitWarns(t *testing.T) {
+// A maxHoldPolicy without maxHoldSeconds causes a warning.
+func TestWarnLocks_MaxHoldPolicyWithoutLimit(t *testing.T) {
 	for want, limit := range map[string]*int32{"no effect without spec.maxHoldSeconds": nil, "": new(int32(60))} {
 		l := newLock("default", "limited")
 		l.Spec.MaxHoldPolicy, l.Spec.MaxHoldSeconds = v1alpha1.MaxHoldFail, limit

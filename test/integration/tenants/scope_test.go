@@ -53,7 +53,7 @@ func awaitCached(r *faults.Replica, u *tenant, lock string, want bool) {
 	})
 }
 
-func TestScope(t *testing.T) {
+func TestScope_EnterAndLeave(t *testing.T) {
 	installScope(t)
 	r, _ := startController(t)
 	inside := newTenant(t)

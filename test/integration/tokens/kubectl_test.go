@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-func TestKubectlPrintsTokensToTheirLastDigit(t *testing.T) {
+// kubectl prints tokens without rounding.
+func TestLargeToken_PrintedByKubectl(t *testing.T) {
 	ns := ledgerIn(t)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
 	must(t, err)

@@ -25,7 +25,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-func TestALockGoesFromAProgramToAJobToAClaimToAProgram(t *testing.T) {
+// A lock passes from an application to a Job, a claim and an application again.
+func TestLargeToken_HandoverBetweenHolderKinds(t *testing.T) {
 	testEnv.RunController(t)
 	ns := ledgerIn(t)
 	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
@@ -68,7 +69,8 @@ func tokenInJob(t *testing.T, ns string) int64 {
 	return token
 }
 
-func TestTokensRiseWhenTheLockIsDeletedAndMadeAnew(t *testing.T) {
+// Tokens keep increasing when the lock is deleted and recreated.
+func TestLargeToken_IncreasesAfterRecreation(t *testing.T) {
 	ns := ledgerIn(t)
 	program := newProgram(t, ns)
 	var tokens []int64
@@ -87,7 +89,7 @@ func TestTokensRiseWhenTheLockIsDeletedAndMadeAnew(t *testing.T) {
 
 // If a program reads two tokens as doubles, and one is greater by one, they are the same
 // number.
-func TestAnObjectRefusesTheTokenJustBelow(t *testing.T) {
+func TestLargeToken_FenceRejectsPredecessor(t *testing.T) {
 	ns := ledgerIn(t)
 	clientset, err := kubernetes.NewForConfig(testEnv.Config())
 	must(t, err)
@@ -116,7 +118,7 @@ func TestAnObjectRefusesTheTokenJustBelow(t *testing.T) {
 
 // An old version of DistLock doesn't know tokens above 2^53. So it releases the lock, and
 // grants it to nobody.
-func TestTheControllerGrantsWhatAnOlderProgramReleases(t *testing.T) {
+func TestLargeToken_OlderClientReleases(t *testing.T) {
 	testEnv.RunController(t)
 	ns := ledgerIn(t)
 	l := ledger(ns)
@@ -136,7 +138,7 @@ func TestTheControllerGrantsWhatAnOlderProgramReleases(t *testing.T) {
 }
 
 // This happens after a downgrade, or before the CRDs are upgraded.
-func TestTheCRDsOfAnOlderVersionRenewHoldsAndGrantNone_Slow(t *testing.T) {
+func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	invariants.EnforceWhileCRDsChange(t, admin, ns)
 	must(t, admin.Create(t.Context(), ledger(ns)))

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-func TestWhatAProcessNotesDownIsReadAsItsTurns(t *testing.T) {
+// A process's log is parsed into its waits and holds.
+func TestTurns_ParsedFromLog(t *testing.T) {
 	dir := t.TempDir()
 	r, err := NewRecorder(dir, "a")
 	if err != nil {
@@ -56,7 +57,8 @@ func TestWhatAProcessNotesDownIsReadAsItsTurns(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLastLineOfAProcessMayBeTorn(t *testing.T) {
+// Only the last line of a process's log can be truncated.
+func TestTurns_OnlyLastLineMayBeTruncated(t *testing.T) {
 	for text, fine := range map[string]bool{
 		"{\"turn\":1,\"what\":\"asks\"}\n{\"turn":                                      true,
 		"{\"turn\":1,\"what\":\"asks\"}\n{\"turn\n{\"turn\":1,\"what\":\"refused\"}\n": false,
@@ -71,7 +73,8 @@ func TestOnlyTheLastLineOfAProcessMayBeTorn(t *testing.T) {
 	}
 }
 
-func TestAWorkerThatComesBackIsAnotherProcess(t *testing.T) {
+// A restarted worker counts as another process.
+func TestTurns_RestartedWorkerIsNewProcess(t *testing.T) {
 	dir := t.TempDir()
 	for life := 1; life < 4; life++ {
 		if r, err := NewRecorder(dir, "a"); err != nil || r.Life != life {

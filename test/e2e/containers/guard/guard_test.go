@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-func TestTwoAtATimeAreWrittenDown(t *testing.T) {
+// The guard records two holders that work at the same time.
+func TestGuard_RecordsOverlap(t *testing.T) {
 	dir := t.TempDir()
 	first, err := Enter(dir, "ledger", "first", 7)
 	must(t, err)

@@ -1,8 +1,0 @@
-//go:build !unix
-
-package main
-
-import "syscall"
-
-// ownSession does nothing: what opens the browser ends at once.
-func ownSession() *syscall.SysProcAttr { return nil }

@@ -1,0 +1,117 @@
+// Package acquisition has what the subcommands that wait for a lock share: flags, claims and progress.
+package acquisition
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/rand"
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/inspect"
+)
+
+// AttemptAnnotation marks a claim that acquire made. Each run gives it a value of its own. So
+// a run whose creation got no reply can tell its claim from that of another.
+const AttemptAnnotation = "distlock.dev/acquired-by"
+
+// settleTimeout is how long the API server is asked again about a claim. It must be known whether
+// the claim is there, also after the program was interrupted.
+const settleTimeout = 20 * time.Second
+
+// Handle names one claim. A later claim of the same name has another handle.
+func Handle(c *v1alpha1.LockClaim) string {
+	return c.Namespace + "/" + c.Name + "/" + string(c.UID)
+}
+
+// DeleteCommand is what a user can type to delete a claim.
+func DeleteCommand(namespace, claim string) string {
+	return fmt.Sprintf("kubectl delete -n %s lockclaim %s", namespace, claim)
+}
+
+// GrantedCondition is what a claim says about its lock. It is nil before the controller has
+// answered.
+func GrantedCondition(c *v1alpha1.LockClaim) *metav1.Condition {
+	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
+}
+
+// CreateClaim creates a claim once, however often the reply is lost (rule: lost replies). It
+// goes on after ctx has ended: a claim that may be there must be found to be removed.
+func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+	ctx = context.WithoutCancel(ctx)
+	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, AttemptAnnotation, "kubectl-distlock-"+string(uuid.NewUUID()))
+	err := settle(ctx, func(ctx context.Context) error { return c.Create(ctx, claim) })
+	switch {
+	case err == nil:
+		return claim, nil
+	case apierrors.IsAlreadyExists(err):
+		return findOwnClaim(ctx, c, claim)
+	case inspect.IsTransient(err):
+		return nil, fmt.Errorf("the API server did not confirm whether LockClaim %q was created; when it is available again, run %s: %w",
+			claim.Name, DeleteCommand(claim.Namespace, claim.Name), err)
+	}
+	return nil, err
+}
+
+// findOwnClaim returns the claim that has the name already, if this run made it.
+func findOwnClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+	found, err := ReadClaim(ctx, c, claim.Name)
+	if err == nil && found.Annotations[AttemptAnnotation] != claim.Annotations[AttemptAnnotation] {
+		err = cli.ExitWith(cli.ExitFailed, "--claim: LockClaim %q already exists: choose another name, or release a leftover claim with kubectl distlock release %s",
+			claim.Name, Handle(found))
+	}
+	return found, err
+}
+
+func ReadClaim(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.LockClaim, error) {
+	found := &v1alpha1.LockClaim{}
+	return found, settle(ctx, func(ctx context.Context) error { return c.Get(ctx, c.Key(name), found) })
+}
+
+// DeleteClaim deletes this claim, and no later one of its name. It does so also after ctx has
+// ended.
+func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
+	err := settle(context.WithoutCancel(ctx), func(ctx context.Context) error {
+		return c.Delete(ctx, claim, client.Preconditions{UID: &claim.UID})
+	})
+	if err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+		return nil
+	}
+	return fmt.Errorf("LockClaim %q was not deleted and keeps its lock or queue position; run %s: %w",
+		claim.Name, DeleteCommand(claim.Namespace, claim.Name), err)
+}
+
+// settle asks the API server until it answers, for settleTimeout at most.
+func settle(ctx context.Context, ask func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	return cli.UntilAnswered(ctx, ask)
+}
+
+// NewClaimName returns a unique name for a claim.
+func NewClaimName(prefix string) string {
+	name := strings.TrimRight(strings.ReplaceAll(prefix, ",", "-")[:min(len(prefix), 200)], ".") + "-" + rand.String(8)
+	if uid := os.Getenv(PodEnv); uid != "" {
+		name += "-" + uid
+	}
+	return name
+}
+
+// ResponseTimeout is how long --no-wait waits for the controller to say whether the lock is free.
+const ResponseTimeout = 15 * time.Second
+
+// ResponseWarningDelay is when the user is told that the controller has not answered yet.
+const ResponseWarningDelay = 3 * time.Second
+
+// PodEnv has the uid of the pod in which this runs. In some namespaces, the claims of a pod must
+// have it in their names (config/policy/guard-claims.yaml).
+const PodEnv = "POD_UID"

@@ -1,0 +1,127 @@
+package acquisition
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/printable"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// stateTimeout is how long it may take to find out who holds a lock. That is only for people.
+const stateTimeout = 5 * time.Second
+
+func TokenText(h v1alpha1.Hold) string { return strconv.FormatInt(h.FencingToken, 10) }
+
+// Holder and lockState describe a lock without reading the objects that name it.
+func Holder(l *v1alpha1.DistLock) string    { return inspect.Holders(&diagnosis.Usage{Lock: l}) }
+func lockState(l *v1alpha1.DistLock) string { return inspect.State(&diagnosis.Usage{Lock: l}) }
+
+// blockerOf returns what is unusual about a lock's first hold, or "" if nothing is or it can't be read.
+func blockerOf(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock) string {
+	if len(l.Status.Holders) == 0 {
+		return ""
+	}
+	h, blocker, _ := c.QuietInspector().Blocker(ctx, l.Namespace, l.Status.Holders[0])
+	if blocker.Reason == diagnosis.ForPause {
+		return diagnosis.PauseText(h.Claim)
+	}
+	return blocker.Detail
+}
+
+// StateNow is the lockState of a lock that was not to be had.
+func StateNow(ctx context.Context, c *cli.Cluster, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	if protocol.IsMultiLock(name) {
+		var states []string
+		for _, one := range protocol.LockNames(name) {
+			states = append(states, one+" is "+StateNow(ctx, c, one))
+		}
+		return "not free at the same time: " + strings.Join(states, "; ")
+	}
+	l, err := c.Lock(ctx, name)
+	if err != nil {
+		return fmt.Sprintf("not free; its holder cannot be read: %v", err)
+	}
+	if pauses, _ := PausesOf(ctx, c, name); len(pauses) > 0 {
+		return printable.Line(diagnosis.PauseText(pauses[0]))
+	}
+	return printable.Line(strings.TrimSuffix(lockState(l)+"; "+blockerOf(ctx, c, l), "; "))
+}
+
+func Revoked(h v1alpha1.Hold) string {
+	if h.RevokeTime == nil {
+		return "no"
+	}
+	return inspect.Relative(h.RevokeTime.Time)
+}
+
+func Owners(l *v1alpha1.DistLock) string {
+	all := make([]string, 0, len(l.Status.Holders))
+	for _, h := range l.Status.Holders {
+		all = append(all, h.Owner)
+	}
+	return cli.OrNone(strings.Join(all, ","))
+}
+
+// HolderNames returns for each holder the shortest name that matches only that holder.
+func HolderNames(u *diagnosis.Usage) []string {
+	holds := u.Lock.Status.Holders
+	names := make([]string, len(holds))
+	for i, h := range holds {
+		for _, names[i] = range []string{u.Name(h.Owner, h.Ref), qualifiedName(u, h), h.Owner} {
+			if !slices.ContainsFunc(holds, func(other v1alpha1.Hold) bool { return other.Owner != h.Owner && MatchesHolder(u, names[i], other) }) {
+				break
+			}
+		}
+	}
+	return names
+}
+
+// qualifiedName returns KIND/NAMESPACE/NAME, or the owner of a hold without an object.
+func qualifiedName(u *diagnosis.Usage, h v1alpha1.Hold) string {
+	if h.Ref == nil {
+		return h.Owner
+	}
+	return h.Ref.Kind + "/" + protocol.NamespaceOf(h.Ref, u.Key.Namespace) + "/" + h.Ref.Name
+}
+
+func PausesOf(ctx context.Context, c *cli.Cluster, lock string) ([]*v1alpha1.LockClaim, error) {
+	return inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
+		claim := o.(*v1alpha1.LockClaim)
+		return claim.Spec.LockName == lock && protocol.IsPause(claim)
+	}, c.NamespaceOption(false))
+}
+
+// WithPauseReason adds the reason to a waiter's standing if a pause holds the lock.
+func WithPauseReason(ctx context.Context, c *cli.Cluster, s WaitStatus, name string) WaitStatus {
+	if !strings.HasPrefix(s.holder, "LockClaim/"+protocol.PausePrefix) {
+		return s
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the waiter can't accept a grant meanwhile
+	defer cancel()
+	if pauses, _ := PausesOf(ctx, c, name); len(pauses) > 0 {
+		s.Note = diagnosis.PauseText(pauses[0])
+	}
+	return s
+}
+
+// MatchesHolder reports whether an argument names a holder: by its owner, as list prints it, or as -o
+// name prints its object.
+func MatchesHolder(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
+	resource, name, _ := strings.Cut(given, "/")
+	kind, _, _ := strings.Cut(resource, ".")
+	return given == h.Owner || h.Ref != nil && given == h.Ref.Name || strings.EqualFold(given, u.Name(h.Owner, h.Ref)) ||
+		h.Ref != nil && protocol.MatchesName(strings.ToLower(kind+"/"+name), strings.ToLower(qualifiedName(u, h)))
+}

@@ -1,0 +1,82 @@
+package acquisition
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// WaitStatus is how somebody stands who waits for a lock.
+type WaitStatus struct {
+	What              string    // is waited for
+	position, waiting int       // place in the queue, 1 for the next one, and how many wait; 0: not known
+	holder            string    // such as Job/nightly +2; empty: nobody
+	since             time.Time // when the first holder was granted the lock
+	Note              string    // what else there is to know
+}
+
+// changeFrom is another text when there is something to tell.
+func (s WaitStatus) changeFrom() string { return fmt.Sprint(s.What, s.position, s.holder, s.Note) }
+
+// String has the place first, because a terminal may have no room for all of a long name.
+func (s WaitStatus) String() string {
+	var facts []string
+	switch {
+	case s.position > 0:
+		facts = append(facts, fmt.Sprintf("position %d of %d", s.position, max(s.position, s.waiting)))
+	case s.waiting > 0:
+		facts = append(facts, fmt.Sprintf("%d waiting", s.waiting))
+	}
+	if s.holder != "" {
+		facts = append(facts, fmt.Sprintf("held for %s by %s", inspect.Age(s.since), s.holder))
+	}
+	if s.Note != "" {
+		facts = append(facts, s.Note)
+	}
+	return "waiting for " + s.What + ": " + strings.Join(facts, ", ")
+}
+
+// WaitStatusOf is how a request of package lock stands.
+func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
+	s := WaitStatus{What: name, position: w.Place, waiting: w.Waiting, holder: w.HeldBy, since: w.Since}
+	switch {
+	case w.Holders == 0:
+		s.Note = "in cooldown, or not yet granted to the next waiter"
+	case w.Holders > 1:
+		s.holder += fmt.Sprintf(" +%d", w.Holders-1)
+	}
+	return s
+}
+
+// waitStatusBehind is how an owner stands who waits for these locks: behind the first one that is not
+// free. A lock that was not seen yet is nil. It reports false while it can't be told.
+func waitStatusBehind(asked string, locks []*v1alpha1.DistLock, owner string) (s WaitStatus, known bool) {
+	s.What = asked
+	if i := slices.IndexFunc(locks, isUnavailable); len(locks) > 1 && i >= 0 {
+		s.What, locks = locks[i].Name+", one of "+asked, locks[i:i+1]
+	}
+	switch l := locks[0]; {
+	case slices.Contains(locks, nil):
+		return s, false
+	case len(locks) > 1:
+		s.Note = "all are free, and the controller has yet to grant them"
+	case len(l.Status.Holders) == 0:
+		s.Note = lockState(l)
+	default:
+		s.holder, s.since = Holder(l), l.Status.Holders[0].AcquireTime.Time
+	}
+	if !protocol.IsMultiLock(asked) { // else it has no place
+		s.position, s.waiting = protocol.PositionIn(locks[0].Status, owner)
+	}
+	return s, true
+}
+
+func isUnavailable(l *v1alpha1.DistLock) bool {
+	return l != nil && (len(l.Status.Holders) > 0 || l.Status.ClosedSeconds > 0)
+}

@@ -1,0 +1,49 @@
+// Package browser opens a URL without exposing it to the machine's other users.
+package browser
+
+import (
+	"context"
+	"fmt"
+	"html"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+)
+
+// Open opens a URL in the user's browser, if there is one. Other users of this machine see
+// the arguments of a command, so the browser gets a file that leads to the URL, and that only this
+// user can read. forget removes the file.
+func Open(ctx context.Context, url string) (forget func()) {
+	program := browserCommand()
+	if program == nil {
+		return func() {}
+	}
+	folder, err := os.MkdirTemp("", "distlock-ui-")
+	if err != nil {
+		return func() {}
+	}
+	file := filepath.Join(folder, "open.html")
+	page := fmt.Sprintf("<!doctype html><meta charset=utf-8><title>DistLock</title><meta http-equiv=refresh content=\"0;url=%s\">", html.EscapeString(url))
+	if os.WriteFile(file, []byte(page), 0o600) == nil {
+		cmd := exec.CommandContext(context.WithoutCancel(ctx), program[0], append(program[1:], file)...) // it may be the browser itself
+		cmd.SysProcAttr = ownSession()
+		go func() { _ = cmd.Run() }() // if it fails, the user has the URL
+	}
+	return func() { _ = os.RemoveAll(folder) }
+}
+
+// browserCommand is what opens a file in the user's browser. It is nil where the user has no screen.
+func browserCommand() []string {
+	switch {
+	case os.Getenv("SSH_CONNECTION") != "":
+		return nil
+	case runtime.GOOS == "darwin":
+		return []string{"open"}
+	case runtime.GOOS == "windows":
+		return []string{"rundll32", "url.dll,FileProtocolHandler"}
+	case os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "":
+		return nil
+	}
+	return []string{"xdg-open"}
+}

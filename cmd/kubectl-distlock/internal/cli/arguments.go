@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/distlock-dev/distlock/internal/grammar"
+)
+
+// CheckArguments checks how many arguments a verb gets. Its Use names them, as in
+// revoke NAME [OWNER].
+func CheckArguments(cmd *cobra.Command, args []string) error {
+	names := strings.Fields(cmd.Use)[1:]
+	switch {
+	case len(args) < len(names) && !strings.HasPrefix(names[len(args)], "["):
+		return fmt.Errorf("%s: missing: %s", strings.TrimSuffix(names[len(args)], "..."), cmd.UseLine())
+	case len(args) <= len(names) || strings.Contains(cmd.Use, "..."):
+		return nil
+	case cmd.ArgsLenAtDash() > 0:
+		return fmt.Errorf("%q: only run takes a command: kubectl distlock run NAME -- COMMAND", args[len(names)])
+	}
+	return fmt.Errorf("%q: unexpected argument; usage: %s", args[len(names)], cmd.UseLine())
+}
+
+// resources are the names of kinds in arguments.
+var resources = map[string][]string{
+	"DistLock":  {"distlock", "distlocks", "dl"},
+	"LockClaim": {"lockclaim", "lockclaims", "lc"},
+	"Job":       {"job", "jobs"},
+}
+
+// NameOfKind returns the name of an object from an argument. That has the name alone, or is as
+// -o name prints it: distlock.distlock.dev/ledger.
+func NameOfKind(kind, argument, given string) (string, error) {
+	name := given
+	if resource, after, found := strings.Cut(given, "/"); found {
+		resource, _, _ = strings.Cut(strings.ToLower(resource), ".")
+		if name = after; !slices.Contains(resources[kind], resource) || strings.Contains(name, "/") {
+			name = ""
+		}
+	}
+	if name == "" {
+		return "", UsageError("%s: %q is not the name of a %s; use -n to select a namespace", argument, given, kind)
+	}
+	for one := range strings.SplitSeq(name, ",") { // several locks, perhaps
+		bad := validation.IsDNS1123Subdomain(strings.TrimSpace(one))
+		if len(bad) == 0 {
+			continue
+		}
+		if kind == "DistLock" && strings.Contains(one, ".") {
+			bad[0] = "use up to 253 lowercase letters, digits, - and dots; for the name of a per-key lock, run kubectl distlock key PARENT KEY"
+		}
+		return "", UsageError("%s: %q cannot be the name of a %s: %s", argument, one, kind, bad[0])
+	}
+	return grammar.CanonicalList(name), nil
+}

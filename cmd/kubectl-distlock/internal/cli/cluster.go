@@ -1,0 +1,174 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/go-logr/logr"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/ptr"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/kubeconfig"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Scheme knows the types of Kubernetes and of DistLock.
+var Scheme = runtime.NewScheme()
+
+func init() {
+	utilruntime.Must(clientgoscheme.AddToScheme(Scheme))
+	utilruntime.Must(v1alpha1.AddToScheme(Scheme))
+}
+
+// Cluster is the API server and the namespace that the flags name.
+type Cluster struct {
+	*Plugin
+	client.WithWatch
+	Config    *rest.Config
+	Namespace string
+}
+
+// Connect reads the kubeconfig. It sends no request yet.
+func (p *Plugin) Connect() (*Cluster, error) {
+	ctrl.SetLogger(logr.Discard()) // the client's log has nothing to tell a user
+	config, namespace, err := p.readKubeconfig()
+	if err != nil {
+		return nil, err
+	}
+	config.QPS, config.Burst = 50, 100
+	config.UserAgent = "kubectl-distlock/" + p.version
+	config.WarningHandler = rest.NewWarningWriter(p.Messages, rest.WarningWriterOptions{Deduplicate: true})
+	c, err := client.NewWithWatch(config, client.Options{Scheme: Scheme, DryRun: ptr.To(p.DryRun == dryRunServer)})
+	return &Cluster{Plugin: p, WithWatch: c, Config: config, Namespace: namespace}, err
+}
+
+func (c *Cluster) Key(name string) types.NamespacedName {
+	return types.NamespacedName{Namespace: c.Namespace, Name: name}
+}
+
+// NamespaceOption says where to list: in the namespace, or in all of them.
+func (c *Cluster) NamespaceOption(allNamespaces bool) client.InNamespace {
+	if allNamespaces {
+		return ""
+	}
+	return client.InNamespace(c.Namespace)
+}
+
+// ScopeSuffix ends a sentence about what in means.
+func (c *Cluster) ScopeSuffix(allNamespaces bool) string {
+	if allNamespaces {
+		return ""
+	}
+	return fmt.Sprintf(" in namespace %q", c.Namespace)
+}
+
+// NameSelector has a list find the object of this name and no other.
+func (c *Cluster) NameSelector(name string) client.ListOption {
+	return &client.ListOptions{Namespace: c.Namespace, FieldSelector: fields.OneTermEqualSelector("metadata.name", name)}
+}
+
+// Lock reads the DistLock that an argument names. It fails with exitNoLock where there is none.
+func (c *Cluster) Lock(ctx context.Context, given string) (*v1alpha1.DistLock, error) {
+	name, err := NameOfKind("DistLock", "NAME", given)
+	if err != nil {
+		return nil, err
+	}
+	l := &v1alpha1.DistLock{}
+	err = c.Get(ctx, c.Key(name), l)
+	if apierrors.IsNotFound(err) {
+		return nil, c.LockNotFound(ctx, name)
+	}
+	return l, err
+}
+
+// LockToAcquire is like lock, but returns a per-key lock that doesn't exist yet as the controller will create it.
+func (c *Cluster) LockToAcquire(ctx context.Context, given string) (*v1alpha1.DistLock, error) {
+	name, err := NameOfKind("DistLock", "NAME", given)
+	if err != nil {
+		return nil, err
+	}
+	l := &v1alpha1.DistLock{}
+	if err := c.Get(ctx, c.Key(name), l); !apierrors.IsNotFound(err) {
+		return l, err
+	}
+	if parent := protocol.ParentOf(name); parent != "" && c.Get(ctx, c.Key(parent), l) == nil {
+		if future := protocol.LockForKey(l, name); future != nil {
+			return future, nil
+		}
+	}
+	return nil, c.LockNotFound(ctx, name)
+}
+
+func (c *Cluster) LockNotFound(ctx context.Context, name string) error {
+	if parent := (&v1alpha1.DistLock{}); protocol.ParentOf(name) != "" && c.Get(ctx, c.Key(protocol.ParentOf(name)), parent) == nil && !parent.Spec.PerKey {
+		return ExitWith(ExitNoLock, "DistLock %q does not exist in namespace %q. If it is a key, set spec.perKey of DistLock %q", name, c.Namespace, parent.Name)
+	}
+	return ExitError{Code: ExitNoLock, Err: c.Inspector().NotFound(ctx, c.Key(name))}
+}
+
+func (c *Cluster) Inspector() inspect.Client {
+	return inspect.Client{Client: c.WithWatch, Warn: c.Infof}
+}
+
+// QuietInspector is for optional details, whose absence needs no warning.
+func (c *Cluster) QuietInspector() inspect.Client {
+	return inspect.Client{Client: c.WithWatch, Warn: func(string, ...any) {}}
+}
+
+// Locks reads the DistLocks that arguments name. It reports those that it cannot read.
+func (c *Cluster) Locks(ctx context.Context, names []string) (*v1alpha1.DistLockList, error) {
+	found := &v1alpha1.DistLockList{}
+	return found, ForEach(c.Plugin, names, func(name string) error {
+		l, err := c.Lock(ctx, name)
+		if err == nil {
+			found.Items = append(found.Items, *l)
+		}
+		return err
+	})
+}
+
+// ChangeLock reads a lock and stores the status that change gives it, unless that reports
+// that there is nothing to store. After a conflict it does both again (rule: one way to write).
+func (c *Cluster) ChangeLock(ctx context.Context, name string, change func(*v1alpha1.DistLock) (bool, error)) error {
+	return retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		l, err := c.Lock(ctx, name)
+		if err != nil {
+			return err
+		}
+		if changed, err := change(l); err != nil || !changed || c.DryRun == DryRunClient {
+			return err
+		}
+		err = c.Status().Update(ctx, l)
+		if apierrors.IsInvalid(err) {
+			err = protocol.ExplainInvalid(l.Status, err)
+		}
+		return err
+	})
+}
+
+func init() {
+	clientcmd.ClusterDefaults.Server = os.Getenv("KUBERNETES_MASTER") // it is localhost:8080 otherwise, where something else may answer
+}
+
+// readKubeconfig finds the API server and the namespace that the flags name.
+func (p *Plugin) readKubeconfig() (config *rest.Config, namespace string, err error) {
+	loader := p.KubectlFlags.ToRawKubeConfigLoader()
+	if config, err = loader.ClientConfig(); err != nil {
+		return nil, "", kubeconfig.Explain(loader.ConfigAccess(), err, "--kubeconfig and --context")
+	}
+	namespace, _, err = loader.Namespace()
+	return config, namespace, err
+}

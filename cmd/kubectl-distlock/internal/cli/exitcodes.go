@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// Exit codes, beside 0 and those of the command that run runs. Scripts rely on them:
+// docs/reference/kubectl.md lists them.
+const (
+	ExitFailed   = 1   // anything that has no code of its own
+	ExitUsage    = 64  // EX_USAGE of sysexits.h
+	ExitNoLock   = 66  // there is no such DistLock
+	ExitHeld     = 75  // EX_TEMPFAIL: others hold it or wait for it, and --no-wait was given
+	ExitLost     = 79  // the hold was lost or revoked
+	ExitTimedOut = 124 // --wait is over, as with timeout(1)
+
+	// For run alone, as with timeout(1) and env(1).
+	ExitRunFailed = 125 // run itself failed, and the command did not run
+	ExitCannotRun = 126 // the command was found and cannot be started
+	ExitNotFound  = 127 // the command was not found
+	ExitSignal    = 128 // and the number of the signal
+)
+
+// ExitError is an error with an exit code of its own. Without an err nothing is printed.
+type ExitError struct {
+	Code int
+	Err  error
+}
+
+func (e ExitError) Error() string {
+	if e.Err == nil {
+		return ""
+	}
+	return e.Err.Error()
+}
+
+func (e ExitError) Unwrap() error { return e.Err }
+
+// ExitWith makes an error that ends the program with a code.
+func ExitWith(code int, format string, args ...any) error {
+	return ExitError{Code: code, Err: fmt.Errorf(format, args...)}
+}
+
+func UsageError(format string, args ...any) error { return ExitWith(ExitUsage, format, args...) }
+
+// conflictingFlags reads the error of cobra for flags that exclude each other.
+var conflictingFlags = regexp.MustCompile(`none of the others can be; \[(.*)\] were all set`)
+
+// ExplainUsage adds to an error of cobra where to read more, unless that has a suggestion.
+func ExplainUsage(err error) error {
+	text := strings.TrimSpace(err.Error())
+	if both := conflictingFlags.FindStringSubmatch(text); both != nil {
+		text = "--" + strings.ReplaceAll(both[1], " ", " and --") + ": mutually exclusive: use only one"
+	}
+	if !strings.Contains(text, "Did you mean") {
+		text += "; see --help"
+	}
+	return UsageError("%s", text)
+}
+
+// ExitCode is the code with which the program ends for an error.
+func ExitCode(err error) int {
+	if e, ok := errors.AsType[ExitError](err); ok {
+		return e.Code
+	}
+	return ExitFailed
+}

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/distlock-dev/distlock/internal/grammar"
+)
+
+// Restrict has a flag refuse values for which allowed reports false. The rule tells the user
+// which values are allowed.
+func Restrict(cmd *cobra.Command, flag, rule string, allowed func() bool) {
+	f := cmd.Flags().Lookup(flag)
+	f.Value = restrictedValue{f.Value, rule, allowed}
+	if f.DefValue == "0s" {
+		f.DefValue = "" // as the help shows other flags without a default
+	}
+}
+
+type restrictedValue struct {
+	flagValue
+	rule    string
+	allowed func() bool
+}
+
+func (v restrictedValue) Set(text string) error {
+	if v.flagValue.Set(text) != nil || !v.allowed() {
+		return errors.New(v.rule)
+	}
+	return nil
+}
+
+// DurationFlag is like FlagSet.DurationVar, and also accepts days, as annotations do.
+func DurationFlag(cmd *cobra.Command, into *time.Duration, name string, value time.Duration, usage string) {
+	*into = value
+	cmd.Flags().Var((*durationValue)(into), name, usage)
+}
+
+type durationValue time.Duration
+
+func (d *durationValue) String() string { return time.Duration(*d).String() }
+
+func (*durationValue) Type() string { return "duration" }
+
+func (d *durationValue) Set(text string) error {
+	parsed, err := grammar.ParseDuration(text)
+	*d = durationValue(parsed)
+	return err
+}
+
+// Values of --dry-run, as kubectl has them.
+const (
+	dryRunNone   = "none"
+	DryRunClient = "client" // no change is sent
+	dryRunServer = "server" // the API server checks each change, and stores none
+)
+
+func (p *Plugin) AddDryRun(cmd *cobra.Command) {
+	values := []string{dryRunNone, DryRunClient, dryRunServer}
+	cmd.Flags().StringVar(&p.DryRun, "dry-run", dryRunNone, "Print the result without changing anything: none, client, or server to also have the API server validate the request.")
+	cmd.Flag("dry-run").NoOptDefVal = DryRunClient
+	Restrict(cmd, "dry-run", "must be none, client or server", func() bool { return slices.Contains(values, p.DryRun) })
+	_ = cmd.RegisterFlagCompletionFunc("dry-run", cobra.FixedCompletions(values, NoFiles))
+}
+
+// DryRunNote ends a line that tells of a change.
+func (p *Plugin) DryRunNote() string {
+	switch p.DryRun {
+	case DryRunClient:
+		return " (dry run)"
+	case dryRunServer:
+		return " (server dry run)"
+	}
+	return ""
+}
+
+// flagValue is pflag.Value.
+type flagValue interface {
+	String() string
+	Set(text string) error
+	Type() string
+}

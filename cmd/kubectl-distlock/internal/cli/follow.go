@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/apimachinery/pkg/watch"
+	watchtools "k8s.io/client-go/tools/watch"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/inspect"
+)
+
+// pollInterval is how often a lock is read that can't be watched.
+const pollInterval = 15 * time.Second
+
+// Follow shows each object that a list finds, and then each change. It shows nil when an
+// object is gone, and when the list finds none. It returns when done reports true, when the
+// API server refuses, or when ctx ends, with the cause of that. A watch that ends begins again
+// with a list, so an object may be shown again unchanged.
+func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
+	err := UntilAnswered(ctx, func(ctx context.Context) error {
+		return c.listThenWatch(ctx, list.DeepCopyObject().(client.ObjectList), done, where)
+	})
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// FollowLock shows a lock, and then each change. Where the user may read the lock, but not watch it,
+// it is read now and then. It returns when ctx ends.
+func (c *Cluster) FollowLock(ctx context.Context, name string, show func(*v1alpha1.DistLock)) {
+	_ = c.Follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
+		if l, there := found.(*v1alpha1.DistLock); there {
+			show(l)
+		}
+		return false
+	}, c.NameSelector(name))
+	_ = wait.PollUntilContextCancel(ctx, pollInterval, true, func(ctx context.Context) (bool, error) {
+		if l, err := c.Lock(ctx, name); err == nil {
+			show(l)
+		}
+		return false, nil
+	})
+}
+
+func (c *Cluster) listThenWatch(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where []client.ListOption) error {
+	if err := c.List(ctx, list, where...); err != nil {
+		return err
+	}
+	found, err := meta.ExtractList(list)
+	if err != nil {
+		return err
+	}
+	if len(found) == 0 {
+		found = append(found, nil)
+	}
+	if slices.ContainsFunc(found, done) {
+		return nil
+	}
+	since := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: list.GetResourceVersion()}}
+	w, err := c.Watch(ctx, list, append(where, since)...)
+	if err != nil {
+		return err
+	}
+	_, err = watchtools.UntilWithoutRetry(ctx, w, func(e watch.Event) (bool, error) {
+		switch e.Type {
+		case watch.Error:
+			return false, apierrors.FromObject(e.Object)
+		case watch.Deleted:
+			return done(nil), nil
+		default:
+			return done(e.Object), nil
+		}
+	})
+	return err
+}
+
+// UntilAnswered asks the API server once a second, until it answers or ctx ends. It returns
+// the last error.
+func UntilAnswered(ctx context.Context, ask func(context.Context) error) error {
+	var last error
+	_ = wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {
+		last = ask(ctx)
+		return last == nil || !inspect.IsTransient(last), nil
+	})
+	return last
+}

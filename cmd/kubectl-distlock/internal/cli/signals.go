@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// CatchSignals catches signals from now on. Those that were ignored when the program was
+// started, as by nohup, stay ignored. From now on a write also fails where nobody reads any
+// more, instead of ending the program: there is a claim or a command to take care of.
+func CatchSignals(all ...os.Signal) chan os.Signal {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	caught := make(chan os.Signal, 64)
+	for _, s := range all {
+		if !signal.Ignored(s) {
+			signal.Notify(caught, s)
+		}
+	}
+	return caught
+}
+
+// duplicateWindow is how long repeated signals count as one. timeout(1) signals both its child and the
+// process group, and run forwards both.
+const duplicateWindow = time.Second
+
+// CancelOnSignal cancels a context on the first signal, so that the caller can clean up. A later signal
+// terminates the process.
+func CancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
+	caught := CatchSignals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop = Interruptible(ctx, caught)
+	context.AfterFunc(ctx, func() { time.AfterFunc(duplicateWindow, func() { signal.Stop(caught) }) })
+	return ctx, stop
+}
+
+// Interruptible ends a context with the first caught signal that ends a program. The cause
+// then has its exit code. After stop no more signals are taken from caught.
+func Interruptible(ctx context.Context, caught <-chan os.Signal) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var taking sync.WaitGroup
+	taking.Go(func() {
+		for {
+			select {
+			case s := <-caught:
+				switch s {
+				case syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT:
+					cancel(ExitWith(ExitSignal+int(s.(syscall.Signal)), "interrupted by %s", s))
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return ctx, func() {
+		cancel(nil)
+		taking.Wait()
+	}
+}

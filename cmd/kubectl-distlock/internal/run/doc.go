@@ -1,0 +1,2 @@
+// Package run implements kubectl distlock run.
+package run

@@ -1,0 +1,183 @@
+//go:build unix
+
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// preflightTimeout is added to --wait for the requests that precede queuing.
+const preflightTimeout = 2 * time.Second
+
+// flagNames has run's names for the options of package lock.
+var flagNames = map[lockerr.Option]string{
+	lockerr.Wait: "--wait", lockerr.Lease: "--lease", lockerr.Ahead: "--ahead", lockerr.Permits: "--permits", lockerr.Once: "--once",
+	lockerr.Shared: "--shared", lockerr.Exclusive: "--exclusive", lockerr.Reentrant: "--reentrant", lockerr.Key: "--key",
+}
+
+// untilSignal calls acquire with a context that a terminating signal cancels.
+func untilSignal[H runHold](ctx context.Context, caught <-chan os.Signal, acquire func(context.Context) (H, error)) (H, error) {
+	ctx, stop := cli.Interruptible(ctx, caught)
+	h, err := acquire(ctx)
+	stop()
+	if interrupted := context.Cause(ctx); !errors.Is(interrupted, context.Canceled) {
+		if err == nil {
+			_ = h.Release(ctx) // closing the client retries and reports a failure
+		}
+		return h, interrupted
+	}
+	return h, err
+}
+
+// acquire acquires one or several locks, and gives its errors their exit codes.
+func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string) (*lock.Hold, error) {
+	if o.Wait > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, o.Wait+preflightTimeout)
+		defer cancel()
+	}
+	obtain, subject := o.acquireOne, fmt.Sprintf("DistLock %q is", name)
+	if protocol.IsMultiLock(name) {
+		obtain, subject = o.acquireAll, fmt.Sprintf("DistLocks %q are", name)
+	}
+	h, err := obtain(ctx, c, locks, name)
+	if err == nil {
+		return h, nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), preflightTimeout)
+	defer cancel()
+	switch held := errors.Is(err, lock.ErrHeld) && !errors.Is(err, lock.ErrNested); {
+	case errors.Is(err, lock.ErrNoLock) && !protocol.IsMultiLock(name):
+		return nil, c.LockNotFound(ctx, name)
+	case held && o.NoWait:
+		return nil, cli.ExitWith(cli.ExitHeld, "%s %s", subject, acquisition.StateNow(ctx, c, name))
+	case held && protocol.IsMultiLock(name):
+		return nil, cli.ExitWith(cli.ExitTimedOut, "DistLocks %q were not granted within %s: they are %s", name, o.Wait, acquisition.StateNow(ctx, c, name))
+	case held:
+		return nil, cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s: %s", name, o.Wait, acquisition.StateNow(ctx, c, name))
+	}
+	return nil, o.withExitCode(name, err)
+}
+
+// withExitCode classifies an error of package lock.
+func (o *runOptions) withExitCode(name string, err error) error {
+	switch {
+	case errors.Is(err, lock.ErrNested):
+		return cli.ExitWith(cli.ExitHeld, "%s", lockerr.Message(err, flagNames))
+	case errors.Is(err, lock.ErrInvalid):
+		return cli.ExitWith(cli.ExitRunFailed, "%s", lockerr.Message(err, flagNames))
+	case errors.Is(err, lock.ErrNoLock):
+		return cli.ExitError{Code: cli.ExitNoLock, Err: err}
+	case errors.Is(err, lock.ErrHeld), errors.Is(err, lock.ErrNotMade) && !o.NoWait:
+		return cli.ExitWith(cli.ExitTimedOut, "DistLock %q was not granted within %s: %w", name, o.Wait, err)
+	}
+	return err
+}
+
+// isFinal reports whether a preflight check has rejected the request. If it has only failed to read the
+// lock, package lock retries and makes the same checks.
+func isFinal(err error) bool {
+	_, hasCode := errors.AsType[cli.ExitError](err)
+	return hasCode
+}
+
+func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string) (*lock.Hold, error) {
+	if o.Permits > 0 || o.once != "" {
+		l, err := o.FindLock(ctx, c, name)
+		if isFinal(err) {
+			return nil, err
+		}
+		if err == nil && o.once != "" && l.Spec.Remember == 0 && l.Spec.Hub == nil {
+			return nil, cli.UsageError("--once: %s: DistLock %q has no spec.remember: set it to the number of run-once records to keep", o.once, name)
+		}
+	}
+	h, err := locks.TryAcquire(ctx, name, o.lockOptions()...)
+	notCreated, outage := errors.Is(err, lock.ErrNotMade), errors.Is(err, lock.ErrUnavailable) && o.Wait > 0
+	if o.NoWait || ctx.Err() != nil || errors.Is(err, lock.ErrNested) || !notCreated && !outage && !errors.Is(err, lock.ErrHeld) {
+		return h, err
+	}
+	w := acquisition.NewProgress(ctx, c.Plugin)
+	defer w.Stop()
+	switch {
+	case notCreated:
+		w.Report(acquisition.WaitStatus{What: name, Note: "the controller has not created the lock yet"})
+	case outage:
+		w.Report(acquisition.WaitStatus{What: name, Note: err.Error()})
+	}
+	report := lock.OnWait(func(now lock.Waiting) {
+		w.Report(acquisition.WithPauseReason(ctx, c, acquisition.WaitStatusOf(name, now), name))
+	})
+	h, waitErr := locks.Acquire(ctx, name, append(o.lockOptions(), report)...)
+	if errors.Is(waitErr, lockerr.ErrNoResponse) && o.Wait > 0 && o.Wait < preflightTimeout { // too short to observe the lock again
+		return nil, err
+	}
+	return h, waitErr
+}
+
+func (o *runOptions) acquireAll(ctx context.Context, c *cli.Cluster, locks *lock.Client, names string) (*lock.Hold, error) {
+	if o.once != "" {
+		return nil, cli.UsageError("--once: %s: not supported with multiple locks; remove the flag, or name one lock", o.once)
+	}
+	if _, err := o.FindLocks(ctx, c, names); isFinal(err) {
+		return nil, err
+	}
+	options, reportAfter, outer := o.lockOptions(), acquisition.ResponseWarningDelay, enclosing.FromEnv("")
+	held := slices.ContainsFunc(protocol.LockNames(names), func(name string) bool {
+		l, err := c.Lock(ctx, name)
+		return err == nil && slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return !outer.Include(l, h) })
+	})
+	switch {
+	case o.NoWait && held:
+		return nil, lock.ErrHeld
+	case o.NoWait:
+		options = append(options, lock.Wait(acquisition.ResponseTimeout)) // for the controller to grant them
+	case held:
+		reportAfter = 0
+	}
+	w := acquisition.NewProgress(ctx, c.Plugin)
+	defer w.Stop()
+	defer time.AfterFunc(reportAfter, func() { acquisition.ReportLocks(c, w, names, "") }).Stop()
+	return locks.AcquireAll(ctx, protocol.LockNames(names), options...)
+}
+
+// lockOptions translates the flags for package lock.
+func (o *runOptions) lockOptions() (all []lock.Option) {
+	if o.lease > 0 {
+		all = append(all, lock.Lease(o.lease))
+	}
+	if o.Wait > 0 {
+		all = append(all, lock.Wait(o.Wait))
+	}
+	if o.once != "" {
+		all = append(all, lock.Once(o.once))
+	}
+	if o.Ahead > 0 {
+		all = append(all, lock.Ahead(o.Ahead))
+	}
+	if o.Permits > 0 {
+		all = append(all, lock.Permits(int(o.Permits)))
+	}
+	if o.reentrant {
+		all = append(all, lock.Reentrant())
+	}
+	switch {
+	case o.Exclusive:
+		all = append(all, lock.Exclusive())
+	case o.Shared:
+		all = append(all, lock.Shared())
+	}
+	return all
+}

@@ -1,0 +1,254 @@
+//go:build unix
+
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/supervisor"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+type runOptions struct {
+	acquisition.LockFlags
+	acquisition.KeyFlag
+	reentrant bool
+	once      string
+	lease     time.Duration
+	grace     time.Duration
+	hasGrace  bool // --grace was given
+
+	contexts []string // the clusters of a quorum lock
+}
+
+func Command(p *cli.Plugin) *cobra.Command {
+	o := &runOptions{}
+	cmd := &cobra.Command{
+		Use:        "run NAME -- COMMAND [ARG...]",
+		SuggestFor: []string{"exec", "with", "do", "start"},
+		Short:      "Run a command while holding a lock",
+		Long:       runHelp(),
+		Example: cli.Examples(`
+			# Wait indefinitely
+			kubectl distlock run ledger -- ./migrate.sh --all
+			# Do not wait, or wait up to five minutes
+			kubectl distlock run ledger --no-wait -- ./nightly.sh
+			kubectl distlock run ledger --wait 5m -- ./nightly.sh
+			# Acquire two permits of a semaphore
+			kubectl distlock run builders --permits 2 -- make release
+			# Lock one order
+			kubectl distlock run orders --key pi_3MtwBw -- ./refund.sh
+			# Acquire both locks or neither
+			kubectl distlock run disk,network -- ./restore.sh
+			# Hold a quorum lock across three kubeconfig contexts
+			kubectl distlock run ledger --contexts east,west,north -- ./controller`),
+		Args:              checkRunArguments,
+		ValidArgsFunction: p.CompleteLocks(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.hasGrace = cmd.Flags().Changed("grace")
+			if cmd.Flags().Changed("contexts") { // even if empty, as with an unset shell variable
+				return withRunCode(o.runQuorum(p, cmd, args))
+			}
+			return withRunCode(p.RunE(o.run)(cmd, args))
+		},
+	}
+	o.Add(cmd)
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		if _, unknown := errors.AsType[*pflag.NotExistError](err); unknown {
+			return fmt.Errorf("%w: the flags of COMMAND go after --", err)
+		}
+		return err
+	})
+	cmd.Flags().StringVar(&o.once, "once", "", "Name of run-once work, such as schema-42. If it has already succeeded, exit with code 0. Requires spec.remember.")
+	cli.Restrict(cmd, "once", protocol.WorkNameRule, func() bool { return protocol.IsWorkName(o.once) })
+	cmd.MarkFlagsMutuallyExclusive("once", "shared")
+	cmd.MarkFlagsMutuallyExclusive("once", "permits")
+	cli.DurationFlag(cmd, &o.lease, "lease", 0, "Lease duration in whole seconds, from 3s to 1h. Defaults to the lock's spec.leaseDurationSeconds.")
+	cli.DurationFlag(cmd, &o.grace, "grace", 30*time.Second, "Maximum time between SIGTERM and SIGKILL. The remaining lease can shorten it. If you set it, it also applies to a forwarded SIGTERM.")
+	cli.Restrict(cmd, "lease", "must be whole seconds with their unit, from 3s to 1h", func() bool {
+		return o.lease == 0 || o.lease >= 3*time.Second && o.lease <= time.Hour && o.lease%time.Second == 0
+	})
+	cli.Restrict(cmd, "grace", "must be a duration such as 30s, and must not be negative", func() bool { return o.grace >= 0 })
+	o.AddKey(cmd)
+	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If an enclosing run or Job holds the lock, run under its hold and token.")
+	cmd.MarkFlagsMutuallyExclusive("once", "reentrant")
+	o.addContexts(p, cmd)
+	return cmd
+}
+
+func runHelp() string {
+	return fmt.Sprintf(`Acquire a lock, run a command, and release the lock. The command receives DISTLOCK_NAME,
+DISTLOCK_FENCING_TOKEN and, if the lock has slots, DISTLOCK_SLOT.
+
+Signals are forwarded to the command's process group. If the hold is lost or revoked, the group
+receives SIGTERM, then SIGKILL before the lease ends. Background processes are stopped before the
+lock is released, except for daemons with their own session.
+
+Ctrl-Z stops the command and the renewal of its lease. After fg or bg, the command continues only
+if the lock is still held. If this process is frozen or receives SIGSTOP, it cannot stop the
+command, so validate the fencing token in the protected resource.
+
+With --once, success is recorded only if the command exits with code 0 before it is told to stop.
+
+If the hold of an enclosing run or Job blocks the request, waiting would deadlock, so run fails
+immediately. With --reentrant, run shares that hold if it covers the requested mode and permits.
+
+run can be a container's entry point, and reaps orphans as PID 1.
+
+Exit codes: the command's own code, %d+N command ended by signal N, %d invalid usage, %d lock not
+found, %d lock held (--no-wait or nested), %d timed out (--wait), %d hold lost or revoked, %d failure before
+the command started, %d command not executable, %d command not found.`, cli.ExitSignal, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitRunFailed, cli.ExitCannotRun, cli.ExitNotFound)
+}
+
+// withRunCode defaults an error's exit code to that of a failure of run itself.
+func withRunCode(err error) error {
+	if _, hasCode := errors.AsType[cli.ExitError](err); err == nil || hasCode {
+		return err
+	}
+	return cli.ExitError{Code: cli.ExitRunFailed, Err: err}
+}
+
+// checkRunArguments requires one lock before -- and a command after it.
+func checkRunArguments(cmd *cobra.Command, args []string) error {
+	switch at := cmd.ArgsLenAtDash(); {
+	case len(args) == 0 || at == 0:
+		return errors.New("NAME: missing: name the lock before --")
+	case len(args) == 1:
+		return errors.New("COMMAND: missing: put it after --")
+	case at < 0:
+		return fmt.Errorf("COMMAND: put it after --: kubectl distlock run %s -- %s", args[0], strings.Join(args[1:], " "))
+	case at > 1:
+		return fmt.Errorf("NAME: give one lock before --, not %q", args[:at])
+	}
+	return nil
+}
+
+func (o *runOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
+	name, err := o.LockName(args[0])
+	if err != nil {
+		return err
+	}
+	command, err := findCommand(c.Plugin, args[1:])
+	if err != nil {
+		return err
+	}
+	caught := catchRunSignals()
+	defer signal.Stop(caught)
+	locks, err := lock.NewClient(c.Config, lock.Namespace(c.Namespace))
+	if err != nil {
+		return err
+	}
+	s := &supervisor.Supervisor{Signals: caught, Grace: o.grace, LimitsForwarded: o.hasGrace, Logf: c.Infof, ObserveKeyboard: o.once != ""}
+	err = o.runUnderLock(ctx, c, locks, name, command, s)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), acquisition.CloseTimeout)
+	defer cancel()
+	if closed := locks.Close(closing); closed != nil {
+		c.Infof("cleanup failed, so the lock might stay held until its lease expires: %v", closed)
+	}
+	s.PropagateCtrlC()
+	return err
+}
+
+// catchRunSignals catches the signals that run forwards.
+func catchRunSignals() chan os.Signal {
+	return cli.CatchSignals(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT,
+		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGCONT)
+}
+
+// findCommand resolves a command as a shell does.
+func findCommand(p *cli.Plugin, args []string) (supervisor.Command, error) {
+	path, err := exec.LookPath(args[0])
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		err = cli.ExitWith(cli.ExitCannotRun, "COMMAND: %w", err)
+	case err != nil:
+		err = cli.ExitWith(cli.ExitNotFound, "COMMAND: %w", err)
+	}
+	return supervisor.Command{Path: path, Args: args, Stdin: p.In, Stdout: p.Out, Stderr: p.ErrOut}, err
+}
+
+func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string, cmd supervisor.Command, s *supervisor.Supervisor) error {
+	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.Hold, error) { return o.acquire(ctx, c, locks, name) })
+	if errors.Is(err, lock.ErrAlreadyDone) {
+		c.Infof("%s has already succeeded: nothing to do", o.once)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	watching, stop := context.WithCancel(ctx)
+	defer stop()
+	for _, name := range protocol.LockNames(h.Name()) {
+		go watchHold(watching, c, h, name)
+	}
+	cmd.Env = enclosing.Environ(name, h.Token(), h.Slot(), enclosing.Owner(h.Owner()))
+	return o.runAndRelease(ctx, s, cmd, h, h.Complete)
+}
+
+// runHold is a lock.Hold or a lock.QuorumHold.
+type runHold interface {
+	supervisor.Hold
+	Release(ctx context.Context) error
+}
+
+// runAndRelease runs the command and releases the lock. It calls complete instead of h.Release if the
+// command succeeded before it was told to stop.
+func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
+	result, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
+	release, unrecorded := complete, error(nil)
+	if result.Code != 0 || failure != nil || result.Interrupted != 0 {
+		release = h.Release
+		if result.Code == 0 && o.once != "" {
+			unrecorded = fmt.Errorf("run-once work %s: the command exited with code 0, but was interrupted: %w", o.once, lock.ErrNotRecorded)
+		}
+	}
+	switch err := release(ctx); {
+	case errors.Is(failure, supervisor.ErrStart):
+		return cli.ExitWith(cli.ExitCannotRun, "COMMAND: %w", failure)
+	case failure != nil, errors.Is(err, lock.ErrNotHeld):
+		return cli.ExitError{Code: cli.ExitLost, Err: errors.Join(cmp.Or(failure, err), unrecorded)}
+	case errors.Is(err, lock.ErrNotRecorded):
+		return cli.ExitError{Code: cli.ExitFailed, Err: err}
+	case err != nil:
+		s.Logf("%v; the hold ends when its lease expires", err)
+	}
+	switch {
+	case unrecorded != nil:
+		return cli.ExitError{Code: cli.ExitFailed, Err: unrecorded}
+	case result.Code != 0:
+		return cli.ExitError{Code: result.Code}
+	}
+	return nil
+}
+
+// watchHold checks the hold as soon as a watch shows it removed or revoked. Without the watch, the
+// hold notices at its next renewal, which can be late with a long lease.
+func watchHold(ctx context.Context, c *cli.Cluster, h *lock.Hold, name string) {
+	_ = c.Follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
+		l, exists := found.(*v1alpha1.DistLock)
+		holds := exists && slices.ContainsFunc(l.Status.Holders, func(shown v1alpha1.Hold) bool {
+			return shown.Owner == h.Owner() && shown.FencingToken == h.Token() && shown.RevokeTime == nil
+		})
+		return !holds && h.Check(ctx) != nil // the event can predate the hold
+	}, c.NameSelector(name))
+}

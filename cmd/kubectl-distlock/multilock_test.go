@@ -1,0 +1,65 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+)
+
+// Several locks are acquired together or not at all.
+func TestMultiLock_AllOrNone(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "disk")
+	lockIn(t, ns, "network")
+	r := distlock(t, ns, "run", "disk,network", "--", "sh", "-c", `echo "$DISTLOCK_NAME"`).ok(t)
+	if r.out != "disk,network\n" {
+		t.Errorf("the command finds %q", r.out)
+	}
+	name := strings.TrimSpace(distlock(t, ns, "acquire", "network", "-o", "name").ok(t).out)
+	const busy = "disk is free; network is held by LockClaim/"
+	distlock(t, ns, "run", "disk,network", "--no-wait", "--", "true").ends(t, cli.ExitHeld, busy)
+	distlock(t, ns, "run", "disk,network", "--wait", "1s", "--", "true").ends(t, cli.ExitTimedOut, busy)
+	distlock(t, ns, "acquire", "disk,network", "--wait", "1s").ends(t, cli.ExitTimedOut)
+	distlock(t, ns, "acquire", "disk,network", "--no-wait").ends(t, cli.ExitHeld, busy)
+	distlock(t, ns, "acquire", "disk,nosuch").ends(t, cli.ExitNoLock, "nosuch")
+	distlock(t, ns, "run", "disk,network", "--permits", "1", "--", "true").ends(t, cli.ExitUsage, "--permits")
+	distlock(t, ns, "run", "disk,network", "--once", "x", "--", "true").ends(t, cli.ExitUsage, "--once")
+	distlock(t, ns, "release", name).ok(t)
+	name = strings.TrimSpace(distlock(t, ns, "acquire", "disk,network", "-o", "name").ok(t).out)
+	for _, lock := range []string{"disk", "network"} {
+		untilLock(t, ns, lock, "held by the claim", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	}
+	distlock(t, ns, "release", name).ok(t)
+	untilLock(t, ns, "disk", "free", isFree)
+}
+
+// A waiting multi-lock Job is shown with the holder of one of its locks.
+func TestMultiLock_WaitingJobShowsHolder(t *testing.T) {
+	t.Parallel()
+	ns, _ := heldLedger(t)
+	lockIn(t, ns, "disk")
+	jobOn(t, ns, "second", "disk,ledger", "true", 0)
+	rows := wordsOf(distlock(t, ns, "waiting", "--no-headers").ok(t).out)
+	if len(rows) != 1 || strings.Join(rows[0][:3], " ") != "second disk,ledger "+cli.None || rows[0][4] != "LockClaim/first" {
+		t.Errorf("prints %q", rows)
+	}
+}
+
+// A Job that has waited for long keeps what it gets.
+func TestMultiLock_ReservationDescribed(t *testing.T) {
+	t.Parallel()
+	ns, first := heldLedger(t)
+	lockIn(t, ns, "network")
+	claimOn(t, ns, "other", "network")
+	untilClaim(t, ns, "other", v1alpha1.ReasonGranted)
+	jobOn(t, ns, "second", "ledger,network", "true", 0, func(j *batchv1.Job) { j.Annotations[v1alpha1.AheadAnnotation] = "1h" })
+	untilLock(t, ns, "ledger", "waited for", waiting(1))
+	Must(t, admin.Delete(t.Context(), first))
+	untilLock(t, ns, "ledger", "kept", heldBy("second"))
+	untilDescribed(t, ns, "Job/second: it has reserved this lock and is waiting for its other locks")
+}

@@ -1,0 +1,109 @@
+//go:build linux
+
+package main
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/supervisor"
+)
+
+// timeout(1) makes a process group of its own, which no signal to the command's reaches.
+func TestRun_StopsOtherProcessGroups(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	r := startRun(t, ns, `timeout 1000 sh -c 'trap "" TERM; echo "inner $$"; while :; do sleep 0.1; done'; echo ended`, "--grace", "1s")
+	group := groupOf(t, strings.TrimPrefix(r.until(t, "inner "), "inner "))
+	Must(t, r.Process.Signal(syscall.SIGTERM))
+	untilLock(t, ns, "ledger", "no more held", unheld)
+	if supervisor.GroupRuns(group) {
+		t.Errorf("the lock is free, and what the command ran runs on, in the group %d", group)
+		_ = syscall.Kill(-group, syscall.SIGKILL)
+	}
+	r.exits(t, cli.ExitSignal+int(syscall.SIGTERM))
+	freeAgain(t, ns)
+}
+
+// A daemon is meant to stay.
+func TestRun_IgnoresDaemons(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	r := startRun(t, ns, `setsid sh -c 'echo "daemon $$"; exec sleep 60' >&1 &
+		read go; exit 4`)
+	daemon := strings.TrimPrefix(r.until(t, "daemon "), "daemon ")
+	Must(t, r.namespaceOption.Close()) // it has its session by now
+	freeAgain(t, ns)
+	group := groupOf(t, daemon)
+	if !supervisor.GroupRuns(group) {
+		t.Errorf("the daemon was stopped")
+	}
+	Must(t, syscall.Kill(-group, syscall.SIGKILL))
+	r.exits(t, 4)
+}
+
+// What run says of a command that it stops may find nobody who reads it.
+func TestRun_StopsCommandWhenOutputIsBlocked_Slow(t *testing.T) {
+	for name, errs := range map[string]func(*testing.T) *os.File{"nobody any more": toNobody, "nobody at the moment": toAFullPipe} {
+		t.Run(name, func(t *testing.T) {
+			ns := delayedLedger(t)
+			cmd := process(t, ns, "run", "ledger", "--grace", "1s", "--", "sh", "-c", stubborn)
+			cmd.Stderr = errs(t)
+			group := start(t, cmd).group(t)
+			defer func() { _ = syscall.Kill(-group, syscall.SIGKILL) }()
+			distlock(t, ns, "revoke", "ledger").ok(t)
+			l := untilLock(t, ns, "ledger", "no more held", unheld)
+			wantNothingRuns(t, group, "after the hold")
+			if l.Status.ClosedSeconds != 0 {
+				t.Error("the lease had to expire")
+			}
+		})
+	}
+}
+
+// toAFullPipe is the end of a pipe from which somebody could read, and does not.
+func toAFullPipe(t *testing.T) *os.File {
+	t.Helper()
+	r, w, err := os.Pipe()
+	Must(t, err)
+	t.Cleanup(func() { _, _ = r.Close(), w.Close() })
+	size, err := unix.FcntlInt(w.Fd(), unix.F_SETPIPE_SZ, os.Getpagesize())
+	Must(t, err)
+	_, err = w.Write(make([]byte, size))
+	Must(t, err)
+	return w
+}
+
+// The command has ended well, and the hold ends with its lease, in an hour.
+func TestRun_ExitsPromptlyDuringOutage_Slow(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.LeaseDurationSeconds = 3600 })
+	p := newProxy(t, testEnv.Config().Host)
+	r := startRun(t, ns, printGroup+"read go; exit 5", "--server", p.url)
+	r.group(t)
+	p.cut()
+	began := time.Now()
+	Must(t, r.namespaceOption.Close())
+	r.exits(t, 5)
+	if took := time.Since(began); took > 30*time.Second {
+		t.Errorf("it ended after %s", took)
+	}
+}
+
+func groupOf(t *testing.T, process string) int {
+	t.Helper()
+	pid, err := strconv.Atoi(process)
+	Must(t, err)
+	group, err := syscall.Getpgid(pid)
+	Must(t, err)
+	return group
+}

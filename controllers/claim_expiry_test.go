@@ -1,0 +1,74 @@
+package controllers_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+func annotate(t *testing.T, c *v1alpha1.LockClaim, name, value string) {
+	t.Helper()
+	must(t, admin.Patch(t.Context(), c, client.RawPatch(types.MergePatchType, fmt.Appendf(nil, `{"metadata": {"annotations": {%q: %q}}}`, name, value))))
+}
+
+func claimWith(t *testing.T, ns, name string, spec v1alpha1.LockClaimSpec) *v1alpha1.LockClaim {
+	t.Helper()
+	c := &v1alpha1.LockClaim{Spec: spec}
+	c.Namespace, c.Name, c.Spec.LockName = ns, name, "ledger"
+	must(t, admin.Create(t.Context(), c))
+	return c
+}
+
+// A claim that is not renewed in time ends.
+func TestClaim_NotRenewed(t *testing.T) {
+	t.Parallel()
+	ns, clk := namespace(t), &steppedClock{}
+	startController(t, ns, func(s *settings) { s.clock = clk })
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	first := untilClaim(t, claimWith(t, ns, "first", v1alpha1.LockClaimSpec{RenewSeconds: new(int32(60))}), v1alpha1.ReasonGranted)
+	second := untilClaim(t, claimWith(t, ns, "second", v1alpha1.LockClaimSpec{RenewSeconds: new(int32(3600))}), v1alpha1.ReasonWaiting)
+
+	clk.step(50 * time.Second)
+	annotate(t, first, v1alpha1.RenewedAnnotation, "1")
+	third := untilClaim(t, claimWith(t, ns, "third", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonWaiting) // by now the controller has seen the renewal
+	clk.step(50 * time.Second)
+	annotate(t, third, "example.com/wake", "1")
+	untilQueued(t, ns, "ledger", 2)
+	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(first), first)) // 50 seconds after the renewal it is still there
+
+	clk.step(17 * time.Second)
+	annotate(t, third, "example.com/wake", "2")
+	untilClaim(t, second, v1alpha1.ReasonGranted)
+	if err := admin.Get(t.Context(), client.ObjectKeyFromObject(first), first); client.IgnoreNotFound(err) != nil || err == nil {
+		t.Errorf("the claim that was not renewed: %v", err)
+	}
+}
+
+// The work of a claim that is marked as done is recorded.
+func TestRunOnce_ClaimMarkedDone(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{Remember: 3})
+	lockIn(t, ns, "forgets", v1alpha1.DistLockSpec{})
+	once := v1alpha1.LockClaimSpec{Once: "schema-42"}
+	first := untilClaim(t, claimWith(t, ns, "first", once), v1alpha1.ReasonGranted)
+	second := untilClaim(t, claimWith(t, ns, "second", once), v1alpha1.ReasonWaiting)
+	annotate(t, first, v1alpha1.DoneAnnotation, "true")
+	untilClaim(t, first, v1alpha1.ReasonLost)
+	untilClaim(t, second, v1alpha1.ReasonAlreadyDone)
+	untilClaim(t, claimWith(t, ns, "third", once), v1alpha1.ReasonAlreadyDone)
+
+	bad := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: "forgets", Once: "schema-42"}}
+	bad.Namespace, bad.Name = ns, "bad"
+	must(t, admin.Create(t.Context(), bad))
+	until(t, bad, &v1alpha1.LockClaimList{}, "told to set spec.remember", func(c *v1alpha1.LockClaim) bool {
+		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Message == "spec.once: the lock has no spec.remember: set it to the number of run-once records to keep"
+	})
+	untilFree(t, ns, "forgets")
+}

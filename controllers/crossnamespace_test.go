@@ -1,0 +1,162 @@
+package controllers_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// twoNamespaces returns a namespace with locks, and another one whose Jobs may want them. One
+// controller serves both.
+func twoNamespaces(t *testing.T) (shared, team string) {
+	t.Helper()
+	shared, team = uncheckedNamespace(t), uncheckedNamespace(t)
+	startController(t, shared, func(s *settings) { s.others = []string{team} })
+	return shared, team
+}
+
+// A Job acquires a lock in another namespace that allows it.
+func TestCrossNamespace_AllowedJob(t *testing.T) {
+	t.Parallel()
+	shared, team := twoNamespaces(t)
+	lockIn(t, shared, "ledger", v1alpha1.DistLockSpec{AllowedNamespaces: []string{team}})
+	name := shared + "/ledger"
+	first := jobOn(t, shared, "first", "ledger")
+	pod := podOf(t, first)
+	second := jobOn(t, team, "second", name)
+	untilQueued(t, shared, "ledger", 1)
+	claim := untilClaim(t, claimOn(t, team, "claim", name, nil), v1alpha1.ReasonWaiting)
+	untilNoted(t, team, "Waiting for DistLock "+name+": the lock is held")
+	setPhase(t, pod, corev1.PodSucceeded)
+	pod = podOf(t, second)
+	if pod.Annotations[v1alpha1.LockAnnotation] != name {
+		t.Errorf("the pod has %v", pod.Annotations)
+	}
+	third := jobOn(t, shared, "third", "ledger")
+	untilQueued(t, shared, "ledger", 2)
+	must(t, admin.Delete(t.Context(), second, client.PropagationPolicy("Orphan"))) // its pod runs on
+	untilLock(t, shared, "ledger", "held while the pod runs", heldBy(second))
+	setPhase(t, pod, corev1.PodSucceeded)
+	untilClaim(t, claim, v1alpha1.ReasonGranted)
+	must(t, admin.Delete(t.Context(), claim))
+	setPhase(t, podOf(t, third), corev1.PodSucceeded)
+	untilFree(t, shared, "ledger")
+	for _, said := range notesIn(t, team) {
+		if strings.Contains(said, "first") || strings.Contains(said, "third") {
+			t.Errorf("the other namespace learns who holds the lock: %s", said)
+		}
+	}
+}
+
+// A replica that stalls has granted the lock, and is about to say so. Meanwhile the lock does not
+// allow the namespace any more, and another replica gives it to the next one.
+func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
+	t.Parallel()
+	for kind, c := range map[string]struct {
+		ask    func(t *testing.T, ns, lock string)
+		starts func(*http.Request) bool
+	}{
+		"Job":       {func(t *testing.T, ns, lock string) { jobOn(t, ns, "late", lock) }, writes(http.MethodPatch, "/jobs/late")},
+		"LockClaim": {func(t *testing.T, ns, lock string) { claimOn(t, ns, "late", lock, nil) }, writes(http.MethodPut, "/lockclaims/late/status")},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			shared, team := uncheckedNamespace(t), uncheckedNamespace(t)
+			both := func(s *settings) { s.others = []string{team} }
+			stalls := startController(t, shared, both)
+			reached, letGo := stalls.holdUp(c.starts)
+			t.Cleanup(letGo)
+			l := lockIn(t, shared, "ledger", v1alpha1.DistLockSpec{AllowedNamespaces: []string{team}})
+			c.ask(t, team, shared+"/ledger")
+			await(t, reached, "its start")
+			must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), l))
+			l.Spec.AllowedNamespaces = nil
+			must(t, admin.Update(t.Context(), l))
+			next := jobOn(t, shared, "next", "ledger")
+			startController(t, shared, both)
+			podOf(t, next)
+			answer := stalls.answers(c.starts)
+			letGo()
+			if code := await(t, answer, "an answer"); code == http.StatusOK {
+				t.Error("it was started beside the next one")
+			}
+		})
+	}
+}
+
+// Otherwise somebody could find out which locks there are.
+func TestCrossNamespace_DisallowedLockIsInvisible(t *testing.T) {
+	t.Parallel()
+	shared, team := twoNamespaces(t)
+	lockIn(t, shared, "private", v1alpha1.DistLockSpec{AllowedNamespaces: []string{"somebody-else"}})
+	said := map[string]string{}
+	for _, lock := range []string{"private", "missing"} {
+		timeout, skips := asks(v1alpha1.WaitTimeoutAnnotation, "2s"), asks(v1alpha1.IfHeldAnnotation, "Skip")
+		waits := jobOn(t, team, "waits-"+lock, shared+"/"+lock, skips)
+		late := jobOn(t, team, "late-"+lock, shared+"/"+lock, timeout)
+		claim := untilClaim(t, claimOn(t, team, "claim-"+lock, shared+"/"+lock, nil), v1alpha1.ReasonLockNotFound)
+		untilFailed(t, late, "WaitTimeout", "it does not exist, or does not allow this namespace")
+		untilTold(t, waits, "LockNotFound")
+		untilTold(t, jobOn(t, team, "after-"+lock, "none"), "LockNotFound") // events are stored in order, so all earlier ones are there
+		text := claim.Status.Conditions[0].Message
+		must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(late), late))
+		for _, c := range late.Status.Conditions {
+			text += "\n" + c.Reason + ": " + c.Message
+		}
+		for _, note := range notesIn(t, team) {
+			if strings.Contains(note, "/"+lock+":") && !strings.Contains(text, note) { // late may have failed before it could be told
+				text += "\n" + note
+			}
+		}
+		said[lock] = strings.ReplaceAll(text, lock, "LOCK")
+	}
+	if said["private"] != said["missing"] {
+		t.Errorf("of a lock that is not allowed:\n%s\nof one that is missing:\n%s", said["private"], said["missing"])
+	}
+	l := &v1alpha1.DistLock{}
+	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: shared, Name: "private"}, l))
+	if l.Status.FencingToken != 0 || len(l.Status.Queue) > 0 {
+		t.Errorf("the lock was used: %+v", l.Status)
+	}
+	l.Spec.AllowedNamespaces = []string{team}
+	must(t, admin.Update(t.Context(), l))
+	untilStarted(t, team, "waits-private")
+}
+
+func notesIn(t *testing.T, ns string) (notes []string) {
+	t.Helper()
+	var list eventsv1.EventList
+	must(t, admin.List(t.Context(), &list, client.InNamespace(ns)))
+	for _, e := range list.Items {
+		if e.ReportingController == v1alpha1.ControllerServiceAccount {
+			notes = append(notes, e.Note)
+		}
+	}
+	return notes
+}
+
+// Run-once records do not reveal a lock to a namespace that it does not allow.
+func TestCrossNamespace_RunOnceRecordsAreInvisible(t *testing.T) {
+	t.Parallel()
+	shared, team := twoNamespaces(t)
+	l := lockIn(t, shared, "private", v1alpha1.DistLockSpec{Remember: 3, AllowedNamespaces: []string{"somebody-else"}})
+	l.Status.Done = []string{"schema-42"}
+	must(t, admin.Status().Update(t.Context(), l))
+	job := jobOn(t, team, "asks", shared+"/private", asks(v1alpha1.OnceAnnotation, "schema-42"), asks(v1alpha1.WaitTimeoutAnnotation, "2s"))
+	untilFailed(t, job, "WaitTimeout", "it does not exist, or does not allow this namespace")
+}
+
+// An allowed namespace can acquire a per-key lock.
+func TestCrossNamespace_PerKey(t *testing.T) {
+	t.Parallel()
+	shared, team := twoNamespaces(t)
+	lockIn(t, shared, "orders", v1alpha1.DistLockSpec{PerKey: true, AllowedNamespaces: []string{team}})
+	jobOn(t, team, "ship", shared+"/orders.4711")
+	untilStarted(t, team, "ship")
+}

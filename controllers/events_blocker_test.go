@@ -1,0 +1,89 @@
+package controllers_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// The Job holds the lock and can't work. People see this on the lock, and on the Jobs that
+// wait.
+func TestEvents_HolderHasNoPod(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	refusePods(t, ns)
+	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly")
+	untilLock(t, ns, "nightly", "held by a", heldBy(a))
+	b := jobOn(t, ns, "b", "nightly")
+	for _, o := range []client.Object{b, l} {
+		if said := untilTold(t, o, "LockHeldUp").Note; !strings.Contains(said, ownerOf(a)) || !strings.Contains(said, "violates PodSecurity") {
+			t.Errorf("%s is told %q", o.GetName(), said)
+		}
+	}
+	c.untilFigure(t, "distlock_waiting_for", 1, `reason="start"`)
+	if said := untilTold(t, jobOn(t, ns, "c", "nightly"), "WaitingForLock").Note; !strings.Contains(said, "violates PodSecurity") {
+		t.Errorf("who comes later is told %q", said)
+	}
+}
+
+// refusePods makes a namespace refuse all pods that don't meet the strictest Pod Security
+// Standard.
+func refusePods(t *testing.T, ns string) {
+	t.Helper()
+	must(t, admin.Patch(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}},
+		client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"labels":{"pod-security.kubernetes.io/enforce":"restricted"}}}`))))
+}
+
+// At first, another pod of the Job may still be under way, as far as the controller knows.
+// Later it has seen all pods that the Job may have, and only these have to end.
+func TestEvents_HolderDeleted_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Completions = new(int32(2)) })
+	pod := podOf(t, untilStarted(t, ns, "a"))
+	b := jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	deleteJob(t, a, metav1.DeletePropagationBackground)
+	deleted := time.Now()
+	for _, o := range []client.Object{l, b} {
+		said := untilTold(t, o, "LockHeldUp").Note
+		_, until, _ := strings.Cut(said, "the Job was deleted, but a pod might still be created until ")
+		end, err := time.Parse(time.RFC3339, strings.SplitN(until, " ", 2)[0])
+		if left := end.Sub(deleted); err != nil || left < 50*time.Second || left > 70*time.Second {
+			t.Errorf("%s is told %q, %v after the deletion", o.GetName(), said, left)
+		}
+	}
+	untilToldOf(t, b, "LockHeldUp", "its pod "+pod.Name+" has not terminated")
+	c.untilFigure(t, "distlock_waiting_for", 1, `reason="pods"`)
+	setPhase(t, pod, corev1.PodFailed)
+	startedShortly(t, b, time.Now())
+}
+
+// A pod that failed has been replaced. So the Job has all its pods again.
+func TestJobRelease_DeletedAfterRetry_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly")
+	setPhase(t, podOf(t, a), corev1.PodFailed)
+	pod := podOf(t, a)
+	untilJob(t, ns, "a", "known to have its second pod", func(j *batchv1.Job) bool { return j.Status.Failed == 1 && j.Status.Active == 1 })
+	b := jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	deleteJob(t, a, metav1.DeletePropagationBackground)
+	setPhase(t, pod, corev1.PodFailed)
+	startedShortly(t, b, time.Now())
+}

@@ -1,0 +1,179 @@
+package controllers_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	"k8s.io/apimachinery/pkg/watch"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// A new leader does not repeat a Job's waiting event.
+func TestEvents_WaitingNotRepeatedByNewLeader(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
+	a := jobOn(t, ns, "a", "nightly")
+	untilTold(t, a, "WaitingForLock")
+	c.kill()
+	startController(t, ns)
+	b := jobOn(t, ns, "b", "nightly")
+	if e := untilTold(t, b, "WaitingForLock"); e.Note == "" || e.Related == nil || e.Related.Name != "nightly" {
+		t.Errorf("event %+v", e)
+	}
+	wantTold(t, a, map[string]int{"WaitingForLock": 1})
+}
+
+// Both replicas work all the time. One of them does the other's work before it leads.
+func TestEvents_RecordedOnceAcrossFailover(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	leader := startController(t, ns)
+	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	other, election := newStandby(t, ns)
+	other.start(t)
+	a := jobOn(t, ns, "a", "nightly")
+	pod := running(t, a)
+	b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")
+	untilTold(t, b, "WaitingForLock")
+	untilTold(t, c, "WaitingForLock")
+	leader.kill()
+	setPhase(t, pod, corev1.PodSucceeded)
+	running(t, b)
+	revoke(t, ns, "nightly", ownerOf(b))
+	stop(t, ns, "b")
+	pod = running(t, c)
+	d := jobOn(t, ns, "d", "nightly")
+	election.won.Store(true)
+	untilTold(t, d, "WaitingForLock")
+	setPhase(t, pod, corev1.PodSucceeded)
+	setPhase(t, running(t, b), corev1.PodSucceeded)
+	untilTold(t, d, "LockGranted")
+	wantTold(t, l, map[string]int{"LockRevoked": 1})
+	wantTold(t, a, map[string]int{"LockGranted": 1})
+	wantTold(t, b, map[string]int{"WaitingForLock": 2, "LockGranted": 2, "LockRevoked": 1})
+	wantTold(t, c, map[string]int{"WaitingForLock": 1, "LockGranted": 1})
+}
+
+// The last event of the Job is not the one that says why it waits.
+func TestEvents_CooldownNotRepeatedByNewLeader(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
+	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
+	a := jobOn(t, ns, "a", "nightly")
+	untilTold(t, a, "WaitingForLock")
+	must(t, admin.Delete(t.Context(), first))
+	untilTold(t, a, "LockClosed")
+	c.kill()
+	startController(t, ns)
+	untilTold(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
+	wantTold(t, a, map[string]int{"WaitingForLock": 1, "LockClosed": 1})
+}
+
+// A new leader does not repeat the event for a revoked claim.
+func TestEvents_RevocationNotRepeatedByNewLeader(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	c := startController(t, ns)
+	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	claim := untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
+	revoke(t, ns, "nightly", "claim/"+string(claim.UID))
+	untilTold(t, l, "LockRevoked")
+	c.kill()
+	startController(t, ns)
+	untilTold(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
+	wantTold(t, l, map[string]int{"LockRevoked": 1})
+}
+
+// The two reasons must not replace each other, or both would be told again and again.
+func TestEvents_BadRequestAndRunningWithoutLock(t *testing.T) {
+	t.Parallel()
+	ns := uncheckedNamespace(t)
+	c := startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
+	a := jobOn(t, ns, "a", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	found, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/a"))
+	defer letGo()
+	patchAsController(t, a, `{"metadata":{"annotations":{"distlock.dev/rejected":"distlock.dev/mode: none"}},"spec":{"suspend":false}}`)
+	await(t, found, "the suspension")
+	pod := podOf(t, a)
+	letGo()
+	untilTold(t, a, "BadLockRequest")
+	for range 3 {
+		look(t, ns, "nightly")
+	}
+	untilTold(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
+	wantTold(t, a, map[string]int{"WaitingForLock": 1, "RunningWithoutLock": 1, "BadLockRequest": 1})
+	setPhase(t, pod, corev1.PodFailed)
+}
+
+// The program grants it the lock, and the controller only starts it.
+func TestEvents_GrantByApplication(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	h := newHolder(t, ns, "ledger", 3600)
+	next := jobOn(t, ns, "next", "ledger")
+	untilQueued(t, ns, "ledger", 1)
+	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Release(h.owner, h.token, 0, time.Now()) }))
+	token := untilLock(t, ns, "ledger", "passed on", heldBy(next)).Status.FencingToken
+	untilToldOf(t, next, "LockGranted", fmt.Sprintf("Holds DistLock ledger with fencing token %d", token))
+}
+
+// untilTold waits for an event about an object.
+func untilTold(t *testing.T, o client.Object, reason string) *eventsv1.Event {
+	t.Helper()
+	return untilToldOf(t, o, reason, "")
+}
+
+// untilToldOf waits for an event about an object whose note contains a text.
+func untilToldOf(t *testing.T, o client.Object, reason, part string) *eventsv1.Event {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	w, err := admin.Watch(ctx, &eventsv1.EventList{}, client.InNamespace(o.GetNamespace()), client.MatchingFields{"regarding.uid": string(o.GetUID())})
+	must(t, err)
+	defer w.Stop()
+	for e := range w.ResultChan() {
+		if event, ok := e.Object.(*eventsv1.Event); ok && e.Type == watch.Added && event.Reason == reason && strings.Contains(event.Note, part) {
+			return event
+		}
+	}
+	t.Fatalf("%s was never told %s %s", o.GetName(), reason, part)
+	return nil
+}
+
+// wantTold checks how often the controller has told an object each reason. Wait for a later
+// event first: events are stored in order, so all earlier ones are then there.
+func wantTold(t *testing.T, o client.Object, want map[string]int) {
+	t.Helper()
+	var events eventsv1.EventList
+	must(t, admin.List(t.Context(), &events, client.InNamespace(o.GetNamespace()),
+		client.MatchingFields{"regarding.uid": string(o.GetUID()), "reportingController": v1alpha1.ControllerServiceAccount}))
+	told := map[string]int{}
+	for _, e := range events.Items {
+		told[e.Reason]++
+		if e.Series != nil {
+			told[e.Reason] += int(e.Series.Count)
+		}
+	}
+	if !maps.Equal(told, want) {
+		t.Errorf("%s was told %v, want %v", o.GetName(), told, want)
+	}
+}

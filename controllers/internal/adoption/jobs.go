@@ -1,0 +1,202 @@
+package adoption
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/tools/pager"
+	"k8s.io/utils/ptr"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/grammar"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
+)
+
+// +kubebuilder:rbac:groups=batch,resources=cronjobs,verbs=list;patch
+
+// adoptAll puts these Jobs, and all annotated CronJobs that the policies missed,
+// behind their locks. It returns how many it found. If one can't be changed, the others are
+// changed all the same.
+func (s *Scanner) adoptAll(ctx context.Context, jobs []*batchv1.Job) (found int, err error) {
+	countFound := func(o client.Object, n int, err error) {
+		found += n
+		if err != nil && ctx.Err() == nil {
+			found++
+			ctrl.LoggerFrom(ctx).WithName("sweep").Error(err, "Failed to adopt an ungated workload; retrying", "kind", kindOf(o), "namespace", o.GetNamespace(), "name", o.GetName())
+			s.warnNotAdopted(o, fmt.Errorf("%w; retrying", err))
+		}
+	}
+	for _, job := range jobs {
+		n, err := s.adoptJob(ctx, job)
+		countFound(job, n, err)
+	}
+	err = s.each(ctx, &batchv1.CronJobList{}, func(o runtime.Object) {
+		if cron := o.(*batchv1.CronJob); needsReadmission(cron) {
+			n, err := s.adoptCronJob(ctx, cron)
+			countFound(cron, n, err)
+		}
+	})
+	return found, err
+}
+
+func kindOf(o client.Object) string {
+	if _, ok := o.(*batchv1.CronJob); ok {
+		return "CronJob"
+	}
+	return "Job"
+}
+
+// each calls f for each object of a kind that is in scope and not being deleted. It reads the objects
+// at the API server, page by page. A cache of all Jobs would need memory for every Job that
+// wants no lock.
+func (s *Scanner) each(ctx context.Context, empty client.ObjectList, f func(runtime.Object)) error {
+	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+		page := empty.DeepCopyObject().(client.ObjectList)
+		return page, s.Cluster.Live.List(ctx, page, client.Limit(o.Limit), client.Continue(o.Continue))
+	})
+	pages.PageSize, pages.PageBufferSize, pages.FullListIfExpired = objects.PageSize, 0, false // to save memory
+	if _, metadata := empty.(*metav1.PartialObjectMetadataList); metadata {
+		pages.PageSize *= 4
+	}
+	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
+		if m := o.(client.Object); m.GetDeletionTimestamp() == nil && s.InScope(m.GetNamespace()) {
+			f(o)
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("listing all Jobs and CronJobs: %w", err)
+	}
+	return nil
+}
+
+// adopted returns a copy of a Job with the metadata that adoption stores: the request as the gate
+// would spell it, and the gate's verdict on it.
+func adopted(job *batchv1.Job) *batchv1.Job {
+	job = jobspec.WithInheritedRequest(job).DeepCopy()
+	invalid := jobspec.Validate(job)
+	for key, value := range job.Annotations {
+		job.Annotations[key] = grammar.CanonicalAnnotation(key, value)
+	}
+	if invalid != nil && job.Annotations[v1alpha1.RejectedAnnotation] == "" {
+		job.Annotations[v1alpha1.RejectedAnnotation] = invalid.Error()
+	}
+	if ptr.Deref(job.Spec.PodReplacementPolicy, "") != batchv1.Failed { // see gate-pod-status.yaml
+		job.Annotations[v1alpha1.RetryInterruptedAnnotation] = "BestEffort"
+	}
+	return job
+}
+
+// ungatedJobs returns the annotated Jobs that the gate missed and that are not finished.
+// Before it returns, it adds those that may have pods to the queue of their lock, so that
+// the lock is granted to nobody beside them.
+func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err error) {
+	cronJobs, err := s.lockedCronJobs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := &metav1.PartialObjectMetadataList{}
+	list.SetGroupVersionKind(batchv1.SchemeGroupVersion.WithKind("JobList"))
+	var errs []error
+	err = s.each(ctx, list, func(o runtime.Object) {
+		if !mayBeUngated(o.(*metav1.PartialObjectMetadata), cronJobs) {
+			return
+		}
+		stored := &batchv1.Job{}
+		if err := s.Cluster.Live.Get(ctx, client.ObjectKeyFromObject(o.(client.Object)), stored); err != nil {
+			errs = append(errs, client.IgnoreNotFound(err))
+			return
+		}
+		job := jobspec.WithInheritedRequest(stored)
+		f := jobstate.Of(job)
+		if !f.IsActive() || f.Lock == "" || !mayBeUngated(job, cronJobs) {
+			return
+		}
+		if err := cmp.Or(request.ValidateLock(job), jobspec.ValidateControl(job)); err != nil {
+			s.warnNotAdopted(job, fmt.Errorf("%w. The Job runs without the lock", err))
+			return
+		}
+		if f.MayRun() {
+			s.index(adopted(job))
+		}
+		jobs = append(jobs, stored)
+	})
+	return jobs, errors.Join(append(errs, err)...)
+}
+
+// mayBeUngated decides from a Job's metadata alone. A CronJob's run has its request only in the pod
+// template until the gate has seen it, so it is recognized by its owner.
+func mayBeUngated(job metav1.Object, lockedCronJobs sets.Set[types.UID]) bool {
+	lock, owner := request.LockOf(job), metav1.GetControllerOfNoCopy(job)
+	return (lock != "" || owner != nil && lockedCronJobs.Has(owner.UID)) && job.GetLabels()[v1alpha1.GatedLabel] != v1alpha1.GatedValue(lock)
+}
+
+// adoptJob gives a Job the label of gated Jobs. So the cache shows the Job, and it
+// joins the queue. If the Job runs, it is suspended after it has started, and its lock is
+// granted to nobody until its pods have ended (see confirmRunsWithoutLock). It must not be
+// suspended here: if it has not started yet, nothing would show later that no pod is under
+// way. Its pod template gets the gate's labels and annotations when it is resumed. A Job that the
+// gate would have rejected is stopped too, but never resumed.
+func (s *Scanner) adoptJob(ctx context.Context, job *batchv1.Job) (found int, err error) {
+	ops := objects.JobPatch{
+		objects.Test("/metadata/uid", job.UID),
+		objects.Test("/metadata/annotations", job.Annotations),
+		objects.Set("/spec/podReplacementPolicy", batchv1.Failed),
+	}
+	updated := adopted(job)
+	ops = append(ops, objects.Set("/metadata/annotations", updated.Annotations))
+	if updated.Labels == nil {
+		updated.Labels = map[string]string{}
+		ops = append(ops, objects.Set("/metadata/labels", updated.Labels))
+	}
+	updated.Labels[v1alpha1.GatedLabel] = v1alpha1.GatedValue(request.LockOf(updated))
+	ops = append(ops, objects.SetLabel(v1alpha1.GatedLabel, updated.Labels[v1alpha1.GatedLabel]))
+	err = s.PatchJob(ctx, updated, ops)
+	switch {
+	case errors.Is(err, reconciler.ErrStale):
+		return 1, nil // it has changed; the next sweep looks at it again
+	case reconciler.IsRejection(err):
+		s.warnNotAdopted(job, err)
+		return 0, nil
+	case err != nil:
+		return 0, err
+	}
+	s.index(updated)
+	if invalid := request.FromJob(updated).Invalid; invalid != nil {
+		s.warnNotAdopted(job, fmt.Errorf("%w. The Job is suspended and never starts; recreate it", invalid))
+		return 1, nil
+	}
+	s.Cluster.Events.Eventf(job, nil, corev1.EventTypeWarning, events.Adopted, "Gate",
+		"Adopted this Job, which was created while the gate was inactive. It is suspended until it acquires DistLock %s", request.LockOf(updated))
+	return 1, nil
+}
+
+func (s *Scanner) index(job *batchv1.Job) {
+	for _, lock := range objects.LocksOf(job) {
+		s.Index.Update(lock, objects.EntryOfJob(job))
+	}
+}
+
+func (s *Scanner) warnNotAdopted(o client.Object, why error) {
+	if !s.Cluster.Leads() {
+		return
+	}
+	s.Cluster.Events.Eventf(o, nil, corev1.EventTypeWarning, events.AdoptionFailed, "Gate",
+		"Requests DistLock %q, but could not be gated: %v", diagnosis.LockNamedBy(o), why)
+}

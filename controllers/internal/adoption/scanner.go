@@ -1,0 +1,220 @@
+// Package adoption finds Jobs and CronJobs that were annotated while DistLock's policies were
+// not in effect, and puts them behind their lock.
+package adoption
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	ctrl "sigs.k8s.io/controller-runtime"
+
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/policies"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
+)
+
+// scanDelays are the pauses before the first sweeps after a change of the policies. A
+// stored policy takes effect later: each API server has to see it by its watch, and then
+// compiles it within about a second. What is created before that is not gated. The first
+// pause is enough in most cases. The second is for an API server that lags.
+//
+// A dry run that creates a Job could show that the gate works. But it would prove this for
+// only one of the API servers, and would need the right to create Jobs.
+var scanDelays = []time.Duration{3 * time.Second, 30 * time.Second}
+
+// Scanner looks for annotated Jobs and CronJobs that the gate missed. It does so when it
+// starts, and after each change of the policies that leaves them as they must be. Each replica
+// does so, because none may grant a lock beside such a Job. The leader puts them behind their lock.
+type Scanner struct {
+	Options
+	Policies        *policies.Watch
+	policiesChanged policies.Signal // rings when the policies have changed
+	rescan          policies.Signal // rings when the scope has changed
+
+	// Only Start uses these.
+	fingerprint string // of the policies when they were last looked at; empty: they had faults
+	checked     bool   // the policies have been looked at before
+	scans       int    // how many sweeps have ended since the policies changed
+	due         time.Time
+	retryDelay  time.Duration // before the next try, after a failure
+
+	mu            sync.Mutex
+	grantsAllowed bool          // Reconcile may go on
+	untilAllowed  chan struct{} // closed while grantsAllowed
+	err           error
+}
+
+// Options are what a Scanner uses.
+type Options struct {
+	Cluster *reconciler.Cluster
+	Index   *queue.Index
+	// InScope reports whether the controller serves a namespace.
+	InScope func(namespace string) bool
+	// PatchJob is reconciler.Reconciler.PatchJob.
+	PatchJob func(context.Context, *batchv1.Job, objects.JobPatch) error
+	// Watch configures the watch on the policies. New sets its Changed and Failure.
+	Watch policies.Options
+}
+
+// New returns a Scanner, and adds its watch on the policies to a manager.
+func New(ctx context.Context, mgr ctrl.Manager, o Options) (s *Scanner, err error) {
+	s = &Scanner{Options: o, policiesChanged: policies.NewSignal(), rescan: policies.NewSignal(), untilAllowed: make(chan struct{})}
+	o.Watch.Changed, o.Watch.Failure = s.policiesChanged, s.failure
+	s.Policies, err = policies.NewWatch(ctx, mgr, o.Watch)
+	return s, err
+}
+
+// Rescan schedules a sweep for a namespace that has entered the scope, and optionally pauses grants until
+// then. It does not block.
+func (s *Scanner) Rescan(pauseGrants bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.rescan.Notify(); pauseGrants && s.grantsAllowed {
+		s.untilAllowed, s.grantsAllowed = make(chan struct{}), false
+	}
+}
+
+// NeedLeaderElection implements manager.LeaderElectionRunnable.
+func (*Scanner) NeedLeaderElection() bool { return false }
+
+// Start implements manager.Runnable.
+func (s *Scanner) Start(ctx context.Context) error {
+	elected := s.Cluster.Elected
+	for {
+		var timer <-chan time.Time
+		if next := s.step(ctx); next > 0 {
+			timer = time.After(next)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.policiesChanged:
+		case <-timer:
+		case <-s.rescan:
+			s.due, s.scans = s.Cluster.Clock.Now(), 0
+		case <-elected: // there may be some that it has only looked at
+			elected, s.due = nil, s.Cluster.Clock.Now()
+		}
+	}
+}
+
+// step sweeps if it is time to. It returns how long until the next sweep; zero: none before
+// the policies change.
+func (s *Scanner) step(ctx context.Context) time.Duration {
+	faults, fingerprint, err := s.Policies.Check(ctx)
+	if err != nil {
+		return s.scanFailed(ctx, err)
+	}
+	now := s.Cluster.Clock.Now()
+	if len(faults) > 0 {
+		s.setFailure(nil)
+		s.fingerprint, s.checked, s.due = "", true, time.Time{}
+		s.setGrantsAllowed(true)
+		return 0
+	}
+	if fingerprint != s.fingerprint {
+		s.due = now
+		// When this process starts, the policies have usually been in effect for long, and
+		// a failover should be quick.
+		if s.checked {
+			s.due = now.Add(scanDelays[0])
+		}
+		s.fingerprint, s.checked, s.scans = fingerprint, true, 0
+		s.setGrantsAllowed(false)
+	}
+	if s.due.IsZero() {
+		return 0
+	}
+	if left := s.due.Sub(now); left > 0 {
+		return left
+	}
+	jobs, err := s.ungatedJobs(ctx)
+	if err != nil {
+		return s.scanFailed(ctx, err)
+	}
+	s.setGrantsAllowed(true)
+	found := len(jobs)
+	if s.Cluster.Leads() {
+		if found, err = s.adoptAll(ctx, jobs); err != nil {
+			return s.scanFailed(ctx, err)
+		}
+	}
+	return s.scanFinished(found)
+}
+
+// scanFinished notes that a sweep has ended, and how many Jobs and CronJobs it found. It
+// returns the pause before the next sweep.
+func (s *Scanner) scanFinished(found int) time.Duration {
+	s.setFailure(nil)
+	s.retryDelay = 0
+	s.scans++
+	if s.scans > len(scanDelays) && found == 0 {
+		s.due = time.Time{}
+		return 0
+	}
+	delay := scanDelays[min(s.scans, len(scanDelays))-1]
+	s.due = s.Cluster.Clock.Now().Add(delay)
+	return delay
+}
+
+func (s *Scanner) scanFailed(ctx context.Context, err error) time.Duration {
+	if ctx.Err() != nil {
+		return 0
+	}
+	s.setFailure(err)
+	ctrl.LoggerFrom(ctx).WithName("sweep").Error(err, "Failed to scan for ungated Jobs and CronJobs")
+	s.retryDelay = min(max(2*s.retryDelay, time.Second), reconciler.MaxBackoff)
+	return s.retryDelay
+}
+
+func (s *Scanner) setFailure(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.err = err
+}
+
+// failure returns why the last sweep failed, or nil.
+func (s *Scanner) failure() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err == nil {
+		return nil
+	}
+	return fmt.Errorf("scanning for ungated Jobs and CronJobs: %w", s.err)
+}
+
+func (s *Scanner) setGrantsAllowed(allowed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case allowed && len(s.rescan) > 0:
+		return // the sweep has missed a namespace, and the next one is due
+	case allowed && !s.grantsAllowed:
+		close(s.untilAllowed)
+	case !allowed && s.grantsAllowed:
+		s.untilAllowed = make(chan struct{})
+	}
+	s.grantsAllowed = allowed
+}
+
+// AwaitScan waits until the sweep has found all Jobs that run although the gate missed
+// them. A lock that is granted earlier could be granted beside their pods (rule: pods
+// before the next). While policies are missing, it doesn't wait.
+func (s *Scanner) AwaitScan(ctx context.Context) error {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	allowed := s.untilAllowed
+	s.mu.Unlock()
+	select {
+	case <-allowed:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("waiting for the sweep: %w", ctx.Err())
+	}
+}

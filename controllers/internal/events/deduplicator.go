@@ -1,0 +1,162 @@
+package events
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+
+	eventsv1 "k8s.io/api/events/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/pager"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+)
+
+// independentReasons are told in addition to the reason why a Job waits. Each is remembered
+// under a key of its own. Otherwise the two would replace each other, and both would be
+// told again and again.
+var independentReasons = map[string]types.UID{
+	UpdateRejected: "/refused",
+	Cooldown:       "/closed",
+	BadRequest:     "/bad",
+	Paused:         "/paused",
+	HubAvailable:   "/hub",
+	HubUnavailable: "/hub",
+	QuotaBypassed:  "/quota",
+	Blocked:        "/heldup",
+}
+
+// Deduplicator remembers what each Job, claim or lock was last told, so that it is told only once.
+// While this replica doesn't lead, it tells only what it has done itself: the leader tells all
+// else. It is safe for concurrent use.
+type Deduplicator struct {
+	leads func() bool
+
+	mu       sync.Mutex
+	reasons  map[types.UID]string
+	previous map[string]*previousEvents // by namespace
+}
+
+// previousEvents is locked while the events of a namespace are read. Others that need them
+// wait.
+type previousEvents struct {
+	sync.Mutex
+	read bool
+}
+
+// NewDeduplicator returns a Told that remembers nothing yet.
+func NewDeduplicator(leads func() bool) *Deduplicator {
+	return &Deduplicator{leads: leads, reasons: map[types.UID]string{}, previous: map[string]*previousEvents{}}
+}
+
+// MarkIfNew reports whether an object was last told something else, and remembers the new
+// reason. about tells two events with the same reason apart.
+func (t *Deduplicator) MarkIfNew(object types.UID, reason string, subject ...string) bool {
+	if !t.leads() && !isHoldEvent(reason) {
+		return false
+	}
+	object += independentReasons[reason]
+	reason += strings.Join(subject, "")
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.reasons[object] == reason {
+		return false
+	}
+	t.reasons[object] = reason
+	return true
+}
+
+// Clear forgets one of the separate reasons, and reports whether it had been reported.
+func (t *Deduplicator) Clear(object types.UID, reason string) bool {
+	object += independentReasons[reason]
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, reported := t.reasons[object]
+	delete(t.reasons, object)
+	return reported
+}
+
+// ForgetAll removes what all objects were told. A new leader reads it from the events: others may
+// have told them more since.
+func (t *Deduplicator) ForgetAll() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	clear(t.reasons)
+	clear(t.previous)
+}
+
+// Forget removes what an object was told.
+func (t *Deduplicator) Forget(object types.UID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.reasons, object)
+	for _, suffix := range independentReasons {
+		delete(t.reasons, object+suffix)
+	}
+}
+
+// namespace returns what is known of the earlier events in a namespace.
+func (t *Deduplicator) namespace(namespace string) *previousEvents {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.previous[namespace] == nil {
+		t.previous[namespace] = &previousEvents{}
+	}
+	return t.previous[namespace]
+}
+
+// LoadPrevious reads, once for each namespace, what earlier leaders have told its Jobs, so
+// that a new leader doesn't tell them again. Until this succeeds, the Jobs are told
+// nothing.
+func (t *Deduplicator) LoadPrevious(ctx context.Context, live client.Reader, namespace string) error {
+	if !t.leads() {
+		return nil
+	}
+	loaded := t.namespace(namespace)
+	loaded.Lock()
+	defer loaded.Unlock()
+	if loaded.read {
+		return nil
+	}
+	last := map[types.UID]event{} // by the same keys as Told.reasons
+	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+		page := &eventsv1.EventList{}
+		return page, live.List(ctx, page, client.InNamespace(namespace), client.Limit(o.Limit), client.Continue(o.Continue),
+			client.MatchingFields{"reportingController": v1alpha1.ControllerServiceAccount, "regarding.kind": "Job"})
+	})
+	pages.PageBufferSize = 0 // of memory
+	if err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
+		e := o.(*eventsv1.Event)
+		key := e.Regarding.UID + independentReasons[e.Reason]
+		if version := objects.VersionOf(e); last[key].version < version {
+			last[key] = event{version, e.Reason}
+		}
+		return nil
+	}); err != nil {
+		return fmt.Errorf("listing the events in %s: %w", namespace, err)
+	}
+	t.remember(last)
+	loaded.read = true
+	return nil
+}
+
+type event struct {
+	version int64
+	reason  string
+}
+
+// remember notes what objects were told by earlier leaders.
+func (t *Deduplicator) remember(last map[types.UID]event) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for key, e := range last {
+		if _, known := t.reasons[key]; !known {
+			t.reasons[key] = e.reason
+		}
+	}
+}

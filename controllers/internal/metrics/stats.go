@@ -1,0 +1,235 @@
+package metrics
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
+	"github.com/distlock-dev/distlock/internal/grammar"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+type lockStats struct {
+	uid          types.UID
+	holds        map[string]*holdStats // by owner
+	waiting      int
+	waitingSince time.Time // when the first waiter joined; zero without waiters
+	waitingFor   string    // what blocks the first waiter; empty without waiters
+	cooldown     int32     // closedSeconds
+	alertAfter   float64   // in seconds; zero selects the default
+
+	*series
+	namedKey bool // a per-key lock with its own series
+}
+
+type holdStats struct {
+	protocol.ObservedHold[time.Time]
+	object   types.UID // the Job or claim behind the hold; empty: none
+	acquired time.Time // on the granting process's clock
+	waited   time.Time // since when its Job or claim had waited; zero: not known
+	lease    time.Duration
+	revoked  bool
+	cause    revocationCause
+}
+
+// revocationCause is who asked a holder to stop.
+type revocationCause int
+
+const (
+	byMaxHold revocationCause = iota // the controller, for spec.maxHoldSeconds
+	byJob                            // the controller, because the Job ran or was suspended against its lock
+	byAdmin                          // an administrator
+)
+
+// String returns the value of the metric's label.
+func (r revocationCause) String() string {
+	switch r {
+	case byMaxHold:
+		return "maxHold"
+	case byJob:
+		return "job"
+	case byAdmin:
+		return "admin"
+	}
+	return ""
+}
+
+func (f *lockStats) hold(h v1alpha1.Hold) *holdStats {
+	if f == nil {
+		return nil
+	}
+	if previous := f.holds[h.Owner]; previous != nil && previous.Token == h.FencingToken {
+		return previous
+	}
+	return nil
+}
+
+// statsOf returns the figures of a lock, or nil if the watch doesn't show this lock now.
+func (m *Collector) statsOf(l *v1alpha1.DistLock) *lockStats {
+	if f := m.locks[client.ObjectKeyFromObject(l)]; f != nil && f.uid == l.UID {
+		return f
+	}
+	return nil
+}
+
+// HoldChange is a hold that has begun or ended. All times are those at which this process saw
+// something.
+type HoldChange struct {
+	Owner  string
+	Token  int64
+	Waited time.Time       // since when its Job or claim had waited; zero: not known
+	Since  time.Time       // when it began
+	Ending protocol.Ending // empty for a hold that has started
+}
+
+// lockChanged notes a version of a lock, and tells OnHolds what has changed.
+func (m *Collector) lockChanged(before, now *v1alpha1.DistLock, atStart bool) {
+	m.SetProblem(client.ObjectKeyFromObject(now), MalformedStatus, now.Status.Malformed != "")
+	if changes := m.observeLock(now, atStart); len(changes) > 0 && !atStart && m.OnHolds != nil {
+		m.OnHolds(before, now, changes)
+	}
+}
+
+// observeLock notes a version of a lock, and returns which holds have begun and ended since the
+// one before. What is there when this process starts is not counted.
+func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []HoldChange) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f := m.statsOf(l)
+	if f == nil {
+		f = m.addLock(l)
+	}
+	now := m.clock.Now()
+	count := !atStart && m.leads()
+	holds := make(map[string]*holdStats, len(l.Status.Holders))
+	for owner, previous := range f.holds { // first, so that a reacquisition counts its wait from now
+		if !slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner && h.FencingToken == previous.Token }) {
+			m.holdEnded(f, l.Namespace, previous, now)
+			changes = append(changes, HoldChange{
+				Owner: owner, Token: previous.Token, Waited: previous.waited, Since: previous.First, Ending: protocol.EndingOfHold(previous.revoked, previous.lease, now.Sub(previous.Changed)),
+			})
+		}
+	}
+	for _, h := range l.Status.Holders {
+		hold := f.hold(h)
+		if hold == nil {
+			hold = m.holdStarted(f, l.Namespace, h, now, atStart)
+			changes = append(changes, HoldChange{Owner: h.Owner, Token: h.FencingToken, Waited: hold.waited, Since: hold.First})
+		}
+		hold.ObservedHold = hold.Observe(h, now)
+		if h.RevokeTime != nil && !hold.revoked {
+			hold.revoked = true
+			if count {
+				f.revocations[hold.cause]++
+			}
+		}
+		holds[h.Owner] = hold
+	}
+	f.holds, f.cooldown, f.alertAfter = holds, l.Status.ClosedSeconds, alertAfter(l)
+	return changes
+}
+
+// alertAfter returns a lock's alert threshold in seconds, or zero if it has no valid one.
+func alertAfter(l *v1alpha1.DistLock) float64 {
+	switch text := l.Annotations[v1alpha1.AlertAfterAnnotation]; text {
+	case "":
+		return 0
+	case "never":
+		return math.Inf(1)
+	default:
+		d, _ := grammar.ParseDuration(text)
+		return seconds(d)
+	}
+}
+
+// holdStarted notes a new hold.
+func (m *Collector) holdStarted(f *lockStats, namespace string, h v1alpha1.Hold, now time.Time, atStart bool) *holdStats {
+	hold := &holdStats{ObservedHold: protocol.ObservedHold[time.Time]{}.Observe(h, now), acquired: h.AcquireTime.Time, lease: protocol.Lease(h), cause: byAdmin}
+	if h.RevokeTime != nil {
+		hold.cause = byJob // a hold that begins revoked is for a Job that ran without the lock
+	}
+	if h.Ref != nil {
+		hold.object = h.Ref.UID
+		hold.waited = m.since[hold.object]
+	}
+	if atStart {
+		hold.First = hold.acquired
+		return hold
+	}
+	if m.leads() {
+		f.grants++
+		if since, waited := m.since[hold.object]; waited {
+			m.wait.WithLabelValues(namespace).Observe(seconds(now.Sub(since)))
+		}
+	}
+	return hold
+}
+
+// holdEnded notes that a hold has ended: it has expired, or was released. If its Job or claim
+// still exists, it waits again from now on.
+func (m *Collector) holdEnded(f *lockStats, namespace string, previous *holdStats, now time.Time) {
+	if _, there := m.since[previous.object]; there {
+		m.since[previous.object] = now
+	}
+	if !m.leads() {
+		return
+	}
+	if protocol.EndingOfHold(false, previous.lease, now.Sub(previous.Changed)) == protocol.Expired { // even after a revocation
+		f.expiries++
+	} else {
+		f.releases++
+	}
+	m.hold.WithLabelValues(namespace).Observe(seconds(now.Sub(previous.First)))
+}
+
+// addLock starts tracking a lock. It replaces an earlier lock whose deletion the watch has missed.
+func (m *Collector) addLock(l *v1alpha1.DistLock) *lockStats {
+	key := client.ObjectKeyFromObject(l)
+	if earlier := m.locks[key]; earlier != nil {
+		m.series.unassign(earlier.series, earlier.namedKey)
+	} else {
+		m.namespaces[l.Namespace]++
+	}
+	f := &lockStats{uid: l.UID, waiting: int(l.Status.Waiting)}
+	f.series, f.namedKey = m.series.assign(l)
+	m.locks[key] = f
+	return f
+}
+
+// forgetLock removes a deleted lock's metrics, and its namespace's if it was the last lock there.
+func (m *Collector) forgetLock(o client.Object) {
+	for _, p := range []Problem{MalformedStatus, UnknownHub, ReconcileFailing} {
+		m.SetProblem(client.ObjectKeyFromObject(o), p, false)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	key := client.ObjectKeyFromObject(o)
+	f := m.locks[key]
+	if f == nil || f.uid != o.GetUID() {
+		return
+	}
+	delete(m.locks, key)
+	m.series.unassign(f.series, f.namedKey)
+	if fair.Decrement(m.namespaces, key.Namespace) {
+		m.wait.DeleteLabelValues(key.Namespace)
+		m.hold.DeleteLabelValues(key.Namespace)
+	}
+}
+
+// WaitsSince returns when a Job or claim joined the queue, according to what is stored in it.
+func WaitsSince(o client.Object) time.Time {
+	if claim, ok := o.(*v1alpha1.LockClaim); ok {
+		return request.FromClaim(claim).Since
+	}
+	return request.FromJob(o).Since
+}
+
+// seconds returns a duration in seconds. It may be negative if another machine's clock is
+// wrong. Then it is zero.
+func seconds(d time.Duration) float64 { return max(0, d.Seconds()) }

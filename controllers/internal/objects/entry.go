@@ -1,0 +1,109 @@
+package objects
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// LocksOfClaim returns the names of the locks that a claim wants.
+func LocksOfClaim(c *v1alpha1.LockClaim) []types.NamespacedName {
+	return LocksIn(c.Namespace, c.Spec.LockName)
+}
+
+// LocksIn returns the locks in a comma-separated list that a request in this namespace names.
+func LocksIn(namespace, names string) []types.NamespacedName {
+	list := protocol.LockNames(names)
+	locks := make([]types.NamespacedName, len(list))
+	for i, name := range list {
+		locks[i].Namespace, locks[i].Name = protocol.SplitLock(name, namespace)
+	}
+	return locks
+}
+
+// foreignNamespace returns a namespace if somebody there asks for a lock of another one, and "" otherwise.
+func foreignNamespace(namespace, names string) string {
+	if lock, _ := protocol.SplitLock(names, namespace); lock != namespace {
+		return namespace
+	}
+	return ""
+}
+
+// multiLockNames returns the list of a multi-lock request, and "" for a single lock.
+func multiLockNames(names string) string {
+	if protocol.IsMultiLock(names) {
+		return names
+	}
+	return ""
+}
+
+// EntryOfClaim returns a claim's entry for the queue.
+func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
+	phase := queue.Inactive
+	if protocol.ClaimWaits(c) {
+		phase = queue.Waiting
+	} else if c.Status.FencingToken != 0 && ClaimReason(c) != v1alpha1.ReasonLost {
+		phase = queue.Granted
+	}
+	return queue.Entry{
+		Kind: queue.Claim, UID: c.UID, Name: c.Name, Since: c.CreationTimestamp.Add(-protocol.ClaimAhead(c)), Version: VersionOf(c),
+		Phase: phase, Leased: c.Spec.LeaseDurationSeconds != nil, Locks: multiLockNames(c.Spec.LockName), Namespace: foreignNamespace(c.Namespace, c.Spec.LockName),
+		Deadline: deadlineOf(request.FromClaim(c)),
+	}
+}
+
+// VersionOf returns an object's resourceVersion as a number. One that isn't a number counts
+// as the greatest.
+func VersionOf(o client.Object) int64 {
+	v, err := strconv.ParseInt(o.GetResourceVersion(), 10, 64)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return v
+}
+
+// LocksOf returns the names of the locks that a Job or pod is annotated with.
+func LocksOf(o client.Object) []types.NamespacedName {
+	if request.LockOf(o) == "" {
+		return nil
+	}
+	return LocksIn(o.GetNamespace(), request.LockOf(o))
+}
+
+// EntryOfJob returns a Job's entry for the queue.
+func EntryOfJob(job *batchv1.Job) queue.Entry {
+	r := request.FromJob(job)
+	return queue.Entry{
+		Kind: queue.Job, UID: job.UID, Name: job.Name, Version: VersionOf(job), Phase: phaseOf(jobstate.Of(job)),
+		Locks: multiLockNames(r.Lock), Namespace: foreignNamespace(job.Namespace, r.Lock),
+		Group: protocol.JobGroup(job), Created: job.CreationTimestamp.Unix(), InheritedOrder: r.InheritedOrder,
+		Since: r.Since.Add(-r.Ahead), Deadline: deadlineOf(r),
+	}
+}
+
+// deadlineOf returns when a request stops waiting. The zero time means never.
+func deadlineOf(r request.Request) time.Time {
+	switch {
+	case r.Skip:
+		return time.Unix(1, 0) // at once, whatever a clock says
+	case r.Timeout > 0:
+		return r.Since.Add(r.Timeout + time.Second) // the time of creation is truncated
+	}
+	return time.Time{}
+}
+
+// IsTerminal reports whether a pod has ended, according to its phase.
+func IsTerminal(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+}

@@ -1,0 +1,122 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// StuckIndex indexes the cached pods that can't run by the UID of their Job.
+const StuckIndex = "distlock-stuck"
+
+// StuckPodOf is the function of StuckIndex.
+func StuckPodOf(o client.Object) []string {
+	if owner := metav1.GetControllerOfNoCopy(o); owner != nil && diagnosis.PodProblem(o.(*corev1.Pod)) != "" {
+		return []string{string(owner.UID)}
+	}
+	return nil
+}
+
+// explanationLifetime is how long the events of a Job without a pod are cached.
+const explanationLifetime = time.Minute
+
+// findBlocker diagnoses a decided lock, and returns when to do so again. Without waiters, only a holder that can't
+// run is a blocker.
+func (r *Reconciler) findBlocker(ctx context.Context, d *decision) (_ report.Blocker, recheck time.Duration) {
+	b := r.diagnose(ctx, d)
+	observed, why, known := r.Tracker.ObserveBlocker(d.Stored.UID, b.Key())
+	if b.Reason == diagnosis.ForStart && d.Jobs[b.Hold.Ref.UID].Status.Active == 0 {
+		if known >= explanationLifetime {
+			why = r.explainNoPod(ctx, d.Jobs[b.Hold.Ref.UID])
+			r.Tracker.ExplainBlocker(d.Stored.UID, why)
+		}
+		b.Detail += why
+	}
+	left := diagnosis.Grace - max(b.Lasts, observed)
+	if b.Detail != "" {
+		recheck = left
+	}
+	for _, h := range d.Stored.Status.Holders { // a Job without a pod becomes a blocker after the grace period
+		if h.Ref != nil && d.Jobs[h.Ref.UID] != nil && d.Jobs[h.Ref.UID].Status.Active == 0 && len(d.PodsLeft[h.Ref.UID]) == 0 {
+			recheck = protocol.Soonest(recheck, diagnosis.Grace-d.Observed.Holds[h.Owner].Held)
+		}
+	}
+	return report.Blocker{Blocker: b, Persistent: b.Detail != "" && left <= 0}, recheck
+}
+
+func (r *Reconciler) diagnose(ctx context.Context, d *decision) diagnosis.Blocker {
+	e := d.Effects
+	contended := len(e.Waiting)+len(e.Deferred) > 0
+	switch {
+	case len(e.Waiting) == 0, errors.Is(e.BlockedBy, protocol.ErrHeld):
+	case errors.Is(e.BlockedBy, protocol.ErrCooldown):
+		return diagnosis.Blocker{Reason: diagnosis.ForCooldown}
+	case errors.Is(e.BlockedBy, protocol.ErrTokenBehind), errors.Is(e.BlockedBy, protocol.ErrAtHub) && d.Hub.needsAttention(d.Key, e.Waiting[0], r.Clock.Now()):
+		return diagnosis.Blocker{Reason: diagnosis.ForHub, Detail: e.BlockedBy.Error()}
+	case errors.Is(e.BlockedBy, protocol.ErrAtHub):
+		return diagnosis.Blocker{Reason: diagnosis.ForHub}
+	default:
+		return diagnosis.Blocker{Reason: diagnosis.ForRepair}
+	}
+	for _, h := range d.Stored.Status.Holders {
+		b := r.observeHolder(ctx, d, h).Blocker(r.Clock.Now())
+		if b.Reason == diagnosis.ForStart || contended && (b.Detail != "" || b.Reason != diagnosis.ForHolder) {
+			return b
+		}
+	}
+	return diagnosis.Blocker{Reason: diagnosis.ForHolder}
+}
+
+// observeHolder describes a hold without sending a request.
+func (r *Reconciler) observeHolder(ctx context.Context, d *decision, h v1alpha1.Hold) diagnosis.Holder {
+	holder := diagnosis.Holder{Hold: h, Held: d.Observed.Holds[h.Owner].Held}
+	if h.Ref == nil {
+		return holder
+	}
+	uid := h.Ref.UID
+	holder.Job, holder.Claim, holder.Pods, holder.LatePods = d.Jobs[uid], d.Claims[uid], d.PodsLeft[uid], d.LatePods[uid]
+	if holder.Job == nil || len(holder.Pods) > 0 {
+		return holder
+	}
+	var stuck corev1.PodList
+	if r.Client.List(ctx, &stuck, client.InNamespace(holder.Job.Namespace), client.MatchingFields{StuckIndex: string(uid)}, client.UnsafeDisableDeepCopy) == nil {
+		holder.Pods = stuck.Items
+	}
+	return holder
+}
+
+// explainNoPod returns the last event that says why a Job could not be started, or why a pod of
+// it could not be created. For example, a quota or the Pod Security Standards may refuse
+// it.
+func (r *Reconciler) explainNoPod(ctx context.Context, job *batchv1.Job) string {
+	var said eventsv1.EventList
+	if err := r.Live.List(ctx, &said, client.InNamespace(job.Namespace),
+		client.MatchingFields{"regarding.uid": string(job.UID)}); err != nil {
+		log.FromContext(ctx).Error(err, "can't determine why a Job has no pod", "job", job.Name)
+		return ""
+	}
+	var last *eventsv1.Event
+	for i := range said.Items {
+		e := &said.Items[i]
+		if diagnosis.ExplainsNoPod(e.Reason) && (last == nil || objects.VersionOf(e) > objects.VersionOf(last)) {
+			last = e
+		}
+	}
+	if last == nil {
+		return ""
+	}
+	return ": " + last.Note
+}

@@ -1,0 +1,252 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// claimsSnapshot has the LockClaims of a lock.
+type claimsSnapshot struct {
+	Claims         map[types.UID]*v1alpha1.LockClaim
+	ClaimsToDelete []*v1alpha1.LockClaim             // their holders should have deleted them
+	ClaimsExpired  []expiredClaim                    // they were not renewed
+	sessionPods    map[types.UID]*v1alpha1.ObjectRef // by session: the pod that owns the claim of its heartbeat
+}
+
+func newClaimsSnapshot() claimsSnapshot {
+	return claimsSnapshot{Claims: map[types.UID]*v1alpha1.LockClaim{}, sessionPods: map[types.UID]*v1alpha1.ObjectRef{}}
+}
+
+// findClaim returns the claim that a ref names, or nil if there is none with this uid that requests the lock.
+func (r *Reconciler) findClaim(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
+	claim, err := findOnce(ctx, r, l, l.Claims, ref)
+	if claim != nil && !slices.Contains(objects.LocksOfClaim(claim), l.Key) {
+		delete(l.Claims, claim.UID)
+		return nil, nil
+	}
+	return claim, err
+}
+
+// liveClaim does the same for a claim.
+func (r *Reconciler) liveClaim(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (*v1alpha1.LockClaim, error) {
+	claim := &v1alpha1.LockClaim{}
+	if found, err := r.findLive(ctx, namespace, ref, claim); err != nil || !found {
+		return nil, err
+	}
+	return claim, nil
+}
+
+// loadClaimHold returns the facts about the hold of a claim.
+func (r *Reconciler) loadClaimHold(ctx context.Context, l *load, h v1alpha1.Hold) (protocol.HoldFacts, error) {
+	claim, err := r.findClaim(ctx, l, h.Ref)
+	if err != nil {
+		return protocol.HoldFacts{}, err
+	}
+	facts := l.State.EvaluateClaimHold(h, claim, l.Key.Namespace)
+	if facts.Work = l.requestOf(h.Ref).Once; claim == nil {
+		facts.Done = r.Tracker.SucceededWork(h.Ref.UID)
+	}
+	return facts, nil
+}
+
+func (r *Reconciler) requestOfClaim(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
+	claim, err := r.findClaim(ctx, l, entry.Ref())
+	if err != nil || claim == nil || !protocol.ClaimWaits(claim) {
+		return nil, err
+	}
+	request := objects.Claim{LockClaim: claim}.Request(l.Lock.Spec)
+	_, holds := l.State.Hold(request.Owner)
+	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
+	if claim.Spec.LeaseDurationSeconds != nil && !request.MultiLock && !holds && (entry.Finding == queue.Finished || l.Lock.Status.LastGranted == request.Owner) {
+		r.finishLeasedClaim(l, claim)
+		return nil, nil
+	}
+	if !request.TryLock && r.isFromLostMember(ctx, l, claim) { // a free lock is never skipped
+		request.Deferred = protocol.MemberLost
+	}
+	return &request, nil
+}
+
+// applyToClaim tells the claim of a bound hold that it holds the lock, or that its hold was
+// revoked.
+func (r *Reconciler) applyToClaim(ctx context.Context, d *decision, h v1alpha1.Hold) error {
+	claim := d.Claims[h.Ref.UID]
+	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && h.RevokeTime == nil {
+		return nil // see startMultiLock
+	}
+	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && protocol.ClaimWaits(claim) { // a revoked reservation
+		r.reporter.Revoked(d.view(), h)
+		return r.withdrawFromClaim(ctx, claim, h.FencingToken)
+	}
+	if claim == nil || h.LeaseDurationSeconds != nil || claim.Spec.LeaseDurationSeconds != nil {
+		return nil
+	}
+	if claim.Status.RevokedToken >= h.FencingToken || h.RevokeTime != nil && objects.ClaimReason(claim) == v1alpha1.ReasonRevoked {
+		return nil
+	}
+	if h.RevokeTime != nil {
+		if err := r.setNotGranted(ctx, claim, v1alpha1.ReasonRevoked, "the hold was revoked: stop, then delete this LockClaim"); err != nil {
+			return err
+		}
+		r.reporter.Revoked(d.view(), h)
+		return nil
+	}
+	if objects.ClaimIsGranted(claim, h.FencingToken) {
+		return nil
+	}
+	slots, err := r.confirmHold(ctx, d, h)
+	if err != nil {
+		return err
+	}
+	return r.grantClaim(ctx, claim, h, slots)
+}
+
+// grantClaim tells a bound claim that it holds the lock. Call confirmHold first.
+func (r *Reconciler) grantClaim(ctx context.Context, c *v1alpha1.LockClaim, h v1alpha1.Hold, slots string) error {
+	next := c.DeepCopy()
+	next.Status.FencingToken, next.Status.Slot = h.FencingToken, slots
+	message := fmt.Sprintf("holds DistLock %s with fencing token %d%s", c.Spec.LockName, h.FencingToken, report.PermitsUnused(h, "spec.permits", c.Spec.Permits))
+	if c.Spec.Once != "" {
+		message += "; when the work has succeeded, annotate this LockClaim with distlock.dev/done=true, and wait for Granted=False before deleting it"
+	}
+	return r.setGrantedCondition(ctx, c, next, metav1.ConditionTrue, v1alpha1.ReasonGranted, message)
+}
+
+// reportWaitingClaims writes into each waiting claim without a lease why it is waiting.
+func (r *Reconciler) reportWaitingClaims(ctx context.Context, d *decision) error {
+	var errs []error
+	update := func(requests []protocol.Request, reason, message string) {
+		for _, w := range requests {
+			c := d.Claims[w.Ref.UID]
+			if c == nil {
+				continue
+			}
+			err := r.reportWaitingClaim(ctx, d, w, reason, claimMessage(d, w, c, message))
+			r.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || w.Ineligible))
+			errs = append(errs, err)
+		}
+	}
+	if d.State.Missing {
+		update(d.Effects.Waiting, v1alpha1.ReasonLockNotFound, fmt.Sprintf("DistLock %s does not exist in this namespace. %s", d.Key.Name, d.Remedy))
+	} else {
+		for i, w := range d.Effects.Waiting {
+			if c := d.Claims[w.Ref.UID]; c != nil && c.Spec.LeaseDurationSeconds == nil {
+				update(d.Effects.Waiting[i:i+1], v1alpha1.ReasonWaiting, "waiting for DistLock "+d.Key.Name+": "+report.WhyWaiting(d.view(), d.Effects.WhyWaiting(w)))
+			}
+		}
+	}
+	update(d.Effects.MultiLockBlocked, v1alpha1.ReasonWaiting, "waiting until all its locks exist and are free at the same time")
+	update(d.Effects.Deferred, v1alpha1.ReasonWaiting, "")
+	update(d.Effects.Ineligible, v1alpha1.ReasonLockNotFound, report.HiddenLockMessage)
+	update(d.Effects.OverCapacity, v1alpha1.ReasonTooManyPermits, "requests more permits than the capacity of DistLock "+d.Key.Name)
+	return errors.Join(errs...)
+}
+
+// endLostClaims marks each claim whose hold has ended as Lost. It deletes a leased multi-lock claim instead.
+func (r *Reconciler) endLostClaims(ctx context.Context, d *decision) error {
+	var errs []error
+	for _, c := range queue.ByUID(d.Claims) {
+		lost := objects.ClaimIsLost(c, d.Stored)
+		if d.State.Missing && c.Status.FencingToken != 0 { // the lock may have been created and granted since it was read
+			err := r.confirmUnchanged(ctx, d)
+			lost, errs = err == nil, append(errs, err)
+		}
+		if lost && c.Spec.LeaseDurationSeconds != nil && protocol.IsMultiLock(c.Spec.LockName) {
+			errs = append(errs, r.deleteClaim(ctx, c))
+		} else if lost {
+			errs = append(errs, r.setNotGranted(ctx, c, v1alpha1.ReasonLost, "the hold ended: stop, then delete this LockClaim"))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// claimMessage returns what a claim is told that doesn't hold the lock. message is for most.
+func claimMessage(d *decision, w protocol.Request, c *v1alpha1.LockClaim, message string) string {
+	switch {
+	case w.Deferred != "" && !w.Ineligible:
+		return "waiting for DistLock " + c.Spec.LockName + ": " + w.Deferred
+	case w.MultiLock && d.InHub[c.UID] != "":
+		return "can't acquire all its locks: DistLock " + d.InHub[c.UID] + " is a hub lock and can't be part of a multi-lock request"
+	case errors.Is(d.checkEligible(w), protocol.ErrNotTheHub):
+		return "this cluster is not the hub of DistLock " + c.Spec.LockName + ": its spec.hub names hub " + d.Stored.Spec.Hub.Name
+	case errors.Is(d.checkEligible(w), protocol.ErrNoRemember):
+		return "spec.once: " + protocol.ErrNoRemember.Error()
+	case w.MultiLock && d.Pause != nil:
+		return message + ": " + d.Key.Name + " is " + diagnosis.PauseText(d.Pause)
+	case d.view().IsCrossNamespace(w):
+		return "waiting for DistLock " + c.Spec.LockName + ": " + report.WhyNotGranted(d.view(), w)
+	}
+	return message
+}
+
+// setNotGranted tells a bound claim why it doesn't hold the lock.
+func (r *Reconciler) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, reason, message string) error {
+	return r.setGrantedCondition(ctx, c, c.DeepCopy(), metav1.ConditionFalse, reason, message)
+}
+
+// reportWaitingClaim reports why a claim is waiting. A new message alone causes a write only for a pause or
+// a hub's rejection, and only on the leader, because replicas can disagree.
+func (r *Reconciler) reportWaitingClaim(ctx context.Context, d *decision, w protocol.Request, reason, message string) error {
+	c := d.Claims[w.Ref.UID]
+	shown := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
+	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
+	pauseMatters := single && (r.reported.Clear(c.UID, events.Paused) || d.Pause != nil)
+	var err error
+	if shown != nil && shown.Message != message && r.Leads() && (pauseMatters || w.AtHub.Reason != "" && d.Hub.Rejects(d.Key, w, r.Clock.Now())) {
+		err = r.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
+	} else {
+		err = r.setNotGranted(ctx, c, reason, message)
+	}
+	if pauseMatters && (d.Pause != nil || err != nil) {
+		r.reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
+	}
+	return err
+}
+
+// setGrantedCondition writes the Granted condition of a claim, if its status, its reason or
+// the token has changed. The holder of a leased claim watches the lock itself, and is only
+// told when it has several locks. The write fails if the claim has changed since it was read.
+func (r *Reconciler) setGrantedCondition(ctx context.Context, before, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
+	watchesItself := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.IsMultiLock(before.Spec.LockName))
+	if watchesItself || before.DeletionTimestamp != nil {
+		return nil
+	}
+	now := meta.FindStatusCondition(before.Status.Conditions, v1alpha1.GrantedCondition)
+	if now != nil && now.Status == status && now.Reason == reason && before.Status.FencingToken == next.Status.FencingToken {
+		return nil
+	}
+	if reason == v1alpha1.ReasonTooManyPermits {
+		report.LogRejected(ctx, types.NamespacedName{Namespace: next.Namespace, Name: next.Spec.LockName}, protocol.ClaimOwner(next.UID), protocol.ErrTooManyPermits)
+	}
+	return r.writeGrantedCondition(ctx, next, status, reason, message)
+}
+
+func (r *Reconciler) writeGrantedCondition(ctx context.Context, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
+	meta.SetStatusCondition(&next.Status.Conditions, metav1.Condition{
+		Type: v1alpha1.GrantedCondition, Status: status, Reason: reason, Message: message, ObservedGeneration: next.Generation,
+	})
+	err := r.Client.Status().Update(ctx, next)
+	if apierrors.IsConflict(err) {
+		return fmt.Errorf("%w: %w", ErrStale, err)
+	}
+	if client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("writing the status of LockClaim %s/%s: %w", next.Namespace, next.Name, err)
+	}
+	return nil
+}

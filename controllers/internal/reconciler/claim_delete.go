@@ -1,0 +1,129 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// claimDeletionGrace is how long after the end of a leased hold its holder has to delete the
+// LockClaim. After that, the controller does it. The controller itself tries for as long to
+// delete the claim of a stale hold. After that, it writes into the claim's status that the
+// hold has ended.
+const claimDeletionGrace = 10 * time.Second
+
+// expiredClaim is a claim to delete unless it is renewed first.
+type expiredClaim struct {
+	*v1alpha1.LockClaim
+	Why string
+}
+
+// findExpiredClaims finds the claims that have to be renewed, and were not.
+func (r *Reconciler) findExpiredClaims(s *snapshot) {
+	for _, c := range queue.ByUID(s.Claims) {
+		if c.Spec.RenewSeconds == nil || protocol.IsPause(c) {
+			continue
+		}
+		if left := protocol.UntilClaimExpires(c, r.Tracker.ObserveRenewal(c)); left > 0 {
+			s.recheckAfter(left)
+		} else {
+			s.ClaimsExpired = append(s.ClaimsExpired, expiredClaim{c, fmt.Sprintf("was not renewed within %d seconds", *c.Spec.RenewSeconds)})
+		}
+	}
+}
+
+// finishLeasedClaim notes that a leased claim has had its hold, although its status doesn't
+// say so. The holder has released the lock, and should delete the claim now. If it doesn't,
+// the controller does it after claimDeletionGrace.
+func (r *Reconciler) finishLeasedClaim(l *load, claim *v1alpha1.LockClaim) {
+	r.Index.SetFinding(l.Key, claim.UID, queue.Finished)
+	if left := claimDeletionGrace - r.Tracker.MarkEnded(claim.UID); left > 0 {
+		l.recheckAfter(left)
+	} else {
+		l.ClaimsToDelete = append(l.ClaimsToDelete, claim)
+	}
+}
+
+// deleteEndedClaims deletes the claims of ended holds and of dead clients, and expired claims.
+func (r *Reconciler) deleteEndedClaims(ctx context.Context, d *decision) (errs []error) {
+	for _, h := range d.Effects.ClaimsToDelete {
+		errs = append(errs, r.deleteClaimFirst(ctx, d, h))
+	}
+	for _, w := range d.Effects.Abandoned {
+		r.Index.SetFinding(d.Key, w.Ref.UID, queue.Finished) // the watch may lag
+		errs = append(errs, r.deleteClaim(ctx, d.Claims[w.Ref.UID]))
+	}
+	for _, c := range d.ClaimsToDelete {
+		errs = append(errs, r.deleteClaim(ctx, c))
+	}
+	for _, c := range d.ClaimsExpired {
+		errs = append(errs, r.expireClaim(ctx, d, c))
+	}
+	return errs
+}
+
+// deleteClaimFirst deletes the claim of a hold that is stale or has ended. The hold itself
+// ends later: the deletion wakes the reconciler, which finds no claim that could join the
+// queue again.
+//
+// The deletion can't depend on the lock's version. So a live read first makes sure that the
+// hold is still the one that was judged, and was not renewed. Somebody's policy or webhook
+// may refuse the deletion again and again. Then the claim's status says that its hold has
+// ended, so it doesn't join the queue again either.
+func (r *Reconciler) deleteClaimFirst(ctx context.Context, d *decision, h v1alpha1.Hold) error {
+	lock := &v1alpha1.DistLock{}
+	if err := r.Live.Get(ctx, d.Key, lock); err != nil {
+		return fmt.Errorf("reading DistLock %s: %w", d.Key, err) // if the lock is gone, its claims wait for another one
+	}
+	r.observeLock(lock)
+	now, holds := protocol.State{Status: lock.Status}.Hold(h.Owner)
+	if !holds || now.FencingToken != h.FencingToken || !now.RenewTime.Equal(&h.RenewTime) {
+		return ErrStale
+	}
+	claim := d.Claims[h.Ref.UID]
+	err := r.deleteClaim(ctx, claim)
+	if err == nil || r.Tracker.MarkEnded(claim.UID) < claimDeletionGrace {
+		return err
+	}
+	next := claim.DeepCopy()
+	next.Status.FencingToken = h.FencingToken
+	return errors.Join(err, r.writeGrantedCondition(ctx, next, metav1.ConditionFalse, v1alpha1.ReasonLost, "the hold ended, and this LockClaim could not be deleted"))
+}
+
+// deleteClaim deletes a claim that was read for this lock. nil stands for one that is gone.
+func (r *Reconciler) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) error {
+	if c == nil {
+		return nil
+	}
+	// The cache may never have had this claim, and then every later list would wait for its deletion in vain.
+	err := r.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
+	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
+		return fmt.Errorf("deleting LockClaim %s/%s: %w", c.Namespace, c.Name, err)
+	}
+	return nil
+}
+
+// expireClaim deletes a claim that nobody has renewed. If somebody does that now, the deletion is
+// refused.
+func (r *Reconciler) expireClaim(ctx context.Context, d *decision, c expiredClaim) error {
+	err := r.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
+	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+		return ErrStale
+	}
+	if err != nil {
+		return fmt.Errorf("deleting LockClaim %s/%s, which was not renewed: %w", c.Namespace, c.Name, err)
+	}
+	r.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "LockClaim %s %s", c.Name, c.Why)
+	return nil
+}

@@ -1,0 +1,82 @@
+package reconciler
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	clientevents "k8s.io/client-go/tools/events"
+	"k8s.io/utils/clock"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// PollInterval is how long until the controller looks at a lock again, if something that
+// matters to the lock is shown by no watch.
+const PollInterval = 5 * time.Second
+
+// MaxBackoff is the longest pause between two tries. So a lock is served within this time
+// after the API server is back.
+const MaxBackoff = 10 * time.Second
+
+// Cluster has what the controller needs to reach the cluster.
+type Cluster struct {
+	// Client writes, and reads from a cache that shows this process's own writes.
+	Client client.Client
+	// Live reads at the API server.
+	Live client.Reader
+	// Clock has two readings: the wall clock is written down, and the monotonic clock
+	// measures how long something has been observed.
+	Clock clock.PassiveClock
+	// Events records what people should know.
+	Events clientevents.EventRecorder
+	// Elected is closed when this replica begins to lead.
+	Elected <-chan struct{}
+}
+
+// Leads reports whether this replica leads.
+func (c *Cluster) Leads() bool {
+	select {
+	case <-c.Elected:
+		return true
+	default:
+		return false
+	}
+}
+
+// +kubebuilder:rbac:groups=apiextensions.k8s.io,resources=customresourcedefinitions,resourceNames=distlocks.distlock.dev,verbs=get
+
+// isUninstalled reports whether all locks are gone because the CRD of DistLock was deleted.
+// Deleting the CRD deletes the locks, too, and no policy can prevent that. Whoever does it
+// doesn't mean to stop the Jobs that run. The CRD gets its deletionTimestamp before the
+// locks go. So if a lock is missing for this reason, the CRD shows it.
+func (r *Reconciler) isUninstalled(ctx context.Context) (bool, error) {
+	crd, err := r.crd(ctx)
+	if apierrors.IsNotFound(err) {
+		return true, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("reading the CRD of DistLock: %w", err)
+	}
+	return crd.DeletionTimestamp != nil, nil
+}
+
+func (r *Reconciler) crd(ctx context.Context) (*metav1.PartialObjectMetadata, error) {
+	crd := &metav1.PartialObjectMetadata{}
+	crd.SetGroupVersionKind(schema.GroupVersionKind{Group: "apiextensions.k8s.io", Version: "v1", Kind: "CustomResourceDefinition"})
+	return crd, r.Live.Get(ctx, types.NamespacedName{Name: "distlocks." + v1alpha1.GroupVersion.Group}, crd)
+}
+
+// Identity returns a name for this cluster that no other one has: the uid of DistLock's CRD.
+func (r *Reconciler) ClusterID(ctx context.Context) (string, error) {
+	crd, err := r.crd(ctx)
+	if err != nil {
+		return "", fmt.Errorf("reading the CRD of DistLock: %w", err)
+	}
+	return string(crd.UID), nil
+}

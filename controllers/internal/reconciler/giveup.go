@@ -1,0 +1,161 @@
+package reconciler
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// addTimedOut makes the requests of those that don't wait any longer, whatever their place in
+// the queue. The time of their creation is the API server's, so they are compared with its
+// clock: the controller's own may be wrong.
+func (r *Reconciler) addTimedOut(ctx context.Context, l *load) error {
+	now, fresh := r.Server.Now()
+	due, next := r.Index.TimedOut(l.Key, now)
+	if !fresh && (len(due) > 0 || !next.IsZero()) {
+		var err error
+		if now, err = r.Server.Ask(ctx); err != nil {
+			return err
+		}
+		due, next = r.Index.TimedOut(l.Key, now)
+	}
+	if !next.IsZero() {
+		l.recheckAfter(next.Sub(now) + time.Millisecond)
+	}
+	for _, entry := range due {
+		if r.postpones(l, entry) {
+			continue
+		}
+		request, err := r.requestOf(ctx, l, entry)
+		if err != nil {
+			return err
+		}
+		if request != nil {
+			request.TimedOut = l.State.MayTimeOut(*request)
+		}
+	}
+	return nil
+}
+
+// giveUp ends a request that doesn't wait for its lock any longer.
+func (r *Reconciler) giveUp(ctx context.Context, d *decision, req protocol.Request) error {
+	job, claim := d.Jobs[req.Ref.UID], d.Claims[req.Ref.UID]
+	if job == nil && claim == nil {
+		return nil
+	}
+	if err := r.confirmUnchanged(ctx, d); err != nil {
+		return err
+	}
+	reason := protocol.State{Status: d.Stored.Status}.GiveUpReason(req)
+	var err error
+	if claim != nil {
+		err = r.setNotGranted(ctx, claim, reason, claimGiveUpMessage(d, claim, req, reason))
+	} else {
+		err = r.endWaitingJob(ctx, d, job, reason, jobGiveUpMessage(d, job, req, reason))
+	}
+	if err == nil {
+		r.recordGiveUp(d, req, reason)
+	}
+	return err
+}
+
+func (r *Reconciler) recordGiveUp(d *decision, req protocol.Request, reason string) {
+	r.Index.Deactivate(d.Key, req.Ref.UID) // the watch may lag
+	r.Metrics.CountGivenUp(d.Stored, reason)
+}
+
+func claimGiveUpMessage(d *decision, claim *v1alpha1.LockClaim, req protocol.Request, reason string) string {
+	switch reason {
+	case v1alpha1.ReasonAlreadyDone:
+		return "skipped: the lock records that " + req.Once + " has succeeded"
+	case v1alpha1.ReasonLockHeld:
+		return "skipped instead of waiting for DistLock " + claim.Spec.LockName + ": " + report.WhyNotGranted(d.view(), req)
+	}
+	return fmt.Sprintf("waited %.0f seconds for DistLock %s: %s", request.FromClaim(claim).Timeout.Seconds(), claim.Spec.LockName, report.WhyNotGranted(d.view(), req))
+}
+
+func jobGiveUpMessage(d *decision, job *batchv1.Job, req protocol.Request, reason string) string {
+	switch reason {
+	case v1alpha1.ReasonAlreadyDone:
+		return fmt.Sprintf("skipped: DistLock %s records that %s has succeeded", d.Key.Name, req.Once)
+	case v1alpha1.ReasonLockHeld:
+		return "skipped instead of waiting for DistLock " + request.LockOf(job) + ": " + report.WhyNotGranted(d.view(), req)
+	}
+	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], request.LockOf(job), report.WhyNotGranted(d.view(), req))
+}
+
+// endWaitingJob ends a Job that has no pod and gets none. A scheduled run is deleted, as if its CronJob had
+// skipped it. Any other Job fails, or succeeds if its work is already done. So does a scheduled run whose
+// deletion a policy rejects.
+func (r *Reconciler) endWaitingJob(ctx context.Context, d *decision, job *batchv1.Job, reason, message string) error {
+	_, holds := d.State.Hold(objects.JobOwner(job)) // only the Job can show that this hold was never used
+	if reason != v1alpha1.ReasonWaitTimeout && isUnstartedScheduledRun(job) && !holds {
+		if err := r.deleteScheduledRun(ctx, d, job, message); !IsRejection(err) {
+			return err
+		}
+	}
+	if reason == v1alpha1.ReasonAlreadyDone {
+		return r.endJob(ctx, job, batchv1.JobSuccessCriteriaMet, reason, message)
+	}
+	return r.endJob(ctx, job, batchv1.JobFailureTarget, reason, message)
+}
+
+// isUnstartedScheduledRun reports whether a CronJob has made the Job at a scheduled time, and the Job has
+// never held its lock. A run by hand has no scheduled time.
+func isUnstartedScheduledRun(job *batchv1.Job) bool {
+	owner := metav1.GetControllerOfNoCopy(job)
+	return owner != nil && owner.Kind == "CronJob" && job.Annotations[batchv1.CronJobScheduledTimestampAnnotation] != "" &&
+		job.Status.StartTime == nil && job.Spec.Template.Annotations[v1alpha1.TokenAnnotation] == ""
+}
+
+// deleteScheduledRun deletes a Job, and tells this in an event on its CronJob. The deletion fails if
+// the Job has changed since it was read.
+func (r *Reconciler) deleteScheduledRun(ctx context.Context, d *decision, job *batchv1.Job, message string) error {
+	err := r.Client.Delete(ctx, job.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationBackground),
+		client.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion})
+	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+		return ErrStale
+	}
+	if err != nil {
+		return fmt.Errorf("deleting Job %s/%s: %w", job.Namespace, job.Name, err)
+	}
+	owner := metav1.GetControllerOfNoCopy(job)
+	cron := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
+	r.Events.Eventf(cron, d.Stored, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
+		job.Annotations[batchv1.CronJobScheduledTimestampAnnotation], job.Name, message)
+	return nil
+}
+
+// endJob makes the Job controller end a Job, as Failed or as Complete. The Job
+// controller does this only if the Job has a start time. It creates no pod, even if somebody
+// resumes the Job now.
+func (r *Reconciler) endJob(ctx context.Context, job *batchv1.Job, how batchv1.JobConditionType, reason, message string) error {
+	serverTime, err := r.Server.Time(ctx) // a Job that starts after it has ended never ends
+	if err != nil {
+		return err
+	}
+	now := metav1.NewTime(serverTime)
+	ending := batchv1.JobCondition{
+		Type: how, Status: corev1.ConditionTrue, Reason: reason, Message: message, LastProbeTime: now, LastTransitionTime: now,
+	}
+	patch := append(objects.TestUnchanged(job, jobstate.Of(job).Suspended), objects.TestConditions(job), objects.Set("/status/conditions", append(slices.Clone(job.Status.Conditions), ending)))
+	if job.Status.StartTime == nil {
+		patch = append(patch, objects.Set("/status/startTime", now))
+	}
+	return r.patchJobStatus(ctx, job, patch)
+}

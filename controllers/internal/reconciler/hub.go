@@ -1,0 +1,291 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/hub"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// hubPollInterval is how long until a lock that somebody waits for is looked at again, if it lives in a
+// hub. The hub may stop answering, and people should know.
+const hubPollInterval = 10 * time.Second
+
+// hubResponseTimeout is how long a hub may take to answer a new claim. If it takes longer, people are told. The age of
+// the claim is by two clocks, so this is not exact.
+const hubResponseTimeout = 10 * time.Second
+
+// isUnanswered reports whether the hub's controller should have answered a claim by now.
+func isUnanswered(c *v1alpha1.LockClaim, now time.Time) bool {
+	return c != nil && len(c.Status.Conditions) == 0 && now.Sub(c.CreationTimestamp.Time) > hubResponseTimeout
+}
+
+// hubSnapshot is what the hub shows of a lock that lives there.
+type hubSnapshot struct {
+	*hub.Hub                                    // nil: the lock lives here, or there is no such hub
+	Err       error                             // why the hub can't be asked; nil: it can
+	Claims    map[types.UID]*v1alpha1.LockClaim // by the Job or claim here for which it stands
+	confirmed map[types.UID]*v1alpha1.LockClaim // those that the hub has shown to hold the lock since they were read
+	unrenewed map[types.UID]time.Duration       // by UID at the hub: the time since the last renewal
+	stops     map[string]string                 // by holder: why the hub makes it stop
+}
+
+// Answers reports whether the lock lives in a hub that can be asked.
+func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
+
+// needsAttention reports whether a request gets no response from the hub, or one that needs attention.
+func (h *hubSnapshot) needsAttention(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
+	return isUnanswered(h.Claims[r.Ref.UID], now) || h.Err != nil && !errors.Is(h.Err, hub.ErrConnecting) || h.Rejects(lock, r, now)
+}
+
+// Rejects reports whether the hub responds, but not with a usable grant or a queue position.
+func (h *hubSnapshot) Rejects(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
+	reason := reasonOf(h.Claims[r.Ref.UID])
+	return h.Available() && (h.BackoffReason(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted)
+}
+
+// readHub returns this cluster's claims for a hub lock, from the hub's cache.
+func (r *Reconciler) readHub(ctx context.Context, s *snapshot) (h hubSnapshot) {
+	if s.Lock.Spec.Hub == nil || s.State.Missing {
+		return h
+	}
+	if h.Hub, h.Err = r.Hubs.Get(s.Lock.Spec.Hub.Name); h.Hub != nil {
+		h.Claims, h.Err = h.Hub.Claims(ctx, s.Key)
+	}
+	if h.Available() {
+		h.unrenewed = r.Tracker.ObserveHubClaims(s.Lock.UID, h.Claims)
+	}
+	return h
+}
+
+// LocksHeldAt returns the locks of a hub that somebody in this cluster holds.
+func (r *Reconciler) LocksHeldAt(ctx context.Context, name string) (held []types.NamespacedName) {
+	var locks v1alpha1.DistLockList
+	if err := r.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
+		return nil // the cache is not there yet, and will show all locks when it is
+	}
+	for i := range locks.Items {
+		if lock := &locks.Items[i]; lock.Spec.Hub != nil && lock.Spec.Hub.Name == name && len(lock.Status.Holders) > 0 {
+			held = append(held, client.ObjectKeyFromObject(lock))
+		}
+	}
+	return held
+}
+
+// addHubRequests makes the requests of those that have a claim at the hub, whatever their place here: the hub
+// may have granted them the lock.
+func (r *Reconciler) addHubRequests(ctx context.Context, l *load) error {
+	for uid := range queue.ByUID(l.Hub.Claims) {
+		if entry, known := r.Index.Find(l.Key, uid); known {
+			if _, err := r.requestOf(ctx, l, entry); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// syncWithHub returns a snapshot with the hub's responses. It precedes the decision although it writes, because
+// only the renewal of a claim proves that the hub still grants it.
+func (r *Reconciler) syncWithHub(ctx context.Context, s snapshot) (snapshot, error) {
+	if s.Lock.Spec.Hub == nil || s.State.Missing {
+		return s, nil
+	}
+	s.Hub.confirmed, s.Hub.stops = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}
+	s.Observed.Holds, s.Observed.Requests = maps.Clone(s.Observed.Holds), slices.Clone(s.Observed.Requests)
+	for _, h := range s.Lock.Status.Holders {
+		facts := s.Observed.Holds[h.Owner]
+		if err := r.evaluateHoldAtHub(ctx, &s, h, &facts); err != nil {
+			return s, err
+		}
+		s.Observed.Holds[h.Owner] = facts
+	}
+	for i := range s.Observed.Requests {
+		waiter := &s.Observed.Requests[i]
+		if _, holds := s.State.Hold(waiter.Owner); holds || waiter.Running || waiter.Ineligible {
+			continue
+		}
+		s.recheckAfter(hubPollInterval)
+		waiter.OnSemaphore = new(s.requester(waiter.Ref).Request(protocol.AnySemaphore()).Waiter)
+		if err := r.addHubResponse(ctx, &s, waiter); err != nil {
+			return s, err
+		}
+	}
+	return s, nil
+}
+
+// evaluateHoldAtHub finds out whether a hold has to end because of the hub. While the hub can't be asked, the
+// holder goes on, unless the lock says for how long at most.
+func (r *Reconciler) evaluateHoldAtHub(ctx context.Context, s *snapshot, h v1alpha1.Hold, facts *protocol.HoldFacts) error {
+	if queue.KindOf(h.Ref) == queue.Other {
+		return nil
+	}
+	c := s.Hub.Claims[h.Ref.UID]
+	if facts.Ended {
+		r.recordWorkAtHub(ctx, s, h.Ref, facts)
+		return nil
+	}
+	if h.RevokeTime != nil { // its pods may still run
+		r.renewIfDue(ctx, s, c)
+		return nil
+	}
+	now, err := r.Server.Time(ctx)
+	if err != nil {
+		return err
+	}
+	lease := s.State.HubLeaseOf(h, facts.Unchanged, now)
+	if s.Hub.Err == nil && (!protocol.BacksHold(c, h.FencingToken, s.requestOf(h.Ref).RevokedToken) || lease.RenewalIsDue()) {
+		switch held, err := r.renewHubClaim(ctx, s, h.Ref, h.FencingToken, now); {
+		case err != nil:
+			s.Hub.Err = err
+		case held && lease.RenewalIsDue(): // storing every confirmation would wake this lock in a loop
+			facts.RenewedAtHub, lease.Age = now, 0
+		case !held:
+			facts.MustStop = true
+			s.Hub.stops[h.Owner] = fmt.Sprintf("hub %s no longer confirms the hold", s.Hub.Name)
+		}
+	}
+	if lease.HasExpired() {
+		facts.MustStop = true
+		s.Hub.stops[h.Owner] = fmt.Sprintf("this cluster has not reached hub %s for %s", s.Lock.Spec.Hub.Name, lease.Limit)
+	}
+	if lease.Limit > 0 {
+		s.recheckAfter(max(lease.UntilRenewal(), PollInterval))
+	}
+	return nil
+}
+
+// renewHubClaim renews a hub claim, and reports whether it still holds the lock with this token.
+func (r *Reconciler) renewHubClaim(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, token int64, now time.Time) (held bool, err error) {
+	live, err := s.Hub.Renew(ctx, protocol.NameAtHub(ref), now)
+	if err != nil || !protocol.BacksHold(live, token, s.requestOf(ref).RevokedToken) {
+		return false, err
+	}
+	s.Hub.confirmed[ref.UID] = live
+	return true, nil
+}
+
+// recordWorkAtHub tells the hub which work has succeeded, before the hold here ends. The hold stays until
+// the hub knows.
+func (r *Reconciler) recordWorkAtHub(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, facts *protocol.HoldFacts) {
+	if c := s.Hub.Claims[ref.UID]; facts.Done == "" || c != nil && protocol.ClaimIsDone(c) {
+		return
+	}
+	err := s.Hub.Err
+	if err == nil {
+		err = s.Hub.MarkDone(ctx, protocol.NameAtHub(ref)) // the watch may not have shown the claim
+	}
+	if err != nil {
+		facts.Ended = false
+		s.recheckAfter(PollInterval)
+	}
+}
+
+// addHubResponse adds to a request what the hub says. One that skips a lock that is held has to wait for
+// that, unless the hub is away.
+func (r *Reconciler) addHubResponse(ctx context.Context, s *snapshot, request *protocol.Request) error {
+	c, response := s.Hub.Claims[request.Ref.UID], &request.AtHub
+	reason := reasonOf(c)
+	r.renewIfDue(ctx, s, c)
+	switch {
+	case s.Hub.Err != nil:
+		response.Reason = s.Hub.Err.Error()
+	case reason == v1alpha1.ReasonAlreadyDone:
+		response.Done = true
+	case protocol.HoldsAtHub(c) && s.State.CheckHubToken(c.Status.FencingToken) != nil:
+		response.Token = c.Status.FencingToken // never granted, and a renewal would make the claim's deletion conflict
+	case protocol.HoldsAtHub(c) && s.State.CanServe(c, *request):
+		now, err := r.Server.Time(ctx)
+		if err != nil {
+			return err
+		}
+		held, err := r.renewHubClaim(ctx, s, request.Ref, c.Status.FencingToken, now)
+		if err != nil {
+			response.Reason = err.Error()
+		}
+		if held {
+			status := s.Hub.confirmed[request.Ref.UID].Status
+			response.Token, response.HasSlots, response.ConfirmedAt = status.FencingToken, status.Slot != "", now
+		}
+	default:
+		response.Reason = s.Hub.whyWaiting(s.Key, c, r.Clock.Now())
+	}
+	request.TimedOut = request.TimedOutAtHub(c, s.Hub.Hub != nil && s.Hub.Unreachable())
+	return nil
+}
+
+// whyWaiting explains why a hub claim, which may be nil, has no usable grant. It returns "" if the
+// hub has yet to respond.
+func (h *hubSnapshot) whyWaiting(lock types.NamespacedName, c *v1alpha1.LockClaim, now time.Time) string {
+	switch reason, backoff := reasonOf(c), h.BackoffReason(lock, now); {
+	case backoff != nil:
+		return backoff.Error()
+	case isUnanswered(c, now):
+		return fmt.Sprintf("hub %s has not responded: check the DistLock controller there", h.Name)
+	case reason == v1alpha1.ReasonWaiting || reason == v1alpha1.ReasonLockHeld:
+		return fmt.Sprintf("hub %s reports: %s", h.Name, messageOf(c))
+	case reason != "" && reason != v1alpha1.ReasonRevoked && reason != v1alpha1.ReasonLost: // these are retried
+		return fmt.Sprintf("hub %s rejects the request of member %s: %s", h.Name, h.Namespace, messageOf(c))
+	}
+	return ""
+}
+
+// renewIfDue renews the claim of somebody who waits, or whose hold was revoked and has yet to end.
+func (r *Reconciler) renewIfDue(ctx context.Context, s *snapshot, c *v1alpha1.LockClaim) {
+	if c == nil || c.Spec.RenewSeconds == nil || !s.Hub.Available() {
+		return
+	}
+	s.recheckAfter(hubPollInterval)
+	if !protocol.ClaimRenewalIsDue(c, s.Hub.unrenewed[c.UID]) {
+		return
+	}
+	if now, err := r.Server.Time(ctx); err == nil {
+		_, _ = s.Hub.Renew(ctx, c.Name, now) // it is tried again soon
+	}
+}
+
+func reasonOf(c *v1alpha1.LockClaim) string {
+	if c == nil {
+		return ""
+	}
+	return objects.ClaimReason(c)
+}
+
+// messageOf returns the message of a claim that has a Granted condition.
+func messageOf(c *v1alpha1.LockClaim) string {
+	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition).Message
+}
+
+// confirmHoldAtHub returns the slots of a hold, separated by commas. If the lock lives in a hub, it makes sure
+// that the hub has shown the hold after the Job or claim was read.
+func (r *Reconciler) confirmHoldAtHub(ctx context.Context, d *decision, h v1alpha1.Hold) (slots string, err error) {
+	s := &d.snapshot
+	if s.Lock.Spec.Hub == nil {
+		return protocol.SlotsOf(d.Stored.Status, h.Owner), nil
+	}
+	if s.Hub.Err != nil {
+		return "", ErrStale
+	}
+	if s.Hub.confirmed[h.Ref.UID] == nil {
+		now, err := r.Server.Time(ctx)
+		if err != nil {
+			return "", err
+		}
+		if held, err := r.renewHubClaim(ctx, s, h.Ref, h.FencingToken, now); err != nil || !held {
+			return "", errors.Join(ErrStale, err)
+		}
+	}
+	return s.Hub.confirmed[h.Ref.UID].Status.Slot, nil
+}

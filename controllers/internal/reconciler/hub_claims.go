@@ -1,0 +1,218 @@
+package reconciler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/hub"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// hubBackoff is the pause before a hub is asked again whose tokens are too low. Meanwhile, other clusters
+// can have the lock.
+const hubBackoff = 20 * time.Second
+
+// applyToHub asks the hub for the lock, for each that waits here, and gives up there what nobody here
+// needs any more. If the hub refuses something, those that wait are told.
+func (r *Reconciler) applyToHub(ctx context.Context, d *decision, e protocol.Effects) error {
+	if !d.Hub.Available() {
+		return nil
+	}
+	again, err := splitStale(r.writeToHub(ctx, d, e))
+	if again == 0 && err == nil {
+		return nil
+	}
+	if err != nil && d.Hub.Hub.Err() == nil {
+		d.Hub.BackOff(d.Key, r.Clock.Now().Add(PollInterval), err)
+	}
+	return errors.Join(ErrStale, err)
+}
+
+func (r *Reconciler) writeToHub(ctx context.Context, d *decision, e protocol.Effects) []error {
+	var errs []error
+	waiting := make(map[types.UID]protocol.Request, len(e.Waiting))
+	for _, w := range e.Waiting {
+		waiting[w.Ref.UID] = w
+		if !w.Running && d.Hub.Claims[w.Ref.UID] == nil && d.Hub.BackoffReason(d.Key, r.Clock.Now()) == nil {
+			errs = append(errs, r.claimAtHub(ctx, d, w))
+		}
+	}
+	for uid, c := range queue.ByUID(d.Hub.Claims) {
+		w, waits := waiting[uid]
+		tooLow := d.checkHubToken(w)
+		if tooLow != nil && !d.hubHasReachedLocalToken() { // the hub needs a raise
+			d.Hub.BackOff(d.Key, r.Clock.Now().Add(hubBackoff), tooLow)
+		}
+		if !waits || tooLow != nil || !d.State.CanServe(c, w) {
+			errs = append(errs, r.releaseAtHub(ctx, d, uid, c))
+		}
+	}
+	return errs
+}
+
+// claimAtHub asks the hub for the lock, for one that waits here.
+func (r *Reconciler) claimAtHub(ctx context.Context, d *decision, w protocol.Request) error {
+	// Another replica may have withdrawn a token that was too low before this one saw it.
+	if w.RevokedToken != 0 && w.RevokedToken < d.State.Status.FencingToken && !d.hubHasReachedLocalToken() && !r.Tracker.TakeRetry(w.Ref.UID, hubBackoff) {
+		return nil
+	}
+	now, err := r.Server.Time(ctx)
+	if err != nil {
+		return err
+	}
+	var grace time.Duration
+	if protocol.LostAfter(d.Stored.Spec, w.Ref) > 0 {
+		job, err := r.liveJob(ctx, w.Ref, d.Key.Namespace) // the cache doesn't have this field
+		if err != nil || job == nil {
+			return err
+		}
+		grace = time.Duration(ptr.Deref(job.Spec.Template.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)) * time.Second
+	}
+	return d.Hub.Create(ctx, protocol.ClaimAtHub(d.Key, d.Stored.Spec, w, now.Sub(w.Since), grace, w.TryLock))
+}
+
+// checkHubToken returns an error if the hub has granted a request a token that is too low to use here.
+func (s *snapshot) checkHubToken(w protocol.Request) error {
+	if w.AtHub.Token == 0 {
+		return nil
+	}
+	return s.State.CheckHubToken(w.AtHub.Token)
+}
+
+// hubHasReachedLocalToken reports whether a claim proves that the hub's next token is usable here.
+func (s *snapshot) hubHasReachedLocalToken() bool {
+	for _, c := range s.Hub.Claims {
+		if c.Status.FencingToken >= s.State.Status.FencingToken {
+			return true
+		}
+	}
+	return false
+}
+
+// releaseAtHub deletes a claim at the hub, unless somebody here holds the lock with it.
+//
+// Nobody must be started under it after that, and another replica may be about to do so: it saw the claim
+// before. So the Job or LockClaim must be one that can't start any more, or the claim one that was never
+// granted the lock. Otherwise the Job or LockClaim is changed first, and its start is refused then.
+func (r *Reconciler) releaseAtHub(ctx context.Context, d *decision, uid types.UID, c *v1alpha1.LockClaim) error {
+	holds := slices.ContainsFunc(d.Stored.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == uid })
+	if holds || c.DeletionTimestamp != nil || protocol.AwaitsRecordAtHub(c) {
+		return nil
+	}
+	requester, user, err := r.hubClaimRequester(ctx, d.Key, c)
+	if err != nil {
+		return err
+	}
+	switch protocol.DisposalOf(c, user) {
+	case protocol.KeepClaim:
+		return nil
+	case protocol.WithdrawFirst:
+		if err := r.withdraw(ctx, requester, c.Status.FencingToken); err != nil {
+			return errors.Join(ErrStale, err) // retried without making other waiters back off
+		}
+	case protocol.DeleteClaim:
+	}
+	if err := r.confirmUnchanged(ctx, d); err != nil {
+		return err
+	}
+	// A concurrent renewal defeats the deletion without waking the lock, so check again.
+	return cmp.Or(deleteAtHub(ctx, d, d.Hub.Hub, c), ErrStale)
+}
+
+// hubClaimRequester reads the Job or claim that a hub claim represents from the API server.
+func (r *Reconciler) hubClaimRequester(ctx context.Context, lock types.NamespacedName, c *v1alpha1.LockClaim) (objects.Requester, protocol.HubClaimRequester, error) {
+	ref, namespace := protocol.RepresentedBy(c)
+	requester, err := r.liveRequester(ctx, ref, namespace)
+	if requester == nil {
+		return nil, protocol.HubClaimRequester{}, err
+	}
+	user := protocol.HubClaimRequester{Waiting: requester.AwaitsStart(), RevokedToken: requester.Request(v1alpha1.DistLockSpec{}).RevokedToken}
+	if job, ok := requester.(objects.Job); ok {
+		f := jobstate.Of(job.Job)
+		canStart, suspended := f.CanStart(), f.Suspended
+		user.Waiting = canStart && suspended
+		user.Running = canStart && !suspended && slices.Contains(job.Locks(), lock)
+	}
+	return requester, user, nil
+}
+
+// deleteAtHub deletes a claim at a hub. If the lock here remembers that its work has succeeded, it tells the
+// hub instead. The claim is deleted when the hub has noted that: then it has lost its hold.
+func deleteAtHub(ctx context.Context, d *decision, h *hub.Hub, c *v1alpha1.LockClaim) error {
+	if c.Status.FencingToken == 0 || protocol.HasEndedAtHub(c) || d.Stored == nil || !(protocol.State{Status: d.Stored.Status}).HasDone(c.Spec.Once) {
+		return h.Delete(ctx, c)
+	}
+	if protocol.ClaimIsDone(c) {
+		return nil
+	}
+	return h.MarkDone(ctx, c.Name)
+}
+
+// cleanUpFormerHubs returns when to call it again. A failure does not affect the lock.
+func (r *Reconciler) cleanUpFormerHubs(ctx context.Context, d *decision) time.Duration {
+	after, err := r.releaseAtFormerHubs(ctx, d)
+	if err != nil {
+		log.FromContext(ctx).Error(err, "can't delete this cluster's claims at a hub; retrying soon")
+		return PollInterval
+	}
+	return after
+}
+
+// releaseAtFormerHubs deletes the claims for a lock at the hubs where it does not live: it may have moved, or it
+// was deleted, for example with its namespace, while pods still run. If this cluster knows one hub by two names,
+// it sees the claims of the lock's hub under the other name, too, and leaves them alone. It returns how long until
+// it has to look again.
+func (r *Reconciler) releaseAtFormerHubs(ctx context.Context, d *decision) (time.Duration, error) {
+	lives := ""
+	if d.Stored != nil && d.Stored.Spec.Hub != nil {
+		lives = d.Stored.Spec.Hub.Name
+	}
+	var again time.Duration
+	var errs []error
+	for _, other := range r.Hubs.Except(lives) {
+		claims, err := other.Claims(ctx, d.Key)
+		if err != nil || len(claims) == 0 {
+			continue // if the hub does not answer, the lock is woken when it does
+		}
+		live := &v1alpha1.DistLock{} // the cache may show the lock as it was before it moved to this hub
+		if err := r.Live.Get(ctx, d.Key, live); client.IgnoreNotFound(err) != nil || live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name {
+			again, errs = PollInterval, append(errs, client.IgnoreNotFound(err))
+			continue
+		}
+		for _, c := range queue.ByUID(claims) {
+			if live.Spec.Hub != nil && live.Spec.Hub.Name == c.Annotations[v1alpha1.HubAnnotation] {
+				continue
+			}
+			works, err := r.mayBeWorking(ctx, c)
+			if again = PollInterval; !works && err == nil {
+				err = deleteAtHub(ctx, d, other, c)
+			}
+			errs = append(errs, err)
+		}
+	}
+	return again, errors.Join(errs...)
+}
+
+// mayBeWorking reports whether the Job for which a claim at a hub stands has pods that may run, or whether the
+// LockClaim does that was told that it has the lock.
+func (r *Reconciler) mayBeWorking(ctx context.Context, c *v1alpha1.LockClaim) (bool, error) {
+	ref, namespace := protocol.RepresentedBy(c)
+	if queue.KindOf(ref) == queue.Job {
+		return r.hasRunningPods(ctx, namespace, ref.UID)
+	}
+	claim, err := r.liveClaim(ctx, ref, namespace)
+	return claim != nil && claim.Status.FencingToken != 0, err
+}

@@ -1,0 +1,68 @@
+package reconciler
+
+import (
+	"context"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// +kubebuilder:rbac:groups=coordination.k8s.io,resources=leases,resourceNames=distlock-member,verbs=get
+
+// isFromLostMember reports whether a claim comes from a member whose Lease has expired. Only
+// progress depends on the result, so a Lease that can't be read counts as valid.
+func (r *Reconciler) isFromLostMember(ctx context.Context, l *load, c *v1alpha1.LockClaim) bool {
+	if !protocol.IsFromMember(c) || !protocol.Allows(l.Lock.Spec, l.Key.Namespace, c.Namespace) {
+		return false
+	}
+	lost, validFor := r.Tracker.MemberStatus(c.Namespace)
+	if validFor <= 0 {
+		left, known := r.memberLeaseLeft(ctx, c.Namespace)
+		if lost, validFor = known && left <= 0, min(left, time.Minute); validFor <= 0 {
+			validFor = PollInterval
+		}
+		r.Tracker.SetMemberStatus(c.Namespace, lost, validFor)
+	}
+	l.recheckAfter(validFor)
+	return lost
+}
+
+// memberLeaseLeft returns the time until a member's Lease expires, by this cluster's clock.
+func (r *Reconciler) memberLeaseLeft(ctx context.Context, namespace string) (left time.Duration, known bool) {
+	now, err := r.Server.Time(ctx)
+	lease := &coordinationv1.Lease{}
+	if err == nil {
+		err = r.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
+	}
+	if client.IgnoreNotFound(err) != nil {
+		log.FromContext(ctx).Error(err, "can't check whether a member cluster is lost", "member", namespace)
+	}
+	if err != nil || lease.Spec.RenewTime == nil || lease.Spec.LeaseDurationSeconds == nil {
+		return 0, false
+	}
+	renewed := lease.Spec.RenewTime.Time
+	for _, write := range lease.ManagedFields { // stamped by this API server; the member's clock may be behind
+		if write.Time != nil && write.Time.After(renewed) {
+			renewed = write.Time.Time
+		}
+	}
+	return renewed.Add(time.Duration(*lease.Spec.LeaseDurationSeconds) * time.Second).Sub(now), true
+}
+
+// findUnusedGrants expires the claims that hold the lock for a lost member that never used it.
+func (r *Reconciler) findUnusedGrants(ctx context.Context, l *load) {
+	for _, h := range l.Lock.Status.Holders {
+		if h.Ref == nil {
+			continue
+		}
+		if c := l.Claims[h.Ref.UID]; c != nil && protocol.IsUnusedGrant(c) && r.isFromLostMember(ctx, l, c) {
+			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, "was granted but never used, and " + protocol.MemberLost})
+		}
+	}
+}

@@ -1,0 +1,258 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/request/jobspec"
+)
+
+// jobsSnapshot has the Jobs of a lock, by UID.
+type jobsSnapshot struct {
+	Jobs          map[types.UID]*batchv1.Job
+	PodsLeft      map[types.UID][]corev1.Pod  // the pods that must terminate before the Job's hold ends
+	LatePods      map[types.UID]time.Duration // how much longer a deleted Job may get a pod
+	BadRequests   []report.BadRequest
+	jobNamespaces map[types.UID]string // of the Jobs outside the lock's namespace
+}
+
+func newJobsSnapshot() jobsSnapshot {
+	return jobsSnapshot{
+		Jobs: map[types.UID]*batchv1.Job{}, PodsLeft: map[types.UID][]corev1.Pod{}, LatePods: map[types.UID]time.Duration{}, jobNamespaces: map[types.UID]string{},
+	}
+}
+
+// recordNamespace notes where the Job of a hold or request is.
+func (s *snapshot) recordNamespace(ref *v1alpha1.ObjectRef) {
+	if namespace := protocol.NamespaceOf(ref, s.Key.Namespace); namespace != s.Key.Namespace {
+		s.jobNamespaces[ref.UID] = namespace
+	}
+}
+
+func (s *snapshot) namespaceOf(job types.UID) string {
+	if namespace, found := s.jobNamespaces[job]; found {
+		return namespace
+	}
+	return s.Key.Namespace
+}
+
+// findJob returns the Job that a ref names, or nil if there is none with this uid.
+func (r *Reconciler) findJob(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (*batchv1.Job, error) {
+	return findOnce(ctx, r, l, l.Jobs, ref)
+}
+
+// liveJob reads a Job at the API server. It returns nil if there is none with this uid.
+func (r *Reconciler) liveJob(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (*batchv1.Job, error) {
+	job := &batchv1.Job{}
+	if found, err := r.findLive(ctx, namespace, ref, job); err != nil || !found {
+		return nil, err
+	}
+	return jobspec.WithInheritedRequest(job), nil
+}
+
+// loadJobHold returns the facts about the hold of a Job, including the check of its pods.
+func (r *Reconciler) loadJobHold(ctx context.Context, l *load, h v1alpha1.Hold) (protocol.HoldFacts, error) {
+	job, err := r.jobOfHold(ctx, l, h)
+	if err != nil {
+		return protocol.HoldFacts{}, err
+	}
+	if !canExist(h.Ref, l.Key.Namespace) || job != nil && isUnrelated(job, l.Key) {
+		return protocol.HoldFacts{Ended: true, Idle: true}, nil
+	}
+	state, allowed := r.stateOfHolder(l, h, job)
+	pin, store := r.pinnedRequest(l, h, state)
+	state.Once = pin.Once
+	facts, check := l.State.EvaluateJobHold(h, state, allowed)
+	if facts.Work = pin.Once; store {
+		facts.Pin = pin
+	}
+	facts.Ended, err = r.checkPods(ctx, l, h, check, facts.Ended)
+	return facts, err
+}
+
+// requestsLock reports whether a Job requests a lock. Its pod template still shows that if the annotation was
+// removed while the policies were missing.
+func requestsLock(job *batchv1.Job, lock types.NamespacedName) bool {
+	return slices.Contains(objects.LocksOf(job), lock) || slices.Contains(objects.LocksIn(job.Namespace, request.LockOf(&job.Spec.Template)), lock)
+}
+
+// isUnrelated reports whether a Job can't have run under a lock, so that its hold was written manually.
+func isUnrelated(job *batchv1.Job, lock types.NamespacedName) bool {
+	return !requestsLock(job, lock) && (job.Namespace != lock.Namespace || job.Labels[v1alpha1.GatedLabel] == "")
+}
+
+// pinnedRequest returns what the Job behind a hold requested at its grant, and whether the lock must store
+// that. Without a record, the Job's current request counts. A started Job's empty request is not worth
+// restoring after an older client has dropped it, which would take a write for each of its renewals.
+func (r *Reconciler) pinnedRequest(l *load, h v1alpha1.Hold, holder protocol.JobState) (pin v1alpha1.PinnedRequest, store bool) {
+	if h.Ref.APIVersion == v1alpha1.SeveralLocks { // it has neither work nor a group
+		return pin, false
+	}
+	if stored := protocol.PinnedIn(l.Lock.Status, h.Owner); stored.Owner != "" {
+		return stored, true
+	}
+	if pin = r.Tracker.Pinned(l.Lock.UID, h.Owner); pin.Owner == "" {
+		pin = l.requestOf(h.Ref).Pin()
+	}
+	if pin.Owner == "" && r.Tracker.SucceededWork(h.Ref.UID) != "" { // the Job is gone
+		pin = v1alpha1.PinnedRequest{Owner: h.Owner, Once: r.Tracker.SucceededWork(h.Ref.UID)}
+	}
+	return pin, pin.Once != "" || pin.Supersede != "" || holder.Pods == protocol.StoppedUntilResumed
+}
+
+// stateOfHolder returns the state of the Job behind a hold, which is nil if it is gone, and whether the lock allows
+// its request.
+func (r *Reconciler) stateOfHolder(l *load, h v1alpha1.Hold, job *batchv1.Job) (state protocol.JobState, allowed bool) {
+	if job == nil || job.DeletionTimestamp != nil {
+		return r.stateOfDeletedHolder(h, job), false
+	}
+	if state = jobstate.Of(job); !state.Decided { // otherwise the time since the decision is being measured
+		r.Tracker.MarkExists(job.UID)
+	}
+	if !slices.Contains(objects.LocksOf(job), l.Key) { // its changes no longer enqueue this lock
+		l.recheckAfter(PollInterval)
+	}
+	return state, protocol.Allows(l.Lock.Spec, l.Key.Namespace, job.Namespace) && request.FromJob(job).Invalid == nil
+}
+
+// stateOfDeletedHolder completes a deleted Job's state with what the watch delivered before the deletion.
+func (r *Reconciler) stateOfDeletedHolder(h v1alpha1.Hold, job *batchv1.Job) protocol.JobState {
+	state := protocol.DeletedJob()
+	if job != nil {
+		state = jobstate.Of(job)
+	}
+	if r.Tracker.Job(h.Ref.UID).Pods == protocol.NoMorePods {
+		state.Pods = protocol.NoMorePods
+	}
+	if r.Tracker.SucceededWork(h.Ref.UID) != "" {
+		state.Succeeded, state.WasGranted = true, true
+	}
+	return state
+}
+
+// jobOfHold returns the Job of a hold, or nil if it is gone. The cache may still show the
+// Job as it was under an earlier hold. So if the Job doesn't do what this hold stands for,
+// it is read again at the API server.
+func (r *Reconciler) jobOfHold(ctx context.Context, l *load, h v1alpha1.Hold) (*batchv1.Job, error) {
+	job, err := r.findJob(ctx, l, h.Ref)
+	if err != nil || job == nil || h.RevokeTime != nil || !jobstate.Of(job).OutOfSync(h) {
+		return job, err
+	}
+	delete(l.Jobs, job.UID)
+	l.recheckAfter(PollInterval) // the watch may be stalled
+	if job, err = r.liveJob(ctx, h.Ref, l.Key.Namespace); job != nil {
+		l.Jobs[job.UID] = job
+	}
+	return job, err
+}
+
+func (r *Reconciler) requestOfJob(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
+	job, err := r.findJob(ctx, l, entry.Ref())
+	if err != nil {
+		return nil, err
+	}
+	if job == nil || job.DeletionTimestamp != nil {
+		return r.requestOfDeletedJob(ctx, l, entry)
+	}
+	f := jobstate.Of(job)
+	if f.Finished {
+		r.Index.Deactivate(l.Key, entry.UID)
+	}
+	if !f.IsActive() || !slices.Contains(objects.LocksOf(job), l.Key) {
+		return nil, nil
+	}
+	_, holds := l.State.Hold(objects.JobOwner(job))
+	mayRun := f.MayRun() || entry.Finding == queue.PodsWithoutLock
+	if f.Decided && (holds || !mayRun || entry.Finding == queue.Finished) {
+		return nil, nil
+	}
+	running := false
+	if !holds && mayRun {
+		if job, running, err = r.confirmRunsWithoutLock(ctx, l, job); err != nil || job == nil {
+			return nil, err
+		}
+		l.Jobs[entry.UID] = job
+	}
+	return r.annotatedRequest(l, job, running), nil
+}
+
+// annotatedRequest returns what a Job requests in its annotations, and notes if that is impossible.
+// An impossible request of a Job that may have pods still keeps others from the lock.
+func (r *Reconciler) annotatedRequest(l *load, job *batchv1.Job, running bool) *protocol.Request {
+	request := objects.Job{Job: job}.Request(l.Lock.Spec)
+	request.Running = running
+	err := request.Invalid
+	if why := l.checkEligible(request); errors.Is(why, protocol.ErrNoRemember) {
+		err = fmt.Errorf("annotation %s: %w", v1alpha1.OnceAnnotation, why)
+	}
+	if err != nil {
+		l.BadRequests = append(l.BadRequests, report.BadRequest{Job: job, Err: err})
+	}
+	if err != nil && running {
+		return r.blockingRequest(l, request.Owner, request.Ref)
+	}
+	return &request
+}
+
+// applyToJob resumes the Job of a hold or, if the hold was revoked, puts the Job back into
+// the queue.
+func (r *Reconciler) applyToJob(ctx context.Context, d *decision, e protocol.Effects, h v1alpha1.Hold) error {
+	job := d.Jobs[h.Ref.UID]
+	if job == nil {
+		return nil
+	}
+	f := jobstate.Of(job)
+	switch {
+	case !f.CanStart():
+		return nil // it is ending; see also restoreStartTimes
+	case f.CanResume(h) && protocol.IsMultiLock(f.Lock):
+		return nil // see startMultiLock
+	case f.CanResume(h):
+		slots, err := r.confirmHold(ctx, d, h)
+		if err != nil {
+			return err
+		}
+		if err := r.resume(ctx, job, h, slots); err != nil {
+			return err
+		}
+		r.reporter.Granted(d.view(), h)
+		return nil
+	case (protocol.State{Status: d.Stored.Status}).FailReason(h) != "":
+		return r.failRevokedJob(ctx, d, job, h, e.SuccessorOf(h.Owner))
+	case h.RevokeTime != nil && (!f.Suspended || !f.WasRequeuedAfter(h)):
+		return r.requeueRevokedJob(ctx, d, job, f, h)
+	}
+	return nil
+}
+
+// resume starts the Job and gives it its fencing token and slots, unless the Job has changed
+// since it was read. The hold was proven after that. A revocation changes the Job's
+// annotations before it ends the hold. So a resume that arrives late is refused.
+//
+// A Job that has run before has a start time. Kubernetes before 1.36 then doesn't allow
+// changes to its pod template. So the start time is removed first, but only now that the
+// Job holds the lock again. Without a start time, a Job that may still have pods would look
+// like one that has never started.
+func (r *Reconciler) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hold, slots string) error {
+	if job.Status.StartTime != nil {
+		if err := r.patchJobStatus(ctx, job, append(objects.TestUnchanged(job, true), objects.Remove("/status/startTime"))); err != nil {
+			return err
+		}
+	}
+	return r.PatchJob(ctx, job, slices.Concat(objects.TestUnchanged(job, true), objects.SetPodHold(job, protocol.TokenText(h), slots),
+		objects.JobPatch{objects.MarkPodsGated(job), objects.Set("/spec/suspend", false)}))
+}

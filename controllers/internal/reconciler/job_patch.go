@@ -1,0 +1,90 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// PatchJob patches a Job. It fails with gather.ErrStale if the Job is gone, has changed
+// since it was read, or can't be changed yet. If somebody's policy or webhook refuses the
+// patch, an event says so.
+func (r *Reconciler) PatchJob(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
+	return r.handlePatchError(ctx, job, r.Client.Patch(ctx, job.DeepCopy(), ops, patchOptions(job)))
+}
+
+// patchJobStatus does the same for the status of a Job.
+func (r *Reconciler) patchJobStatus(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
+	return r.handlePatchError(ctx, job, r.Client.Status().Patch(ctx, job.DeepCopy(), ops, &client.SubResourcePatchOptions{PatchOptions: *patchOptions(job)}))
+}
+
+// patchOptions returns the options for a patch. The cache never shows a Job that is not
+// gated, so don't wait for it.
+func patchOptions(job *batchv1.Job) *client.PatchOptions {
+	return &client.PatchOptions{DisableReadYourWritesConsistency: job.Labels[v1alpha1.GatedLabel] == ""}
+}
+
+// handlePatchError finds out why a patch failed, if it did.
+func (r *Reconciler) handlePatchError(ctx context.Context, job *batchv1.Job, err error) error {
+	if apierrors.IsInvalid(err) {
+		// Either a test of the patch has failed, or somebody's policy has refused it. The
+		// API server answers both in the same way.
+		live, readErr := r.liveJob(ctx, protocol.JobRef(job.Name, job.UID), job.Namespace)
+		if readErr != nil || live == nil || !objects.SameForPatch(live, job) || isTemplateStillImmutable(job, err) {
+			return fmt.Errorf("%w: %w", ErrStale, err)
+		}
+	}
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf("%w: %w", ErrStale, err)
+	}
+	if err != nil {
+		r.reportRejection(job, err)
+		return fmt.Errorf("changing Job %s/%s: %w", job.Namespace, job.Name, err)
+	}
+	return nil
+}
+
+// isTemplateStillImmutable reports whether the API server refused a change of the pod template because
+// the Job controller has not finished suspending the Job: the Suspended condition is
+// missing, or the Job still has pods. Kubernetes 1.36.0 and 1.36.1 also refuse it if the
+// Job has never run.
+func isTemplateStillImmutable(job *batchv1.Job, err error) bool {
+	var refused apierrors.APIStatus
+	if !errors.As(err, &refused) || refused.Status().Details == nil || objects.HasCondition(job, batchv1.JobSuspended) && job.Status.Active == 0 {
+		return false
+	}
+	return slices.ContainsFunc(refused.Status().Details.Causes, func(c metav1.StatusCause) bool { return c.Field == "spec.template" })
+}
+
+// reportRejection counts, and tells in an event, that somebody's policy or webhook refuses to
+// change a Job.
+func (r *Reconciler) reportRejection(job *batchv1.Job, err error) {
+	if !IsRejection(err) {
+		return
+	}
+	r.Metrics.CountRejection()
+	if r.reported.MarkIfNew(job.UID, events.UpdateRejected) {
+		r.Events.Eventf(job, nil, corev1.EventTypeWarning, events.UpdateRejected, "Update", "Cannot be started or suspended: %s", err.Error())
+	}
+}
+
+// IsRejection reports whether validation, a policy or a webhook has denied a request. A webhook
+// chooses its own status code, which defaults to 400.
+func IsRejection(err error) bool {
+	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || err != nil && webhookDenial.MatchString(err.Error())
+}
+
+var webhookDenial = regexp.MustCompile(`admission webhook ".*" denied the request`)

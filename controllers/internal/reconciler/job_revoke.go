@@ -1,0 +1,100 @@
+package reconciler
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// requeueRevokedJob suspends the Job of a revoked hold and puts it at the end of the queue.
+// If the Job was resumed, it has to start first. Only then does its Suspended condition
+// prove later that no pod is under way.
+func (r *Reconciler) requeueRevokedJob(ctx context.Context, d *decision, job *batchv1.Job, f protocol.JobState, h v1alpha1.Hold) error {
+	if !f.Suspended && !f.Started {
+		return nil // its next event comes when it has started
+	}
+	if err := r.awaitCounting(ctx, d, job, h); err != nil {
+		return err
+	}
+	err := r.PatchJob(ctx, job, append(objects.TestUnchanged(job, f.Suspended),
+		objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, r.endOfQueue(d.Key).UTC().Format(metav1.RFC3339Micro)),
+		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, protocol.TokenText(h)),
+		objects.Set("/spec/suspend", true)))
+	if err == nil {
+		r.reporter.Revoked(d.view(), h)
+	}
+	return err
+}
+
+// awaitCounting fails with gather.ErrStale if stopping a revoked Job now could discard work that has
+// already succeeded.
+func (r *Reconciler) awaitCounting(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold) error {
+	if jobstate.Of(job).Token == "" && jobstate.Of(job).Stopped {
+		return nil // it has never had a pod
+	}
+	live, err := r.liveJobState(ctx, job)
+	if err == nil && live.DefersStop(r.Tracker.RevokedFor(d.Stored.UID, h.Owner)) {
+		return ErrStale
+	}
+	return err
+}
+
+// restoreStartTimes restores the start time of the Jobs whose outcome was decided while they were suspended,
+// whether they still hold the lock or wait again. Since Kubernetes 1.36, a suspension clears that time,
+// and the API server rejects a finished Job without one.
+func (r *Reconciler) restoreStartTimes(ctx context.Context, d *decision) (errs []error) {
+	for _, uid := range slices.Sorted(maps.Keys(d.Jobs)) {
+		if job := d.Jobs[uid]; job != nil && jobstate.Of(job).NeedsStartTime {
+			decided := jobstate.Decision(job).LastTransitionTime
+			patch := append(objects.TestUnchanged(job, true), objects.TestConditions(job), objects.Set("/status/startTime", decided))
+			errs = append(errs, r.patchJobStatus(ctx, job, patch))
+		}
+	}
+	return errs
+}
+
+// endOfQueue returns the time to write down for a Job that now joins the end of the queue.
+// It is later than the times of all others in the queue. These come from the API server's
+// clock, which may be ahead of this one.
+func (r *Reconciler) endOfQueue(lock types.NamespacedName) time.Time {
+	now, last := r.Clock.Now(), r.Index.LatestSince(lock)
+	if now.Unix() <= last.Unix() {
+		return last.Add(time.Second) // the queue is ordered by the second
+	}
+	return now
+}
+
+// failRevokedJob makes the Job controller terminate a Job's pods and mark it Failed. The hold ends
+// after that, like the hold of any finished Job.
+func (r *Reconciler) failRevokedJob(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold, successor string) error {
+	reason := protocol.State{Status: d.Stored.Status}.FailReason(h)
+	message := "An administrator revoked the hold on DistLock " + d.Key.Name
+	switch reason {
+	case v1alpha1.ReasonSupersededWhileRunning:
+		message = "Superseded by Job " + cmp.Or(successor, "(deleted)") + " while holding DistLock " + d.Key.Name
+	case v1alpha1.ReasonMaxHoldExceeded:
+		message = "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds"
+	}
+	if err := r.confirmUnchanged(ctx, d); err != nil {
+		return err
+	}
+	if err := r.awaitCounting(ctx, d, job, h); err != nil {
+		return err
+	}
+	err := r.endJob(ctx, job, batchv1.JobFailureTarget, reason, message)
+	if err == nil {
+		r.reporter.Revoked(d.view(), h)
+	}
+	return err
+}

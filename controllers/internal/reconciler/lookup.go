@@ -1,0 +1,113 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// ErrStale means that a Job or lock has changed since it was read, or can't be changed
+// yet. Read it again and decide again.
+var ErrStale = errors.New("it changed meanwhile")
+
+// maxCacheLag is how long a read waits until the cache shows this process's own writes. After
+// that, it goes to the API server.
+const maxCacheLag = 3 * time.Second
+
+// read reads an object from the cache, once that shows this process's own writes of the
+// object. If a watch is stuck, that may take too long. Then this reconcile reads at the API
+// server from now on. It also does so for an object that is too large to be cached whole.
+func (r *Reconciler) read(ctx context.Context, l *load, key types.NamespacedName, o client.Object) error {
+	if !l.lagging {
+		cached, cancel := context.WithTimeout(ctx, maxCacheLag)
+		defer cancel()
+		err := r.Client.Get(cached, key, o)
+		if err == nil && objects.IsTruncated(o) {
+			reflect.ValueOf(o).Elem().SetZero() // decoding merges maps
+			return r.Live.Get(ctx, key, o)
+		}
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return err
+		}
+		l.lagging = true
+	}
+	return r.Live.Get(ctx, key, o)
+}
+
+// find reads an object, and reports whether it exists. If the cache doesn't have it with
+// this uid, find looks at the API server. If the object is there, no watch will tell when
+// it changes or goes. So the lock is looked at again after a pause.
+func (r *Reconciler) find(ctx context.Context, l *load, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
+	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, l.Key.Namespace), Name: ref.Name}
+	if !canExist(ref, l.Key.Namespace) {
+		return false, nil
+	}
+	err := r.read(ctx, l, key, o)
+	if apierrors.IsNotFound(err) || (err == nil && o.GetUID() != ref.UID) {
+		found, err := r.findLive(ctx, l.Key.Namespace, ref, o)
+		if found {
+			l.recheckAfter(PollInterval)
+		}
+		return found, err
+	}
+	if err != nil {
+		return false, fmt.Errorf("reading %s %s: %w", ref.Kind, key, err)
+	}
+	return true, nil
+}
+
+// canExist reports whether a reference is well formed. A lock's status can be written manually.
+func canExist(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
+	return ref.UID != "" && len(validation.IsValidLabelValue(string(ref.UID))) == 0 &&
+		len(validation.IsDNS1123Label(protocol.NamespaceOf(ref, lockNamespace))) == 0
+}
+
+// findLive reads an object at the API server, and reports whether it exists with this uid.
+func (r *Reconciler) findLive(ctx context.Context, namespace string, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
+	namespace = protocol.NamespaceOf(ref, namespace)
+	err := r.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, o)
+	if apierrors.IsNotFound(err) || (err == nil && o.GetUID() != ref.UID) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("reading %s %s/%s: %w", ref.Kind, namespace, ref.Name, err)
+	}
+	return true, nil
+}
+
+// findOnce looks for an object only if it was not found before.
+func findOnce[T any, O interface {
+	*T
+	client.Object
+}](ctx context.Context, r *Reconciler, l *load, before map[types.UID]O, ref *v1alpha1.ObjectRef) (O, error) {
+	if o := before[ref.UID]; o != nil {
+		return o, nil
+	}
+	o := O(new(T))
+	if found, err := r.find(ctx, l, ref, o); err != nil || !found {
+		return nil, err
+	}
+	before[ref.UID] = o
+	return o, nil
+}
+
+// liveRequester reads a Job or claim from the API server. It returns nil if the object is gone.
+func (r *Reconciler) liveRequester(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (objects.Requester, error) {
+	requester, object := objects.NewRequester(queue.KindOf(ref))
+	if found, err := r.findLive(ctx, namespace, ref, object); !found {
+		return nil, err
+	}
+	return requester, nil
+}

@@ -1,0 +1,291 @@
+package reconciler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// multiLockSnapshot has the multi-lock requests that name a lock, by UID.
+type multiLockSnapshot struct {
+	MultiLocks map[types.UID]MultiLock // those that can advance
+	InHub      map[types.UID]string    // the hub lock that a request names, if any
+}
+
+func newMultiLockSnapshot() multiLockSnapshot {
+	return multiLockSnapshot{MultiLocks: map[types.UID]MultiLock{}, InHub: map[types.UID]string{}}
+}
+
+// lockSet has the locks of a multi-lock request, in the order in which it names them. A lock that
+// doesn't exist has a Missing state. They may share memory with the cache, so don't modify them.
+type lockSet struct {
+	Objects []*v1alpha1.DistLock
+	States  []protocol.State
+}
+
+// MultiLock is a multi-lock request and its locks, as read from the API server.
+type MultiLock struct {
+	objects.Requester
+	lockSet
+}
+
+// loadMultiLocks reads the multi-lock requests that can advance: those that hold this lock, and the
+// first waiting one whose locks are all free. Its acquisition triggers the reconcile for the next.
+func (r *Reconciler) loadMultiLocks(ctx context.Context, l *load) error {
+	holders, waiters := l.State.MultiLockCandidates(l.Observed.Requests)
+	for _, ref := range holders {
+		if _, err := r.loadMultiLock(ctx, l, ref); err != nil {
+			return err
+		}
+	}
+	for _, ref := range waiters {
+		if found, err := r.loadMultiLock(ctx, l, ref); found || err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loadMultiLock adds a request to the facts, and reports whether it can advance. It reads from the
+// API server only if the cache shows something to do. A request that has started may already have
+// released some locks, so it is read before them.
+func (r *Reconciler) loadMultiLock(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (found bool, err error) {
+	m := MultiLock{Requester: l.requester(ref)}
+	facts := func() protocol.MultiLockFacts {
+		return protocol.MultiLockFacts{Locks: m.States, Request: m.Request, Reserves: l.reserver == ref.UID}
+	}
+	// Until the watch shows the request, it may not show earlier waiters either.
+	if _, watched := r.Index.Find(l.Key, ref.UID); !watched || m.Requester == nil || !m.AwaitsStart() {
+		return false, nil
+	}
+	if m.lockSet, err = r.readLocksFor(ctx, r.Client, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
+		return false, err
+	}
+	if m.Requester, err = r.liveRequester(ctx, ref, l.Key.Namespace); err != nil || m.Requester == nil || !m.AwaitsStart() {
+		return false, err
+	}
+	if m.lockSet, err = r.readLocksFor(ctx, r.Live, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
+		return false, err
+	}
+	l.MultiLocks[ref.UID], l.Observed.MultiLocks = m, append(l.Observed.MultiLocks, facts())
+	return true, nil
+}
+
+// readLocksFor reads the locks of a multi-lock request, and marks those that an earlier request is waiting for.
+func (r *Reconciler) readLocksFor(ctx context.Context, from client.Reader, names []types.NamespacedName, request types.UID) (lockSet, error) {
+	set, err := readLocks(ctx, from, names)
+	for i, s := range set.States {
+		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && r.hasEarlierWaiter(ctx, names[i], s, request)
+	}
+	return set, err
+}
+
+// hasEarlierWaiter reports whether the watch shows a waiter that precedes a multi-lock request. If that
+// waiter leaves, the event wakes its lock, whose reconcile advances the multi-lock request.
+func (r *Reconciler) hasEarlierWaiter(ctx context.Context, lock types.NamespacedName, s protocol.State, request types.UID) bool {
+	for entry := range r.Index.WaitingBefore(lock, request) {
+		if entry.Phase != queue.Waiting {
+			continue
+		}
+		key := types.NamespacedName{Namespace: cmp.Or(entry.Namespace, lock.Namespace), Name: entry.Name}
+		waiter, object := objects.NewRequester(entry.Kind)
+		if r.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
+			return true // its event is still being processed
+		}
+		if waiter.AwaitsStart() && s.PrecedesMultiLock(waiter.Request(s.Spec), lock.Namespace) {
+			return true
+		}
+	}
+	return false
+}
+
+func readLocks(ctx context.Context, from client.Reader, names []types.NamespacedName) (set lockSet, err error) {
+	for _, name := range names {
+		lock, state := &v1alpha1.DistLock{}, protocol.State{Missing: true}
+		if err = from.Get(ctx, name, lock, client.UnsafeDisableDeepCopy); err == nil {
+			state, err = protocol.StateOf(lock)
+		}
+		if client.IgnoreNotFound(err) != nil {
+			return set, fmt.Errorf("reading DistLock %s: %w", name, err)
+		}
+		set.Objects, set.States = append(set.Objects, lock), append(set.States, state)
+	}
+	return set, nil
+}
+
+// addMultiLock adds the multi-lock requests. They block no one, except for the one that reserves.
+func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
+	multiLock := r.Index.MultiLockWaiters(l.Key, protocol.Limits.MultiLock)
+	if len(multiLock) == 0 {
+		return nil
+	}
+	if l.reserver, err = r.findReserver(ctx, l); err != nil {
+		return err
+	}
+	if len(multiLock) == protocol.Limits.MultiLock {
+		multiLock = append(multiLock, r.multiLockBeyondLimit(ctx, l)...)
+	}
+	for _, entry := range multiLock {
+		request, err := r.requestOf(ctx, l, entry)
+		if err != nil {
+			return err
+		}
+		names := objects.LocksIn(l.Key.Namespace, entry.Locks)
+		set, err := readLocks(ctx, r.Client, names) // a lagging cache only makes it join another queue
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(set.States, func(s protocol.State) bool { return s.Spec.Hub != nil }); i >= 0 {
+			l.InHub[entry.UID] = names[i].Name
+		}
+		if request == nil || entry.UID != l.reserver {
+			continue
+		}
+		if next := protocol.NextToReserve(set.States, request.Owner); next >= 0 && names[next] == l.Key {
+			*request = request.Queued()
+		}
+	}
+	return nil
+}
+
+// multiLockBeyondLimit returns the multi-lock requests that matter although blocked ones precede them: the
+// one that reserves, and the first whose locks are all free. It reads only caches.
+func (r *Reconciler) multiLockBeyondLimit(ctx context.Context, l *load) (found []queue.Entry) {
+	if entry, known := r.Index.Find(l.Key, l.reserver); known {
+		found = append(found, entry)
+	}
+	if !l.State.HasRoom() { // its release triggers the next reconcile
+		return found
+	}
+	blocked := sets.New[string]()
+	for _, entry := range r.Index.MultiLockWaiters(l.Key, math.MaxInt) {
+		waiter, object := objects.NewRequester(entry.Kind)
+		key := types.NamespacedName{Namespace: l.Key.Namespace, Name: entry.Name}
+		if r.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
+			continue // its event is still being processed
+		}
+		req := waiter.Request(protocol.AnySemaphore())
+		kind := fmt.Sprint(entry.Locks, req.Mode, waiter.Request(v1alpha1.DistLockSpec{}).Mode)
+		if _, holds := l.State.Hold(req.Owner); holds || req.Invalid != nil || !waiter.AwaitsStart() || blocked.Has(kind) {
+			continue
+		}
+		set, err := r.readLocksFor(ctx, r.Client, waiter.Locks(), entry.UID)
+		if err == nil && (protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}).CanAcquire() {
+			return append(found, entry)
+		}
+		blocked.Insert(kind)
+	}
+	return found
+}
+
+// findReserver returns the Job or claim of the lock's namespace that may reserve locks now, or "".
+func (r *Reconciler) findReserver(ctx context.Context, l *load) (types.UID, error) {
+	now, err := r.Server.Time(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, oldest := range r.Index.MultiLockWaitersIn(l.Key.Namespace) {
+		if left := protocol.UntilReservation(oldest.Since, now); left > 0 {
+			l.recheckAfter(left)
+			return "", nil
+		}
+		// The turn to reserve can pass on without any event for this lock.
+		l.recheckAfter(PollInterval)
+		if set, err := readLocks(ctx, r.Client, objects.LocksIn(l.Key.Namespace, oldest.Locks)); err != nil || protocol.CanReserve(set.States) {
+			return oldest.UID, err
+		}
+	}
+	return "", nil
+}
+
+// commitMultiLocks carries out a decision's multi-lock plans. It returns when to retry.
+func (r *Reconciler) commitMultiLocks(ctx context.Context, d *decision, plans []protocol.MultiLockPlan) (time.Duration, error) {
+	errs := make([]error, len(plans))
+	for i, plan := range plans {
+		errs[i] = r.commitMultiLock(ctx, d, plan)
+	}
+	return splitStale(errs)
+}
+
+// commitMultiLock writes the locks one after another. After an interruption, the next decision
+// completes the acquisition or rolls it back.
+func (r *Reconciler) commitMultiLock(ctx context.Context, d *decision, plan protocol.MultiLockPlan) error {
+	m := d.MultiLocks[plan.Ref.UID]
+	if plan.Withdraw != 0 {
+		if err := r.withdraw(ctx, m.Requester, plan.Withdraw); err != nil {
+			return err
+		}
+	}
+	for i, next := range plan.Next {
+		if _, err := r.store(ctx, m.Objects[i], next); apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
+			return fmt.Errorf("%w: %w", ErrStale, err)
+		} else if err != nil {
+			return err
+		}
+	}
+	if !plan.Start {
+		return nil
+	}
+	return r.startMultiLock(ctx, d, m.Requester, plan.Next)
+}
+
+// startMultiLock starts a Job, or grants a claim, that holds all its locks. The locks must have been
+// read or written after the requester was read, which proves the holds.
+func (r *Reconciler) startMultiLock(ctx context.Context, d *decision, requester objects.Requester, locks []protocol.State) error {
+	h, _ := locks[0].Hold(requester.Request(locks[0].Spec).Owner)
+	var slots []string
+	for _, s := range locks {
+		if names := protocol.SlotsOf(s.Status, h.Owner); names != "" {
+			slots = append(slots, names)
+		}
+	}
+	if claim, ok := requester.(objects.Claim); ok {
+		return r.grantClaim(ctx, claim.LockClaim, h, strings.Join(slots, ","))
+	}
+	job := requester.(objects.Job).Job
+	if !jobstate.Of(job).CanResume(h) {
+		return nil
+	}
+	err := r.resume(ctx, job, h, strings.Join(slots, ","))
+	if err == nil && r.reported.MarkIfNew(job.UID, events.Granted) {
+		r.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Granted, "Grant",
+			"Holds DistLocks %s with fencing token %s", request.LockOf(job), diagnosis.EventHold{Token: h.FencingToken})
+	}
+	return err
+}
+
+// isRegranted reports whether somebody who wants several locks has only got a greater token.
+func isRegranted(lock *v1alpha1.DistLock, uid types.UID) bool {
+	return slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool {
+		return h.Ref != nil && h.Ref.UID == uid && h.Ref.APIVersion == v1alpha1.SeveralLocks
+	})
+}
+
+// enqueueMultiLockPeers wakes the locks that somebody wants together with this one. It may be their
+// turn now, or somebody has got this one and joins the queue of another.
+func (r *Reconciler) enqueueMultiLockPeers(q workQueue, lock *v1alpha1.DistLock) {
+	for _, entry := range r.Index.MultiLockWaiters(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
+		for _, name := range protocol.LockNames(entry.Locks) {
+			enqueue(q, types.NamespacedName{Namespace: lock.Namespace, Name: name})
+		}
+	}
+}

@@ -1,0 +1,214 @@
+package reconciler
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
+)
+
+// requestSet has the requests that a load has read.
+type requestSet struct {
+	requests  map[types.UID]*protocol.Request // by Job or claim; nil if it no longer requests the lock
+	counted   int                             // how many of them the index counts as waiting
+	barred    int                             // waiters from namespaces that the lock doesn't allow
+	contested map[types.UID]bool              // the Jobs in Observed.Groups, which may leave the queue
+	reserver  types.UID                       // the multi-lock request that may reserve locks, if any
+}
+
+// unseen is the Seen of a request that the watch has yet to show.
+const notYetWatched = math.MaxInt64
+
+// loadRequests makes the requests that can matter for this decision: of the holders, of
+// the stored queue, of the first that wait, and of those that always need a check. The
+// others are only counted.
+func (r *Reconciler) loadRequests(ctx context.Context, l *load) error {
+	if err := r.addHoldersAndQueue(ctx, l); err != nil {
+		return err
+	}
+	if err := r.confirmStoredOrder(ctx, l); err != nil {
+		return err
+	}
+	for _, entry := range r.Index.NeedingCheck(l.Key) {
+		if r.postpones(l, entry) {
+			continue
+		}
+		if _, err := r.requestOf(ctx, l, entry); err != nil {
+			return err
+		}
+	}
+	for _, add := range []func(context.Context, *load) error{r.addMultiLock, r.addHubRequests, r.addTimedOut, r.addQueueHead} {
+		if err := add(ctx, l); err != nil {
+			return err
+		}
+	}
+	for _, request := range queue.ByUID(l.requests) {
+		if request != nil {
+			l.Observed.Requests = append(l.Observed.Requests, *request)
+		}
+	}
+	_, all := r.Index.Position(l.Key, "")
+	l.Observed.MoreWaiting = max(all-l.counted, 0)
+	return nil
+}
+
+// addHoldersAndQueue makes the requests of the holders and of the stored queue. A holder
+// whose hold ends may want the lock again.
+func (r *Reconciler) addHoldersAndQueue(ctx context.Context, l *load) error {
+	for _, ref := range protocol.RefsIn(l.Lock.Status) {
+		kind := queue.KindOf(ref)
+		if kind == queue.Other {
+			continue
+		}
+		entry, known := r.Index.Find(l.Key, ref.UID)
+		if !known {
+			entry = queue.Entry{Kind: kind, UID: ref.UID, Name: ref.Name, FirstVersion: notYetWatched, Namespace: protocol.NamespaceOf(ref, "")}
+		}
+		if _, err := r.requestOf(ctx, l, entry); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addQueueHead adds the waiters that no other request may overtake (rule: order), so it must
+// be the last step that adds requests. Watch events arrive during a reconcile. Only a pass
+// that adds nothing is certain to have seen every waiter that arrived before the others.
+func (r *Reconciler) addQueueHead(ctx context.Context, l *load) error {
+	for {
+		before := len(l.requests)
+		if err := r.addGroups(ctx, l); err != nil {
+			return err
+		}
+		if err := r.addFirstWaiters(ctx, l); err != nil || len(l.requests) == before {
+			return err
+		}
+	}
+}
+
+// addFirstWaiters makes the requests of those that wait, in their order. It stops when
+// nobody further back could be granted the lock now or get a place in the stored queue.
+// Nobody behind an Exclusive request can be granted the lock.
+func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
+	var last queue.Entry
+	blocks := l.State.BlocksLaterRequests(l.Observed.Holds)
+	for wanted, blocked := 0, 0; blocked <= protocol.Limits.StoredQueue && wanted < protocol.Limits.StoredQueue+protocol.Limits.Holders; {
+		next := r.Index.WaitingAfter(l.Key, last, protocol.Limits.StoredQueue)
+		if len(next) == 0 {
+			return nil
+		}
+		for _, last = range next {
+			if !r.allows(l, last) {
+				continue // it is only looked at to tell it, and when it gives up
+			}
+			request, err := r.requestOf(ctx, l, last)
+			if err != nil {
+				return err
+			}
+			if request == nil || l.contested[last.UID] || !blocks(*request) {
+				continue
+			}
+			wanted++
+			if blocked > 0 || request.Mode == v1alpha1.Exclusive {
+				blocked++
+			}
+		}
+	}
+	return nil
+}
+
+// maxBarred is how many waiters from namespaces that a lock doesn't allow one reconcile reports to. Anyone can
+// create those, and each report is a write that the lock's next handover would wait for.
+const maxBarred = 2
+
+// postpones reports whether to leave a waiter to a later reconcile, which it schedules.
+func (r *Reconciler) postpones(l *load, entry queue.Entry) bool {
+	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Finding != queue.NoFinding || r.allows(l, entry) {
+		return false
+	}
+	if l.barred++; l.barred <= maxBarred {
+		return false
+	}
+	l.recheckAfter(100 * time.Millisecond)
+	return true
+}
+
+// allows reports whether the lock may be taken from the namespace of a Job or claim.
+func (r *Reconciler) allows(l *load, entry queue.Entry) bool {
+	return entry.Namespace == "" || l.State.Missing || protocol.Allows(l.Lock.Spec, l.Key.Namespace, entry.Namespace)
+}
+
+// requestOf returns the request of a Job or claim as it is now, or nil if it doesn't want
+// the lock.
+func (r *Reconciler) requestOf(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
+	if request, done := l.requests[entry.UID]; done {
+		return request, nil
+	}
+	l.recordNamespace(entry.Ref())
+	var request *protocol.Request
+	var err error
+	switch entry.Kind {
+	case queue.Job:
+		request, err = r.requestOfJob(ctx, l, entry)
+	case queue.Claim:
+		request, err = r.requestOfClaim(ctx, l, entry)
+	case queue.Other:
+	}
+	if err == nil && request == nil && l.Jobs[entry.UID] == nil && l.Claims[entry.UID] == nil {
+		r.Index.MarkDeleted(l.Key, entry.UID) // the API server says that it is gone
+	}
+	if request != nil && !request.Running && !r.InScope(cmp.Or(entry.Namespace, l.Key.Namespace)) {
+		request = nil // its namespace has left the scope, so it leaves the stored queue
+	}
+	if request != nil {
+		request.FirstVersion, request.Ineligible = entry.FirstVersion, l.checkEligible(*request) != nil
+	}
+	l.requests[entry.UID] = request
+	if entry.IsActive() && entry.Locks == "" {
+		l.counted++
+	}
+	return request, err
+}
+
+// confirmStoredOrder rereads the positions of Jobs that contradict the stored queue. A lagging cache can
+// still show a Job's position from before its revocation, and must not reorder the queue (rule: order).
+func (r *Reconciler) confirmStoredOrder(ctx context.Context, l *load) error {
+	var previous *protocol.Request
+	for _, w := range l.Lock.Status.Queue {
+		if w.Ref == nil || l.requests[w.Ref.UID] == nil || l.requests[w.Ref.UID].Running {
+			continue
+		}
+		requests := l.requests[w.Ref.UID]
+		if previous != nil && requests.JoinedBefore(*previous) {
+			if err := r.rereadPositions(ctx, l, previous, requests); err != nil {
+				return err
+			}
+		}
+		previous = requests
+	}
+	return nil
+}
+
+func (r *Reconciler) rereadPositions(ctx context.Context, l *load, requests ...*protocol.Request) error {
+	for _, req := range requests {
+		if l.Jobs[req.Ref.UID] == nil { // a claim's position is immutable
+			continue
+		}
+		job, err := r.liveJob(ctx, req.Ref, l.Key.Namespace)
+		if err != nil {
+			return err
+		}
+		if job != nil {
+			live := request.FromJob(job)
+			req.Since, req.Ahead = live.Since, live.Ahead
+		}
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package reconciler
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	testingclock "k8s.io/utils/clock/testing"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// arrivals serves one lock and its Jobs to a Reader, and lets a test deliver watch events
+// between two reads of one reconcile.
+type arrivals struct {
+	client.Client
+	reader *Reconciler
+	now    time.Time
+	lock   *v1alpha1.DistLock
+	jobs   map[string]*batchv1.Job
+	// during has what happens while the Reader reads the Job of that name, or serverTime.
+	during map[string]func()
+}
+
+const serverTime = "/version"
+
+func newArrivals(spec v1alpha1.DistLockSpec) *arrivals {
+	a := &arrivals{
+		now:  time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC),
+		lock: &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger", UID: "ledger", ResourceVersion: "100"}, Spec: spec},
+		jobs: map[string]*batchv1.Job{}, during: map[string]func(){},
+	}
+	clock := testingclock.NewFakeClock(a.now)
+	a.reader = New(&Cluster{Client: a, Live: a, Clock: clock})
+	a.reader.Server = &ServerClock{local: clock, client: &http.Client{Transport: a}, url: serverTime}
+	return a
+}
+
+func (a *arrivals) reading(name string) {
+	if event := a.during[name]; event != nil {
+		delete(a.during, name)
+		event()
+	}
+}
+
+func (a *arrivals) Get(_ context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	a.reading(key.Name)
+	if job, ok := into.(*batchv1.Job); ok {
+		a.jobs[key.Name].DeepCopyInto(job)
+	} else {
+		a.lock.DeepCopyInto(into.(*v1alpha1.DistLock))
+	}
+	return nil
+}
+
+func (a *arrivals) RoundTrip(*http.Request) (*http.Response, error) {
+	a.reading(serverTime)
+	return &http.Response{Header: http.Header{"Date": {a.now.Format(http.TimeFormat)}}, Body: http.NoBody}, nil
+}
+
+// arrive delivers the watch event of a gated Job. annotations alternates keys and values.
+func (a *arrivals) arrive(name string, age time.Duration, annotations ...string) {
+	job := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, ObjectMeta: metav1.ObjectMeta{
+		Namespace: a.lock.Namespace, Name: name, UID: types.UID(name), Generation: 1,
+		ResourceVersion: strconv.Itoa(len(a.jobs) + 1), CreationTimestamp: metav1.NewTime(a.now.Add(-age)),
+		Labels: map[string]string{v1alpha1.GatedLabel: "true"}, Annotations: map[string]string{v1alpha1.LockAnnotation: a.lock.Name},
+	}}
+	job.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobSuspended, Status: "True"}}
+	for i := 0; i < len(annotations); i += 2 {
+		job.Annotations[annotations[i]] = annotations[i+1]
+	}
+	a.jobs[name] = job
+	a.reader.Index.Update(client.ObjectKeyFromObject(a.lock), objects.EntryOfJob(job))
+}
+
+// wantGranted reconciles once and checks which Jobs acquire the lock.
+func (a *arrivals) wantGranted(t *testing.T, want ...string) {
+	t.Helper()
+	g, err := a.reader.readSnapshot(t.Context(), a, client.ObjectKeyFromObject(a.lock))
+	if err != nil || len(a.during) > 0 {
+		t.Fatalf("error %v, undelivered events %v", err, a.during)
+	}
+	_, effects := protocol.Decide(g.State, g.Observed, a.now)
+	var got []string
+	for _, h := range effects.Granted {
+		got = append(got, h.Ref.Name)
+	}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("granted %v, want %v", got, want)
+	}
+}
+
+// A Job that arrives during a reconcile does not overtake an earlier one.
+func TestQueue_ArrivalDuringReconcile(t *testing.T) {
+	for _, during := range []string{serverTime, "first"} {
+		t.Run(during, func(t *testing.T) {
+			a := newArrivals(v1alpha1.DistLockSpec{Slots: []string{"red", "green", "blue"}})
+			a.arrive("first", 3*time.Second, v1alpha1.WaitTimeoutAnnotation, "20s")
+			a.during[during] = func() {
+				a.arrive("exclusive", 2*time.Second, v1alpha1.ModeAnnotation, string(v1alpha1.Exclusive))
+				a.arrive("skips", time.Second, v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld)
+			}
+			a.wantGranted(t, "first")
+		})
+	}
+}
+
+// A Job with priority that arrives during a reconcile is not overtaken.
+func TestPriority_ArrivalDuringReconcile(t *testing.T) {
+	a := newArrivals(v1alpha1.DistLockSpec{Capacity: new(int32(3))})
+	a.arrive("first", 4*time.Second, v1alpha1.WaitTimeoutAnnotation, "20s")
+	a.during[serverTime] = func() { a.arrive("second", 3*time.Second) }
+	a.during["second"] = func() {
+		a.arrive("priority", 2*time.Second, v1alpha1.AheadAnnotation, "1m", v1alpha1.ModeAnnotation, string(v1alpha1.Exclusive))
+		a.arrive("last", time.Second)
+	}
+	a.wantGranted(t, "priority")
+}
+
+// Waiters that are leaving the queue do not hide the next waiter.
+func TestQueue_LeavingWaitersDoNotHideNext(t *testing.T) {
+	exclusive := []string{v1alpha1.ModeAnnotation, string(v1alpha1.Exclusive)}
+	for name, leaves := range map[string][]string{
+		"timed out":    {v1alpha1.WaitTimeoutAnnotation, "1s"},
+		"already done": {v1alpha1.OnceAnnotation, "migration"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newArrivals(v1alpha1.DistLockSpec{Capacity: new(int32(3)), Remember: 1})
+			a.lock.Status = protocol.State{Spec: a.lock.Spec}.Remember("migration").Status
+			a.arrive("first", time.Hour)
+			for i := range 3 * v1alpha1.MaxQueue {
+				a.arrive(fmt.Sprint("leaves-", i), time.Minute, append(leaves, exclusive...)...)
+			}
+			a.arrive("exclusive", 2*time.Second, exclusive...)
+			a.reader.Index.SetReported(client.ObjectKeyFromObject(a.lock), "exclusive", true)
+			a.arrive("last", time.Second)
+			a.wantGranted(t, "first")
+		})
+	}
+}

@@ -1,0 +1,74 @@
+package reconciler
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"k8s.io/client-go/rest"
+	"k8s.io/utils/clock"
+)
+
+// ServerClock is the API server's clock: the local one, and the difference between the two. It
+// is safe for concurrent use.
+type ServerClock struct {
+	local  clock.PassiveClock
+	client *http.Client
+	url    string
+
+	mu    sync.Mutex
+	ahead time.Duration // how much the server's clock is ahead of the local one
+	asked time.Time     // when the server was asked last, by the local clock; zero: never
+}
+
+// offsetLifetime is how long the difference between the clocks is relied on. Somebody may set one of
+// them.
+const offsetLifetime = 10 * time.Second
+
+// NewServerClock returns a clock that asks the API server with an HTTP client.
+func NewServerClock(local clock.PassiveClock, config *rest.Config, client *http.Client) (*ServerClock, error) {
+	base, _, err := rest.DefaultServerUrlFor(config)
+	if err != nil {
+		return nil, fmt.Errorf("the API server's address: %w", err)
+	}
+	return &ServerClock{local: local, client: client, url: base.JoinPath("/version").String()}, nil
+}
+
+// Now returns the time on the API server's clock, and whether the server was asked lately.
+func (c *ServerClock) Now() (now time.Time, fresh bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.local.Now().Add(c.ahead), !c.asked.IsZero() && c.local.Since(c.asked) < offsetLifetime
+}
+
+// Time returns the time on the API server's clock. It asks the server, unless that was done lately.
+func (c *ServerClock) Time(ctx context.Context) (time.Time, error) {
+	if now, fresh := c.Now(); fresh {
+		return now, nil
+	}
+	return c.Ask(ctx)
+}
+
+// Ask asks the API server for its time. It is exact to the second, and never too late.
+func (c *ServerClock) Ask(ctx context.Context) (time.Time, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url, http.NoBody)
+	if err != nil {
+		return time.Time{}, err
+	}
+	response, err := c.client.Do(request)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("requesting the API server's time: %w", err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	now, err := http.ParseTime(response.Header.Get("Date"))
+	if err != nil {
+		return time.Time{}, fmt.Errorf("the API server's time: %w", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.asked = c.local.Now()
+	c.ahead = now.Sub(c.asked)
+	return now, nil
+}

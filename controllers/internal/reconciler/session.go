@@ -1,0 +1,90 @@
+package reconciler
+
+import (
+	"context"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// idleLocksPerSecond is how many locks that nobody wants are looked at in a second, after the session
+// of their holder has ended.
+const idleLocksPerSecond = 100
+
+// SessionIndex is the index of cached locks by the uids of the sessions that their holds are
+// bound to.
+const SessionIndex = "distlock-session"
+
+// SessionsOf returns the uids of the sessions that a lock's holds are bound to.
+func SessionsOf(o client.Object) (uids []string) {
+	lock, ok := o.(*v1alpha1.DistLock)
+	if !ok {
+		return nil
+	}
+	for _, h := range lock.Status.Holders {
+		if protocol.InSession(h) {
+			uids = append(uids, string(h.Ref.UID))
+		}
+	}
+	return uids
+}
+
+// loadSessionHold returns the facts about a hold that is bound to a session.
+//
+// A session is a lock that is held once, so it has ended when nobody holds it any more. Its
+// holder renews that lock and not this one. So the end must be proven by a live read: it shows
+// that the write that expired the session was stored, and then no later renewal can be.
+func (r *Reconciler) loadSessionHold(ctx context.Context, l *load, h v1alpha1.Hold) (facts protocol.HoldFacts, err error) {
+	session := &v1alpha1.DistLock{}
+	found, err := r.find(ctx, l, h.Ref, session)
+	if err == nil && found && len(session.Status.Holders) == 0 { // the cache may lag
+		found, err = r.findLive(ctx, l.Key.Namespace, h.Ref, session)
+	}
+	if err != nil || !found || len(session.Status.Holders) == 0 {
+		facts.SessionEnded = err == nil
+		return facts, err
+	}
+	heartbeat := session.Status.Holders[0]
+	facts.SessionLease, facts.Revoked = protocol.Lease(heartbeat), r.Tracker.RevokedFor(l.Lock.UID, h.Owner)
+	return facts, r.loadSessionPod(ctx, l, h.Ref.UID, heartbeat)
+}
+
+// loadSessionPod notes the pod of the program that has a session. Its heartbeat is for a lock
+// that was made on first use, so there is a LockClaim.
+func (r *Reconciler) loadSessionPod(ctx context.Context, l *load, session types.UID, heartbeat v1alpha1.Hold) error {
+	if queue.KindOf(heartbeat.Ref) != queue.Claim {
+		return nil
+	}
+	claim := &v1alpha1.LockClaim{}
+	found, err := r.find(ctx, l, heartbeat.Ref, claim)
+	if found {
+		l.sessionPods[session] = objects.PodOfClaim(claim)
+	}
+	return err
+}
+
+// enqueueSessionLocks wakes the locks whose holds end because a lock was a session, and is not held
+// any more. There may be thousands of them. So those that nobody wants come one after the other, and
+// hold up no other lock.
+func (r *Reconciler) enqueueSessionLocks(q workQueue, session *v1alpha1.DistLock) {
+	var bound v1alpha1.DistLockList
+	err := r.Client.List(context.Background(), &bound, client.InNamespace(session.Namespace), client.UnsafeDisableDeepCopy,
+		client.MatchingFields{SessionIndex: string(session.UID)}, client.DisableReadYourWritesConsistency)
+	if err != nil { // the cache is not there yet, and will show all locks when it is
+		return
+	}
+	for i := range bound.Items {
+		lock := client.ObjectKeyFromObject(&bound.Items[i])
+		if r.IsRequested(lock) {
+			enqueue(q, lock)
+		} else {
+			q.AddAfter(reconcile.Request{NamespacedName: lock}, r.idleLimiter.Reserve().Delay())
+		}
+	}
+}

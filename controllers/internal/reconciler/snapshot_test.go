@@ -1,0 +1,26 @@
+package reconciler
+
+import (
+	"testing"
+
+	"k8s.io/utils/clock"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+)
+
+// The hold is revoked, and people are told so, after its Job is gone.
+func TestEvents_ForgottenWithHold(t *testing.T) {
+	r := New(&Cluster{Clock: clock.RealClock{}})
+	held := &v1alpha1.DistLock{}
+	held.UID = "lock"
+	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}}
+	r.observeLock(held)
+	r.reported.MarkIfNew("job", events.Revoked)
+	free := held.DeepCopy()
+	free.Status.Holders = nil
+	r.observeLock(free)
+	if !r.reported.MarkIfNew("job", events.Revoked) {
+		t.Error("it is remembered")
+	}
+}

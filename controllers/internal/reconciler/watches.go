@@ -1,0 +1,215 @@
+package reconciler
+
+import (
+	"cmp"
+	"context"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/workqueue"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Each watch first notes what it shows, in the order of the events, and then wakes the
+// reconciler of the lock. So the reconciler always sees what woke it.
+
+type workQueue = workqueue.TypedRateLimitingInterface[reconcile.Request]
+
+// watchOf calls onChange with each object that a watch shows, and with the version before
+// it; the zero value stands for none. It calls onDelete with each object that is gone;
+// known says whether last is really its last version. If a watch was interrupted, it shows
+// an object that was deleted and created again as a change. watchOf then calls both.
+func watchOf[T client.Object](onChange func(q workQueue, before, now T), onDelete func(q workQueue, last T, known bool)) handler.EventHandler {
+	var none T
+	return handler.Funcs{
+		CreateFunc: func(_ context.Context, e event.CreateEvent, q workQueue) { onChange(q, none, e.Object.(T)) },
+		UpdateFunc: func(_ context.Context, e event.UpdateEvent, q workQueue) {
+			before := e.ObjectOld.(T)
+			if before.GetUID() != e.ObjectNew.GetUID() {
+				onDelete(q, before, false)
+				before = none
+			}
+			onChange(q, before, e.ObjectNew.(T))
+		},
+		DeleteFunc: func(_ context.Context, e event.DeleteEvent, q workQueue) {
+			onDelete(q, e.Object.(T), !e.DeleteStateUnknown)
+		},
+	}
+}
+
+func enqueue(q workQueue, lock types.NamespacedName) { q.Add(reconcile.Request{NamespacedName: lock}) }
+
+func enqueueAll(q workQueue, locks []types.NamespacedName) {
+	for _, lock := range locks {
+		enqueue(q, lock)
+	}
+}
+
+// OnLocks returns the handler for DistLock events.
+func (r *Reconciler) OnLocks() handler.EventHandler {
+	return watchOf(func(q workQueue, before, now *v1alpha1.DistLock) {
+		if !r.Tracker.IsOutdated(now) { // an old version comes after a live read that showed a newer one
+			r.observeLock(now)
+		}
+		enqueue(q, client.ObjectKeyFromObject(now))
+		enqueueAll(q, r.Keys.Observe(now))
+		edited := before != nil && before.Generation != now.Generation && (before.Spec.PerKey || now.Spec.PerKey)
+		if now.Spec.PerKey && before == nil || edited {
+			r.enqueueRequestedKeys(q, now)
+		}
+		if edited {
+			r.enqueueExistingKeys(q, now)
+		}
+		r.enqueueMultiLockPeers(q, now)
+		if before != nil && len(before.Status.Holders) > 0 && len(now.Status.Holders) == 0 {
+			r.enqueueSessionLocks(q, now)
+		}
+	}, func(q workQueue, last *v1alpha1.DistLock, _ bool) {
+		r.Tracker.ForgetLock(last.UID)
+		r.reported.Forget(last.UID)
+		key := client.ObjectKeyFromObject(last)
+		if !r.Keys.Evicting(key) || r.IsRequested(key) { // an evicted key leaves nothing to do
+			enqueue(q, key)
+		}
+		enqueueAll(q, r.Keys.Forget(key))
+		r.enqueueMultiLockPeers(q, last)
+		r.enqueueSessionLocks(q, last)
+	})
+}
+
+// Transform must see each Job, pod and claim before it is cached. It removes what the
+// controller doesn't read, and notes who asks for which lock.
+func (r *Reconciler) Transform(obj any) (any, error) {
+	objects.Strip(obj)
+	switch o := obj.(type) {
+	case *batchv1.Job:
+		r.Tracker.RecordSuccess(o.UID, jobstate.Of(o).SucceededWork())
+		for _, lock := range objects.LocksOf(o) {
+			r.Index.Update(lock, objects.EntryOfJob(o))
+		}
+	case *v1alpha1.LockClaim:
+		if protocol.ClaimIsDone(o) && o.Status.FencingToken != 0 {
+			r.Tracker.RecordSuccess(o.UID, o.Spec.Once)
+		}
+		for _, lock := range objects.LocksOfClaim(o) {
+			r.Index.Update(lock, objects.EntryOfClaim(o))
+		}
+	}
+	return obj, nil
+}
+
+// OnClaims returns the handler for LockClaim events.
+func (r *Reconciler) OnClaims() handler.EventHandler {
+	return watchOf(func(q workQueue, _, now *v1alpha1.LockClaim) {
+		if now.Spec.RenewSeconds != nil {
+			r.Tracker.ObserveRenewal(now)
+		}
+		enqueueAll(q, objects.LocksOfClaim(now))
+	}, func(q workQueue, last *v1alpha1.LockClaim, _ bool) {
+		for _, lock := range objects.LocksOfClaim(last) {
+			r.Index.Remove(lock, last.UID)
+		}
+		r.Tracker.ForgetJob(last.UID)
+		r.reported.Forget(last.UID)
+		enqueueAll(q, objects.LocksOfClaim(last))
+	})
+}
+
+// OnJobs returns the handler for Job events.
+func (r *Reconciler) OnJobs() handler.EventHandler {
+	return watchOf(func(q workQueue, before, now *batchv1.Job) {
+		f := jobstate.Of(now)
+		if before != nil {
+			was := jobstate.Of(before)
+			if f == was && objects.SameAnnotations(before, now) {
+				return // a change of anything else wakes nobody
+			}
+			if was.Lock != f.Lock {
+				for _, lock := range objects.LocksOf(before) {
+					r.Index.Remove(lock, before.UID)
+				}
+				enqueueAll(q, objects.LocksOf(before))
+			}
+		}
+		r.Tracker.ObserveJob(now.UID, f)
+		enqueueAll(q, objects.LocksOf(now))
+	}, func(q workQueue, last *batchv1.Job, known bool) {
+		if !r.InScope(last.Namespace) {
+			r.forgetJob(q, last)
+			return
+		}
+		var f protocol.JobState
+		if known {
+			f = jobstate.Of(last)
+		}
+		podsLeft := false
+		for _, lock := range objects.LocksOf(last) {
+			podsLeft = r.Index.MarkDeleted(lock, last.UID) || podsLeft
+		}
+		r.Tracker.JobDeleted(last.UID, f, podsLeft)
+		r.reported.Forget(last.UID)
+		enqueueAll(q, objects.LocksOf(last))
+	})
+}
+
+// forgetJob removes a Job whose namespace has left the scope. It was not deleted, so no grace period begins.
+func (r *Reconciler) forgetJob(q workQueue, job *batchv1.Job) {
+	for _, lock := range objects.LocksOf(job) {
+		r.Index.Remove(lock, job.UID)
+		enqueue(q, lock)
+	}
+	r.Tracker.ForgetJob(job.UID)
+	r.reported.Forget(job.UID)
+}
+
+// OnPods wakes the lock that a pod names when the pod has ended, is stuck or is gone. The watch may
+// show a pod for the first time when it has ended already.
+func (r *Reconciler) OnPods() handler.EventHandler {
+	return watchOf(func(q workQueue, before, now *corev1.Pod) {
+		before = cmp.Or(before, &corev1.Pod{})
+		if objects.IsTerminal(now) && !objects.IsTerminal(before) || now.Status.Reason != before.Status.Reason {
+			enqueueAll(q, objects.LocksOf(now))
+		}
+	}, func(q workQueue, last *corev1.Pod, _ bool) { enqueueAll(q, objects.LocksOf(last)) })
+}
+
+// OnElection wakes every requested lock when this replica becomes the leader, which reports to waiters.
+func (r *Reconciler) OnElection(q workQueue) {
+	r.reported.ForgetAll()
+	enqueueAll(q, r.Index.ResetAllReported())
+}
+
+// FindDeletedHolders starts the grace period of each holder's Job that was deleted before this replica started (rule:
+// pods before the next). Otherwise it would start only when the replica first reconciles the lock.
+func (r *Reconciler) FindDeletedHolders(ctx context.Context) {
+	var locks v1alpha1.DistLockList
+	if err := r.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy); err != nil {
+		log.FromContext(ctx).Error(err, "can't list the locks; holds of deleted Jobs are found later")
+	}
+	for _, l := range diagnosis.Pointers(locks.Items) {
+		for _, h := range l.Status.Holders {
+			if queue.KindOf(h.Ref) != queue.Job {
+				continue
+			}
+			if _, exists := r.Index.Find(client.ObjectKeyFromObject(l), h.Ref.UID); exists {
+				continue
+			}
+			if job, err := r.liveJob(ctx, h.Ref, l.Namespace); err == nil && job == nil {
+				r.observeLock(l)
+				r.Tracker.MarkEnded(h.Ref.UID)
+			}
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package reconciler
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
+	"github.com/distlock-dev/distlock/controllers/internal/hub"
+)
+
+const (
+	// Workers is the number of concurrent reconciles to run.
+	Workers = 16
+	// WorkersPerNamespace is how many of them one namespace may occupy.
+	WorkersPerNamespace = 8
+	// maxHubWorkers is how many of them may wait for hubs. The rest stay available for local locks.
+	maxHubWorkers = 4
+)
+
+// Classify places a lock in the work queue. A lock with a hub permit goes first, because other namespaces
+// wait for that permit. Requested locks are next. So are evicted keys, because a steady stream of new keys
+// would otherwise starve their deletion.
+func (r *Reconciler) Classify(lock types.NamespacedName) fair.Class {
+	class := fair.Class{Namespace: r.Index.RequestingNamespace(lock)}
+	if class.Namespace != lock.Namespace && r.Client.Get(context.Background(), lock, &v1alpha1.DistLock{}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) == nil {
+		class.Namespace = lock.Namespace // only a missing lock uses the turn of the namespace that names it
+	}
+	switch {
+	case r.hubWorkers.isAdmitted(lock):
+		class.Priority = 2
+	case r.IsRequested(lock) || r.Keys.Evicting(lock):
+		class.Priority = 1
+	}
+	return class
+}
+
+// hubWorkers is a non-blocking semaphore for reconciles that send requests to a hub.
+type hubWorkers struct {
+	mu       sync.Mutex
+	admitted sets.Set[types.NamespacedName]
+	waiting  fair.Queue[types.NamespacedName]
+}
+
+func newHubWorkers() *hubWorkers {
+	h := &hubWorkers{admitted: sets.New[types.NamespacedName]()}
+	h.waiting.Classify = fair.ByNamespace
+	return h
+}
+
+func (h *hubWorkers) isAdmitted(lock types.NamespacedName) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.admitted.Has(lock)
+}
+
+// admit reports whether a lock has a permit. If not, the lock is queued for one.
+func (h *hubWorkers) admit(lock types.NamespacedName) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.admitted.Has(lock) || len(h.admitted) < maxHubWorkers {
+		h.admitted.Insert(lock)
+		return true
+	}
+	h.waiting.Push(lock)
+	return false
+}
+
+// release passes a lock's permit, if it has one, to the next waiting lock, and wakes that lock.
+func (h *hubWorkers) release(lock types.NamespacedName, wake func(types.NamespacedName)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.admitted.Delete(lock)
+	if len(h.admitted) < maxHubWorkers && h.waiting.Len() > 0 {
+		next := h.waiting.Pop()
+		h.admitted.Insert(next)
+		wake(next)
+	}
+}
+
+// needsHub reports, from caches alone, whether a lock lives in a hub or still has claims at one.
+func (r *Reconciler) needsHub(ctx context.Context, key types.NamespacedName) bool {
+	hubs := r.Hubs.Except("")
+	if len(hubs) == 0 {
+		return false
+	}
+	lock := &v1alpha1.DistLock{}
+	if err := r.Client.Get(ctx, key, lock, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err == nil && lock.Spec.Hub != nil {
+		return true
+	}
+	return slices.ContainsFunc(hubs, func(h *hub.Hub) bool {
+		claims, _ := h.Claims(ctx, key) // an unreachable hub gets no requests
+		return len(claims) > 0
+	})
+}

@@ -1,0 +1,106 @@
+package report
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/hub"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// reportBlocker reports a persistent blocker once: on the lock, on the next Job, and on a holder that can't run.
+func (r *Reporter) reportBlocker(v View, e protocol.Effects) {
+	b := v.Blocker
+	if !b.Persistent {
+		return
+	}
+	note := fmt.Sprintf("DistLock %s is %s", v.Key.Name, b.Detail)
+	if b.Reason != diagnosis.ForHub {
+		note = fmt.Sprintf("DistLock %s is %s", v.Key.Name, heldBy(v))
+	}
+	warn := func(on client.Object, related runtime.Object) {
+		if r.Reported.MarkIfNew(on.GetUID(), events.Blocked, b.Key()) {
+			r.Events.Eventf(on, related, corev1.EventTypeWarning, events.Blocked, "Wait", "%s", note)
+		}
+	}
+	var holder runtime.Object
+	if job := jobOf(v, b.Hold.Ref); job != nil {
+		if holder = job; b.Reason == diagnosis.ForStart {
+			warn(job, v.Lock)
+		}
+	}
+	warn(v.Lock, holder)
+	if len(e.Waiting) > 0 && !v.IsCrossNamespace(e.Waiting[0]) {
+		if next := jobOf(v, e.Waiting[0].Ref); next != nil {
+			warn(next, v.Lock)
+		}
+	}
+}
+
+// PauseChanged reports on the lock that it was paused or resumed. It returns whether that is news.
+func (r *Reporter) PauseChanged(v View) bool {
+	switch {
+	case v.State.Missing:
+		return false
+	case v.Pause != nil && r.Reported.MarkIfNew(v.Lock.UID, events.Paused, string(v.Pause.UID)):
+		r.Events.Eventf(v.Lock, v.Pause, corev1.EventTypeNormal, events.Paused, "Pause", "DistLock %s is %s", v.Key.Name, diagnosis.PauseText(v.Pause))
+	case v.Pause == nil && r.Reported.Clear(v.Lock.UID, events.Paused):
+		r.Events.Eventf(v.Lock, nil, corev1.EventTypeNormal, events.Resumed, "Resume", "DistLock %s is no longer paused", v.Key.Name)
+	default:
+		return false
+	}
+	r.Index.ResetReported(v.Key)
+	return true
+}
+
+// reportPause reports a pause to the waiting Jobs.
+func (r *Reporter) reportPause(v View, e protocol.Effects) {
+	if v.Pause == nil || v.State.Missing {
+		return
+	}
+	for _, w := range slices.Concat(e.Waiting, e.MultiLockBlocked) {
+		if job := jobOf(v, w.Ref); job != nil && r.Reported.MarkIfNew(job.UID, events.Paused, pauseKey(v, w)) {
+			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Paused, "Wait", "DistLock %s is %s", v.Key.Name, diagnosis.PauseText(v.Pause))
+		}
+	}
+}
+
+// pauseKey distinguishes pauses, except for a multi-lock Job, whose paused locks would report in turn.
+func pauseKey(v View, w protocol.Request) string {
+	if w.Ref.APIVersion == v1alpha1.SeveralLocks {
+		return ""
+	}
+	return string(v.Pause.UID)
+}
+
+const (
+	// hubCheckInterval is how often the hub of an idle lock is checked. The check sends no request.
+	hubCheckInterval = 30 * time.Second
+	// hubReportInterval is how often the state is reported again, because events expire.
+	hubReportInterval = 30 * time.Minute
+)
+
+// HubState reports on a lock whether its hub is available. It returns when to call it again.
+func (r *Reporter) HubState(v View) time.Duration {
+	if v.Lock.Spec.Hub == nil || protocol.ParentRef(v.Lock) != nil {
+		return 0
+	}
+	period := diagnosis.TimeText(r.Clock.Now().Truncate(hubReportInterval))
+	switch err := v.HubErr; {
+	case errors.Is(err, hub.ErrConnecting):
+	case err == nil && r.Reported.MarkIfNew(v.Lock.UID, events.HubAvailable, period):
+		r.Events.Eventf(v.Lock, nil, corev1.EventTypeNormal, events.HubAvailable, "Connect", "Hub %s is available", v.Lock.Spec.Hub.Name)
+	case err != nil && r.Reported.MarkIfNew(v.Lock.UID, events.HubUnavailable, period):
+		r.Events.Eventf(v.Lock, nil, corev1.EventTypeWarning, events.HubUnavailable, "Connect", "%v", err)
+	}
+	return hubCheckInterval
+}

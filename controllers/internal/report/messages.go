@@ -1,0 +1,99 @@
+package report
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// PermitsUnused explains that requested permits have no effect on a lock without a capacity.
+// It returns "" if that does not apply.
+func PermitsUnused(h v1alpha1.Hold, field string, permits *int32) string {
+	if h.Mode != v1alpha1.Exclusive || permits == nil || *permits == 1 {
+		return ""
+	}
+	return fmt.Sprintf(", exclusively: %s: %d has no effect without spec.capacity; set a capacity, or omit the permits", field, *permits)
+}
+
+// WhyNotGranted explains why a request was not granted the lock.
+func WhyNotGranted(v View, req protocol.Request) string {
+	switch {
+	case v.IsCrossNamespace(req) && (v.State.Missing || req.Ineligible):
+		return HiddenLockMessage
+	case v.Pause != nil && !req.Ineligible && !v.State.Missing && !v.State.ExceedsCapacity(req.Waiter):
+		return WhyWaiting(v, protocol.ErrHeld)
+	case v.IsCrossNamespace(req) && !v.State.ExceedsCapacity(req.Waiter):
+		return protocol.ErrHeld.Error()
+	case v.State.Missing:
+		return protocol.ErrMissing.Error()
+	case req.Ineligible:
+		return "the request is invalid"
+	case v.State.ExceedsCapacity(req.Waiter):
+		return protocol.ErrTooManyPermits.Error()
+	case v.Lock.Spec.Hub != nil && req.MultiLock:
+		return "it is granted by hub " + v.Lock.Spec.Hub.Name + " and can't be part of a multi-lock request"
+	case v.Lock.Spec.Hub != nil && req.AtHub.Reason != "":
+		return req.AtHub.Reason
+	case len(v.Lock.Status.Holders) > 0:
+		return WhyWaiting(v, protocol.ErrHeld)
+	case v.Lock.Status.ClosedSeconds > 0:
+		return protocol.ErrCooldown.Error()
+	}
+	return protocol.ErrQueued.Error()
+}
+
+// WhyWaiting explains why a request is waiting. why is from protocol.Effects.
+func WhyWaiting(v View, why error) string {
+	switch {
+	case v.Pause != nil:
+		return "the lock is " + diagnosis.PauseText(v.Pause)
+	case !errors.Is(why, protocol.ErrHeld) || len(v.Lock.Status.Holders) == 0:
+		return fmt.Sprint(why)
+	}
+	return heldBy(v)
+}
+
+// heldBy names the holder and its blocker. Released plugins parse "OWNER with fencing token N " and
+// the text after the semicolon.
+func heldBy(v View) string {
+	holders := v.Lock.Status.Holders
+	h := holders[0]
+	if v.Blocker.Hold.Owner != "" {
+		h = v.Blocker.Hold
+	}
+	s := fmt.Sprintf("held by %s with fencing token %d since %s", holderName(v, h), h.FencingToken, diagnosis.TimeText(h.AcquireTime.Time))
+	if more := len(holders) - 1; more > 0 {
+		s += fmt.Sprintf(" and %d more", more)
+	}
+	if v.Blocker.Detail != "" {
+		s += "; " + v.Blocker.Detail
+	}
+	return s
+}
+
+// holderName returns the owner of a hold. The owner of a claim's hold is only a uid, so the
+// name of the claim is added.
+func holderName(v View, h v1alpha1.Hold) string {
+	if queue.KindOf(h.Ref) == queue.Claim {
+		return h.Owner + " (" + cmp.Or(diagnosis.MemberName(v.Claims[h.Ref.UID]), diagnosis.ClaimText(h.Ref)) + ")"
+	}
+	return h.Owner
+}
+
+// missingLockMessage says that a lock does not exist. If it does not allow another namespace, those
+// there are told the same.
+func missingLockMessage(v View, w protocol.Request) string {
+	if v.IsCrossNamespace(w) {
+		return fmt.Sprintf("Waiting for DistLock %s: %s", v.Key, HiddenLockMessage)
+	}
+	return fmt.Sprintf("Waiting for DistLock %s, which does not exist in this namespace. %s", v.Key.Name, v.Remedy)
+}
+
+// HiddenLockMessage is for those in other namespaces than a lock. It must not tell whether the lock
+// exists.
+const HiddenLockMessage = "it does not exist, or does not allow this namespace"

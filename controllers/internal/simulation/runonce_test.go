@@ -1,0 +1,105 @@
+package simulation
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// A handover does not repeat finished work.
+func TestRunOnce_Handover(t *testing.T) {
+	forKinds(t, allKinds, func(w *world, kind requestKind) {
+		w.withLocks(spec{Remember: 10}, "a")
+		w.local.start(request{kind: program, locks: "a", once: "w", duration: 5 * time.Second})
+		w.local.submit(request{kind: kind, locks: "a", once: "w"})
+	})
+}
+
+// A member does not repeat work that an application finished at the hub.
+func TestRunOnce_FinishedByApplicationAtHub(t *testing.T) {
+	forKinds(t, boundKinds, func(w *world, kind requestKind) {
+		w.withHubLock(spec{Remember: 10})
+		w.hub.start(request{kind: program, locks: "a", once: "w", duration: 5 * time.Second})
+		w.local.submit(request{kind: kind, locks: "a", once: "w"})
+	})
+}
+
+// Shared claims run the same work once, and different work concurrently.
+func TestRunOnce_SharedClaims(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		w.local.start(request{kind: program, locks: "a", duration: 5 * time.Second})
+		for _, work := range []string{"w", "w", "x"} {
+			w.local.submit(request{kind: claim, locks: "a", once: work, mode: v1alpha1.Shared, duration: time.Minute})
+		}
+		w.within(10*time.Second, "w and x run", func() bool { return len(w.runs) == 3 })
+	})
+}
+
+// Work is recorded if its claim is deleted while the controller is paused.
+func TestRunOnce_ClaimDeletedWhileControllerStalls(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 5 * time.Second, hasty: true})
+		w.local.submit(request{kind: claim, locks: "a", once: "w"})
+		w.runFor(time.Second)
+		for _, r := range w.local.replicas {
+			w.pause(r.process, 10*time.Second)
+		}
+	})
+}
+
+// Scheduled runs and named work do not evict each other's records.
+func TestRunOnce_SeparateRecordLimits(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 2}, "a")
+		for _, work := range []string{"schema-1", "report@60", "report@120", "report@180", "schema-1", "schema-2", "schema-3", "report@120"} {
+			w.local.complete(request{kind: claim, locks: "a", once: work})
+		}
+		if got, want := w.local.lock("a").Status.Done, []string{"report@120", "report@180", "schema-2", "schema-3"}; !slices.Equal(got, want) {
+			w.failf("status.done is %v, want %v", got, want)
+		}
+	})
+}
+
+// Orphaned scheduled runs do not count as the same work.
+func TestRunOnce_OrphanedScheduledRuns(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		for _, tick := range []int64{60, 120, 120, 180} {
+			w.local.submit(request{kind: job, locks: "a", once: "report", tick: tick})
+		}
+	})
+}
+
+// Waiters for finished work do not hide the next waiter.
+func TestRunOnce_DoneWaitersDoNotHideNext(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 10 * time.Second})
+		for range 4 * v1alpha1.MaxQueue {
+			w.local.submit(request{kind: claim, locks: "a", once: "w"})
+		}
+		next := w.local.submit(request{kind: claim, locks: "a"})
+		w.within(time.Minute, "w is recorded", func() bool { return len(w.local.lock("a").Status.Done) > 0 })
+		if holders := w.local.lock("a").Status.Holders; len(holders) != 1 || holders[0].Ref.Name != next.name {
+			w.failf("the release did not hand over to %s", next.name)
+		}
+	})
+}
+
+// Work that succeeds just as it is revoked is recorded.
+func TestRunOnce_SuccessRacesRevoke(t *testing.T) {
+	for seed := range uint64(20) {
+		simulate(t, seed, func(w *world) {
+			w.withLocks(spec{Remember: 5}, "a")
+			w.local.start(request{kind: job, locks: "a", once: "w"})
+			w.local.submit(request{kind: job, locks: "a", once: "w"})
+			w.runFor(time.Second + time.Millisecond)
+			w.local.revoke("a")
+			w.settle()
+		})
+	}
+}

@@ -1,0 +1,71 @@
+package tracker
+
+import (
+	"maps"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+)
+
+// renewal is the value with which a claim was last renewed, and when that was first seen.
+type renewal struct {
+	value string
+	first time.Time
+}
+
+// ObserveRenewal notes a version of a claim that has to be renewed, and returns for how long it was
+// seen without a renewal.
+func (t *Tracker) ObserveRenewal(c *v1alpha1.LockClaim) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.observeRenewal(t.renewals, c)
+}
+
+// ObserveHubClaims notes a lock's claims at its hub, and returns how long each was seen without a
+// renewal, by its UID at the hub. Claims that are no longer listed are forgotten.
+func (t *Tracker) ObserveHubClaims(lock types.UID, claims map[types.UID]*v1alpha1.LockClaim) map[types.UID]time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	seen, known := t.locks[lock]
+	if !known {
+		return nil
+	}
+	if seen.hubRenewals == nil {
+		seen.hubRenewals = map[types.UID]renewal{}
+		t.locks[lock] = seen
+	}
+	ages := make(map[types.UID]time.Duration, len(claims))
+	for _, c := range claims {
+		ages[c.UID] = t.observeRenewal(seen.hubRenewals, c)
+	}
+	maps.DeleteFunc(seen.hubRenewals, func(uid types.UID, _ renewal) bool {
+		_, listed := ages[uid]
+		return !listed
+	})
+	return ages
+}
+
+func (t *Tracker) observeRenewal(renewals map[types.UID]renewal, c *v1alpha1.LockClaim) time.Duration {
+	value := objects.RenewalOf(c)
+	seen, known := renewals[c.UID]
+	if !known || seen.value != value {
+		seen = renewal{value, t.clock.Now()}
+		renewals[c.UID] = seen
+	}
+	return t.clock.Since(seen.first)
+}
+
+// TakeRetry reports whether a Job or claim may get another hub claim. It allows one per interval.
+func (t *Tracker) TakeRetry(object types.UID, interval time.Duration) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.retried, func(_ types.UID, at time.Time) bool { return t.clock.Since(at) >= interval })
+	_, recently := t.retried[object]
+	if !recently {
+		t.retried[object] = t.clock.Now()
+	}
+	return !recently
+}

@@ -1,0 +1,218 @@
+// Package tracker remembers what this process saw of locks and Jobs, and when.
+package tracker
+
+import (
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Tracker has the times at which this process saw changes, on its own monotonic clock.
+// It uses no timestamp that another machine wrote (rule: the holder stops first). The
+// watches feed it on every replica, so each one counts by itself. It is safe for concurrent
+// use.
+type Tracker struct {
+	clock clock.PassiveClock
+
+	mu              sync.Mutex
+	locks           map[types.UID]lockState
+	jobs            map[types.UID]protocol.JobState
+	renewals        map[types.UID]renewal // of claims
+	finished        finishedWork
+	retried         map[types.UID]time.Time
+	members         map[string]memberStatus // by namespace
+	endedSince      map[types.UID]time.Time
+	recentlyDeleted []types.UID // Jobs that were not finished when they were deleted, the latest at the end
+}
+
+type lockState struct {
+	newest     int64                // resourceVersion
+	holds      map[string]holdState // by owner
+	cooldown   protocol.ObservedCooldown[time.Time]
+	waiting    int32     // status.waiting
+	countSince time.Time // when this value was first seen
+	usedAt     time.Time // when it was last wanted, or changed
+	blocker    blockerState
+
+	hubRenewals map[types.UID]renewal // of its claims at a hub
+}
+
+type holdState struct {
+	protocol.ObservedHold[time.Time]
+	object    types.UID // the Job, claim or session behind the hold; empty: none
+	revoked   time.Time // when it was first seen to be revoked
+	multiLock bool
+	pinned    v1alpha1.PinnedRequest // kept if an older version drops it from the lock
+}
+
+// blockerState is what keeps the next in the queue from getting the lock.
+type blockerState struct {
+	name  string
+	first time.Time
+	why   string
+	asked time.Time // when why was found out
+}
+
+// New returns Tracker that have seen nothing yet.
+func New(c clock.PassiveClock) *Tracker {
+	return &Tracker{
+		clock:      c,
+		locks:      map[types.UID]lockState{},
+		jobs:       map[types.UID]protocol.JobState{},
+		renewals:   map[types.UID]renewal{},
+		finished:   finishedWork{work: map[types.UID]string{}},
+		retried:    map[types.UID]time.Time{},
+		members:    map[string]memberStatus{},
+		endedSince: map[types.UID]time.Time{},
+	}
+}
+
+// ObserveLock notes a version of a lock. It returns the objects whose hold has ended since
+// the version before, and removes what was seen of them.
+func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.clock.Now()
+	seen, known := t.locks[l.UID]
+	before := seen.holds
+	seen.holds = make(map[string]holdState, len(l.Status.Holders))
+	for _, h := range l.Status.Holders {
+		hold := holdState{ObservedHold: before[h.Owner].Observe(h, now), pinned: protocol.PinnedIn(l.Status, h.Owner)}
+		if hold.pinned.Owner == "" && before[h.Owner].Token == h.FencingToken {
+			hold.pinned = before[h.Owner].pinned
+		}
+		if h.Ref != nil {
+			hold.object, hold.multiLock = h.Ref.UID, h.Ref.APIVersion == v1alpha1.SeveralLocks
+		}
+		if h.RevokeTime != nil {
+			if hold.revoked = now; before[h.Owner].Token == h.FencingToken && !before[h.Owner].revoked.IsZero() {
+				hold.revoked = before[h.Owner].revoked
+			}
+		}
+		seen.holds[h.Owner] = hold
+	}
+	for owner, was := range before {
+		if was.object != "" && seen.holds[owner].Token != was.Token {
+			ended = append(ended, was.object)
+		}
+	}
+	if version := objects.VersionOf(l); !known || version > seen.newest {
+		seen.newest, seen.usedAt = version, now
+	}
+	seen.cooldown = seen.cooldown.Observe(l.Status, now)
+	if !known || seen.waiting != l.Status.Waiting {
+		seen.waiting, seen.countSince = l.Status.Waiting, now
+	}
+	t.locks[l.UID] = seen
+	for owner, was := range before {
+		// The grace period of a deleted Job must not restart for each of its locks.
+		if seen.holds[owner].Token != was.Token && (!was.multiLock || !t.isHolder(was.object)) {
+			t.forget(was.object)
+		}
+	}
+	return ended
+}
+
+// ForgetLock removes what was seen of a lock that is gone.
+func (t *Tracker) ForgetLock(uid types.UID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.locks[uid].holds {
+		t.forget(h.object)
+	}
+	delete(t.locks, uid)
+}
+
+func (t *Tracker) lock(uid types.UID) lockState {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.locks[uid]
+}
+
+// IsOutdated reports whether a newer version of a lock was seen.
+func (t *Tracker) IsOutdated(l *v1alpha1.DistLock) bool {
+	return objects.VersionOf(l) < t.lock(l.UID).newest
+}
+
+// HoldAge returns for how long a hold was seen without a renewal, and for how long it was
+// seen at all.
+func (t *Tracker) HoldAge(lock types.UID, owner string) (unchanged, held time.Duration) {
+	seen, ok := t.lock(lock).holds[owner]
+	if !ok {
+		return 0, 0
+	}
+	now := t.clock.Now()
+	return now.Sub(seen.Changed), now.Sub(seen.First)
+}
+
+// RevokedFor returns for how long a hold was seen to be revoked.
+func (t *Tracker) RevokedFor(lock types.UID, owner string) time.Duration {
+	return t.since(t.lock(lock).holds[owner].revoked)
+}
+
+// Pinned returns the pinned request that was last seen for a hold, or the zero value.
+func (t *Tracker) Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest {
+	return t.lock(lock).holds[owner].pinned
+}
+
+// CooldownAge returns for how long the present closedSeconds has been seen.
+func (t *Tracker) CooldownAge(lock types.UID) time.Duration {
+	return t.since(t.lock(lock).cooldown.First)
+}
+
+// WaitingCountAge returns for how long the present status.waiting has been seen.
+func (t *Tracker) WaitingCountAge(lock types.UID) time.Duration {
+	return t.since(t.lock(lock).countSince)
+}
+
+// MarkUsed records that a lock is held or requested now. Every change of the lock counts as a use too.
+func (t *Tracker) MarkUsed(lock types.UID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if seen, known := t.locks[lock]; known {
+		seen.usedAt = t.clock.Now()
+		t.locks[lock] = seen
+	}
+}
+
+// IdleFor returns the time since a lock was last used.
+func (t *Tracker) IdleFor(lock types.UID) time.Duration { return t.since(t.lock(lock).usedAt) }
+
+// since returns the time since something was first seen; zero if it was never seen.
+func (t *Tracker) since(first time.Time) time.Duration {
+	if first.IsZero() {
+		return 0
+	}
+	return t.clock.Since(first)
+}
+
+// ObserveBlocker returns for how long this blocker has been there, why it is there, and how
+// long ago that was found out. An empty name means that there is no blocker.
+func (t *Tracker) ObserveBlocker(lock types.UID, name string) (lasted time.Duration, why string, known time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	seen := t.locks[lock]
+	if seen.blocker.name != name {
+		seen.blocker = blockerState{name: name, first: t.clock.Now()}
+		t.locks[lock] = seen
+	}
+	if name == "" {
+		return 0, "", 0
+	}
+	return t.clock.Since(seen.blocker.first), seen.blocker.why, t.clock.Since(seen.blocker.asked)
+}
+
+// ExplainBlocker notes why the present blocker is there.
+func (t *Tracker) ExplainBlocker(lock types.UID, why string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	seen := t.locks[lock]
+	seen.blocker.why, seen.blocker.asked = why, t.clock.Now()
+	t.locks[lock] = seen
+}

@@ -1,0 +1,83 @@
+package tracker
+
+import (
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+	clocktesting "k8s.io/utils/clock/testing"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// This is true however the hold ends, even if somebody else ends it or the lock is deleted.
+func TestObservations_ForgottenWithHold(t *testing.T) {
+	job := types.UID("job")
+	held := &v1alpha1.DistLock{}
+	held.UID = "lock"
+	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: job}}}
+	free := held.DeepCopy()
+	free.Status.Holders = nil
+	for name, end := range map[string]func(*Tracker){
+		"its hold is taken away": func(o *Tracker) { o.ObserveLock(free) },
+		"its lock is deleted":    func(o *Tracker) { o.ForgetLock(held.UID) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := New(clock.RealClock{})
+			o.ObserveLock(held)
+			o.ObserveJob(job, protocol.JobState{HasAllPods: true})
+			o.JobDeleted(job, protocol.JobState{}, false)
+			if !o.Job(job).HasAllPods {
+				t.Error("it was forgotten before its hold ended")
+			}
+			end(o)
+			if len(o.endedSince) > 0 || len(o.jobs) > 0 {
+				t.Errorf("%d and %d are remembered", len(o.endedSince), len(o.jobs))
+			}
+		})
+	}
+}
+
+// A standby counts, too, so that the time after a deletion does not begin again with each
+// leader.
+func TestObservations_DeletionCountsFromWatchEvent(t *testing.T) {
+	held := &v1alpha1.DistLock{}
+	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}}
+	for name, show := range map[string]func(*Tracker){
+		"being deleted": func(o *Tracker) { o.ObserveJob("job", protocol.JobState{Deleted: true}) },
+		"gone":          func(o *Tracker) { o.JobDeleted("job", protocol.JobState{}, false) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := clocktesting.NewFakePassiveClock(time.Now())
+			o := New(c)
+			o.ObserveLock(held)
+			show(o)
+			c.SetTime(c.Now().Add(time.Minute))
+			if d := o.MarkEnded("job"); d != time.Minute {
+				t.Errorf("it is gone for %v, want a minute", d)
+			}
+			o.MarkExists("job")
+			if d := o.MarkEnded("job"); d != 0 {
+				t.Errorf("it was there, and is gone for %v", d)
+			}
+		})
+	}
+}
+
+// The lock may be granted to the Job as long as it is in the stored queue.
+func TestObservations_DeletedWaiterIsRemembered(t *testing.T) {
+	c := clocktesting.NewFakePassiveClock(time.Now())
+	o := New(c)
+	o.JobDeleted("finished", protocol.JobState{Stopped: true, Finished: true}, false)
+	o.JobDeleted("waiting", protocol.JobState{Stopped: true}, false)
+	if o.Job("finished").Pods == protocol.NoMorePods || o.Job("waiting").Pods != protocol.NoMorePods {
+		t.Errorf("remembered: %v", o.jobs)
+	}
+	c.SetTime(c.Now().Add(PodCreationGrace))
+	o.JobDeleted("next", protocol.JobState{Stopped: true}, false)
+	if len(o.endedSince) != 1 || len(o.jobs) != 1 || len(o.recentlyDeleted) != 1 {
+		t.Errorf("after a while %v are remembered, want the next alone", o.recentlyDeleted)
+	}
+}

@@ -1,0 +1,229 @@
+package controllers_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	admissionv1 "k8s.io/api/admission/v1"
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/util/cert"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// When the Job controller learns that a Job was suspended or deleted, it still creates the
+// pods that were under way. Here a webhook holds them up, so that no list shows them. The
+// namespace is checked at every stored version, so the test fails if one of them appears
+// beside the next Job's pod.
+func TestJobRelease_PodCreationInFlight_Slow(t *testing.T) {
+	t.Parallel()
+	for name, stop := range stops {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := namespace(t)
+			startController(t, ns)
+			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+			reached, letGo := holdUpPods(t, ns, "a")
+			a := jobOn(t, ns, "a", "nightly")
+			b := jobOn(t, ns, "b", "nightly")
+			await(t, reached, "a pod of a")
+			stop(t, a)
+			lookAgain(t, ns)
+			if l := untilQueued(t, ns, "nightly", 4); !heldBy(a)(l) {
+				t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
+			}
+			await(t, time.After(longerThanAfterAStart), "the end of the short wait")
+			letGo()
+			untilStarted(t, ns, b.Name)
+		})
+	}
+}
+
+// longerThanAfterAStart is how long a busy Job controller's rate limiter may hold up a pod.
+// It is longer than the controller waits after the deletion of a Job of which it has seen
+// all pods.
+const longerThanAfterAStart = 7 * time.Second
+
+// A revoked Job keeps the lock while its second pod is being created.
+func TestJobRelease_RevokedWithSecondPodInFlight_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Completions = new(int32(2)) })
+	pod := podOf(t, a)
+	b := jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	reached, letGo := holdUpPods(t, ns, "a")
+	setPhase(t, pod, corev1.PodSucceeded)
+	await(t, reached, "the second pod of a")
+	revoke(t, ns, "nightly", ownerOf(a))
+	untilJob(t, ns, "a", "suspended", suspended)
+	lookAgain(t, ns)
+	if l := untilQueued(t, ns, "nightly", 4); !heldBy(a)(l) {
+		t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
+	}
+	letGo()
+	untilStarted(t, ns, b.Name)
+}
+
+// As above, but the Job is deleted.
+func TestJobRelease_DeletedWithSecondPodInFlight_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Completions = new(int32(2)) })
+	pod := podOf(t, a)
+	b := jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	reached, letGo := holdUpPods(t, ns, "a")
+	setPhase(t, pod, corev1.PodSucceeded)
+	await(t, reached, "the second pod of a")
+	stops["deleted"](t, a)
+	await(t, time.After(longerThanAfterAStart), "the end of the short wait")
+	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+		t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
+	}
+	letGo()
+	untilStarted(t, ns, b.Name)
+}
+
+// A Job without spec.completions works off a queue. It gets as many pods as
+// spec.parallelism says, and that may grow.
+func TestJobRelease_WorkQueueDeletedWithPodInFlight_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Parallelism = new(int32(1)) })
+	pod := podOf(t, a)
+	b := jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	reached, letGo := holdUpPods(t, ns, "a")
+	must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"parallelism":2}}`))))
+	await(t, reached, "the second pod of a")
+	stops["deleted"](t, a)
+	setPhase(t, pod, corev1.PodFailed)
+	await(t, time.After(longerThanAfterAStart), "the end of the short wait")
+	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+		t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
+	}
+	letGo()
+	untilStarted(t, ns, b.Name)
+}
+
+// lookAgain makes the controller look at the lock several times.
+func lookAgain(t *testing.T, ns string) {
+	t.Helper()
+	for _, name := range []string{"x", "y", "z"} {
+		untilClaim(t, claimOn(t, ns, name, "nightly", nil), v1alpha1.ReasonWaiting)
+	}
+}
+
+var stops = map[string]func(*testing.T, *batchv1.Job){
+	"revoked": func(t *testing.T, j *batchv1.Job) { revoke(t, j.Namespace, "nightly", ownerOf(j)) },
+	"deleted": func(t *testing.T, j *batchv1.Job) {
+		must(t, admin.Delete(t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	},
+}
+
+// A highly parallel Job that is stopped just after its resume does not overlap the next holder.
+func TestJobRelease_ParallelJobStoppedAfterResume_Slow(t *testing.T) {
+	t.Parallel()
+	wide := func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = new(int32(200)), new(int32(200)) }
+	for name, stop := range stops {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := namespace(t)
+			startController(t, ns)
+			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+			a := jobOn(t, ns, "wide", "nightly", wide)
+			b := jobOn(t, ns, "next", "nightly")
+			untilJob(t, ns, "wide", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
+			stop(t, a)
+			untilStarted(t, ns, b.Name)
+			setPhase(t, podOf(t, b), corev1.PodSucceeded)
+			untilLock(t, ns, "nightly", "let go by next", func(l *v1alpha1.DistLock) bool {
+				return len(l.Status.Holders) == 0 || strings.HasPrefix(l.Status.Holders[0].Owner, "job/wide/")
+			})
+		})
+	}
+}
+
+// holdUpPods holds up the creation of a Job's pods in the API server, by an admission
+// webhook, until letGo is called.
+func holdUpPods(t *testing.T, ns, job string) (reached <-chan struct{}, letGo func()) {
+	t.Helper()
+	at, free := make(chan struct{}), make(chan struct{})
+	letGo = sync.OnceFunc(func() { close(free) })
+	var once sync.Once
+	var inEffect atomic.Bool
+	certPEM, keyPEM, err := cert.GenerateSelfSignedCertKey("127.0.0.1", []net.IP{net.IPv4(127, 0, 0, 1)}, nil)
+	must(t, err)
+	pair, err := tls.X509KeyPair(certPEM, keyPEM)
+	must(t, err)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		var review admissionv1.AdmissionReview
+		var body bytes.Buffer
+		if _, err := body.ReadFrom(req.Body); err != nil || json.Unmarshal(body.Bytes(), &review) != nil {
+			w.WriteHeader(http.StatusBadRequest)
+			return
+		}
+		if ptr.Deref(review.Request.DryRun, false) {
+			inEffect.Store(true)
+		} else {
+			once.Do(func() { close(at) })
+			<-free
+		}
+		review.Response = &admissionv1.AdmissionResponse{UID: review.Request.UID, Allowed: true}
+		_ = json.NewEncoder(w).Encode(review)
+	}))
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	t.Cleanup(letGo)
+	webhook := &admissionregistrationv1.ValidatingWebhookConfiguration{
+		ObjectMeta: metav1.ObjectMeta{Name: ns},
+		Webhooks: []admissionregistrationv1.ValidatingWebhook{{
+			Name:                    "hold.example.com",
+			AdmissionReviewVersions: []string{"v1"},
+			SideEffects:             ptr.To(admissionregistrationv1.SideEffectClassNone),
+			TimeoutSeconds:          new(int32(30)),
+			ClientConfig:            admissionregistrationv1.WebhookClientConfig{URL: new(server.URL), CABundle: certPEM},
+			NamespaceSelector:       &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: ns}},
+			ObjectSelector:          &metav1.LabelSelector{MatchLabels: map[string]string{batchv1.JobNameLabel: job}},
+			Rules: []admissionregistrationv1.RuleWithOperations{{
+				Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Create},
+				Rule:       admissionregistrationv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"pods"}},
+			}},
+		}},
+	}
+	must(t, admin.Create(t.Context(), webhook))
+	t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), webhook) })
+	must(t, wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+		probe := &corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe", Labels: map[string]string{batchv1.JobNameLabel: job}},
+			Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}}},
+		}
+		return inEffect.Load(), admin.Create(ctx, probe, client.DryRunAll)
+	}))
+	return at, letGo
+}

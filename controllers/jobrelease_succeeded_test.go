@@ -1,0 +1,96 @@
+package controllers_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+func internalError(req *http.Request) *http.Response {
+	return refusal(req, apierrors.NewInternalError(errors.New("injected")))
+}
+
+// refusal returns an API server's reply with an error.
+func refusal(req *http.Request, err *apierrors.StatusError) *http.Response {
+	status := err.Status()
+	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
+	return answer(req, int(status.Code), status)
+}
+
+// answer returns an API server's reply with an object.
+func answer(req *http.Request, code int, o any) *http.Response {
+	body, _ := json.Marshal(o)
+	return &http.Response{
+		Status: http.StatusText(code), StatusCode: code, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Request: req, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(bytes.NewReader(body)),
+	}
+}
+
+// The Job controller deletes the pods of a suspended Job, and doesn't count them, even if
+// they succeed.
+func TestRevoke_PodSucceedsDuringTermination(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly")
+	pod := podOf(t, untilStarted(t, ns, "a"))
+	b := jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	revoke(t, ns, "nightly", ownerOf(a))
+	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	setPhase(t, pod, corev1.PodSucceeded)
+	untilLock(t, ns, "nightly", "held by b", heldBy(b))
+	must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
+	setPhase(t, podOf(t, b), corev1.PodSucceeded)
+	untilLock(t, ns, "nightly", "held by a again", heldBy(a))
+	setPhase(t, podOf(t, untilStarted(t, ns, "a")), corev1.PodSucceeded)
+	untilFree(t, ns, "nightly")
+}
+
+// The Job's own pod has failed, and another one is under way in its place. The test runs in
+// a namespace without checks, because somebody else's pod names the lock and has no hold.
+func TestJobRelease_ForeignPodWithJobLabel(t *testing.T) {
+	t.Parallel()
+	ns := uncheckedNamespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly")
+	pod := podOf(t, a)
+	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
+	owner := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "owner"}}
+	must(t, admin.Create(t.Context(), owner))
+	foreign := &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: ns, Name: "foreign",
+			Labels:          map[string]string{v1alpha1.GatedLabel: "true", batchv1.ControllerUidLabel: string(a.UID)},
+			Annotations:     map[string]string{v1alpha1.LockAnnotation: "nightly"},
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "ConfigMap", Name: owner.Name, UID: owner.UID, Controller: new(true)}},
+		},
+		Spec: pod.Spec,
+	}
+	foreign.Spec.NodeName = node
+	must(t, admin.Create(t.Context(), foreign))
+	setPhase(t, foreign, corev1.PodSucceeded)
+	reached, letGo := holdUpPods(t, ns, "a")
+	defer letGo()
+	setPhase(t, pod, corev1.PodFailed)
+	await(t, reached, "the pod in the failed one's place")
+	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+		t.Errorf("the hold ended while a pod was under way: %+v", l.Status)
+	}
+	letGo()
+	setPhase(t, podOf(t, a), corev1.PodSucceeded)
+	untilClaim(t, next, v1alpha1.ReasonGranted)
+}

@@ -1,0 +1,91 @@
+package controllers_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// The controller doesn't learn what became of one of its writes, and goes on. The write was
+// stored, or is stored later, when other things may have happened.
+func TestLostResponse_EachControllerWrite_Slow(t *testing.T) {
+	t.Parallel()
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			var sent []string
+			t.Run("none", func(t *testing.T) { sent = s.runWithout(t, 0, 0) })
+			var runs sync.WaitGroup
+			defer runs.Wait()
+			limit := make(chan struct{}, failoversAtOnce)
+			for i, write := range sent {
+				for _, late := range []time.Duration{0, time.Second} {
+					runs.Go(func() {
+						limit <- struct{}{}
+						defer func() { <-limit }()
+						t.Run(fmt.Sprintf("that of write %d, %s, stored %v late", i+1, write, late), func(t *testing.T) {
+							if len(s.runWithout(t, i+1, late)) <= i {
+								t.Errorf("it never came to write %d", i+1)
+							}
+						})
+					})
+				}
+			}
+		})
+	}
+}
+
+// runWithout plays a scenario. The controller gets an error for its n-th write, which is
+// stored late by the given time. runWithout returns what the controller has written.
+func (s scenario) runWithout(t *testing.T, nth int, late time.Duration) []string {
+	ns := s.namespace(t)
+	bystander := newHolder(t, ns, "service", 3600)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	if s.arrange != nil {
+		s.arrange(t, ns)
+	}
+	c := newController(t, ns)
+	writes := c.loseReply(nth, late)
+	c.start(t)
+	s.play(t, ns)
+	s.settled(t, ns, bystander)
+	return writes.names()
+}
+
+// loseReply answers the n-th write with an error, and sends the write late by the given
+// time.
+func (n *network) loseReply(nth int, late time.Duration) *writesSent {
+	d := &writesSent{}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.instead = func(req *http.Request) *http.Response {
+		if d.add(req) != nth || nth == 0 {
+			return nil
+		}
+		body, err := io.ReadAll(req.Body)
+		if err != nil {
+			return nil
+		}
+		send := func() {
+			again := req.Clone(context.WithoutCancel(req.Context()))
+			again.Body = io.NopCloser(bytes.NewReader(body))
+			if resp, err := n.next.RoundTrip(again); err == nil {
+				_ = resp.Body.Close()
+			}
+		}
+		if late == 0 {
+			send()
+		} else {
+			time.AfterFunc(late, send)
+		}
+		return internalError(req)
+	}
+	return d
+}

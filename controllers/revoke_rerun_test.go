@@ -1,0 +1,96 @@
+package controllers_test
+
+import (
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// A Job is revoked, and its pod succeeds when it is told to stop, as programs do that
+// handle SIGTERM. The Job controller doesn't count this pod. So the Job has to run again
+// when it gets the lock again.
+
+// A pod from a Job's earlier hold does not end its next hold.
+func TestJobRelease_PodOfEarlierHold(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
+	pod := podOf(t, untilStarted(t, ns, "a"))
+	reached, letGo := holdUpPods(t, ns, "a")
+	endWellWhenRevoked(t, a, pod) // the kubelet doesn't remove the pod for a while
+	await(t, reached, "the pod of the second run")
+	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+		t.Errorf("the hold ended while a pod was under way: %+v", l.Status)
+	}
+	letGo()
+	setPhase(t, podOf(t, a), corev1.PodSucceeded)
+	untilFree(t, ns, "nightly")
+}
+
+// Another controller has suspended the Job. This one knows that the pod has succeeded.
+// While it checks that this was the last pod, it learns of the suspension.
+func TestRevoke_SuspensionObservedLate(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	first := startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
+	pod := podOf(t, untilStarted(t, ns, "a"))
+	second := startController(t, ns)
+	look(t, ns, "nightly")
+	second.gate("jobs").Lock()
+	var seen atomic.Bool
+	second.mu.Lock()
+	second.instead = func(req *http.Request) *http.Response {
+		if seen.Load() || !writes(http.MethodPatch, "/jobs/a")(req) {
+			return nil
+		}
+		return internalError(req) // so that the first controller suspends a
+	}
+	second.mu.Unlock()
+	see := sync.OnceFunc(func() { seen.Store(true); second.gate("jobs").Unlock() })
+	defer see()
+	revoke(t, ns, "nightly", ownerOf(a))
+	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	first.kill()
+	listed, letGo := second.holdUp(func(req *http.Request) bool {
+		return strings.HasSuffix(req.URL.Path, "/pods") && strings.Contains(req.URL.Query().Get("fieldSelector"), "status.phase!=")
+	})
+	defer letGo()
+	setPhase(t, pod, corev1.PodSucceeded)
+	await(t, listed, "the look for pods")
+	untilJob(t, ns, "a", "stopped, without pods", func(j *batchv1.Job) bool {
+		return isStopped(j) && j.Status.Active == 0 && ptr.Deref(j.Status.Terminating, 0) == 0
+	})
+	must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
+	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
+	jobOn(t, ns, "after", "other")
+	see()
+	untilStarted(t, ns, "after") // so all earlier changes of Jobs have been seen, too
+	letGo()
+	setPhase(t, podOf(t, a), corev1.PodSucceeded)
+	untilFree(t, ns, "nightly")
+}
+
+// endWellWhenRevoked revokes a Job's hold, and makes its pod succeed while the Job is being
+// stopped.
+func endWellWhenRevoked(t *testing.T, j *batchv1.Job, pod *corev1.Pod) {
+	t.Helper()
+	revoke(t, j.Namespace, "nightly", ownerOf(j))
+	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	setPhase(t, pod, corev1.PodSucceeded)
+}
+
+// canSucceedWhileTerminating stops the gate from marking an interrupted pod as Failed.
+func canSucceedWhileTerminating(j *batchv1.Job) { j.Spec.PodReplacementPolicy = new(batchv1.Failed) }

@@ -1,0 +1,95 @@
+package controllers_test
+
+import (
+	"net/http"
+	"strconv"
+	"sync/atomic"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+)
+
+// Which changes of a suspended Job are allowed depends on the version of Kubernetes.
+
+// Before 1.36, the pod template can't be changed if the Job has run before. These feature
+// gates bring that back.
+func TestRevoke_RestartWithImmutableTemplate_Slow(t *testing.T) {
+	api, err := kubernetes.NewForConfig(controlPlane.Config())
+	must(t, err)
+	version, err := api.Discovery().ServerVersion()
+	must(t, err)
+	if minor, err := strconv.Atoi(version.Minor); err != nil || minor < 35 {
+		t.Skipf("Kubernetes 1.%s has no such gates: it is so in all tests", version.Minor)
+	}
+	useControlPlane(t, func(o *cluster.Options) {
+		o.APIServerArgs = []string{"--feature-gates=MutableSchedulingDirectivesForSuspendedJobs=false,MutablePodResourcesForSuspendedJobs=false"}
+		o.ControllerManagerArgs = o.APIServerArgs
+	})
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	a := jobOn(t, ns, "a", "nightly")
+	pod := running(t, a)
+	b := jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	revoke(t, ns, "nightly", ownerOf(a))
+	untilJob(t, ns, "a", "known to be suspended", isStopped)
+	setPhase(t, pod, corev1.PodFailed)
+	setPhase(t, running(t, b), corev1.PodSucceeded)
+	setPhase(t, running(t, a), corev1.PodSucceeded)
+	untilFree(t, ns, "nightly")
+	untilTold(t, jobOn(t, ns, "last", "missing"), "LockNotFound")
+	wantTold(t, a, map[string]int{"LockGranted": 2, "LockRevoked": 1, "WaitingForLock": 1})
+}
+
+// useControlPlane gives a test a control plane of its own. Don't use it in parallel tests.
+func useControlPlane(t *testing.T, change func(*cluster.Options)) {
+	t.Helper()
+	before, beforeAdmin, beforeKubeconfig, beforeConfig := controlPlane, admin, kubeconfig, controllerConfig
+	own, err := env.Start(t.Context(), env.Pods, change)
+	must(t, err)
+	t.Cleanup(func() {
+		controlPlane, admin, kubeconfig, controllerConfig = before, beforeAdmin, beforeKubeconfig, beforeConfig
+		must(t, own.Stop())
+	})
+	must(t, setUp(t.Context(), own))
+}
+
+// Kubernetes 1.36.0 and 1.36.1 refuse every change of the pod template until the Job
+// controller has said that the Job is suspended. The test does the same.
+func TestJobStart_RejectedAsTooEarly(t *testing.T) {
+	ns := namespace(t)
+	c := startController(t, ns)
+	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	goOn := pauseJobController(t)
+	var allowed atomic.Bool
+	c.mu.Lock()
+	c.instead = func(req *http.Request) *http.Response {
+		if allowed.Load() || !writes(http.MethodPatch, "/jobs/a")(req) {
+			return nil
+		}
+		return refusal(req, apierrors.NewInvalid(schema.GroupKind{Group: "batch", Kind: "Job"}, "a", field.ErrorList{
+			field.Invalid(field.NewPath("spec", "template"), "…", "field is immutable"),
+		}))
+	}
+	c.mu.Unlock()
+	a := jobOn(t, ns, "a", "nightly")
+	untilTold(t, a, "LockGranted") // this comes after the refusal
+	goOn()
+	untilJob(t, ns, "a", "known to be suspended", isStopped)
+	allowed.Store(true)
+	setPhase(t, running(t, a), corev1.PodSucceeded)
+	untilFree(t, ns, "nightly")
+	wantTold(t, a, map[string]int{"LockGranted": 1})
+	if n, _ := c.figure(t, "distlock_refused_job_updates_total", nil); n != 0 {
+		t.Errorf("%v refusals by others are counted", n)
+	}
+}

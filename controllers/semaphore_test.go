@@ -1,0 +1,55 @@
+package controllers_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	batchv1 "k8s.io/api/batch/v1"
+	eventsv1 "k8s.io/api/events/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// A request for permits of a lock without a capacity gets an Exclusive hold and is notified.
+func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	jobOn(t, ns, "job", "ledger", func(j *batchv1.Job) { j.Annotations[v1alpha1.PermitsAnnotation] = "2" })
+	held := untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	if h := held.Status.Holders[0]; h.Mode != v1alpha1.Exclusive {
+		t.Errorf("the Job holds %+v", h)
+	}
+	untilNoted(t, ns, "distlock.dev/permits: 2 has no effect without spec.capacity")
+	lockIn(t, ns, "disks", v1alpha1.DistLockSpec{Capacity: new(int32(3))})
+	jobOn(t, ns, "sharing", "disks", func(j *batchv1.Job) { j.Annotations[v1alpha1.PermitsAnnotation] = "2" })
+	untilNoted(t, ns, ", shared")
+	lockIn(t, ns, "reports", v1alpha1.DistLockSpec{})
+	claim := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "claim"},
+		Spec:       v1alpha1.LockClaimSpec{LockName: "reports", Permits: new(int32(2))},
+	}
+	must(t, admin.Create(t.Context(), claim))
+	if said := untilClaim(t, claim, v1alpha1.ReasonGranted).Status.Conditions[0].Message; !strings.Contains(said, "exclusively: spec.permits: 2 has no effect") {
+		t.Errorf("the claim is told %q", said)
+	}
+}
+
+// untilNoted waits for an event whose note contains a text.
+func untilNoted(t *testing.T, ns, note string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	w, err := admin.Watch(ctx, &eventsv1.EventList{}, client.InNamespace(ns))
+	must(t, err)
+	defer w.Stop()
+	for e := range w.ResultChan() {
+		if e, ok := e.Object.(*eventsv1.Event); ok && strings.Contains(e.Note, note) {
+			return
+		}
+	}
+	t.Errorf("no event says %q", note)
+}

@@ -1,0 +1,50 @@
+package protocol
+
+import (
+	"slices"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// Ending is how a request ended. The history, the timeline, the metrics and the verdict on a Job all use it.
+type Ending string
+
+// The values of Ending.
+const (
+	Released    Ending = v1alpha1.TurnReleased
+	Expired     Ending = v1alpha1.TurnExpired
+	Revoked     Ending = v1alpha1.TurnRevoked
+	GaveUp      Ending = "GaveUp" // it timed out, or was a try-lock
+	AlreadyDone Ending = v1alpha1.ReasonAlreadyDone
+	Superseded  Ending = v1alpha1.ReasonSuperseded
+)
+
+// EndingOf returns the ending for the reason of a Job's or claim's condition. A reason that DistLock doesn't set
+// means that the work ended by itself.
+func EndingOf(reason string) Ending {
+	switch {
+	case reason == v1alpha1.ReasonLockHeld, reason == v1alpha1.ReasonWaitTimeout:
+		return GaveUp
+	case slices.Contains(GiveUpReasons, reason):
+		return Ending(reason)
+	case slices.Contains(FailReasons, reason):
+		return Revoked
+	}
+	return Released
+}
+
+// EndingOfHold returns the ending of a hold that has left the lock's status. lease is zero for a bound hold, and
+// unrenewed is the time since its last observed renewal.
+func EndingOfHold(revoked bool, lease, unrenewed time.Duration) Ending {
+	switch {
+	case revoked:
+		return Revoked
+	case lease > 0 && unrenewed >= lease:
+		return Expired
+	}
+	return Released
+}
+
+// IsWithoutGrant reports whether the request left the queue without the lock.
+func (e Ending) IsWithoutGrant() bool { return e == GaveUp || e == AlreadyDone || e == Superseded }

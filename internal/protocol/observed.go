@@ -1,0 +1,41 @@
+package protocol
+
+import "github.com/distlock-dev/distlock/api/v1alpha1"
+
+// ObservedHold is what an observer remembers of a hold. From this it knows for how long the
+// hold hasn't changed. T is the type of its own clock's readings. The zero value stands for
+// no hold.
+type ObservedHold[T any] struct {
+	Token     int64
+	RenewTime int64 // Unix microseconds; only compared to see whether it changed
+	First     T     // when this observer first saw the hold
+	Changed   T     // when this observer last saw it change
+}
+
+// Observe returns what to remember after seeing the hold again.
+func (s ObservedHold[T]) Observe(h v1alpha1.Hold, now T) ObservedHold[T] {
+	renewed := h.RenewTime.UnixMicro()
+	switch {
+	case s.Token != h.FencingToken:
+		return ObservedHold[T]{Token: h.FencingToken, RenewTime: renewed, First: now, Changed: now}
+	case s.RenewTime != renewed:
+		s.RenewTime, s.Changed = renewed, now
+	}
+	return s
+}
+
+// ObservedCooldown is what an observer remembers of a closed lock. From this it knows for how
+// long the lock has been closed.
+type ObservedCooldown[T any] struct {
+	Token   int64
+	Seconds int32
+	First   T
+}
+
+// Observe returns what to remember after seeing the lock again.
+func (s ObservedCooldown[T]) Observe(l v1alpha1.DistLockStatus, now T) ObservedCooldown[T] {
+	if s.Token == l.FencingToken && s.Seconds == l.ClosedSeconds {
+		return s
+	}
+	return ObservedCooldown[T]{l.FencingToken, l.ClosedSeconds, now}
+}

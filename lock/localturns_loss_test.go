@@ -1,0 +1,86 @@
+package lock_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// The first one ignores its context, and releases the lock when another program has it.
+func TestLocalTurns_NoTurnAfterLoss_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+	startController(t, ns)
+	p, q := newProgram(t, ns), newProgram(t, ns)
+	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	must(t, err)
+	all := lineUp(t, p, 2, forLong)
+	p.behave(unreachable)
+	next := acquire(t, q, "ledger", lock.Lease(6*time.Second)).hold(t)
+	<-h.Lost()
+	wantIs(t, context.Cause(h.Context()), lock.ErrLost)
+	all[0].stillWaits(t)
+	p.behave(nil)
+	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+	all[0].stillWaits(t)
+	must(t, next.Check(t.Context()))
+	must(t, next.Release(t.Context()))
+	for _, a := range all {
+		again := a.hold(t)
+		if again.Token() <= next.Token() {
+			t.Errorf("token %d after %d", again.Token(), next.Token())
+		}
+		must(t, again.Release(t.Context()))
+	}
+	until(t, l, "free", free)
+	untilNoClaims(t, ns)
+}
+
+// No turn begins under a revoked hold.
+func TestLocalTurns_NoTurnAfterRevoke(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	startController(t, ns)
+	p := newProgram(t, ns)
+	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	must(t, err)
+	waiting := lineUp(t, p, 1, forLong)[0]
+	revoke(t, l)
+	wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
+	<-h.Lost()
+	until(t, l, "queued", queued(1))
+	waiting.stillWaits(t) // until the first one has stopped
+	must(t, h.Release(t.Context()))
+	again := waiting.hold(t)
+	if again.Token() <= h.Token() {
+		t.Errorf("token %d after %d", again.Token(), h.Token())
+	}
+	must(t, again.Release(t.Context()))
+	until(t, l, "free", free)
+}
+
+// A turn begins with at least half of the lease remaining.
+func TestLocalTurns_TurnStartsWithHalfLease(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		h, err := p.Acquire(t.Context(), "ledger", forLong)
+		must(t, err)
+		for _, a := range lineUp(t, p, 3, forLong) {
+			clock.Jump(30*time.Second, 30*time.Second)
+			must(t, h.Release(t.Context()))
+			h = a.hold(t)
+			if h.Left() < 30*time.Second {
+				t.Errorf("it began with %s", h.Left())
+			}
+		}
+		must(t, h.Release(t.Context()))
+	})
+}

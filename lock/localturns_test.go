@@ -1,0 +1,366 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// forLong is an option for turns that do not end in a test by themselves.
+var forLong = lock.LocalTurns(time.Hour)
+
+// lineUp has so many goroutines wait for their turn, in this order.
+func lineUp(t *testing.T, p *program, n int, options ...lock.Option) []*acquiring {
+	t.Helper()
+	all := make([]*acquiring, n)
+	before := p.WaitForTurns()
+	for i := range all {
+		all[i] = acquire(t, p, "ledger", options...)
+		eventually(t, "waiting", func() bool { return p.WaitForTurns() == before+i+1 })
+	}
+	return all
+}
+
+// A hold is passed between goroutines in order, without a write.
+func TestLocalTurns_FIFOWithoutWrites(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger", forLong)
+		must(t, err)
+		all := lineUp(t, p, 10, forLong)
+		p.taken()
+		for i, a := range all {
+			a.stillWaits(t)
+			must(t, h.Release(t.Context()))
+			next := a.hold(t)
+			if next.Token() != h.Token() || next.Owner() != h.Owner() || next.Context().Err() != nil || time.Until(next.ValidUntil()) <= 0 {
+				t.Errorf("turn %d: token %d after %d, %v", i, next.Token(), h.Token(), context.Cause(next.Context()))
+			}
+			wantIs(t, context.Cause(h.Context()), lock.ErrNotHeld)
+			wantIs(t, h.Check(t.Context()), lock.ErrNotHeld)
+			h = next
+		}
+		if asked := p.taken(); len(asked) > 0 {
+			t.Errorf("the API server was asked: %q", asked)
+		}
+		must(t, h.Check(t.Context()))
+		must(t, h.Release(t.Context()))
+		if !free(read(t, l)) {
+			t.Error("it is not free after the last turn")
+		}
+		select {
+		case <-h.Lost():
+			t.Error("a turn that was released is said to be lost")
+		default:
+		}
+	})
+}
+
+// A second release does not end the next turn.
+func TestLocalTurns_SecondReleaseKeepsNextTurn(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	p := newProgram(t, ns)
+	first, err := p.Acquire(t.Context(), "ledger", forLong)
+	must(t, err)
+	all := lineUp(t, p, 2, forLong)
+	must(t, first.Release(t.Context()))
+	second := all[0].hold(t)
+	must(t, first.Release(t.Context()))
+	must(t, first.Complete(t.Context()))
+	must(t, second.Check(t.Context()))
+	all[1].stillWaits(t)
+	must(t, second.Release(t.Context()))
+	must(t, all[1].hold(t).Release(t.Context()))
+	must(t, second.Release(t.Context()))
+}
+
+// The time is over in the middle of a turn, which goes on. After it the other program has the
+// lock, and then those that still wait.
+func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+	startController(t, ns)
+	clock := &lock.Clock{}
+	p, q := newProgramWith(t, ns, clock), newProgram(t, ns)
+	aSecond := lock.LocalTurns(time.Second)
+	clock.Stop()
+	h, err := p.Acquire(t.Context(), "ledger", aSecond)
+	must(t, err)
+	mine := lineUp(t, p, 3, aSecond)
+	other := acquire(t, q, "ledger")
+	until(t, l, "queued", queued(1))
+	must(t, h.Release(t.Context()))
+	h = mine[0].hold(t)
+	clock.Jump(time.Second, time.Second)
+	must(t, h.Check(t.Context()))
+	p.taken()
+	must(t, h.Release(t.Context()))
+	asked := p.taken()
+	claimed, released := slices.Index(asked, "POST lockclaims"), slices.Index(asked, "PUT distlocks/status")
+	if claimed < 0 || released < claimed {
+		t.Errorf("it released the lock before it had a place in the queue: %q", asked)
+	}
+	between := other.hold(t)
+	mine[1].stillWaits(t)
+	until(t, l, "queued", queued(1)) // one place for all
+	must(t, between.Release(t.Context()))
+	again := mine[1].hold(t)
+	if again.Token() <= between.Token() || between.Token() <= h.Token() {
+		t.Errorf("tokens %d, %d, %d", h.Token(), between.Token(), again.Token())
+	}
+	must(t, again.Release(t.Context()))
+	must(t, mine[2].hold(t).Release(t.Context()))
+	until(t, l, "free", free)
+	untilNoClaims(t, ns)
+}
+
+// busy has ten goroutines of each program take turns without a pause, until the test stops them.
+func busy(t *testing.T, slice time.Duration, programs ...*program) (turns *atomic.Int64, stop func()) {
+	t.Helper()
+	turns = &atomic.Int64{}
+	var all sync.WaitGroup
+	var stopped atomic.Bool
+	var inside atomic.Int32
+	stood := standstill(t)
+	for i := range 10 * len(programs) {
+		all.Go(func() {
+			for !stopped.Load() {
+				err := programs[i/10].Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error {
+					if inside.Add(1) != 1 {
+						t.Error("two have their turn")
+					}
+					turns.Add(1)
+					inside.Add(-1)
+					return nil
+				}, lock.LocalTurns(slice))
+				if err != nil && (!errors.Is(err, lock.ErrLost) || stood() < time.Second) { // a lease may end while the machine stands still
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	return turns, func() {
+		stopped.Store(true)
+		all.Wait()
+	}
+}
+
+// Busy clients acquire the lock alternately.
+func TestLocalTurns_BusyClientsAlternate_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	startController(t, ns)
+	_, stop := busy(t, 10*time.Millisecond, newProgram(t, ns), newProgram(t, ns), newProgram(t, ns))
+	defer stop()
+	last, grants := int64(0), map[string]int{} // by the client
+	until(t, l, "granted ten times to each", func(l *v1alpha1.DistLock) bool {
+		if len(l.Status.Holders) == 0 || l.Status.Holders[0].FencingToken == last {
+			return false
+		}
+		last = l.Status.Holders[0].FencingToken
+		grants[l.Status.LastClient]++
+		return len(grants) == 3 && slices.Min(slices.Collect(maps.Values(grants))) >= 10
+	})
+	t.Logf("grants: %v", grants)
+	if most := slices.Max(slices.Collect(maps.Values(grants))); most > 30 {
+		t.Errorf("one was granted the lock %d times, and another one ten times", most)
+	}
+}
+
+// Those that wait are not in the stored queue, so nobody sees them.
+func TestLocalTurns_YieldsWithoutController_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+	p, q := newProgram(t, ns), newProgram(t, ns)
+	turns, stop := busy(t, 10*time.Millisecond, p)
+	defer stop()
+	for range 2 {
+		before := turns.Load()
+		eventually(t, "busy", func() bool { return turns.Load() > before })
+		must(t, acquire(t, q, "ledger").hold(t).Release(t.Context()))
+	}
+}
+
+// A busy client without competitors makes few writes.
+func TestLocalTurns_UncontendedClientWritesLittle_Slow(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+	startController(t, ns)
+	p, q := newProgram(t, ns), newProgram(t, ns)
+	turns, stop := busy(t, 10*time.Millisecond, p)
+	p.awaitRequests(t, "GET distlocks", 20) // after each ten milliseconds it looks whether others wait
+	eventually(t, "busy for long", func() bool { return turns.Load() >= 1000 })
+	asked := p.taken()
+	if writes := count(asked, "PUT distlocks/status") + count(asked, "POST lockclaims"); writes > int(turns.Load()/50) { // all ten may be elsewhere for a moment
+		t.Errorf("%d writes for %d turns", writes, turns.Load())
+	}
+	t.Logf("%d turns and %d requests", turns.Load(), len(asked))
+	must(t, acquire(t, q, "ledger").hold(t).Release(t.Context()))
+	stop()
+	untilNoClaims(t, ns)
+}
+
+// A goroutine that gives up does not affect the others.
+func TestLocalTurns_CanceledWaiterDoesNotAffectOthers(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	startController(t, ns)
+	p, q := newProgram(t, ns), newProgram(t, ns)
+	h, err := q.Acquire(t.Context(), "ledger")
+	must(t, err)
+	all := lineUp(t, p, 4, forLong)
+	queue := until(t, l, "queued", queued(1)).Status.Queue
+	for _, i := range []int{0, 2} {
+		all[i].cancel()
+		got := all[i].result(t)
+		wantHeldBy(t, got.err, h)
+		wantIs(t, got.err, context.Canceled)
+	}
+	if _, err := p.Acquire(t.Context(), "ledger", forLong, lock.Wait(time.Millisecond)); !errors.Is(err, lock.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("got %v", err)
+	}
+	if now := read(t, l).Status.Queue; len(now) != 1 || now[0].Owner != queue[0].Owner {
+		t.Errorf("the place in the queue was %+v, and is %+v", queue, now)
+	}
+	must(t, h.Release(t.Context()))
+	h = all[1].hold(t)
+	if h.Owner() != queue[0].Owner {
+		t.Errorf("%s has the lock, not %s", h.Owner(), queue[0].Owner)
+	}
+	must(t, h.Release(t.Context()))
+	must(t, all[3].hold(t).Release(t.Context()))
+	until(t, l, "free", free)
+}
+
+// The last goroutine to give up also removes the client's queue entry.
+func TestLocalTurns_LastCanceledWaiterLeavesQueue(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	startController(t, ns)
+	p, q := newProgram(t, ns), newProgram(t, ns)
+	h, err := q.Acquire(t.Context(), "ledger")
+	must(t, err)
+	all := lineUp(t, p, 2, forLong)
+	until(t, l, "queued", queued(1))
+	for _, a := range all {
+		a.cancel()
+		wantHeldBy(t, a.result(t).err, h)
+	}
+	until(t, l, "left", queued(0)) // a controller that has not seen it yet may store the place once more
+	must(t, h.Release(t.Context()))
+	must(t, acquire(t, p, "ledger", forLong).hold(t).Release(t.Context()))
+	until(t, l, "free", free)
+	untilNoClaims(t, ns)
+}
+
+// The lock's settings determine whether a hold is passed between goroutines.
+func TestLocalTurns_DependsOnLockSpec_Slow(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		spec  v1alpha1.DistLockSpec
+		after time.Duration
+	}{
+		"it stays closed for a while after each grant": {v1alpha1.DistLockSpec{MinHoldSeconds: 1}, 0},
+		"the hold would be revoked soon":               {v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}, 31 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := namespace(t)
+			lockIn(t, ns, "ledger", c.spec)
+			startController(t, ns)
+			clock := &lock.Clock{}
+			p := newProgramWith(t, ns, clock)
+			h, err := p.Acquire(t.Context(), "ledger", forLong, lock.Lease(5*time.Minute))
+			must(t, err)
+			next := lineUp(t, p, 1, forLong, lock.Lease(5*time.Minute))[0]
+			clock.Jump(c.after, c.after)
+			must(t, h.Release(t.Context()))
+			again := next.hold(t)
+			if again.Token() == h.Token() {
+				t.Error("the hold was passed on")
+			}
+			must(t, again.Release(t.Context()))
+		})
+	}
+}
+
+// Closing the client ends the current turn.
+func TestLocalTurns_CloseEndsTurn(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	p := newProgram(t, ns)
+	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	must(t, err)
+	all := lineUp(t, p, 2, forLong)
+	must(t, p.Close(t.Context()))
+	for _, a := range all {
+		if got := a.result(t); got.err == nil {
+			t.Error("it got a turn")
+		}
+	}
+	<-h.Context().Done()
+	wantIs(t, context.Cause(h.Context()), lock.ErrNotHeld)
+	must(t, h.Release(t.Context()))
+	if !free(read(t, l)) {
+		t.Error("it is not free")
+	}
+}
+
+// All goroutines that are waiting for a turn learn that the lock does not exist.
+func TestLocalTurns_MissingLock(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	p := newProgram(t, ns)
+	heldUp, letGo := held()
+	p.behave(heldUp)
+	all := lineUp(t, p, 3, forLong)
+	letGo()
+	for _, a := range all {
+		wantIs(t, a.result(t).err, lock.ErrNoLock)
+	}
+}
+
+// LocalTurns applies only to Exclusive holds.
+func TestLocalTurns_ExclusiveOnly(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{Capacity: new(int32(2)), Remember: 1})
+	p := newProgram(t, ns)
+	for _, other := range []lock.Option{lock.Shared(), lock.Permits(1), lock.Once("a"), lock.LocalTurns(0)} {
+		for _, options := range [][]lock.Option{{forLong, other}, {other, forLong}} {
+			if _, err := p.Acquire(t.Context(), "ledger", options...); err == nil || !strings.Contains(err.Error(), "lock.LocalTurns") {
+				t.Errorf("got %v", err)
+			}
+		}
+	}
+	if _, err := p.AcquireAll(t.Context(), []string{"ledger", "stock"}, forLong); err == nil || !strings.Contains(err.Error(), "lock.LocalTurns") {
+		t.Errorf("several locks: got %v", err)
+	}
+	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	must(t, err)
+	if mode := read(t, l).Status.Holders[0].Mode; mode != v1alpha1.Exclusive {
+		t.Errorf("the hold is %s", mode)
+	}
+	must(t, h.Release(t.Context()))
+}

@@ -1,0 +1,241 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// once has the first request behave so, and the others arrive.
+func (n *network) once(what string, b behaviour) {
+	n.behave(only(what, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+		n.behave(nil)
+		return b(next, req)
+	}))
+}
+
+// An acquisition whose response is lost finds its own hold.
+func TestLostResponse_AcquireFindsOwnHold(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	p := newProgram(t, ns)
+	p.once("PUT distlocks/status", cut(true))
+	h, err := p.TryAcquire(t.Context(), "ledger")
+	must(t, err)
+	now := read(t, l)
+	if s := now.Status; len(s.Holders) != 1 || s.Holders[0].Owner != h.Owner() || s.FencingToken != h.Token() || s.Holders[0].FencingToken != h.Token() {
+		t.Errorf("held by %s with token %d, stored %+v", h.Owner(), h.Token(), s)
+	}
+	if asked := p.taken(); count(asked, "PUT distlocks/status") != 1 {
+		t.Errorf("asked %q", asked)
+	}
+	must(t, h.Release(t.Context()))
+}
+
+// Its lease counts from before the write whose answer was lost.
+func TestLostResponse_LeaseCountsFromBeforeWrite(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+		clock := &lock.Clock{}
+		p := newProgramWith(t, ns, clock)
+		p.once("PUT distlocks/status", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+			clock.Jump(15*time.Second, 15*time.Second)
+			return cut(true)(next, req)
+		})
+		h, err := p.TryAcquire(t.Context(), "ledger")
+		must(t, err)
+		if left := h.Left(); left > 39*time.Second {
+			t.Errorf("it has %s left", left)
+		}
+	})
+}
+
+// A claim whose creation response is lost is found and used.
+func TestLostResponse_ClaimIsFound(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	holder, p := newProgram(t, ns), newProgram(t, ns)
+	first, err := holder.Acquire(t.Context(), "ledger")
+	must(t, err)
+	p.once("POST lockclaims", cut(true))
+	waiting := acquire(t, p, "ledger")
+	p.awaitRequest(t, "WATCH distlocks")
+	var claims v1alpha1.LockClaimList
+	must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+	if len(claims.Items) != 1 {
+		t.Fatalf("%d claims", len(claims.Items))
+	}
+	enqueue(t, l)
+	must(t, first.Release(t.Context()))
+	must(t, waiting.hold(t).Release(t.Context()))
+	untilNoClaims(t, ns)
+}
+
+// A release whose response is lost still succeeds.
+func TestLostResponse_ReleaseSucceeds(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	p := newProgram(t, ns)
+	h, err := p.Acquire(t.Context(), "ledger")
+	must(t, err)
+	p.once("PUT distlocks/status", cut(true))
+	must(t, h.Release(t.Context()))
+	until(t, l, "free", free)
+}
+
+// By itself client-go sends a request again that is answered so, and the second one finds
+// that the hold is gone.
+func TestLostResponse_ReleaseIsResent(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	p := newProgram(t, ns)
+	h, err := p.Acquire(t.Context(), "ledger")
+	must(t, err)
+	p.once("PUT distlocks/status", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+		_, _ = cut(true)(next, req)
+		return answered(req, http.StatusGatewayTimeout, http.Header{"Retry-After": []string{"1"}}), nil
+	})
+	must(t, h.Release(t.Context()))
+	until(t, l, "free", free)
+}
+
+// The program does not wait for it as long as the lease would allow.
+func TestLostResponse_ReleaseOfLongLeaseIsResent(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		p.once("PUT distlocks/status", unreachable)
+		must(t, h.Release(t.Context()))
+		until(t, l, "free", free)
+	})
+}
+
+// The caller goes on after a while, and the lock is released when that is possible.
+func TestLostResponse_ReleaseContinuesInBackground(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		p.behave(refuses)
+		began := time.Now()
+		if err := h.Release(t.Context()); err == nil || errors.Is(err, lock.ErrNotHeld) {
+			t.Errorf("released without an API server: %v", err)
+		}
+		if took := time.Since(began); took > 30*time.Second {
+			t.Errorf("it took %s", took)
+		}
+		p.behave(nil)
+		until(t, l, "free", free)
+	})
+}
+
+// A write that was given up and arrives later than everything else changes nothing.
+func TestLateRequest_AcquireAfterCancellation(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		p := newProgram(t, ns)
+		isLate, letGo, arrived := late(t)
+		p.once("PUT distlocks/status", isLate)
+		waiting := acquire(t, p, "ledger")
+		p.awaitRequest(t, "PUT distlocks/status")
+		waiting.cancel()
+		wantIs(t, waiting.result(t).err, context.Canceled)
+		letGo()
+		if code := <-arrived; code != http.StatusConflict {
+			t.Errorf("it was answered with %d", code)
+		}
+		if now := read(t, l); !free(now) {
+			t.Errorf("got %+v", now.Status)
+		}
+	})
+}
+
+// A claim that is created after its request was canceled is deleted.
+func TestLateRequest_ClaimAfterCancellation(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+		holder, p := newProgram(t, ns), newProgram(t, ns)
+		_, err := holder.Acquire(t.Context(), "ledger")
+		must(t, err)
+		isLate, letGo, arrived := late(t)
+		p.once("POST lockclaims", isLate)
+		waiting := acquire(t, p, "ledger")
+		p.awaitRequest(t, "POST lockclaims")
+		waiting.cancel()
+		wantIs(t, waiting.result(t).err, context.Canceled)
+		letGo()
+		if code := <-arrived; code != http.StatusCreated {
+			t.Fatalf("it was answered with %d", code)
+		}
+		untilNoClaims(t, ns)
+		// Close does not wait for what may still arrive.
+		began := time.Now()
+		must(t, p.Close(t.Context()))
+		if took := time.Since(began); took > 20*time.Second {
+			t.Errorf("Close took %s", took)
+		}
+	})
+}
+
+// A release that is delivered again later does not affect another holder.
+func TestLateRequest_DuplicateRelease(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}) // an answer is waited for 1.2 s
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		isLate, letGo, arrived := late(t)
+		p.once("PUT distlocks/status", isLate)
+		must(t, h.Release(t.Context()))
+		next, err := q.TryAcquire(t.Context(), "ledger")
+		must(t, err)
+		letGo()
+		if code := <-arrived; code != http.StatusConflict {
+			t.Errorf("it was answered with %d", code)
+		}
+		must(t, next.Check(t.Context()))
+		if now := read(t, l); len(now.Status.Holders) != 1 {
+			t.Errorf("got %+v", now.Status)
+		}
+	})
+}
+
+// Somebody has ended the hold, and a read fails before the release finds that: nothing was
+// written that it could take for its own.
+func TestLostResponse_NoOpReleaseDidNotEndHold(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger", lock.Shared())
+		must(t, err)
+		_, err = p.Acquire(t.Context(), "ledger", lock.Shared()) // among several it reads first
+		must(t, err)
+		now := read(t, l)
+		now.Status.Holders = slices.DeleteFunc(now.Status.Holders, func(there v1alpha1.Hold) bool { return there.Owner == h.Owner() })
+		must(t, admin.Status().Update(t.Context(), now))
+		p.once("GET distlocks", refuses)
+		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
+	})
+}

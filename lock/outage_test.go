@@ -1,0 +1,302 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// The lease is longer than a restart takes on a busy machine.
+func TestOutage_APIServerRestarts_Slow(t *testing.T) {
+	for name, end := range map[string]func(*cluster.Component){
+		"in order": (*cluster.Component).Stop,
+		"killed":   (*cluster.Component).Kill,
+	} {
+		t.Run(name, func(t *testing.T) {
+			ns := controlPlane.Namespace(t)
+			l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 120})
+			clock := &lock.Clock{}
+			holder := asHolder(t, ns)
+			p, q := newProgramWith(t, ns, clock, holder), newProgram(t, ns, holder)
+			h, err := p.Acquire(t.Context(), "ledger")
+			must(t, err)
+			waiting := acquire(t, q, "ledger")
+			q.awaitRequests(t, "GET distlocks", 2)
+			enqueue(t, l)
+			before := read(t, l)
+
+			end(controlPlane.APIServer)
+			clock.Jump(41*time.Second, 41*time.Second) // a renewal is due, and meets nobody
+			must(t, controlPlane.APIServer.Start(t.Context()))
+
+			until(t, l, "renewed", func(l *v1alpha1.DistLock) bool {
+				return len(l.Status.Holders) == 1 && l.Status.Holders[0].RenewTime.After(before.Status.Holders[0].RenewTime.Time)
+			})
+			must(t, h.Check(t.Context()))
+			waiting.stillWaits(t)
+			must(t, h.Release(t.Context()))
+			next := waiting.hold(t)
+			if next.Token() <= h.Token() {
+				t.Errorf("token %d after %d", next.Token(), h.Token())
+			}
+			must(t, next.Release(t.Context()))
+			untilNoClaims(t, ns)
+		})
+	}
+}
+
+// asHolder has a client act as a service account that may do what holders do, and
+// nothing else.
+func asHolder(t *testing.T, ns string) func(*rest.Config) {
+	t.Helper()
+	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "holder"}}
+	must(t, admin.Create(t.Context(), account))
+	must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "holder"},
+		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-holder-role"},
+		Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: ns, Name: "holder"}},
+	}))
+	config, err := controlPlane.ServiceAccountConfig(t.Context(), ns, "holder")
+	must(t, err)
+	locks, err := lock.NewClient(config, lock.Namespace(ns))
+	must(t, err)
+	eventually(t, "in effect", func() bool {
+		_, err := locks.TryAcquire(t.Context(), "none")
+		return errors.Is(err, lock.ErrNoLock)
+	})
+	must(t, locks.Close(t.Context()))
+	return func(c *rest.Config) {
+		c.BearerToken, c.CertData, c.KeyData, c.CertFile, c.KeyFile = config.BearerToken, nil, nil, "", ""
+	}
+}
+
+const expired = `{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","status":"Failure","message":"too old","reason":"Expired","code":410}}` + "\n"
+
+// With an hour's lease no safety net catches the waiter: only its watch does.
+func TestWatch_RestartedWhenExpired(t *testing.T) {
+	t.Parallel()
+	for name, answer := range map[string]behaviour{
+		"said in the watch": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+			a := answered(req, http.StatusOK, http.Header{"Content-Type": []string{"application/json"}})
+			a.Body = io.NopCloser(strings.NewReader(expired))
+			return a, nil
+		},
+		"said before it": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+			return answered(req, http.StatusGone, nil), nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onVirtualTime(t, func(t *testing.T, ns string) {
+				l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+				p, q := newProgram(t, ns), newProgram(t, ns)
+				h, err := p.Acquire(t.Context(), "ledger")
+				must(t, err)
+				q.once("WATCH distlocks", answer)
+				waiting := acquire(t, q, "ledger")
+				q.awaitRequests(t, "WATCH distlocks", 2)
+				enqueue(t, l)
+				must(t, h.Release(t.Context()))
+				must(t, waiting.hold(t).Release(t.Context()))
+			})
+		})
+	}
+}
+
+// An API server that has just started does not know yet who may do what.
+func TestOutage_WaiterSurvives(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p, q := newProgram(t, ns), newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		q.behave(refusesFor(map[string][]int{"GET distlocks": {2, 3}, "WATCH distlocks": {2}}))
+		waiting := acquire(t, q, "ledger")
+		q.awaitRequests(t, "WATCH distlocks", 3)
+		enqueue(t, l)
+		must(t, h.Release(t.Context()))
+		must(t, waiting.hold(t).Release(t.Context()))
+	})
+}
+
+// forbids is an API server that does not know yet who may do what.
+func forbids(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+	return answered(req, http.StatusForbidden, nil), nil
+}
+
+// Otherwise the lock would be held for the rest of the hour.
+func TestOutage_ReleaseSurvives(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
+		p := newProgram(t, ns)
+		h, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		p.once("PUT distlocks/status", forbids)
+		must(t, h.Release(t.Context()))
+		until(t, l, "free", free)
+	})
+}
+
+// It has lost the lock to another one, and campaigns again.
+func TestOutage_LeaderSurvives(t *testing.T) {
+	t.Parallel()
+	for _, what := range []string{"GET distlocks", "PUT distlocks/status", "POST lockclaims", "WATCH distlocks"} {
+		t.Run(what, func(t *testing.T) {
+			t.Parallel()
+			onVirtualTime(t, func(t *testing.T, ns string) {
+				l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
+				p, q := newProgram(t, ns), newProgram(t, ns)
+				terms := 0
+				var refused atomic.Bool
+				err := p.Lead(t.Context(), "leader", func(_ context.Context, h *lock.Hold) error {
+					terms++
+					if terms == 2 {
+						return errOwn
+					}
+					release := depose(t, l, h, q) //nolint:contextcheck // another program does
+					if what == "PUT distlocks/status" {
+						release()
+					}
+					p.once(what, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+						refused.Store(true)
+						release()
+						return forbids(next, req)
+					})
+					return nil
+				})
+				wantIs(t, err, errOwn)
+				if !refused.Load() {
+					t.Error("nothing was refused")
+				}
+			})
+		})
+	}
+}
+
+// depose takes the lock away from a holder, for another program until that is to release it.
+func depose(t *testing.T, l *v1alpha1.DistLock, h *lock.Hold, by *program) (release func()) {
+	t.Helper()
+	takeAway(t, l)
+	other, err := by.TryAcquire(t.Context(), l.Name)
+	must(t, err)
+	wantIs(t, h.Check(t.Context()), lock.ErrLost)
+	return sync.OnceFunc(func() { _ = other.Release(t.Context()) })
+}
+
+// refusesFor answers the requests of these numbers with 403, and the first watch with
+// its end.
+func refusesFor(numbers map[string][]int) behaviour {
+	var mu sync.Mutex
+	asked := map[string]int{}
+	return func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
+		what := described(req)
+		mu.Lock()
+		asked[what]++
+		n := asked[what]
+		mu.Unlock()
+		switch {
+		case slices.Contains(numbers[what], n):
+			return answered(req, http.StatusForbidden, nil), nil
+		case what == "WATCH distlocks" && n == 1:
+			return answered(req, http.StatusOK, http.Header{"Content-Type": []string{"application/json"}}), nil
+		}
+		return next.RoundTrip(req)
+	}
+}
+
+// A waiter gives up when it loses its permissions.
+func TestWait_PermissionRemoved(t *testing.T) {
+	t.Parallel()
+	onVirtualTime(t, func(t *testing.T, ns string) {
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
+		clock := &lock.Clock{}
+		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
+		_, err := p.Acquire(t.Context(), "ledger")
+		must(t, err)
+		waiting := acquire(t, q, "ledger")
+		q.awaitRequests(t, "GET distlocks", 2)
+		q.behave(forbids)
+		eventually(t, "given up", func() bool {
+			clock.Jump(10*time.Millisecond, 0)
+			return len(waiting.done) > 0
+		})
+		if got := waiting.result(t); !apierrors.IsForbidden(got.err) {
+			t.Errorf("got %v", got.err)
+		}
+	})
+}
+
+// A holder stops at its own deadline while etcd is stalled.
+func TestOutage_EtcdStalls_Slow(t *testing.T) {
+	ns := namespace(t)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
+	clock := &lock.Clock{}
+	p := newProgramWith(t, ns, clock)
+	h, err := p.Acquire(t.Context(), "ledger")
+	must(t, err)
+	stopped := make(chan time.Time, 1)
+	context.AfterFunc(h.Context(), func() { stopped <- time.Now() })
+	must(t, controlPlane.Etcd.Pause())
+	paused := time.Now().Add(-52 * time.Second) // by the holder's clock
+	clock.Jump(52*time.Second, 52*time.Second)
+	resume := func() { must(t, controlPlane.Etcd.Resume()) }
+	defer resume()
+	select {
+	case at := <-stopped:
+		t.Logf("it stopped after %s", at.Sub(paused))
+		if at.Sub(paused) > time.Minute {
+			t.Errorf("it stopped after %s, with a lease of a minute", at.Sub(paused))
+		}
+	case <-time.After(patience):
+		t.Fatal("it goes on")
+	}
+	wantIs(t, context.Cause(h.Context()), lock.ErrLost)
+	resume()
+	if err := h.Release(t.Context()); err != nil {
+		wantIs(t, err, lock.ErrNotHeld) // nobody was there to expire it, but its own renewal may have come late
+	}
+	next, err := p.Acquire(t.Context(), "ledger")
+	must(t, err)
+	if next.Token() <= h.Token() {
+		t.Errorf("token %d after %d", next.Token(), h.Token())
+	}
+	must(t, next.Check(t.Context()))
+}
+
+// The lock was written before the API server started, which remembers no watch from then.
+func TestRequestCount_NoPollingDuringLongHold_Slow(t *testing.T) {
+	ns := controlPlane.Namespace(t)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})
+	l.Status.Holders, l.Status.FencingToken = []v1alpha1.Hold{stored("job", 0)}, 1
+	must(t, admin.Status().Update(t.Context(), l))
+	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
+	controlPlane.APIServer.Stop()
+	must(t, controlPlane.APIServer.Start(t.Context()))
+	p := newProgram(t, ns)
+	waiting := acquire(t, p, "ledger")
+	p.awaitRequests(t, "GET distlocks", 7)                       // one to try, one after the watch began, then one in a quarter of the lease and more
+	if asked := p.taken(); count(asked, "WATCH distlocks") > 3 { // what has just started may end some
+		t.Errorf("it waits with %q", asked)
+	}
+	waiting.cancel()
+	waiting.result(t)
+}

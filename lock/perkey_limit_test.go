@@ -1,0 +1,52 @@
+package lock_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+// At the limit, a new key is rejected until an idle key is evicted.
+func TestPerKey_LimitReached(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns, func(r *controllers.Reconciler) { r.MaxKeys = 2 })
+	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
+	p := newProgram(t, ns).Client
+	first := holdOn(t, p, "orders.1")
+	holdOn(t, p, "orders.2", lock.Shared())
+	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
+	must(t, holdOn(t, p, "orders,other").Release(t.Context())) // the controller has seen the keys by now
+	for _, names := range [][]string{{"orders.3"}, {"other", "orders.3"}} {
+		_, err := p.AcquireAll(t.Context(), names, lock.Wait(time.Minute))
+		if !errors.Is(err, lock.ErrTooManyKeys) || !strings.Contains(err.Error(), "--max-keys") {
+			t.Fatalf("%q: %v", names, err)
+		}
+	}
+	holdOn(t, p, "orders.2", lock.Shared())
+	must(t, first.Release(t.Context()))
+	eventually(t, "admitted", func() bool { return p.Do(t.Context(), "orders.3", nothing) == nil })
+}
+
+// An idle key is deleted after the configured retention.
+func TestPerKey_Retention(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	startController(t, ns, func(r *controllers.Reconciler) { r.KeyRetention = time.Second })
+	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
+	p := newProgram(t, ns).Client
+	first := holdOn(t, p, "orders.1")
+	must(t, first.Release(t.Context()))
+	eventually(t, "deleted", func() bool {
+		return apierrors.IsNotFound(admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: "orders.1"}, &v1alpha1.DistLock{}))
+	})
+	wantEqual(t, "greater token", holdOn(t, p, "orders.1").Token() > first.Token(), true)
+}

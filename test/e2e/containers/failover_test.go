@@ -1,0 +1,178 @@
+package containers
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
+)
+
+// managers is locked by the test that may disturb the managers. Tests that need a leader
+// all the time lock it for reading.
+var managers sync.RWMutex
+
+// election is how long nobody may lead after a leader was killed. A standby looks every 2
+// to 4.4 s. So it may see the last renewal that late. It counts 15 s from then, and may
+// look that late again. The rest is for a busy machine.
+const election = 15*time.Second + 2*4400*time.Millisecond + 6*time.Second
+
+// When the leader is killed, no hold expires and another replica soon leads.
+func TestFailover_LeaderKilled(t *testing.T) {
+	s := newStage(t)
+	managers.Lock()
+	defer managers.Unlock()
+	s.account()
+	s.lock("kept")
+	s.lock("handed")
+	s.lock("jobs")
+	s.holder("kept", "kept", []string{"-for=10m"}) // its lease is shorter than the election
+	s.holder("handing", "handed", []string{"-for=10m"})
+	s.job("first", "jobs", []string{"-for=10m"}, func(j *batchv1.JobSpec) { j.BackoffLimit = new(int32(0)) })
+	s.until(1, guard.Began, "handing")
+	first := s.until(1, guard.Began, "first")
+	s.until(1, guard.Began, "kept")
+	s.holder("handed", "handed", []string{"-for=1s"})
+	s.job("second", "jobs", nil)
+	s.untilWaiting("handed", 1)
+	s.untilWaiting("jobs", 1)
+
+	leader := untilLed(s, "")
+	pod, _, _ := strings.Cut(leader, "_")
+	pids := processes(t, s.on, "HOSTNAME="+pod)
+	if len(pids) != 1 {
+		t.Fatalf("the leader %s has the processes %v", leader, pids)
+	}
+	killed := s.now()
+	_, err := s.on.Shell(t.Context(), "kill -9 "+pids[0])
+	s.must(err)
+	s.signal("TERM", "handing")
+	s.signal("TERM", first.Who)
+	untilLed(s, leader) // this may be another process in the same pod
+	elected := s.now()
+	handed, next := s.until(1, guard.Began, "handed"), s.until(1, guard.Began, "second")
+	t.Logf("the leader was killed; a program handed its lock on within %s; another one led after %s, and the next Job began after %s",
+		seconds(handed.At-s.until(1, guard.Ended, "handing").At), seconds(elected-killed), seconds(next.At-killed))
+	if took := elected - killed; took > election {
+		t.Errorf("nobody led for %s", took)
+	}
+	s.neverTogether()
+	s.stillHeld("kept")
+	untilRolledOut(s)
+}
+
+// A rolling update of the controller under load loses nothing.
+func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
+	const jobs, programs = 12, 12
+	s := newStage(t)
+	managers.Lock()
+	defer managers.Unlock()
+	s.account()
+	s.lock("kept")
+	s.lock("ledger")
+	s.holder("kept", "kept", []string{"-for=10m"})
+	s.until(1, guard.Began, "kept")
+	for i := range jobs {
+		s.job(fmt.Sprintf("job-%02d", i), "ledger", nil)
+	}
+	for i := range programs {
+		s.holder(fmt.Sprintf("program-%02d", i), "ledger", nil)
+	}
+	s.until(2, guard.Began, "")
+	before := s.now()
+	s.must(c.Patch(t.Context(), deployment(), client.RawPatch(types.StrategicMergePatchType, fmt.Appendf(nil,
+		`{"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": %q}}}}}`, time.Now().Format(time.RFC3339)))))
+	untilRolledOut(s)
+	after := s.now()
+	s.until(jobs, guard.Ended, "job-")
+	s.until(programs, guard.Ended, "program-")
+	s.neverTogether()
+	s.stillHeld("kept")
+	s.managersFitTheirRequests()
+
+	log := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Lock != "ledger" })
+	if want := 2 * (jobs + programs); len(log) != want {
+		t.Errorf("%d beginnings and ends, want %d: %s", len(log), want, text(log))
+	}
+	var longest time.Duration
+	for i := 1; i < len(log); i++ {
+		if log[i].What == guard.Began {
+			longest = max(longest, log[i].At-log[i-1].At)
+		}
+	}
+	t.Logf("the update took %s; nobody held the lock for at most %s", seconds(after-before), seconds(longest))
+}
+
+// managersFitTheirRequests checks that the managers use no more on a small cluster than they
+// request, and that no probe has killed one of them.
+func (s *stage) managersFitTheirRequests() {
+	s.Helper()
+	var pods corev1.PodList
+	s.must(c.List(s.Context(), &pods, client.InNamespace(v1alpha1.ControllerNamespace)))
+	for _, p := range pods.Items {
+		if n := p.Status.ContainerStatuses[0].RestartCount; n > 0 {
+			s.Errorf("%s was restarted %d times", p.Name, n)
+			continue
+		}
+		pid := processes(s.T, s.on, "HOSTNAME="+p.Name)
+		out, err := s.on.Shell(s.Context(), "awk '/^VmHWM:/ {print $2}' /proc/"+strings.Join(pid, " ")+"/status")
+		s.must(err)
+		most, err := resource.ParseQuantity(strings.TrimSpace(out) + "Ki")
+		s.must(err)
+		asked := p.Spec.Containers[0].Resources.Requests.Memory()
+		s.Logf("%s took %d MiB at most", p.Name, most.Value()>>20)
+		if most.Cmp(*asked) > 0 {
+			s.Errorf("%s took %s, and asks for %s", p.Name, most.String(), asked)
+		}
+	}
+}
+
+// untilLed waits until another manager leads than before, and returns it: the name of its
+// pod, an underscore, and a part that differs for each process.
+func untilLed(s *stage, before string) string {
+	s.Helper()
+	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: v1alpha1.ControllerNamespace, Name: "distlock-controller-manager.distlock.dev"}}
+	return *untilObject(s, lease, &coordinationv1.LeaseList{}, "held by another than "+before, func(l *coordinationv1.Lease) bool {
+		holder := l.Spec.HolderIdentity
+		return holder != nil && *holder != "" && *holder != before
+	}).Spec.HolderIdentity
+}
+
+func deployment() *appsv1.Deployment {
+	return &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Namespace: v1alpha1.ControllerNamespace, Name: "distlock-controller-manager"}}
+}
+
+// untilRolledOut waits until all replicas are new and ready.
+func untilRolledOut(s *stage) {
+	s.Helper()
+	untilObject(s, deployment(), &appsv1.DeploymentList{}, "rolled out", func(d *appsv1.Deployment) bool {
+		n := *d.Spec.Replicas
+		return d.Status.ObservedGeneration >= d.Generation && d.Status.UpdatedReplicas == n && d.Status.ReadyReplicas == n && d.Status.Replicas == n
+	})
+}
+
+// stillHeld checks that this program has held its lock all the time.
+func (s *stage) stillHeld(name string) {
+	s.Helper()
+	if log := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Who != name }); len(log) != 1 {
+		s.Errorf("%s did not simply go on: %s", name, text(log))
+	}
+	l := &v1alpha1.DistLock{}
+	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: name}, l))
+	if len(l.Status.Holders) != 1 || l.Status.Holders[0].FencingToken != s.until(1, guard.Began, name).Token {
+		s.Errorf("%s is held by %s", name, text(l.Status.Holders))
+	}
+}

@@ -1,0 +1,111 @@
+package containers
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
+)
+
+// The next container starts only after a process that traps SIGTERM is gone.
+func TestJobRelease_ProcessTrapsSIGTERM(t *testing.T) {
+	s := newStage(t)
+	s.lock("ledger")
+	s.job("stubborn", "ledger", []string{"-for=10m", "-linger=20s"})
+	s.until(1, guard.Began, "stubborn")
+	s.job("next", "ledger", nil)
+	s.untilWaiting("ledger", 1)
+	revoked := s.now()
+	s.revoke("ledger")
+	told, ended, next := s.until(1, guard.Told, "stubborn"), s.until(1, guard.Ended, "stubborn"), s.until(1, guard.Began, "next")
+	t.Logf("SIGTERM %s after the revocation; it ended %s later, and the next one began %s after that",
+		seconds(told.At-revoked), seconds(ended.At-told.At), seconds(next.At-ended.At))
+	if next.At < ended.At || ended.At-told.At < 20*time.Second {
+		t.Errorf("the next one did not wait: %s", text(s.log()))
+	}
+	s.until(2, guard.Began, "stubborn") // when it has the lock again, with another token
+	s.neverTogether()
+}
+
+// The lock belongs to the Job, and not to its container. A container that replaces a killed
+// one has the same token, and the next Job waits until this Job is done.
+func TestJobRelease_ContainerKilled(t *testing.T) {
+	t.Parallel()
+	for name, killed := range map[string]struct {
+		policy corev1.RestartPolicy
+		eats   bool
+		reason string
+	}{
+		"by SIGKILL, and its pod is replaced":         {corev1.RestartPolicyNever, false, "Error"},
+		"by SIGKILL, and is started again":            {corev1.RestartPolicyOnFailure, false, "Error"},
+		"for want of memory, and its pod is replaced": {corev1.RestartPolicyNever, true, "OOMKilled"},
+		"for want of memory, and is started again":    {corev1.RestartPolicyOnFailure, true, "OOMKilled"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			s.lock("ledger")
+			flags := []string{"-for=10m,3s"}
+			if killed.eats {
+				flags = append(flags, "-eat")
+			}
+			s.job("killed", "ledger", flags, func(j *batchv1.JobSpec) {
+				j.Template.Spec.RestartPolicy = killed.policy
+				j.Template.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("64Mi")}
+			})
+			first := s.until(1, guard.Began, "killed")
+			s.job("next", "ledger", nil)
+			if !killed.eats {
+				s.signal("KILL", first.Who)
+			}
+			second, ended, next := s.until(2, guard.Began, "killed"), s.until(1, guard.Ended, "killed"), s.until(1, guard.Began, "next")
+			s.neverTogether()
+			t.Logf("began again after %s; the next one %s after its end", seconds(second.At-first.At), seconds(next.At-ended.At))
+			if inPlace := second.Who == first.Who; inPlace != (killed.policy == corev1.RestartPolicyOnFailure) {
+				t.Errorf("%s and then %s worked, with restartPolicy %s", first.Who, second.Who, killed.policy)
+			}
+			if second.Token != first.Token || next.Token <= second.Token {
+				t.Errorf("tokens %d, %d, and %d of the next Job", first.Token, second.Token, next.Token)
+			}
+			if why := s.whyKilled(first.Who); why != killed.reason {
+				t.Errorf("the kubelet says %q, want %q", why, killed.reason)
+			}
+		})
+	}
+}
+
+// A Job that fails with its container hands the lock over to the next Job.
+func TestJobRelease_JobFails(t *testing.T) {
+	s := newStage(t)
+	s.lock("ledger")
+	s.job("killed", "ledger", []string{"-for=10m"}, func(j *batchv1.JobSpec) { j.BackoffLimit = new(int32(0)) })
+	first := s.until(1, guard.Began, "killed")
+	s.job("next", "ledger", nil)
+	s.untilWaiting("ledger", 1)
+	killed := s.signal("KILL", first.Who)
+	next := s.until(1, guard.Began, "next")
+	t.Logf("the next one began %s after SIGKILL", seconds(next.At-killed))
+	s.neverTogether()
+}
+
+// The gate stores another phase than the kubelet reports. The kubelet must still remove the pod.
+func TestPodReplacement_DeletedPodExitsWithZero(t *testing.T) {
+	s := newStage(t)
+	s.lock("ledger")
+	s.job("drained", "ledger", []string{"-for=10m,1s", "-linger=2s", "-clean"})
+	s.until(1, guard.Began, "drained")
+	pod := s.podOf("drained")
+	s.must(c.Delete(t.Context(), pod))
+	s.until(2, guard.Began, "drained")
+	s.neverTogether()
+	s.must(wait.PollUntilContextTimeout(t.Context(), time.Second, time.Minute, true, func(ctx context.Context) (bool, error) {
+		return apierrors.IsNotFound(c.Get(ctx, client.ObjectKeyFromObject(pod), pod)), nil
+	}))
+}

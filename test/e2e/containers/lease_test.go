@@ -1,0 +1,132 @@
+package containers
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
+)
+
+// long is a lease for which no test waits. If somebody gets the lock sooner, the lease was
+// not the reason. If a test does wait for a lease, it is the default one, which holders can
+// renew in time on a busy machine, too.
+const (
+	long  = "-lease=5m"
+	lease = v1alpha1.DefaultLeaseSeconds * time.Second
+)
+
+// The program releases its lock when it is told to end. If it doesn't, its kubelet reports
+// that it has ended. The pod is soon gone, so a controller must lead at that time.
+func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
+	t.Parallel()
+	for name, flags := range map[string][]string{
+		"as soon as its program has ended":    {long, "-for=10m"},
+		"also when its program heeds nothing": {long, "-for=10m", "-deaf"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			managers.RLock()
+			defer managers.RUnlock()
+			s.account()
+			s.lock("ledger")
+			deleted := s.holder("deleted", "ledger", flags, func(p *corev1.PodSpec) { p.TerminationGracePeriodSeconds = new(int64(2)) })
+			s.until(1, guard.Began, "deleted")
+			s.holder("next", "ledger", nil)
+			s.untilWaiting("ledger", 1)
+			now := s.now()
+			s.must(c.Delete(t.Context(), deleted))
+			next := s.until(1, guard.Began, "next")
+			s.neverTogether()
+			t.Logf("the next one began %s after the deletion", seconds(next.At-now))
+			if took := next.At - now; took > time.Minute {
+				t.Errorf("it began after %s", took)
+			}
+		})
+	}
+}
+
+// A killed application's lock is free when the kubelet reports that its pod has terminated.
+func TestLease_EndsWhenKilledPodTerminates(t *testing.T) {
+	s := newStage(t)
+	s.account()
+	s.lock("ledger")
+	s.holder("killed", "ledger", []string{long, "-for=10m"})
+	first := s.until(1, guard.Began, "killed")
+	s.holder("next", "ledger", nil)
+	s.untilWaiting("ledger", 1)
+	killed := s.signal("KILL", "killed")
+	next := s.until(1, guard.Began, "next")
+	s.neverTogether()
+	t.Logf("the next one began %s after SIGKILL, with token %d after %d", seconds(next.At-killed), next.Token, first.Token)
+	if took := next.At - killed; took > time.Minute || next.Token <= first.Token {
+		t.Errorf("it began after %s, with token %d after %d", took, next.Token, first.Token)
+	}
+}
+
+// A process that is started in place of a holder must wait until the lease is over, like
+// everybody else. This is true for another container of the pod, and for another pod with
+// the same name.
+func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
+	t.Parallel()
+	flags := []string{"-for=10m"}
+	isNot := func(s *stage, first, second guard.Entry, killed time.Duration) {
+		s.Helper()
+		s.neverTogether()
+		s.Logf("a lease of %s: the replacement began to work %s after SIGKILL, with token %d after %d", lease, seconds(second.At-killed), second.Token, first.Token)
+		// The last renewal was at most a third of the lease earlier.
+		if took := second.At - killed; took < lease*2/3 || took > time.Minute || second.Token <= first.Token {
+			s.Errorf("it began after %s, with token %d after %d", took, second.Token, first.Token)
+		}
+	}
+	t.Run("by a container in the same pod", func(t *testing.T) {
+		s := newStage(t)
+		s.account()
+		s.lock("ledger")
+		s.holder("same", "ledger", flags, func(p *corev1.PodSpec) { p.RestartPolicy = corev1.RestartPolicyAlways })
+		first := s.until(1, guard.Began, "same")
+		killed := s.signal("KILL", "same")
+		isNot(s, first, s.until(2, guard.Began, "same"), killed)
+	})
+	t.Run("by a pod under the same name", func(t *testing.T) {
+		s := newStage(t)
+		s.account()
+		s.lock("ledger")
+		pod := s.holder("same", "ledger", flags)
+		first := s.until(1, guard.Began, "same")
+		killed := s.signal("KILL", "same")
+		s.must(c.Delete(t.Context(), pod, client.GracePeriodSeconds(0))) // by force, so nobody learns how it ended
+		s.holder("same", "ledger", flags)
+		isNot(s, first, s.until(2, guard.Began, "same"), killed)
+	})
+}
+
+// For the kernel, a stopped process is still working, so the next one overlaps with it. The
+// token keeps this from doing harm: see below.
+func TestLease_StoppedProcessLosesLock(t *testing.T) {
+	s := newStage(t)
+	s.account()
+	s.lock("ledger")
+	s.holder("stopped", "ledger", []string{"-for=10m"})
+	first := s.until(1, guard.Began, "stopped")
+	s.holder("next", "ledger", nil)
+	s.untilWaiting("ledger", 1)
+	stopped := s.signal("STOP", "stopped")
+	next := s.until(1, guard.Overlap, "next")
+	t.Logf("a lease of %s: the next one began %s after SIGSTOP, with token %d after %d", lease, seconds(next.At-stopped), next.Token, first.Token)
+	if took := next.At - stopped; took < lease*2/3 || took > 3*lease || next.Token <= first.Token {
+		t.Errorf("it began after %s, with token %d after %d", took, next.Token, first.Token)
+	}
+	s.signal("CONT", "stopped")
+	s.until(1, guard.Told, "stopped")
+	ended := untilObject(s, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "stopped"}}, &corev1.PodList{}, "failed",
+		func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
+	if said := ended.Status.ContainerStatuses[0].State.Terminated.Message; !strings.Contains(said, "the hold was lost") {
+		t.Errorf("it said %q", said)
+	}
+}

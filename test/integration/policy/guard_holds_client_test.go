@@ -1,0 +1,223 @@
+package policy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"testing"
+
+	"k8s.io/client-go/rest"
+	"k8s.io/utils/clock"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/config"
+	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers"
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	locks "github.com/distlock-dev/distlock/lock"
+)
+
+// program returns a client of package lock that runs in the caller's pod.
+func (c *caller) program(t *testing.T) *locks.Client {
+	t.Helper()
+	t.Setenv("POD_NAMESPACE", c.pod.Namespace)
+	t.Setenv("POD_NAME", c.pod.Name)
+	t.Setenv("POD_UID", string(c.pod.UID))
+	p, err := locks.NewClient(c.config)
+	must(t, err)
+	t.Cleanup(func() {
+		if err := p.Close(context.WithoutCancel(t.Context())); err != nil {
+			t.Error(err)
+		}
+	})
+	return p
+}
+
+// startController runs the controller for a namespace until the test ends.
+func startController(t *testing.T, namespace string) {
+	t.Helper()
+	account := rest.CopyConfig(adminConfig)
+	account.Impersonate.UserName = v1alpha1.ControllerUser
+	r := controllers.New(clock.RealClock{})
+	caches := r.CacheOptions()
+	caches.DefaultNamespaces = map[string]cache.Config{namespace: {}}
+	m, err := ctrl.NewManager(account, ctrl.Options{
+		Scheme: env.Scheme(), Cache: caches, Client: controllers.ClientOptions(),
+		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
+		Controller: config.Controller{SkipNameValidation: new(true)},
+	})
+	must(t, err)
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	must(t, r.SetupWithManager(ctx, m))
+	ended := make(chan error, 1)
+	go func() { ended <- m.Start(ctx) }()
+	t.Cleanup(func() {
+		stop()
+		if err := <-ended; err != nil {
+			t.Errorf("the controller: %v", err)
+		}
+	})
+}
+
+// asked returns what a program got that asks for a lock in the background.
+func asked(t *testing.T, p *locks.Client, name string, options ...locks.Option) <-chan *locks.Hold {
+	t.Helper()
+	got := make(chan *locks.Hold, 1)
+	go func() {
+		defer close(got)
+		h, err := p.Acquire(t.Context(), name, options...)
+		if err != nil {
+			t.Errorf("waiting for the lock: %v", err)
+			return
+		}
+		got <- h
+	}()
+	return got
+}
+
+// releaseNext waits for the hold of a program that was asked for it, and releases it.
+func releaseNext(t *testing.T, got <-chan *locks.Hold) {
+	t.Helper()
+	h := <-got
+	if h == nil {
+		t.FailNow() // asked has said why
+	}
+	must(t, h.Release(t.Context()))
+}
+
+func awaitQueue(t *testing.T, l *v1alpha1.DistLock, waiting int) {
+	t.Helper()
+	must(t, eventually(t.Context(), func(ctx context.Context) error {
+		if err := admin.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil || len(l.Status.Queue) == waiting {
+			return err
+		}
+		return fmt.Errorf("%d wait in the queue, want %d", len(l.Status.Queue), waiting)
+	}))
+}
+
+// Applications in pods run one at a time under hold ownership.
+func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
+	ns := guardedNamespace(t)
+	startController(t, ns)
+	a, b := newCaller(t, ns, "a", holder).program(t), newCaller(t, ns, "b", holder).program(t)
+	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6, Remember: 3}, nil, nil)
+	first, err := a.Acquire(t.Context(), l.Name, locks.Once("first"))
+	must(t, err)
+	second := asked(t, b, l.Name)
+	awaitQueue(t, l, 1)
+	renewed := l.Status.Holders[0].RenewTime
+	must(t, eventually(t.Context(), func(ctx context.Context) error {
+		if err := admin.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil || l.Status.Holders[0].RenewTime.After(renewed.Time) {
+			return err
+		}
+		return errors.New("not renewed yet")
+	}))
+	third := asked(t, a, l.Name)
+	awaitQueue(t, l, 2)
+	must(t, first.Complete(t.Context()))
+	releaseNext(t, second)
+	releaseNext(t, third)
+
+	one, err := a.Acquire(t.Context(), l.Name, locks.Shared())
+	must(t, err)
+	another, err := b.Acquire(t.Context(), l.Name, locks.Shared())
+	must(t, err)
+	must(t, one.Release(t.Context()))
+	must(t, another.Release(t.Context()))
+}
+
+// refusals returns a channel that gets something when a write of a lock is refused to the
+// caller. Call it before program.
+func (c *caller) refusals() <-chan struct{} {
+	refused := make(chan struct{}, 1)
+	c.config.Wrap(func(next http.RoundTripper) http.RoundTripper {
+		return roundTripper(func(r *http.Request) (*http.Response, error) {
+			answer, err := next.RoundTrip(r)
+			if err == nil && r.Method == http.MethodPut && answer.StatusCode == http.StatusForbidden {
+				select {
+				case refused <- struct{}{}:
+				default:
+				}
+			}
+			return answer, err
+		})
+	})
+	return refused
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// A program may not end the hold of a dead one here. It goes on waiting, and the controller
+// ends it. Until then, the program takes what is free beside the dead holder.
+func TestGuardHolds_ControllerExpiresDeadHolders_Slow(t *testing.T) {
+	ns := guardedNamespace(t)
+	me, dead := newCaller(t, ns, "me", holder), newCaller(t, ns, "dead", holder)
+	refused, p := me.refusals(), me.program(t)
+	r := dead.request(v1alpha1.Exclusive)
+	r.LeaseDurationSeconds = new(int32(3))
+	alone := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 3}, []v1alpha1.Waiter{r}, nil)
+	r.Mode = v1alpha1.Shared
+	room := stored(t, ns, v1alpha1.DistLockSpec{Capacity: new(int32(2))}, []v1alpha1.Waiter{r}, nil)
+	if _, err := p.TryAcquire(t.Context(), room.Name, locks.Permits(2)); !errors.Is(err, locks.ErrHeld) {
+		t.Errorf("a lock without room: %v", err)
+	}
+	waiting := asked(t, p, alone.Name)
+	<-refused // it has seen that the holder is dead
+	if _, err := p.TryAcquire(t.Context(), room.Name, locks.Permits(2)); !errors.Is(err, locks.ErrHeld) {
+		t.Errorf("a lock without room, whose holder is dead: %v", err)
+	}
+	h, err := p.TryAcquire(t.Context(), room.Name)
+	must(t, err)
+	must(t, h.Release(t.Context()))
+
+	startController(t, ns)
+	releaseNext(t, waiting)
+}
+
+// Only the controller says which claims there are. So a program whose claim is not in the
+// queue yet does not take the lock by it.
+func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
+	ns := guardedNamespace(t)
+	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
+	refused, p := me.refusals(), me.program(t)
+	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 3}, []v1alpha1.Waiter{other.request(v1alpha1.Exclusive)}, nil)
+	waiting := asked(t, p, l.Name)
+	must(t, eventually(t.Context(), func(ctx context.Context) error {
+		var claims v1alpha1.LockClaimList
+		if err := admin.List(ctx, &claims, client.InNamespace(ns)); err != nil || len(claims.Items) == 1 {
+			return err
+		}
+		return errors.New("no claim yet")
+	}))
+	by(t, release(other, l))(l)
+	must(t, other.Status().Update(t.Context(), l))
+	<-refused
+	startController(t, ns)
+	releaseNext(t, waiting)
+}
+
+// A user with the oversee verb can revoke a hold.
+func TestGuardHolds_OverseerRevokes_Slow(t *testing.T) {
+	ns := guardedNamespace(t)
+	p, overseer := newCaller(t, ns, "me", holder).program(t), newCaller(t, ns, "", holder, overseeing)
+	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}, nil, nil)
+	h, err := p.Acquire(t.Context(), l.Name)
+	must(t, err)
+	must(t, eventually(t.Context(), func(ctx context.Context) error { // a renewal may come in between
+		if err := overseer.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil {
+			return err
+		}
+		l.Status.Holders[0].RevokeTime = new(l.Status.Holders[0].RenewTime)
+		return overseer.Status().Update(ctx, l)
+	}))
+	<-h.Lost()
+	if err := context.Cause(h.Context()); !errors.Is(err, locks.ErrRevoked) {
+		t.Error(err)
+	}
+}
