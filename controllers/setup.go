@@ -51,7 +51,7 @@ func (r *Reconciler) initialize() {
 	}
 	r.Cluster = &reconciler.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
 	r.core, r.scope = reconciler.New(r.Cluster), &scope.Scope{}
-	r.core.InScope = r.scope.Contains
+	r.core.InScope, r.core.IsEntering = r.scope.Contains, r.scope.IsEntering
 }
 
 // Metrics returns the metrics of this process. Register them once.
@@ -176,7 +176,7 @@ func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about 
 		namespace = self.Namespace
 	}
 	s, err := adoption.New(ctx, mgr, adoption.Options{
-		Cluster: r.Cluster, Index: r.core.Index, InScope: r.scope.Contains, PatchJob: r.core.PatchJob,
+		Cluster: r.Cluster, Index: r.core.Index, Scope: r.scope, PatchJob: r.core.PatchJob,
 		Watch: policies.Options{Namespace: namespace, Events: r.Cluster.Events, Subject: about, Count: r.core.Metrics.SetMissingPolicies},
 	})
 	if err != nil {

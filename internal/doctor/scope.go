@@ -8,6 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/config/policy"
@@ -38,9 +39,13 @@ func (d *doctor) isExcluded(ctx context.Context, c *Check, name string) bool {
 func (d *doctor) checkScope(ctx context.Context, c *Check, u *diagnosis.Usage) (excluded bool) {
 	excluded = d.isExcluded(ctx, c, u.Key.Namespace)
 	var names []string
+	outside := sets.New[string]()
 	add := func(kind string, o metav1.Object, state string) {
 		if excluded || d.isExcluded(ctx, c, o.GetNamespace()) {
 			names = append(names, u.ObjectName(kind, o)+state)
+			if !excluded {
+				outside.Insert(o.GetNamespace())
+			}
 		}
 	}
 	for _, j := range u.Unguarded {
@@ -59,9 +64,13 @@ func (d *doctor) checkScope(ctx context.Context, c *Check, u *diagnosis.Usage) (
 	for _, claim := range u.Claims {
 		add("LockClaim", claim, "")
 	}
-	remedy := "Label the namespace to match " + metav1.FormatLabelSelector(d.selector) + ", or see docs/operations/shared-clusters.md."
+	remedy := "The scope is " + metav1.FormatLabelSelector(d.selector) + ". To add a namespace, see docs/operations/shared-clusters.md."
+	if excluded {
+		outside.Insert(u.Key.Namespace)
+	}
 	if len(names) > 0 {
-		c.problemf("OutOfScope", remedy, "DistLock %s is not granted to %s, because a namespace is outside the scope of DistLock", u.Key, diagnosis.Summarize(names))
+		c.problemf("OutOfScope", remedy, "DistLock %s is not served for %s, because namespace %s is outside the scope of DistLock",
+			u.Key, diagnosis.Summarize(names), diagnosis.Summarize(sets.List(outside)))
 	} else if excluded && u.Lock != nil {
 		c.warnf("OutOfScope", remedy, "DistLock %s is in a namespace outside the scope of DistLock", u.Key)
 	}

@@ -75,7 +75,7 @@ func (s *Scanner) each(ctx context.Context, empty client.ObjectList, f func(runt
 		pages.PageSize *= 4
 	}
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
-		if m := o.(client.Object); m.GetDeletionTimestamp() == nil && s.InScope(m.GetNamespace()) {
+		if m := o.(client.Object); m.GetDeletionTimestamp() == nil && s.Scope.Contains(m.GetNamespace()) {
 			f(o)
 		}
 		return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/policies"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
+	"github.com/distlock-dev/distlock/controllers/internal/scope"
 )
 
 // scanDelays are the pauses before the first sweeps after a change of the policies. A
@@ -52,8 +53,7 @@ type Scanner struct {
 type Options struct {
 	Cluster *reconciler.Cluster
 	Index   *queue.Index
-	// InScope reports whether the controller serves a namespace.
-	InScope func(namespace string) bool
+	Scope   *scope.Scope
 	// PatchJob is reconciler.Reconciler.PatchJob.
 	PatchJob func(context.Context, *batchv1.Job, objects.JobPatch) error
 	// Watch configures the watch on the policies. New sets its Changed and Failure.
@@ -68,15 +68,8 @@ func New(ctx context.Context, mgr ctrl.Manager, o Options) (s *Scanner, err erro
 	return s, err
 }
 
-// Rescan schedules a sweep for a namespace that has entered the scope, and optionally pauses grants until
-// then. It does not block.
-func (s *Scanner) Rescan(pauseGrants bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.rescan.Notify(); pauseGrants && s.grantsAllowed {
-		s.untilAllowed, s.grantsAllowed = make(chan struct{}), false
-	}
-}
+// Rescan schedules a scan for a namespace that has entered the scope. It does not block.
+func (s *Scanner) Rescan() { s.rescan.Notify() }
 
 // NeedLeaderElection implements manager.LeaderElectionRunnable.
 func (*Scanner) NeedLeaderElection() bool { return false }
@@ -95,7 +88,9 @@ func (s *Scanner) Start(ctx context.Context) error {
 		case <-s.policiesChanged:
 		case <-timer:
 		case <-s.rescan:
-			s.due, s.scans = s.Cluster.Clock.Now(), 0
+			if s.scans > 0 { // otherwise the first scan is still waiting for the policies to take effect
+				s.due, s.scans = s.Cluster.Clock.Now(), 0
+			}
 		case <-elected: // there may be some that it has only looked at
 			elected, s.due = nil, s.Cluster.Clock.Now()
 		}
@@ -105,6 +100,7 @@ func (s *Scanner) Start(ctx context.Context) error {
 // step sweeps if it is time to. It returns how long until the next sweep; zero: none before
 // the policies change.
 func (s *Scanner) step(ctx context.Context) time.Duration {
+	scanned := s.Scope.StartScan()
 	faults, fingerprint, err := s.Policies.Check(ctx)
 	if err != nil {
 		return s.scanFailed(ctx, err)
@@ -114,6 +110,7 @@ func (s *Scanner) step(ctx context.Context) time.Duration {
 		s.setFailure(nil)
 		s.fingerprint, s.checked, s.due = "", true, time.Time{}
 		s.setGrantsAllowed(true)
+		scanned()
 		return 0
 	}
 	if fingerprint != s.fingerprint {
@@ -137,6 +134,7 @@ func (s *Scanner) step(ctx context.Context) time.Duration {
 		return s.scanFailed(ctx, err)
 	}
 	s.setGrantsAllowed(true)
+	scanned()
 	found := len(jobs)
 	if s.Cluster.Leads() {
 		if found, err = s.adoptAll(ctx, jobs); err != nil {
@@ -191,8 +189,6 @@ func (s *Scanner) setGrantsAllowed(allowed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case allowed && len(s.rescan) > 0:
-		return // the sweep has missed a namespace, and the next one is due
 	case allowed && !s.grantsAllowed:
 		close(s.untilAllowed)
 	case !allowed && s.grantsAllowed:

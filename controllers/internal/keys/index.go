@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"container/list"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -52,7 +54,6 @@ type Index struct {
 	pending      sets.Set[types.NamespacedName]         // admitted, and not yet shown by the watch
 	perParent    map[types.NamespacedName]int
 	perNamespace map[string]int
-	excess       int                   // keys that users have created beyond their namespace's share
 	idle         map[string]*list.List // by namespace: the names that are not being evicted, least recently used first
 	evictions    sets.Set[types.NamespacedName]
 }
@@ -133,17 +134,11 @@ func (x *Index) add(key types.NamespacedName) {
 	x.keys[key] = nil
 	x.perParent[parentOf(key)]++
 	x.perNamespace[key.Namespace]++
-	if x.perNamespace[key.Namespace] > fair.MaxShare(x.maxKeys()) {
-		x.excess++
-	}
 }
 
 func (x *Index) remove(key types.NamespacedName) {
 	if _, known := x.keys[key]; !known {
 		return
-	}
-	if x.perNamespace[key.Namespace] > fair.MaxShare(x.maxKeys()) {
-		x.excess--
 	}
 	x.markBusy(key)
 	delete(x.keys, key)
@@ -179,7 +174,7 @@ func (x *Index) Admit(key types.NamespacedName) error {
 	if _, counted := x.keys[key]; counted {
 		return nil
 	}
-	free, used := x.maxKeys()-len(x.keys)+x.excess, x.perNamespace[key.Namespace]
+	free, used := x.free(), x.perNamespace[key.Namespace]
 	if !fair.HasShare(max(used, 2*x.perParent[parentOf(key)]), free) {
 		return fmt.Errorf("its limit of %d per-key locks leaves no more for this lock, whose namespace has %d; "+
 			"retry later, delete keys whose run-once records are obsolete, or raise --max-keys", x.maxKeys(), used)
@@ -187,6 +182,19 @@ func (x *Index) Admit(key types.NamespacedName) error {
 	x.add(key)
 	x.pending.Insert(key)
 	return nil
+}
+
+// free returns how many more keys fit. Only keys that users create themselves can exceed the limit or a namespace's
+// share. The largest namespace then counts as its share of what the others leave, so that it can't block them.
+func (x *Index) free() int {
+	free, share := x.maxKeys()-len(x.keys), fair.MaxShare(x.maxKeys())
+	if len(x.keys) <= share {
+		return free
+	}
+	if largest := slices.Max(slices.Collect(maps.Values(x.perNamespace))); free < 0 || largest > share {
+		return free + largest - min(largest, fair.MaxShare(free+largest))
+	}
+	return free
 }
 
 // Cancel undoes Admit, unless the watch has shown the key.

@@ -89,7 +89,23 @@ func TestAdmit_KeysThatUsersCreated(t *testing.T) {
 	for n := range 500 {
 		x.Observe(key("a", n, "charge"))
 	}
-	if own, other := fill(x, "", func(int) string { return "b" }), fill(x, "other", func(int) string { return "b" }); own != 0 || other != 10 {
+	if own, other := fill(x, "", func(int) string { return "b" }), fill(x, "other", func(int) string { return "b" }); own != 0 || other < 10 || other > 100 {
+		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
+	}
+}
+
+func TestAdmit_KeysThatUsersCreatedLater(t *testing.T) {
+	x := NewIndex()
+	x.Max = 200
+	for n := range 12 {
+		other := key("b", n, "charge")
+		other.Namespace = "other"
+		x.Observe(other)
+	}
+	for n := range 192 {
+		x.Observe(key("a", n, "charge"))
+	}
+	if own, other := fill(x, "", func(int) string { return "c" }), fill(x, "other", func(int) string { return "c" }); own != 0 || other == 0 {
 		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
 	}
 }

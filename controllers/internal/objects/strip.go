@@ -10,6 +10,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -23,7 +24,7 @@ import (
 // whole, so its limit follows from the schema.
 const (
 	MaxCachedObject = 24 << 10 // a Job, pod or claim
-	MaxCachedLock   = 768 << 10
+	MaxCachedLock   = 832 << 10
 )
 
 // PageSize is how many whole objects to read at a time. Each can have more than a megabyte.
@@ -38,8 +39,19 @@ const (
 	maxUncounted  = 16
 )
 
-// truncatedLabel marks a cached copy that lacks more than the fields that the controller never reads.
-const truncatedLabel = "cache.distlock.dev/truncated"
+// Labels of cached copies. The API server rejects these keys, so no user can set them.
+const (
+	truncatedLabel  = "(truncated)"    // the copy lacks something that the controller reads
+	outOfScopeLabel = "(out of scope)" // the object leaves the cache but still exists
+)
+
+// MarkOutOfScope marks an object that is removed from the cache because its namespace has left the scope.
+func MarkOutOfScope(o metav1.Object) {
+	o.SetLabels(labels.Merge(o.GetLabels(), labels.Set{outOfScopeLabel: "true"}))
+}
+
+// IsOutOfScope reports whether MarkOutOfScope has marked an object.
+func IsOutOfScope(o metav1.Object) bool { return o.GetLabels()[outOfScopeLabel] != "" }
 
 // The annotations that the controller reads.
 var (
@@ -57,8 +69,12 @@ var (
 
 // Strip reduces an object to what the controller reads, and bounds its size. It is idempotent. If it has
 // to cut something that the controller reads or writes back, IsTruncated reports that.
-func Strip(o any) {
-	s := &stripper{}
+func Strip(o any) { (&stripper{}).strip(o) }
+
+// Trim is like Strip, but cuts nothing that the controller reads or writes back.
+func Trim(o any) { (&stripper{keepValues: true}).strip(o) }
+
+func (s *stripper) strip(o any) {
 	switch o := o.(type) {
 	case *batchv1.Job:
 		s.job(o)
@@ -74,12 +90,16 @@ func Strip(o any) {
 // IsTruncated reports whether a cached Job or claim must be read from the API server before it is used.
 func IsTruncated(o metav1.Object) bool { return o.GetLabels()[truncatedLabel] != "" }
 
-type stripper struct{ truncated bool }
+type stripper struct{ keepValues, truncated bool }
 
 func (s *stripper) job(job *batchv1.Job) {
 	job.Spec = batchv1.JobSpec{
 		Suspend: job.Spec.Suspend, Parallelism: job.Spec.Parallelism, Completions: job.Spec.Completions, CompletionMode: job.Spec.CompletionMode,
 		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: s.annotations(job.Spec.Template.Annotations, templateAnnotations)}},
+	}
+	if s.keepValues {
+		job.ObjectMeta = s.metadata(job, jobAnnotations)
+		return
 	}
 	status := &job.Status
 	if jobstate.AwaitsFinalizerRemoval(job) {
@@ -129,7 +149,7 @@ func (s *stripper) pod(pod *corev1.Pod) {
 }
 
 func (s *stripper) claim(c *v1alpha1.LockClaim) {
-	if renewed := c.Annotations[v1alpha1.RenewedAnnotation]; len(renewed) > maxText {
+	if renewed := c.Annotations[v1alpha1.RenewedAnnotation]; len(renewed) > maxText && !s.keepValues {
 		c.Annotations[v1alpha1.RenewedAnnotation], s.truncated = RenewalOf(c), true
 	}
 	for i := range c.Status.Conditions { // at most eight
@@ -213,7 +233,7 @@ func (s *stripper) annotations(all map[string]string, keys []string) map[string]
 
 // text returns at most limit bytes of a value.
 func (s *stripper) text(value string, limit int) string {
-	if len(value) <= limit {
+	if len(value) <= limit || s.keepValues {
 		return value
 	}
 	s.truncated = true

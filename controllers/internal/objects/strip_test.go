@@ -2,6 +2,9 @@ package objects_test
 
 import (
 	"encoding/json"
+	"errors"
+	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -9,9 +12,11 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/randfill"
+	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
@@ -62,4 +67,46 @@ func TestIsTruncated_Job(t *testing.T) {
 			t.Errorf("with a long %s, truncated is %t", key, !want)
 		}
 	}
+}
+
+func TestTrim_Job(t *testing.T) {
+	padded := strings.Repeat(" ", 1000) + "true"
+	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{"example.com/note": padded, v1alpha1.SupersedeRunningAnnotation: padded}}}
+	job.Spec.Template.Spec.Containers = []corev1.Container{{Name: "main"}}
+	objects.Trim(job)
+	if want := map[string]string{v1alpha1.SupersedeRunningAnnotation: padded}; !maps.Equal(job.Annotations, want) || objects.IsTruncated(job) || job.Spec.Template.Spec.Containers != nil {
+		t.Errorf("trimmed to %+v", job)
+	}
+}
+
+// The largest spec and status that the schema accepts fit into MaxCachedLock, beside the metadata.
+func TestStrip_LockSchemaLimit(t *testing.T) {
+	data, err := os.ReadFile("../../../config/crd/bases/distlock.dev_distlocks.yaml")
+	var crd apiextensionsv1.CustomResourceDefinition
+	if err := errors.Join(err, yaml.Unmarshal(data, &crd)); err != nil {
+		t.Fatal(err)
+	}
+	root := crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties
+	if size := maxJSONSize(t, "spec", root["spec"]) + maxJSONSize(t, "status", root["status"]) + objects.MaxCachedObject; size > objects.MaxCachedLock {
+		t.Errorf("a lock can have %d KiB", size>>10)
+	}
+}
+
+func maxJSONSize(t *testing.T, path string, schema apiextensionsv1.JSONSchemaProps) (size int64) {
+	t.Helper()
+	switch {
+	case schema.Type == "object" && schema.AdditionalProperties == nil:
+		for name, property := range schema.Properties {
+			size += int64(len(name)+4) + maxJSONSize(t, path+"."+name, property)
+		}
+		return size + 2
+	case schema.Type == "array" && schema.MaxItems != nil:
+		return 2 + *schema.MaxItems*(1+maxJSONSize(t, path, *schema.Items.Schema))
+	case schema.MaxLength != nil:
+		return 2 + *schema.MaxLength
+	case schema.Type == "integer", schema.Type == "boolean", schema.Format == "date-time", schema.Enum != nil:
+		return 32
+	}
+	t.Errorf("%s has no maximum size", path)
+	return 0
 }

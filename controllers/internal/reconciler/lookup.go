@@ -36,6 +36,7 @@ func (r *Reconciler) read(ctx context.Context, l *load, key types.NamespacedName
 		err := r.Client.Get(cached, key, o)
 		if err == nil && objects.IsTruncated(o) {
 			reflect.ValueOf(o).Elem().SetZero() // decoding merges maps
+			defer objects.Trim(o)               // a snapshot can hold hundreds
 			return r.Live.Get(ctx, key, o)
 		}
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {

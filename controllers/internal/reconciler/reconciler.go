@@ -39,6 +39,8 @@ type Reconciler struct {
 	Hubs    *hub.Hubs
 	// InScope reports whether the controller serves a namespace.
 	InScope func(namespace string) bool
+	// IsEntering reports whether a namespace is in scope but can't be served yet.
+	IsEntering func(namespace string) bool
 	// Backoff blocks for at least d before a conflicting write is retried. By default it adds jitter.
 	Backoff func(d time.Duration)
 	// Wake enqueues a lock without delay. It must not block.
@@ -55,19 +57,27 @@ func New(c *Cluster) *Reconciler {
 	index, reported := queue.NewIndex(), events.NewDeduplicator(c.Leads)
 	return &Reconciler{
 		Cluster: c, Index: index, Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(), Metrics: metrics.New(c.Clock, c.Leads),
-		InScope: func(string) bool { return true }, Backoff: func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
+		InScope: func(string) bool { return true }, IsEntering: func(string) bool { return false },
+		Backoff:  func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
 		reported: reported, hubWorkers: newHubWorkers(), idleLimiter: rate.NewLimiter(idleLocksPerSecond, 1),
 		reporter: &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: index, Reported: reported},
 	}
 }
 
+// enteringPollInterval is how often a lock is checked while it waits for a namespace to enter the scope.
+const enteringPollInterval = 500 * time.Millisecond
+
 // Reconcile serves one lock. It returns the time until the next deadline, or zero if there is none.
 func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
 	inScope := r.InScope(key.Namespace)
-	if inScope && r.needsHub(ctx, key) && !r.hubWorkers.admit(key) {
+	entering := inScope && r.IsEntering(key.Namespace)
+	if inScope && !entering && r.needsHub(ctx, key) && !r.hubWorkers.admit(key) {
 		return 0, nil
 	}
 	defer r.hubWorkers.release(key, r.Wake)
+	if entering {
+		return enteringPollInterval, nil
+	}
 	if !inScope {
 		r.Metrics.SetMissingLock(key, 0)
 		r.Pods.Follow(key, nil) //nolint:contextcheck // it starts nothing

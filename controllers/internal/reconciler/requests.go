@@ -164,8 +164,13 @@ func (r *Reconciler) requestOf(ctx context.Context, l *load, entry queue.Entry) 
 	if err == nil && request == nil && l.Jobs[entry.UID] == nil && l.Claims[entry.UID] == nil {
 		r.Index.MarkDeleted(l.Key, entry.UID) // the API server says that it is gone
 	}
-	if request != nil && !request.Running && !r.InScope(cmp.Or(entry.Namespace, l.Key.Namespace)) {
-		request = nil // its namespace has left the scope, so it leaves the stored queue
+	switch namespace := cmp.Or(entry.Namespace, l.Key.Namespace); {
+	case request == nil || request.Running:
+	case !r.InScope(namespace):
+		request = nil // it leaves the stored queue
+	case r.IsEntering(namespace):
+		request = nil
+		l.recheckAfter(enteringPollInterval)
 	}
 	if request != nil {
 		request.FirstVersion, request.Ineligible = entry.FirstVersion, l.checkEligible(*request) != nil

@@ -92,6 +92,10 @@ func (r *Reconciler) OnLocks() handler.EventHandler {
 // Transform must see each Job, pod and claim before it is cached. It removes what the
 // controller doesn't read, and notes who asks for which lock.
 func (r *Reconciler) Transform(obj any) (any, error) {
+	if o, ok := obj.(client.Object); ok && objects.IsOutOfScope(o) {
+		r.forgetRequester(o) // not in the handler, which could run after the namespace has returned
+		return obj, nil
+	}
 	objects.Strip(obj)
 	switch o := obj.(type) {
 	case *batchv1.Job:
@@ -118,11 +122,9 @@ func (r *Reconciler) OnClaims() handler.EventHandler {
 		}
 		enqueueAll(q, objects.LocksOfClaim(now))
 	}, func(q workQueue, last *v1alpha1.LockClaim, _ bool) {
-		for _, lock := range objects.LocksOfClaim(last) {
-			r.Index.Remove(lock, last.UID)
+		if !objects.IsOutOfScope(last) {
+			r.forgetRequester(last)
 		}
-		r.Tracker.ForgetJob(last.UID)
-		r.reported.Forget(last.UID)
 		enqueueAll(q, objects.LocksOfClaim(last))
 	})
 }
@@ -146,8 +148,12 @@ func (r *Reconciler) OnJobs() handler.EventHandler {
 		r.Tracker.ObserveJob(now.UID, f)
 		enqueueAll(q, objects.LocksOf(now))
 	}, func(q workQueue, last *batchv1.Job, known bool) {
+		defer enqueueAll(q, objects.LocksOf(last))
+		if objects.IsOutOfScope(last) {
+			return
+		}
 		if !r.InScope(last.Namespace) {
-			r.forgetJob(q, last)
+			r.forgetRequester(last)
 			return
 		}
 		var f protocol.JobState
@@ -160,18 +166,25 @@ func (r *Reconciler) OnJobs() handler.EventHandler {
 		}
 		r.Tracker.JobDeleted(last.UID, f, podsLeft)
 		r.reported.Forget(last.UID)
-		enqueueAll(q, objects.LocksOf(last))
 	})
 }
 
-// forgetJob removes a Job whose namespace has left the scope. It was not deleted, so no grace period begins.
-func (r *Reconciler) forgetJob(q workQueue, job *batchv1.Job) {
-	for _, lock := range objects.LocksOf(job) {
-		r.Index.Remove(lock, job.UID)
-		enqueue(q, lock)
+// forgetRequester removes a Job or claim without starting a grace period for its pods.
+func (r *Reconciler) forgetRequester(o client.Object) {
+	var locks []types.NamespacedName
+	switch o := o.(type) {
+	case *batchv1.Job:
+		locks = objects.LocksOf(o)
+	case *v1alpha1.LockClaim:
+		locks = objects.LocksOfClaim(o)
+	default:
+		return
 	}
-	r.Tracker.ForgetJob(job.UID)
-	r.reported.Forget(job.UID)
+	for _, lock := range locks {
+		r.Index.Remove(lock, o.GetUID())
+	}
+	r.Tracker.ForgetJob(o.GetUID())
+	r.reported.Forget(o.GetUID())
 }
 
 // OnPods wakes the lock that a pod names when the pod has ended, is stuck or is gone. The watch may

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/watch"
 	toolscache "k8s.io/client-go/tools/cache"
 
@@ -18,35 +19,32 @@ import (
 // namespace that enters or leaves appear to be added or deleted. The controller never believes a deletion
 // without a live read.
 func (s *Scope) NewInformer(source toolscache.ListerWatcher, kind runtime.Object, resync time.Duration, indexers toolscache.Indexers) toolscache.SharedIndexInformer {
-	f := &filter{Scope: s, source: toolscache.ToListerWatcherWithContext(source), kind: kind, included: map[string]bool{}, changed: make(chan struct{}, 1)}
+	f := &filter{Scope: s, source: toolscache.ToListerWatcherWithContext(source), kind: kind, changed: make(chan struct{}, 1)}
+	f.included, f.incomplete = map[string]bool{}, sets.New[string]()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.filters = append(s.filters, f)
 	return toolscache.NewSharedIndexInformer(&toolscache.ListWatch{ListWithContextFunc: f.list, WatchFuncWithContext: f.watch}, kind, resync, indexers)
 }
 
-// notifyFilters reports whether an informer has left out objects of a namespace that is now in scope. The caller
-// holds s.mu.
-func (s *Scope) notifyFilters() (entered bool) {
+// notifyFilters makes each informer apply a change of the scope. The caller holds s.mu.
+func (s *Scope) notifyFilters() {
 	for _, f := range s.filters {
-		for namespace, included := range f.included {
-			entered = entered || !included && s.contains(namespace)
-		}
 		select {
 		case f.changed <- struct{}{}:
 		default:
 		}
 	}
-	return entered
 }
 
 // filter is the source of one informer.
 type filter struct {
 	*Scope
-	source   toolscache.ListerWatcherWithContext
-	kind     runtime.Object
-	included map[string]bool // for each namespace with objects, whether the informer gets them; guarded by Scope.mu
-	changed  chan struct{}
+	source     toolscache.ListerWatcherWithContext
+	kind       runtime.Object
+	included   map[string]bool  // for each namespace with objects, whether the informer gets them; guarded by Scope.mu
+	incomplete sets.Set[string] // the namespaces whose objects the informer lacks; guarded by Scope.mu
+	changed    chan struct{}
 }
 
 func (f *filter) includes(o runtime.Object) bool {
@@ -59,7 +57,21 @@ func (f *filter) includes(o runtime.Object) bool {
 	if _, decided := f.included[m.GetNamespace()]; !decided {
 		f.included[m.GetNamespace()] = f.contains(m.GetNamespace())
 	}
+	if !f.included[m.GetNamespace()] {
+		f.incomplete.Insert(m.GetNamespace())
+	}
 	return f.included[m.GetNamespace()]
+}
+
+// markComplete records that the informer has received the objects of all included namespaces.
+func (f *filter) markComplete() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for namespace := range f.incomplete {
+		if included, hasObjects := f.included[namespace]; included || !hasObjects {
+			delete(f.incomplete, namespace)
+		}
+	}
 }
 
 // nextChange includes or excludes one namespace that has entered or left, and returns it. It returns "" if there is none.
@@ -69,6 +81,7 @@ func (f *filter) nextChange() (namespace string, entered bool) {
 	for namespace, included := range f.included {
 		if included != f.contains(namespace) {
 			f.included[namespace] = !included
+			f.incomplete.Insert(namespace)
 			return namespace, !included
 		}
 	}
@@ -155,10 +168,11 @@ type stream struct {
 func (s *stream) run(ctx context.Context, source watch.Interface) {
 	defer close(s.events)
 	defer source.Stop()
+	var changed <-chan struct{} // nil until the initial objects have been sent
 	for {
-		var changed <-chan struct{}
-		if s.version != "" {
+		if changed == nil && s.version != "" {
 			changed = s.changed
+			s.markComplete()
 		}
 		select {
 		case <-s.StopChan():
@@ -196,12 +210,18 @@ func (s *stream) applyChanges(ctx context.Context) error {
 			change = watch.Added
 		}
 		exact := metav1.ListOptions{FieldSelector: "metadata.namespace=" + namespace, ResourceVersion: s.version, ResourceVersionMatch: metav1.ResourceVersionMatchExact}
-		if _, err := s.each(ctx, exact, func(item runtime.Object) { s.send(change, item) }); err != nil {
+		if _, err := s.each(ctx, exact, func(item runtime.Object) {
+			if !entered {
+				objects.MarkOutOfScope(item.(metav1.Object))
+			}
+			s.send(change, item)
+		}); err != nil {
 			return err
 		}
 		bookmark := s.kind.DeepCopyObject() // the next watch resumes from here, not from an old object's version
 		bookmark.(metav1.Object).SetResourceVersion(s.version)
-		s.send(watch.Bookmark, bookmark)
+		s.send(watch.Bookmark, bookmark) // once it is received, the last object has been indexed
+		s.markComplete()
 	}
 	return nil
 }

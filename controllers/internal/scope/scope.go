@@ -4,6 +4,8 @@ package scope
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
@@ -26,9 +28,9 @@ import (
 // Scope is the set of namespaces that the selector of policy.ScopeBinding matches. Until Follow is called, it
 // contains every namespace. It is safe for concurrent use.
 type Scope struct {
-	// OnEnter is called before an existing namespace is served, with whether the informers have seen objects in
-	// it. It must be set before Follow, and must neither block nor use the Scope.
-	OnEnter func(hasObjects bool)
+	// OnEnter is called when an existing namespace enters. It must be set before Follow, and must neither block
+	// nor use the Scope.
+	OnEnter func()
 
 	ready chan struct{} // closed when the scope is known; nil without Follow
 
@@ -36,6 +38,8 @@ type Scope struct {
 	selector   labels.Selector       // nil selects all
 	namespaces map[string]labels.Set // empty until there is a selector
 	filters    []*filter
+	entries    int            // how often a namespace has entered
+	unscanned  map[string]int // the number of the entry of each namespace that awaits a scan
 }
 
 // Contains reports whether a namespace is in scope. With a selector, one that is not yet known is not.
@@ -43,6 +47,33 @@ func (s *Scope) Contains(namespace string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.contains(namespace)
+}
+
+// IsEntering reports whether a namespace is in scope, but its objects are not all cached and scanned yet. A grant
+// could then overtake a waiter, or overlap a running Job.
+func (s *Scope) IsEntering(namespace string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.contains(namespace) &&
+		(s.unscanned[namespace] > 0 || slices.ContainsFunc(s.filters, func(f *filter) bool { return f.incomplete.Has(namespace) }))
+}
+
+// StartScan returns a function that marks the namespaces that have entered so far as scanned.
+func (s *Scope) StartScan() (done func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := s.entries
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		maps.DeleteFunc(s.unscanned, func(_ string, entry int) bool { return entry <= last })
+	}
+}
+
+func (s *Scope) enter(namespace string) {
+	s.entries++
+	s.unscanned[namespace] = s.entries
+	s.OnEnter()
 }
 
 func (s *Scope) contains(namespace string) bool {
@@ -61,7 +92,7 @@ func (s *Scope) Follow(ctx context.Context, config *rest.Config) error {
 	if err != nil {
 		return err
 	}
-	s.ready, s.namespaces = make(chan struct{}), map[string]labels.Set{}
+	s.ready, s.namespaces, s.unscanned = make(chan struct{}), map[string]labels.Set{}, map[string]int{}
 	watchNamespaces := sync.OnceFunc(func() { s.watchNamespaces(ctx, meta) })
 	update := func(o any) {
 		selector, err := metav1.LabelSelectorAsSelector(policy.ScopeOf(o.(*admissionregistrationv1.ValidatingAdmissionPolicyBinding)))
@@ -123,8 +154,8 @@ func (s *Scope) setLabels(name string, set labels.Set) {
 	if s.namespaces[name] = set; before == s.contains(name) {
 		return
 	}
-	if hasObjects := s.notifyFilters(); known && !before {
-		s.OnEnter(hasObjects)
+	if s.notifyFilters(); known && !before {
+		s.enter(name)
 	}
 }
 
@@ -134,8 +165,14 @@ func (s *Scope) setSelector(selector labels.Selector) {
 	if fmt.Sprint(selector) == fmt.Sprint(s.selector) {
 		return
 	}
+	outside := slices.DeleteFunc(slices.Collect(maps.Keys(s.namespaces)), s.contains)
 	s.selector = selector
-	s.OnEnter(s.notifyFilters())
+	s.notifyFilters()
+	for _, name := range outside {
+		if s.contains(name) {
+			s.enter(name)
+		}
+	}
 }
 
 func (s *Scope) forget(name string) {
@@ -144,5 +181,6 @@ func (s *Scope) forget(name string) {
 	delete(s.namespaces, name)
 	for _, f := range s.filters {
 		delete(f.included, name)
+		delete(f.incomplete, name)
 	}
 }

@@ -93,7 +93,7 @@ var guards = []guard{
 		"a Job holds its lock until its pods have ended, and not until none is active",
 		[]string{"pod deleted"},
 		[]patch{podsForgotten, {
-			"internal/jobstate/jobstate.go", "s.Finished = Outcome(job) != nil ||", "s.Finished = Outcome(job) != nil || job.Status.StartTime != nil && job.Status.Active == 0 ||",
+			"internal/jobstate/jobstate.go", "\ts.Stopped, s.Started = ", "\ts.Finished = hasStartTime && job.Status.Active == 0\n\ts.Stopped, s.Started = ",
 		}},
 		false,
 	},

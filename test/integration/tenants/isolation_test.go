@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -172,9 +173,10 @@ func TestMetrics_TenantMistakes(t *testing.T) {
 func TestQuota_Sample_Slow(t *testing.T) {
 	useOwnCluster(t, func(o *cluster.Options) { o.ControllerManagerArgs = []string{"--controllers=resourcequota-controller"} })
 	u := newTenant(t)
-	_, err := testEnv.Kubectl(t.Context(), "apply", "-n", u.namespace, "-f", filepath.Join(env.Root(t), "config/samples/quota.yaml"))
-	must(t, err)
-	eventually(t, "the quota is in effect", func() bool {
+	eventually(t, "the quota is in effect", func() bool { // one that predates the discovery of the CRDs is not updated for minutes
+		_, err := testEnv.Kubectl(t.Context(), "replace", "--force", "-n", u.namespace, "-f", filepath.Join(env.Root(t), "config/samples/quota.yaml"))
+		must(t, err)
+		time.Sleep(time.Second)
 		used, err := testEnv.Kubectl(t.Context(), "get", "-n", u.namespace, "quota", "distlock", "-o", "jsonpath={.status.used}")
 		return err == nil && strings.Count(string(used), "count/") == 3
 	})

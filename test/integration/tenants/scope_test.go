@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -65,6 +66,7 @@ func TestScope_EnterAndLeave(t *testing.T) {
 	t.Run("outside", func(t *testing.T) { testOutside(t, r, inside) })
 	t.Run("leave and enter", func(t *testing.T) { testLeaveAndEnter(t, r, inside) })
 	t.Run("guest leaves", func(t *testing.T) { testGuestLeaves(t, inside) })
+	t.Run("order on entry", testOrderOnEntry)
 	t.Run("adoption on entry", testAdoptionOnEntry)
 }
 
@@ -85,7 +87,7 @@ func testOutside(t *testing.T, r *faults.Replica, inside *tenant) {
 	if u.refresh(claim); len(claim.Status.Conditions) > 0 {
 		t.Errorf("the controller has answered the claim: %+v", claim.Status)
 	}
-	if report := runDoctor(t, u.namespace); !strings.Contains(report, "is not granted to LockClaim/claim, because a namespace is outside the scope") || strings.Contains(report, "Modified") {
+	if report := runDoctor(t, u.namespace); !strings.Contains(report, "is not served for LockClaim/claim, because namespace "+u.namespace+" is outside the scope") || strings.Contains(report, "Modified") {
 		t.Errorf("doctor reports:\n%s", report)
 	}
 }
@@ -142,6 +144,18 @@ func testGuestLeaves(t *testing.T, inside *tenant) {
 	inside.finish("local")
 	guest.setInScope(true)
 	guest.awaitRunning(waiter)
+}
+
+// A namespace's objects are loaded in pages, by name. None is served before the last page.
+func testOrderOnEntry(t *testing.T) {
+	u := newTenant(t)
+	first := newClaim("z-first", "ledger")
+	u.create(newLock("ledger", v1alpha1.DistLockSpec{}), first)
+	time.Sleep(time.Second) // creation times have a resolution of one second
+	must(t, u.createMany(400, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), "ledger") }))
+	u.setInScope(true)
+	u.awaitGranted(first)
+	u.setInScope(false)
 }
 
 // A status write can annotate a running Job unnoticed. It stands for a Job that predates the installation.
