@@ -1,7 +1,6 @@
-// Package controllers has the controller of DistLock. Each reconcile serves one lock: it
-// reads what the cluster shows of the lock, its Jobs and its claims, lets internal/protocol
-// decide, and writes the lock's status once. Only then it updates Jobs and claims, and
-// tells people.
+// Package controllers implements the DistLock controller. Each reconcile handles one lock: it reads the lock, its Jobs
+// and its claims, lets internal/protocol decide, and writes the lock's status once. It then updates the Jobs and
+// claims, and records events.
 package controllers
 
 import (
@@ -42,8 +41,8 @@ type Reconciler struct {
 	// Events records Kubernetes events.
 	Events clientevents.EventRecorder
 
-	// HubsDir is the folder with the kubeconfigs of the hubs (see v1alpha1.Hub), each in a file with the
-	// name of the hub. Set it before SetupWithManager. By default, there are no hubs.
+	// HubsDir is the directory of hub kubeconfigs (see v1alpha1.Hub), each named after its hub. Set it before
+	// SetupWithManager. By default, there are no hubs.
 	HubsDir string
 	// MaxKeys is the number of per-key locks at which new keys are rejected, and KeyRetention is how long
 	// an idle key is kept. Set them before SetupWithManager. Zero selects the default.
@@ -65,8 +64,7 @@ type Reconciler struct {
 // +kubebuilder:rbac:groups="",resources=pods,verbs=list;watch
 // +kubebuilder:rbac:groups=events.k8s.io,resources=events,verbs=list;create
 
-// Reconcile serves one lock: it gathers, decides, writes once, applies and reports. It runs
-// again when the next deadline is due. Everything else wakes it through a watch.
+// Reconcile reconciles one lock, and requeues it for its next deadline.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	if err := r.scanner.AwaitScan(ctx); err != nil {
 		return ctrl.Result{}, err

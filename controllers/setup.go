@@ -34,7 +34,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
 )
 
-// New returns a Reconciler that has seen nothing yet. It is equivalent to &Reconciler{Clock: clk}.
+// New returns a Reconciler. It is equivalent to &Reconciler{Clock: clk}.
 func New(clk clock.PassiveClock) *Reconciler {
 	r := &Reconciler{Clock: clk}
 	r.initialize()
@@ -60,9 +60,8 @@ func (r *Reconciler) Metrics() prometheus.Collector {
 	return r.core.Metrics
 }
 
-// CacheOptions returns the cache options for the manager of this Reconciler. Use them for
-// no other one. Of all Jobs and pods, the cache keeps only those that the gate has marked,
-// and only the fields that the controller reads.
+// CacheOptions returns the cache options for this Reconciler's manager, and must not be used for another. The cache
+// holds only gated Jobs and pods, and only the fields that the controller reads.
 func (r *Reconciler) CacheOptions() cache.Options {
 	r.initialize()
 	gated := labels.NewSelector()
@@ -77,14 +76,13 @@ func (r *Reconciler) CacheOptions() cache.Options {
 	}}
 }
 
-// ClientOptions make each read from the cache wait until the cache shows this process's own
-// writes.
+// ClientOptions returns client options with which cached reads reflect this process's own writes.
 func ClientOptions() client.Options {
 	return client.Options{Cache: &client.CacheOptions{EnableReadYourWritesConsistency: new(true)}}
 }
 
-// SetupWithManager adds the controller to a manager that was made with CacheOptions and
-// ClientOptions. It runs on every replica.
+// SetupWithManager adds the controller to a manager that was created with CacheOptions and ClientOptions. It runs on
+// every replica.
 func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) error {
 	r.initialize()
 	api, err := kubernetes.NewForConfigAndClient(mgr.GetConfig(), mgr.GetHTTPClient())
@@ -131,7 +129,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 			RateLimiter:             workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](5*time.Millisecond, reconciler.MaxBackoff),
 			NewQueue:                r.newQueue,
 			NeedLeaderElection:      new(false),
-			ReconciliationTimeout:   time.Minute, // a request that hangs must not take a worker for ever
+			ReconciliationTimeout:   time.Minute, // a hung request must not block a worker
 		}).
 		Complete(r)
 }
@@ -160,15 +158,12 @@ func addIndexes(ctx context.Context, to client.FieldIndexer) error {
 // the manager has ended, before the process does: another replica may lead by then.
 func (r *Reconciler) WriteRest() { r.histories.Wait() }
 
-// PolicyWatch tells people when the policies that gate Jobs are missing or were changed.
+// PolicyWatch reports missing or modified admission policies.
 type PolicyWatch = policies.Watch
 
-// WatchPolicies adds two things to a manager that was made with CacheOptions: a watch on
-// the policies, and a sweep that puts the Jobs that they missed behind their lock.
-// Reconcile then waits for the sweep, and serves only the namespaces that the policies select.
-// The events are about the given object, which should
-// be one that an operator looks at. If it is an ObjectReference, it also says in which
-// namespace the controller runs. Otherwise, this is v1alpha1.ControllerNamespace.
+// WatchPolicies adds a policy watch and an adoption scan to a manager that was created with CacheOptions. Reconcile
+// then waits for the scan, and serves only the namespaces in scope. Events are recorded on about. If that is an
+// ObjectReference, its namespace is taken as the controller's; the default is v1alpha1.ControllerNamespace.
 func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about runtime.Object) (*PolicyWatch, error) {
 	r.initialize()
 	namespace := v1alpha1.ControllerNamespace

@@ -181,8 +181,7 @@ func warnIfNested(ctx context.Context, c *cli.Cluster, names string) {
 	}
 }
 
-// withTimeout ends a context when --wait is over. With --no-wait it ends when the controller
-// should have answered.
+// withTimeout returns a context that ends after --wait or, with --no-wait, after the response timeout.
 func (o *acquireOptions) withTimeout(ctx context.Context, lock string) (context.Context, context.CancelFunc) {
 	switch {
 	case o.NoWait:
@@ -194,8 +193,7 @@ func (o *acquireOptions) withTimeout(ctx context.Context, lock string) (context.
 	return context.WithCancel(ctx)
 }
 
-// refusalOf is the error of a claim that does not wait any more. It is nil for one that is
-// granted.
+// refusalOf returns the error for a claim that has stopped waiting, or nil if it was granted.
 func refusalOf(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, condition *metav1.Condition) error {
 	if condition.Status == metav1.ConditionTrue {
 		return nil
@@ -211,7 +209,7 @@ func refusalOf(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, c
 	return cli.ExitWith(cli.ExitLost, "LockClaim %q: %s", claim.Name, condition.Message)
 }
 
-// printer prints a claim as -o says.
+// printer returns a printer for the format in -o.
 func (o *acquireOptions) printer() (printers.ResourcePrinter, error) {
 	if o.format != formatShell {
 		return cli.ObjectPrinter(genericclioptions.NewPrintFlags("").WithDefaultOutput(o.format))
@@ -225,8 +223,7 @@ func (o *acquireOptions) printer() (printers.ResourcePrinter, error) {
 	}), nil
 }
 
-// failEval prints what makes a shell's eval fail, too. Else the script would go on without the
-// lock.
+// failEval prints a failing command, so that a script that evaluates the output does not continue without the lock.
 func failEval(p *cli.Plugin, cmd *cobra.Command, code int) {
 	if cmd.Flag("output").Value.String() == formatShell {
 		_ = p.Printf("(exit %d)", code)

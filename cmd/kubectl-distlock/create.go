@@ -80,7 +80,7 @@ func (o *createOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	return printer.PrintObj(l, c.Out)
 }
 
-// deleteHint is for those who look here for the opposite of create.
+// deleteHint returns a delete subcommand that refers to kubectl delete.
 func deleteHint(p *cli.Plugin) *cobra.Command {
 	return &cobra.Command{
 		Use:     "delete NAME...",

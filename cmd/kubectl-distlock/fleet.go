@@ -59,8 +59,8 @@ func showFleet(ctx context.Context, c *cli.Cluster, _ []string) error {
 	return printers.NewTablePrinter(printers.PrintOptions{}).PrintObj(t, c.Out)
 }
 
-// members returns the Lease of each other cluster, in the namespace that stands for it. Those that have only
-// joined have an empty one.
+// members returns the Lease of each member cluster, from its namespace. A member that has never connected has an empty
+// Lease.
 func members(ctx context.Context, c *cli.Cluster) ([]coordinationv1.Lease, error) {
 	var leases coordinationv1.LeaseList
 	if err := c.List(ctx, &leases, client.MatchingLabels{v1alpha1.MemberLabel: "true"}); err != nil {
@@ -78,7 +78,7 @@ func members(ctx context.Context, c *cli.Cluster) ([]coordinationv1.Lease, error
 	return leases.Items, nil
 }
 
-// lastSeen says when a cluster renewed its Lease, and whether that is too long ago.
+// lastSeen describes when a member last renewed its Lease, and whether it has expired.
 func lastSeen(lease coordinationv1.LeaseSpec) string {
 	at := ptr.Deref(lease.RenewTime, metav1.MicroTime{}).Time
 	if at.IsZero() {

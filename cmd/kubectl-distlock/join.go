@@ -29,7 +29,7 @@ import (
 // memberAccount is the name of the service account, and of all else, that a cluster has at its hub.
 const memberAccount = "distlock-member"
 
-// tokenTimeout is how long the hub may take to make a token.
+// tokenTimeout is how long to wait for the hub to issue a token.
 const tokenTimeout = 30 * time.Second
 
 func joinCommand(p *cli.Plugin) *cobra.Command {
@@ -124,7 +124,7 @@ func printKubeconfig(c *cli.Cluster, namespace string, hub hubEndpoint, token *c
 
 // hubEndpoint describes how a member reaches the hub's API server.
 type hubEndpoint struct {
-	address string // empty: as the user does
+	address string // empty means the address in the user's kubeconfig
 	keepTLS bool
 }
 

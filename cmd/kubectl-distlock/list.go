@@ -150,8 +150,7 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 	return cmp.Or(failed, err)
 }
 
-// watchedWidths are the least widths of the columns of a watched list. They have room for what a
-// lock that is free now shows later.
+// watchedWidths are the minimum column widths of a watched list. They leave room for later values.
 func (o *listOptions) watchedWidths() []int {
 	widths := []int{0, 33, 13, 9, 21, 10} // name, holder, token, held, expires, waiting
 	if o.AllNamespaces {

@@ -1,5 +1,5 @@
-// Command kubectl-distlock is the kubectl plugin of DistLock. Put it into the PATH, and
-// kubectl distlock works. Each verb has a file of its name; docs/reference/kubectl.md is the reference.
+// Command kubectl-distlock is the kubectl plugin of DistLock. Install it on the PATH to enable kubectl distlock. Each
+// subcommand has its own file. See docs/reference/kubectl.md.
 package main
 
 import (
@@ -69,7 +69,7 @@ kubectl's flags, such as -n and --context.`,
 	root.SetOut(p.Out)
 	root.SetErr(p.ErrOut)
 	p.KubectlFlags.AddFlags(root.PersistentFlags())
-	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), // each command lists kubectl's flags, and so they are left out here
+	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), // every subcommand lists kubectl's flags, so omit them here
 		"{{if .HasAvailableLocalFlags}}", "{{if and .HasParent .HasAvailableLocalFlags}}", 1))
 	p.CompleteKubectlFlags(root)
 	root.AddCommand(

@@ -61,8 +61,7 @@ func release(ctx context.Context, c *cli.Cluster, args []string) error {
 	return releaseClaim(ctx, c, name, "")
 }
 
-// releaseClaim deletes the claim of this name, if acquire made it. Without a uid it may be any
-// claim of the name.
+// releaseClaim deletes a claim that acquire created. With an empty UID, any claim of that name matches.
 func releaseClaim(ctx context.Context, c *cli.Cluster, name, uid string) error {
 	found, err := acquisition.ReadClaim(ctx, c, name)
 	switch {

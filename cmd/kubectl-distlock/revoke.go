@@ -116,7 +116,7 @@ func (o *revokeOptions) choose(u *diagnosis.Usage, owner []string) ([]v1alpha1.H
 	return holds, nil
 }
 
-// othersOf says where to revoke the holds of other clusters, if a lock lives in a hub.
+// othersOf returns a hint on revoking other clusters' holds of a hub lock.
 func othersOf(l *v1alpha1.DistLock) string {
 	if l.Spec.Hub == nil {
 		return ""
@@ -148,7 +148,7 @@ func (o *revokeOptions) revoke(ctx context.Context, c *cli.Cluster, u *diagnosis
 	}
 	inJobNamespace := *c
 	inJobNamespace.Namespace = protocol.NamespaceOf(h.Ref, c.Namespace)
-	return endPodsSoon(ctx, inJobNamespace, h)
+	return endPodsSoon(ctx, &inJobNamespace, h)
 }
 
 // holderCompletion completes a lock, and then one of its holders.
@@ -169,8 +169,7 @@ func holderCompletion(p *cli.Plugin) cobra.CompletionFunc {
 }
 
 const (
-	// suspendTimeout is how long the controller, and then the Job controller, may take to suspend a
-	// Job whose hold was revoked.
+	// suspendTimeout is how long to wait for the Job of a revoked hold to be suspended.
 	suspendTimeout = time.Minute
 	// shortGrace is the grace period in seconds for pods that have to end now. It is not 0: that
 	// would remove the pod from the API while it still runs.

@@ -48,7 +48,7 @@ periods are marked.`,
 	return cmd
 }
 
-// renderer returns what prints a timeline in the format that the user wants, or nil.
+// renderer returns the renderer for the requested format, or nil.
 func (o *timelineOptions) renderer(t timeline.Timeline) func(io.Writer) error {
 	return map[string]func(io.Writer) error{"text": t.Text, "json": t.JSON, "svg": t.SVG}[o.output]
 }

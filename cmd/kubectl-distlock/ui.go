@@ -66,7 +66,7 @@ func (o *uiOptions) run(ctx context.Context, c *cli.Cluster, _ []string) error {
 	return (&ui.Server{Source: backend.New(ctx, c.WithWatch, c.Config.Host, string(c.NamespaceOption(o.allNamespaces))), Secret: secret}).Serve(ctx, listener)
 }
 
-// printAddress says what the URL is for, and over SSH how a browser on another machine gets there.
+// printAddress prints the URL and, over SSH, how to forward its port.
 func (*uiOptions) printAddress(c *cli.Cluster, port int) {
 	if os.Getenv("SSH_CONNECTION") != "" {
 		c.Infof("on the machine with your browser, run ssh -N -L %d:127.0.0.1:%d HOST, then open the URL above", port, port)

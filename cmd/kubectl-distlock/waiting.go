@@ -113,8 +113,7 @@ func waitingJobs(ctx context.Context, c *cli.Cluster, where client.InNamespace) 
 	return slices.DeleteFunc(jobs.Items, func(j batchv1.Job) bool { return !diagnosis.IsWaiting(&j) }), err
 }
 
-// named returns those of some waiting Jobs that arguments name, or all where there are none. It
-// reports names of others.
+// named filters waiting Jobs by the names in the arguments, if any, and reports the names that match none.
 func named(ctx context.Context, c *cli.Cluster, jobs []batchv1.Job, names []string) ([]batchv1.Job, error) {
 	if len(names) == 0 {
 		return jobs, nil
@@ -137,8 +136,7 @@ func named(ctx context.Context, c *cli.Cluster, jobs []batchv1.Job, names []stri
 	return found, failed
 }
 
-// sortByPosition sorts Jobs by their lock, and then by their place in its queue. Those that have
-// none come last.
+// sortByPosition sorts Jobs by lock and then by queue position. Jobs without a position come last.
 func sortByPosition(jobs []batchv1.Job, positions map[string]position) {
 	slices.SortStableFunc(jobs, func(a, b batchv1.Job) int {
 		first, second := positions[protocol.JobOwner(a.Name, a.UID)], positions[protocol.JobOwner(b.Name, b.UID)]
@@ -161,14 +159,13 @@ func waitingTable(jobs []batchv1.Job, positions map[string]position) *metav1.Tab
 	return t
 }
 
-// position is where somebody waits, such as 2/5, and behind which holder.
+// position is a queue position, such as 2/5, and the holder ahead of it.
 type position struct {
 	position, holder string
-	behind           int // how many wait from there on; 0 without a place
+	behind           int // the number of waiters from here to the end; 0 without a position
 }
 
-// positions returns the place of each waiter, by its owner. There are none where DistLock is not
-// installed.
+// positions returns the position of each waiter by owner. It is empty if DistLock is not installed.
 func positions(ctx context.Context, c *cli.Cluster, where client.InNamespace) (map[string]position, error) {
 	s, err := c.Inspector().Snapshot(ctx, string(where))
 	if meta.IsNoMatchError(err) {
@@ -212,9 +209,8 @@ func waitingJobCompletion(p *cli.Plugin) cobra.CompletionFunc {
 	})
 }
 
-// checkUninstalled fails while a part of DistLock is there that holds waiting Jobs back or
-// starts them in their turn. The CRDs do neither: `helm uninstall` keeps them. But they decide if
-// the user may not read one of the parts.
+// checkUninstalled fails while a component that gates or starts waiting Jobs is installed. The CRDs, which helm
+// uninstall keeps, count only if the user can't read one of those components.
 func checkUninstalled(ctx context.Context, c *cli.Cluster) error {
 	unseen := false
 	for _, part := range []struct {
@@ -265,7 +261,7 @@ func stillInstalled(what, name string) error {
 		what, name)
 }
 
-// resumeJobs starts all these Jobs. If one fails, it still starts the others.
+// resumeJobs resumes the given Jobs, and continues after an error.
 func resumeJobs(ctx context.Context, c *cli.Cluster, jobs []batchv1.Job) error {
 	return cli.ForEach(c.Plugin, jobs, func(j batchv1.Job) error { return resumeJob(ctx, c, &j) })
 }

@@ -11,33 +11,33 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// ClaimWaits reports whether a LockClaim may want the lock: it is not being deleted, its status
-// has no token of an earlier hold, and it has neither given up nor done its work.
+// ClaimWaits reports whether a LockClaim can still be waiting: it is not being deleted, has not held the lock, and has
+// not given up or finished.
 func ClaimWaits(c *v1alpha1.LockClaim) bool {
 	return c.DeletionTimestamp == nil && c.Status.FencingToken == 0 && !ClaimGaveUp(c) && !ClaimIsDone(c)
 }
 
-// ClaimGaveUp reports whether a LockClaim has waited for as long as it asked to, or has nothing to do.
+// ClaimGaveUp reports whether a LockClaim has timed out, or found its work already done.
 func ClaimGaveUp(c *v1alpha1.LockClaim) bool {
 	return hasReason(c, GiveUpReasons...)
 }
 
-// hasReason reports whether a LockClaim was last told one of these reasons.
+// hasReason reports whether a LockClaim's condition has one of the given reasons.
 func hasReason(c *v1alpha1.LockClaim, reasons ...string) bool {
 	return slices.ContainsFunc(c.Status.Conditions, func(c metav1.Condition) bool {
 		return c.Type == v1alpha1.GrantedCondition && slices.Contains(reasons, c.Reason)
 	})
 }
 
-// ClaimIsDone reports whether the holder of a LockClaim says that its work has succeeded.
+// ClaimIsDone reports whether a LockClaim's holder has marked its work as successful.
 func ClaimIsDone(c *v1alpha1.LockClaim) bool { return c.Annotations[v1alpha1.DoneAnnotation] == "true" }
 
-// ClaimWaiter returns what a LockClaim asks of its lock.
+// ClaimWaiter returns a LockClaim's request as a Waiter.
 func ClaimWaiter(spec v1alpha1.DistLockSpec, c *v1alpha1.LockClaim) v1alpha1.Waiter {
 	return ClaimRequest(spec, c).Waiter
 }
 
-// ClaimAhead returns how much earlier than it came a LockClaim is served.
+// ClaimAhead returns how far a LockClaim's queue time is moved ahead of its creation.
 func ClaimAhead(c *v1alpha1.LockClaim) time.Duration { return priorityOf(request.FromClaim(c)) }
 
 // ClaimOwner returns the owner name of a LockClaim, in a hold and in the queue.

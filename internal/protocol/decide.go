@@ -10,15 +10,14 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Observed is what an observer knows of a lock, apart from the stored state. It counts
-// durations on its own monotonic clock.
+// Observed is an observer's knowledge of a lock beyond the stored state. Durations are measured on its monotonic
+// clock.
 type Observed struct {
-	// Requests are the requests for the lock, in any order. Those of holders are ignored. A
-	// waiter in the stored queue that is missing here is taken off the queue, so a live
-	// read must have shown that it doesn't wait any more. There may be more requests than
-	// can be granted and queued at once. Then the first of them are enough.
+	// Requests are the requests for the lock, in any order. Those of holders are ignored. A stored waiter that is
+	// missing here is dequeued, so its absence must be confirmed by a live read. Requests beyond what can be granted
+	// and queued may be omitted.
 	Requests []Request
-	// MoreWaiting is how many others wait behind Requests.
+	// MoreWaiting is the number of waiters behind Requests.
 	MoreWaiting int
 	// Holds has the facts about each hold, by owner.
 	Holds map[string]HoldFacts
@@ -33,24 +32,22 @@ type Observed struct {
 	WaitingCountAge time.Duration
 }
 
-// HoldFacts is what an observer knows of a hold. The zero value gives no reason to end it.
+// HoldFacts is an observer's knowledge of a hold. With the zero value, the hold continues.
 type HoldFacts struct {
 	// Unchanged is for how long the observer has seen this renewTime.
 	Unchanged time.Duration
 	// Held is for how long the observer has seen this hold.
 	Held time.Duration
-	// Ended: the Job, LockClaim or pod behind the hold has ended (rules: pods before the
-	// next, no orphans). Live reads have proven it for a bound hold. For a leased hold, the
-	// kubelet says that its pod has ended.
+	// Ended means that the hold's Job, LockClaim or pod has ended (rules: pods before the next, no orphans). This
+	// requires live reads for a bound hold, and the kubelet's report for a leased one.
 	Ended bool
-	// SessionEnded: the session that the hold is bound to has ended.
+	// SessionEnded means that the hold's session has ended.
 	SessionEnded bool
-	// SessionLease is the lease of that session; zero: the hold is in none.
+	// SessionLease is the lease of the hold's session, or zero if it has none.
 	SessionLease time.Duration
 	// Revoked is for how long the observer has seen that the hold is revoked.
 	Revoked time.Duration
-	// MustStop: somebody else has suspended or started the Job behind the hold. It must
-	// stop, and wait again.
+	// MustStop means that another actor has suspended or resumed the hold's Job, which must stop and requeue.
 	MustStop bool
 	// Idle reports whether the hold is a reservation, a pause or was never used. maxHoldSeconds and minHoldSeconds
 	// don't apply to those.
@@ -61,15 +58,13 @@ type HoldFacts struct {
 	Work string
 	// Pin is the pinned request of the Job behind the hold. The zero value means that there is none to store.
 	Pin v1alpha1.PinnedRequest
-	// Claimed: the LockClaim behind the hold still exists, and would join the queue again
-	// if the hold ended.
+	// Claimed means that the hold's LockClaim still exists, and would rejoin the queue if the hold ended.
 	Claimed bool
-	// RenewedAtHub is when the hub was asked to renew the hold, by the clock of this cluster's API
-	// server, if it has done so; zero: it has not.
+	// RenewedAtHub is when the last successful hub renewal was sent, on the local API server's clock, or zero.
 	RenewedAtHub time.Time
 }
 
-// Effects are what the caller has to do, and to tell people, once the new state is stored.
+// Effects are the actions and reports that the caller owes once the new state is stored.
 type Effects struct {
 	Granted  []v1alpha1.Hold
 	Released []v1alpha1.Hold
@@ -81,10 +76,8 @@ type Effects struct {
 	ClaimsToDelete []v1alpha1.Hold
 	// Waiting are the requests that wait, with the next one first.
 	Waiting []Request
-	// Abandoned are the other leased requests of a client whose hold has just expired. The
-	// client is dead, or was cut off for a whole lease. Each of its requests would cost the
-	// others one more lease, so their claims are to be deleted. A client that is alive
-	// after all asks again.
+	// Abandoned are the other leased requests of a client whose hold has just expired. Each would block the lock for
+	// another lease, so their claims must be deleted. A client that is still alive requests again.
 	Abandoned []Request
 	// MultiLockReady are the waiting multi-lock requests for which this lock is free now.
 	// MultiLockBlocked are the others.
@@ -98,7 +91,7 @@ type Effects struct {
 	AwaitingPredecessor []string
 	// Deferred are passed over for now, and keep their position (see Request.Deferred).
 	Deferred []Request
-	// Ineligible are those that are never granted the lock.
+	// Ineligible are the requests that can never be granted.
 	Ineligible []Request
 	// GaveUp are the requests that don't wait any longer, and were not granted the lock: also
 	// those whose work is done.
@@ -109,17 +102,15 @@ type Effects struct {
 	// OverCapacity are requests for more permits than the lock has. They don't wait, but they
 	// will if the capacity is raised.
 	OverCapacity []Request
-	// RequeueAfter is how long until the lock must be decided again, although no event says so;
-	// zero: never. It covers the new holds, too.
+	// RequeueAfter is the time until the next deadline, including those of new holds, or zero if there is none.
 	RequeueAfter time.Duration
 }
 
-// Decide makes all decisions of the controller about a lock: whose hold ends or is revoked,
-// who is granted the lock, and what the stored queue is. If the returned state has the same
-// status as s, there is nothing to write.
+// Decide makes all of the controller's decisions about a lock: which holds end or are revoked, which requests are
+// granted, and what the stored queue contains. If the returned status equals that of s, no write is needed.
 func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	next, e := evaluateHolds(s, o.Holds, now)
-	if next.Status.FencingToken != s.Status.FencingToken { // closed again, so nobody has seen this closing yet
+	if next.Status.FencingToken != s.Status.FencingToken { // a new cooldown, which has not been observed yet
 		o.CooldownAge = 0
 	}
 	left := next.CooldownRemaining(o.CooldownAge)
@@ -146,8 +137,7 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	return next, e
 }
 
-// lastClientOf returns the client that was last granted the lock, if it has one of these
-// holds.
+// lastClientOf returns the client of the most recent grant, if it has one of the given holds.
 func (s State) lastClientOf(holds []v1alpha1.Hold) string {
 	if slices.ContainsFunc(holds, func(h v1alpha1.Hold) bool { return h.Owner == s.Status.LastGranted }) {
 		return s.Status.LastClient
@@ -166,7 +156,7 @@ func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, E
 		case keepHold:
 			next = next.renewAtHub(h.Owner, f.RenewedAtHub)
 			if s.Spec.Hub != nil {
-				next = next.Remember(f.Done) // the hold stays until the hub knows
+				next = next.Remember(f.Done) // the hold is kept until the hub has recorded the work
 			}
 			e.RequeueAfter = Soonest(e.RequeueAfter, due)
 		case deleteClaimFirst:
@@ -204,8 +194,8 @@ const (
 	revokeHold
 )
 
-// evaluateHold decides about one hold. If the hold stays, it also returns how long until it must
-// be judged again, although there is no news of it; zero: never.
+// evaluateHold decides whether a hold ends. If it continues, the result includes the time until its next deadline, or
+// zero.
 func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (holdAction, time.Duration) {
 	if f.Ended && f.Claimed {
 		return deleteClaimFirst, 0
@@ -239,14 +229,11 @@ func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (hol
 	return keepHold, Soonest(stale, tooLong)
 }
 
-// maxWaitingCountLag is how long status.waiting may be wrong. However many requests come and
-// go in this time, they cost at most one write.
+// maxWaitingCountLag is how long status.waiting may be stale. All changes within that time cost at most one write.
 const maxWaitingCountLag = 3 * time.Second
 
-// updateQueue writes the queue and the number of waiters together with any other change. If
-// nothing else changes, it writes them only if the stored queue is outdated, or if the
-// number has been wrong for long enough. Otherwise it returns how long until it writes the
-// number.
+// updateQueue updates the queue and the waiter count along with any other change. Without one, it does so only if the
+// stored queue is outdated or the count has been stale for too long, and otherwise returns when the count is due.
 func updateQueue(before, next State, waiting []Request, o Observed) (State, time.Duration) {
 	if before.Missing {
 		return before, 0
@@ -275,7 +262,7 @@ func equalExceptQueue(a, b v1alpha1.DistLockStatus) bool {
 	return equality.Semantic.DeepEqual(a, b)
 }
 
-// Soonest returns the shortest of the durations. Zero stands for never.
+// Soonest returns the shortest nonzero duration, or zero if there is none.
 func Soonest(ds ...time.Duration) time.Duration {
 	var first time.Duration
 	for _, d := range ds {

@@ -8,11 +8,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Grant adds a hold for a request, with a new token. No other function adds holds. It
-// doesn't look at the queue: its callers see to that (rule: order). If the owner already
-// holds the lock, it keeps its hold and its token (rule: lost replies). It fails with
-// ErrHeld, ErrCooldown, ErrMissing, ErrDeleted, ErrAtHub, ErrTooManyPermits or
-// ErrTokensExhausted.
+// Grant adds a hold with a new token, and is the only function that does. Callers must enforce the queue order (rule:
+// order). An owner that already holds the lock keeps its hold and token (rule: lost replies). It can return ErrHeld,
+// ErrCooldown, ErrMissing, ErrDeleted, ErrAtHub, ErrTooManyPermits or ErrTokensExhausted.
 func (s State) Grant(r v1alpha1.Waiter, now time.Time) (State, error) {
 	if s.holdIndex(r.Owner) >= 0 {
 		return s, nil
@@ -32,10 +30,8 @@ func (s State) Grant(r v1alpha1.Waiter, now time.Time) (State, error) {
 	return next.assignSlots(r).dequeue(r.Owner), nil
 }
 
-// Acquire grants the lock to somebody who asks for it directly, and never before those in
-// the stored queue (rule: order). If others wait, they are granted the lock first, in the
-// same write. If there is no room left for the request after that, it fails with ErrQueued,
-// and nobody is granted the lock.
+// Acquire grants a direct request after the stored queue, in the same write (rule: order). If no capacity remains for
+// the request, it returns ErrQueued and grants nothing.
 func (s State) Acquire(r v1alpha1.Waiter, now time.Time) (State, error) {
 	if len(s.Status.Queue) == 0 || s.holdIndex(r.Owner) >= 0 {
 		return s.Grant(r, now)
@@ -88,8 +84,7 @@ func (s State) HasRoom() bool {
 	return s.checkRoom(v1alpha1.Waiter{Mode: v1alpha1.Shared, Permits: 1}) == nil
 }
 
-// ExceedsCapacity reports whether a request asks for more permits than the lock has. It would
-// wait for ever.
+// ExceedsCapacity reports whether a request needs more permits than the lock has, and so can never be granted.
 func (s State) ExceedsCapacity(r v1alpha1.Waiter) bool {
 	all := s.Spec.Permits()
 	return r.Mode == v1alpha1.Shared && all != nil && r.Permits > *all
@@ -126,15 +121,13 @@ func (s State) permitsHeld() int64 {
 //  2. When a lock is created again, its Version is greater than every resourceVersion that the
 //     old lock had. So, by 1, it is greater than every token of the old lock.
 //
-// This needs two things. The write must be refused if the lock has changed since Version
-// (rule: one way to write). And resourceVersions must be integers that only grow, also from
-// one DistLock to the next. How large they are doesn't matter, up to MaxToken: on some
-// clusters they are the time in nanoseconds.
+// This has two requirements. The write must conflict if the lock has changed since Version (rule: one way to write),
+// and resourceVersions must be integers that increase across objects. Any magnitude up to MaxToken works, including
+// the nanosecond timestamps of some clusters.
 //
-// After a restore from a backup, or a move to another cluster, resourceVersions start
-// lower. Raise the tokens then, with kubectl distlock raise, before anybody takes locks.
-// For a raised token, 1 isn't true. So if a raised lock is deleted and created again, raise
-// it again. For a lock that is made for a key, minFencingToken does that.
+// After a restore or a move to another cluster, resourceVersions can be lower, so run kubectl distlock raise before
+// any lock is acquired. Point 1 does not hold for a raised token, so a raised lock must be raised again if it is
+// recreated. For per-key locks, minFencingToken does that.
 func (s State) nextToken() (int64, error) {
 	if s.issuedToken != 0 {
 		return s.issuedToken, nil
@@ -148,13 +141,11 @@ func (s State) nextToken() (int64, error) {
 	return max(s.Status.FencingToken+1, s.Version, s.Spec.MinFencingToken, s.leastToken), nil
 }
 
-// minLeasePerHolder makes leases longer when many hold a lock together: a lease lasts at
-// least this long for each other holder. Every renewal writes all the holds, and conflicts
-// with any other write since its read. With short leases, the holders would renew all the
-// time.
+// minLeasePerHolder is the minimum lease for each other holder of a shared lock. Every renewal rewrites all holds and
+// conflicts with concurrent writes, so many holders with short leases would renew constantly.
 const minLeasePerHolder = 1500 * time.Millisecond
 
-// newHold returns the hold of a request, on a lock that has so many other holders.
+// newHold returns the hold for a request, given the number of other holders.
 func newHold(r v1alpha1.Waiter, token int64, now time.Time, others int) v1alpha1.Hold {
 	h := v1alpha1.Hold{
 		Owner:                r.Owner,

@@ -81,6 +81,6 @@ func (s State) EvaluateJobHold(h v1alpha1.Hold, j JobState, allowed bool) (HoldF
 	case stopped && !resumed:
 		return s.evaluateUnstarted(h, holder), NoPodCheck
 	}
-	facts.MustStop = j.Suspended == resumed // something else has suspended or started it
+	facts.MustStop = j.Suspended == resumed // another actor has suspended or resumed it
 	return facts, NoPodCheck
 }

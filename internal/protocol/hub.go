@@ -12,27 +12,27 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// A lock with spec.hub lives in another cluster, the hub. Each Job and LockClaim that wants the lock
-// here has a LockClaim there (see ClaimAtHub). The hub decides whose turn it is, and about the tokens.
-// The lock here only says who of this cluster has it.
+// A lock with spec.hub is hosted by another cluster, the hub. Each local Job and LockClaim that requests it has a
+// LockClaim there (see ClaimAtHub). The hub decides the order and issues the tokens. The local lock only records this
+// cluster's holders.
 
 // Reason a lock that lives in a hub isn't granted here.
 var (
-	// ErrAtHub: the lock lives in a hub, which has not granted it.
+	// ErrAtHub means that the lock's hub has not granted the request.
 	ErrAtHub = errors.New("not granted by its hub")
-	// ErrTokenBehind: the hub's tokens are not greater than those that the lock has granted here.
+	// ErrTokenBehind means that the hub's token does not exceed those already granted locally.
 	ErrTokenBehind = errors.New("not granted, because the fencing tokens of its hub are too low")
 )
 
-// AtHub is what the hub says about a request. The zero value stands for nothing.
+// AtHub is the hub's response to a request. The zero value means no response.
 type AtHub struct {
-	// Token is that of its hold there; zero: it is not granted the lock.
+	// Token is the token of the hub's grant, or zero.
 	Token int64
-	// ConfirmedAt is when the hub was asked, by the clock of this cluster's API server.
+	// ConfirmedAt is when the hub was queried, on the local API server's clock.
 	ConfirmedAt time.Time
-	// HasSlots: the hub has granted slots with the token.
+	// HasSlots means that the grant includes slots.
 	HasSlots bool
-	// Done: the hub remembers that its work has succeeded.
+	// Done means that the hub has recorded the request's work as successful.
 	Done bool
 	// Reason it is not granted the lock.
 	Reason string
@@ -50,8 +50,8 @@ func (e Effects) WhyWaiting(r Request) error {
 	return e.BlockedBy
 }
 
-// grant grants the lock to a request, or returns why not. Nobody gets past those that wait, except at
-// a hub, which has its own queue.
+// grant grants a request, or returns why it can't. It never overtakes a waiter, except for a hub lock, whose order the
+// hub decides.
 func (g *grants) grant(r Request, now time.Time) (State, error) {
 	switch {
 	case g.state.Spec.Hub != nil:
@@ -118,8 +118,8 @@ func (s State) lowestHubToken(requests []Request) (lowest int64) {
 	return lowest
 }
 
-// renewAtHub notes that the hub has renewed a hold. So each replica knows for how long the hold is
-// valid, also when it can't reach the hub, or has just started.
+// renewAtHub records a renewal at the hub, so that a replica knows the hold's validity even after a restart or during
+// a partition.
 func (s State) renewAtHub(owner string, at time.Time) State {
 	i := s.holdIndex(owner)
 	if i < 0 || s.Status.Holders[i].RevokeTime != nil || !at.After(s.Status.Holders[i].RenewTime.Time) {
@@ -130,8 +130,8 @@ func (s State) renewAtHub(owner string, at time.Time) State {
 	return next
 }
 
-// LostAfter returns for how long this cluster may be cut off from the hub before it stops a Job that holds
-// the lock; zero: for ever. A LockClaim keeps it: nobody can stop the work that is done under one.
+// LostAfter returns how long this cluster may be partitioned from the hub before it stops a holding Job, or zero for
+// no limit. It does not apply to LockClaims, whose work can't be stopped.
 func LostAfter(spec v1alpha1.DistLockSpec, holder *v1alpha1.ObjectRef) time.Duration {
 	if spec.Hub == nil || spec.Hub.LostAfterSeconds == nil || holder == nil || holder.Kind != "Job" {
 		return 0
@@ -139,8 +139,8 @@ func LostAfter(spec v1alpha1.DistLockSpec, holder *v1alpha1.ObjectRef) time.Dura
 	return time.Duration(*spec.Hub.LostAfterSeconds) * time.Second
 }
 
-// StopTime is how much longer than LostAfter the hub waits before it gives the lock to others, apart
-// from the time that the pods of a Job may take to end. It covers a start that was under way.
+// StopTime is how long the hub waits beyond LostAfter and the pods' grace period before it grants the lock again. It
+// covers a start that is in flight.
 const StopTime = 3 * time.Minute
 
 // HubLease is the state of a local hold under spec.hub.lostAfterSeconds. The zero value means that

@@ -25,8 +25,8 @@ func (s State) CanServe(c *v1alpha1.LockClaim, r Request) bool {
 	return !IsWithdrawnAtHub(c, r.RevokedToken) && !HasEndedAtHub(c) && FitsAtHub(c, s.Spec)
 }
 
-// ClaimAtHub returns the LockClaim with which a request asks the hub for a lock. waited is for how
-// long it has waited here, and grace how long its pods may take to end. skips: it doesn't wait there.
+// ClaimAtHub returns the hub claim for a request. waited is its local waiting time, grace is its pods' termination
+// grace period, and skips makes it a try-lock.
 func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request, waited, grace time.Duration, skips bool) *v1alpha1.LockClaim {
 	c := &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{
@@ -62,8 +62,8 @@ func AnySemaphore() v1alpha1.DistLockSpec { return v1alpha1.DistLockSpec{Capacit
 // modeDependsOnHub reports whether a request is Exclusive only because the local lock has no capacity.
 func (r Request) modeDependsOnHub() bool { return r.OnSemaphore != nil && r.OnSemaphore.Mode != r.Mode }
 
-// FitsAtHub reports whether a claim at the hub lasts for as long as the lock asks for now: at least until
-// this cluster has stopped the Job, if it is cut off.
+// FitsAtHub reports whether a hub claim's expiry satisfies the lock's current spec, which leaves time to stop the Job
+// after a partition.
 func FitsAtHub(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec) bool {
 	holder, _ := RepresentedBy(c)
 	lost := LostAfter(spec, holder)
@@ -109,8 +109,8 @@ func NameAtHub(ref *v1alpha1.ObjectRef) string {
 // uidLength is the length of the uid at the end of a name from NameAtHub.
 const uidLength = 36
 
-// RepresentedBy returns the Job or LockClaim for which a claim at the hub was made by ClaimAtHub, and its
-// namespace. It returns nil for any other claim.
+// RepresentedBy returns the Job or LockClaim that a claim from ClaimAtHub represents, and its namespace. It returns
+// nil for any other claim.
 func RepresentedBy(c *v1alpha1.LockClaim) (ref *v1alpha1.ObjectRef, namespace string) {
 	who, start := c.Annotations[v1alpha1.ForAnnotation], len(c.Name)-uidLength
 	if who == "" || start <= 0 {

@@ -8,10 +8,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Margin is how long before the end of its lease a holder stops, and how much longer than
-// the lease everybody else waits (rule: the holder stops first). It is a tenth of the
-// lease, and at least 250 ms. It covers two clocks that run at different speeds, and the
-// time between reading a clock and acting on it.
+// Margin is how early a holder stops before its lease ends, and how much longer observers wait (rule: the holder stops
+// first). It is a tenth of the lease, and at least 250 ms. It covers clock drift, and the delay between reading a
+// clock and acting.
 func Margin(lease time.Duration) time.Duration {
 	return max(lease/10, 250*time.Millisecond)
 }
@@ -24,17 +23,15 @@ func Lease(h v1alpha1.Hold) time.Duration {
 	return time.Duration(*h.LeaseDurationSeconds) * time.Second
 }
 
-// HoldIsStale reports whether an observer may expire a hold. The observer says how long it
-// has seen the hold with the same renewTime, counted on its own monotonic clock. A bound
-// hold is never stale.
+// HoldIsStale reports whether an observer may expire a hold, given how long it has seen the same renewTime on its
+// monotonic clock. A bound hold is never stale.
 func HoldIsStale(h v1alpha1.Hold, unchanged time.Duration) bool {
 	lease := Lease(h)
 	return lease > 0 && unchanged >= lease+Margin(lease)
 }
 
-// Renew extends a leased hold. It always makes renewTime later, even if the holder's clock
-// stands still or was set back, so that observers see the renewal. It fails with
-// ErrNotHeld, ErrRevoked or ErrNotLeased.
+// Renew extends a leased hold. It always advances renewTime, even if the holder's clock has stopped or gone back, so
+// that observers notice. It can return ErrNotHeld, ErrRevoked or ErrNotLeased.
 func (s State) Renew(owner string, token int64, now time.Time) (State, error) {
 	i, err := s.findHold(owner, token)
 	if err != nil {

@@ -27,9 +27,8 @@ func LockNames(requested string) []string { return strings.Split(requested, ",")
 // IsMultiLock reports whether a Job or LockClaim names several locks. It gets all or none.
 func IsMultiLock(requested string) bool { return strings.Contains(requested, ",") }
 
-// RefFor returns the ref of a hold or waiter whose Job or claim names these locks, and is in a
-// namespace. If they are several, or in another namespace, it marks the ref. Controllers of
-// earlier versions don't know such an apiVersion, so they leave these holds alone.
+// RefFor returns the reference for a hold or waiter. It gives a multi-lock or cross-namespace reference a distinct
+// apiVersion, so that older controllers leave the hold alone.
 func RefFor(ref *v1alpha1.ObjectRef, requested, namespace string) *v1alpha1.ObjectRef {
 	switch {
 	case IsMultiLock(requested):
@@ -49,19 +48,16 @@ func GreatestToken(locks []State, owner string) (token int64) {
 	return token
 }
 
-// GrantAll decides about a request for several locks. If each of them is free for it, or it
-// holds the lock already, GrantAll returns the next state of each lock. In these, it holds all
-// of them, with one token, which is greater than every earlier one of each lock. If they are as
-// they were, it holds all already. ask returns what it asks of a lock with this spec.
+// GrantAll decides a multi-lock request. If the request holds or can acquire every lock, GrantAll returns states in
+// which it holds all of them with one token, greater than every earlier token of each. Unchanged states mean that it
+// already does. ask returns the request for a lock with the given spec.
 //
-// Store the states one after the other. If one of the locks has changed meanwhile, read all
-// again and decide again. If a lock is not free, GrantAll fails with why, and the request must
-// RollBack what it holds.
+// Store the states in order. After a conflict, read all locks and decide again. If a lock is unavailable, GrantAll
+// returns the reason, and the request must RollBack its holds.
 //
-// Two controllers may do this for one request at the same time. A hold whose token is great enough
-// for all locks is never granted anew, so the slower one can't change what the faster one has
-// stored, and started the work with. Proof: the token was great enough for the newest version of
-// each lock, so it is for every earlier version, too, and the slower one keeps it.
+// Two controllers can run this concurrently for one request. A hold whose token is high enough for all locks is never
+// regranted, so the slower one can't change a token that work has started with: a token that suffices for the newest
+// version of each lock also suffices for every earlier version.
 //
 // revoked is the request's revoked token. A release of any hold up to that token may still be in
 // flight, so such holds are granted anew, which makes the late release conflict.
@@ -116,15 +112,14 @@ func (s State) roomFor(w v1alpha1.Waiter) (State, error) {
 	return s, s.checkRoom(w)
 }
 
-// holdsWith reports whether a request holds the lock with this token. What it got while it stood in
-// the queue doesn't count if it wants a lease: that hold has none (see Queued).
+// holdsWith reports whether a request holds the lock with this token. For a leased request, a reservation does not
+// count, because it has no lease (see Queued).
 func (s State) holdsWith(w v1alpha1.Waiter, token int64) bool {
 	h, holds := s.Hold(w.Owner)
 	return holds && h.FencingToken == token && (h.LeaseDurationSeconds == nil) == (w.LeaseDurationSeconds == nil)
 }
 
-// RollBack ends a hold whose owner has not started, because it wants other locks, too. It does
-// not close the lock.
+// RollBack ends the hold of a multi-lock request that has not started. It starts no cooldown.
 func (s State) RollBack(owner string, now time.Time) State {
 	h, holds := s.Hold(owner)
 	if !holds {

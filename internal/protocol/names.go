@@ -7,7 +7,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// uids are what makes an owner unique. They are at its end.
+// uids matches the UIDs at the end of an owner.
 var uids = regexp.MustCompile("(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})+$")
 
 // NameOf returns the display name of a holder or waiter: Job/nightly, or Job/reports/nightly if it is

@@ -7,7 +7,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// SplitLock returns the namespace and the name of a lock that somebody in a namespace names.
+// SplitLock resolves a lock reference, made in the given namespace, to the lock's namespace and name.
 func SplitLock(requested, from string) (namespace, name string) {
 	if namespace, name, other := strings.Cut(requested, "/"); other {
 		return namespace, name
@@ -24,7 +24,7 @@ func NamespaceOf(ref *v1alpha1.ObjectRef, lock string) string {
 	return lock
 }
 
-// Allows reports whether a lock of a namespace may be taken from another one.
+// Allows reports whether a lock accepts requests from a namespace.
 func Allows(spec v1alpha1.DistLockSpec, lock, from string) bool {
 	return from == lock || slices.Contains(spec.AllowedNamespaces, from)
 }

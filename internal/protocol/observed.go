@@ -2,8 +2,7 @@ package protocol
 
 import "github.com/distlock-dev/distlock/api/v1alpha1"
 
-// ObservedHold is what an observer remembers of a hold. From this it knows for how long the
-// hold hasn't changed. T is the type of its own clock's readings. The zero value stands for
+// ObservedHold records since when a hold has been unchanged. T is the observer's clock reading. The zero value means
 // no hold.
 type ObservedHold[T any] struct {
 	Token     int64
@@ -24,8 +23,7 @@ func (s ObservedHold[T]) Observe(h v1alpha1.Hold, now T) ObservedHold[T] {
 	return s
 }
 
-// ObservedCooldown is what an observer remembers of a closed lock. From this it knows for how
-// long the lock has been closed.
+// ObservedCooldown records since when a lock has been in cooldown.
 type ObservedCooldown[T any] struct {
 	Token   int64
 	Seconds int32

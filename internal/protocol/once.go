@@ -20,12 +20,12 @@ func (s State) HasDone(work string) bool { return work != "" && slices.Contains(
 // maxDone is the greatest value of spec.remember.
 const maxDone = 100
 
-// Remember notes that work has succeeded, if the lock remembers any. Call it in the write that
-// ends the hold under which it was done: nobody else holds the lock before that is known.
-// Named work and CronJob ticks are counted separately, so neither evicts the other.
+// Remember records successful work, if the lock has spec.remember. Call it in the write that ends the work's hold, so
+// that the next holder sees the record. Named work and CronJob ticks are counted separately, so neither evicts the
+// other.
 //
-// If the lock lives in a hub, that one remembers the work of all clusters. The lock here remembers what
-// this cluster has done: the hub may be away for longer than the Job exists.
+// For a hub lock, the hub records the work of all clusters. The local lock also records this cluster's work, because a
+// hub outage can outlast the Job.
 func (s State) Remember(work string) State {
 	most := int(s.Spec.Remember)
 	if s.Spec.Hub != nil {

@@ -14,34 +14,31 @@ import (
 // Handovers follow this queue during a controller outage, but a write per waiter would cost too much.
 func MinStoredQueue() int { return Limits.StoredQueue / 2 }
 
-// Request is a waiter, and what decides its place in the queue.
+// Request is a waiter with the inputs for its queue position.
 type Request struct {
 	v1alpha1.Waiter
 	// Since is when the request joined the queue: the creationTimestamp of its object or,
 	// for a revoked Job, its queued-at annotation. The API server or the controller wrote
 	// it. Compare it only with that of other requests.
 	Since time.Time
-	// Ahead is how much earlier than it came the request is served, for urgent work.
+	// Ahead moves an urgent request ahead in the queue.
 	Ahead time.Duration
-	// FirstVersion says in which order this observer first saw the requests.
+	// FirstVersion is the resourceVersion at which the request was first observed.
 	FirstVersion int64
 	// InheritedOrder, unless zero, replaces Seen in the queue order (see request.Request).
 	InheritedOrder int64
-	// Running: its pods may run although it doesn't hold the lock. It comes first, because
-	// nobody else may start beside it. When it is granted the lock, its hold is revoked at
-	// once.
+	// Running means that its pods may be running without the lock. It sorts first, to block other grants, and its hold
+	// is revoked as soon as it is granted.
 	Running bool
-	// Once is the work that it does. If the lock remembers it, the request leaves. Empty: it
-	// may be done again.
+	// Once names run-once work, or is empty. The request leaves the queue if the lock has recorded the work.
 	Once string
 	// Group is the supersede group of a Job, or empty. CancelsRunning applies to that group.
 	Group          string
 	CancelsRunning bool
-	// MultiLock: it acquires other locks together with this one (see GrantAll). It has no queue
-	// position and blocks no one.
+	// MultiLock marks a request for several locks (see GrantAll). It has no queue position and blocks no one.
 	MultiLock bool
-	// Ineligible: it is never granted the lock, because this doesn't allow its namespace, or because
-	// it asks for something impossible. It holds up nobody.
+	// Ineligible marks a request that is invalid or from a disallowed namespace. It is never granted and blocks no
+	// one.
 	Ineligible bool
 	// Invalid is what is wrong with the annotations of a Job that the gate missed, or nil.
 	Invalid error
@@ -50,18 +47,18 @@ type Request struct {
 	// Deferred is why the request is passed over for now, or empty. A deferred request blocks no one
 	// and stays out of the stored queue, so a handover can't grant it the lock either.
 	Deferred string
-	// awaitsPredecessor: it keeps its position, but can't be granted until a Job that it cancels has terminated.
+	// awaitsPredecessor keeps the request's position but defers its grant until a Job that it cancels has terminated.
 	awaitsPredecessor bool
-	// TryLock: it doesn't wait for a held lock at all.
+	// TryLock marks a request that does not wait for a held lock.
 	TryLock bool
-	// TimedOut: it doesn't wait any longer. If it isn't granted the lock now, it leaves.
+	// TimedOut marks a request that leaves the queue unless it is granted now.
 	TimedOut bool
 	// OnSemaphore is what Waiter would be on a semaphore. It is set only for a hub lock. A member
 	// needs it because only the hub knows whether the lock has slots.
 	OnSemaphore *v1alpha1.Waiter
-	// FromMember: this cluster is the hub, and the request represents one in a member cluster.
+	// FromMember marks a request at the hub that represents one in a member cluster.
 	FromMember bool
-	// AtHub is what the hub says, if the lock lives in one.
+	// AtHub is the hub's response, for a hub lock.
 	AtHub AtHub
 }
 
@@ -142,9 +139,8 @@ func queueOf(waiting []Request) []v1alpha1.Waiter {
 	return queue
 }
 
-// queueIsOutdated reports whether the stored queue must be written, although nothing else
-// changes: it has somebody who doesn't wait any more, is in the wrong order, or is too
-// short.
+// queueIsOutdated reports whether the stored queue needs a write of its own, because it has a departed waiter, is out
+// of order, or is too short.
 func queueIsOutdated(stored []v1alpha1.Waiter, waiting []Request) bool {
 	if len(stored) > len(waiting) || len(stored) < min(MinStoredQueue(), len(waiting)) {
 		return true
@@ -157,16 +153,15 @@ func queueIsOutdated(stored []v1alpha1.Waiter, waiting []Request) bool {
 	return false
 }
 
-// PositionIn returns the place of an owner in the stored queue, 1 for the next one, and how many wait.
-// The place is 0 if the owner is not there.
+// PositionIn returns an owner's one-based position in the stored queue, or 0 if it is absent, and the number of
+// waiters.
 func PositionIn(s v1alpha1.DistLockStatus, owner string) (place, waiting int) {
 	place = 1 + slices.IndexFunc(s.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner })
 	return place, max(int(s.Waiting), len(s.Queue))
 }
 
-// NewWaiter returns what a request asks of a lock. If it names no mode, it is Shared on a
-// lock with a capacity, and Exclusive on one without. It takes one permit, unless it is
-// Shared and names another number.
+// NewWaiter returns a Waiter with defaults. The mode defaults to Shared on a lock with a capacity, and to Exclusive
+// otherwise. Only a Shared request can take more than one permit.
 func NewWaiter(spec v1alpha1.DistLockSpec, owner string, mode *v1alpha1.Mode, permits, leaseSeconds *int32, ref *v1alpha1.ObjectRef) v1alpha1.Waiter {
 	w := v1alpha1.Waiter{Owner: owner, Mode: v1alpha1.Exclusive, Permits: 1, LeaseDurationSeconds: leaseSeconds, Ref: ref}
 	switch {
@@ -187,5 +182,5 @@ func PermitsWithoutCapacity(spec v1alpha1.DistLockSpec, mode *v1alpha1.Mode, per
 	return permits != nil && mode == nil && spec.Permits() == nil
 }
 
-// Leave takes a request that doesn't wait any more off the stored queue.
+// Leave removes a withdrawn request from the stored queue.
 func (s State) Leave(owner string) State { return s.dequeue(owner) }

@@ -4,9 +4,8 @@ package protocol
 // two majorities have a cluster in common.
 func Majority(n int) int { return n/2 + 1 }
 
-// Mark returns the state with at least this fencing token, as long as the owner has its hold.
-// Whoever is granted the lock after that hold gets a greater token. It fails with ErrNotHeld or
-// ErrRevoked.
+// Mark raises the lock's fencing token to at least the given one, while the owner holds it, so that later grants get
+// greater tokens. It can return ErrNotHeld or ErrRevoked.
 func (s State) Mark(owner string, token, mark int64) (State, error) {
 	i, err := s.findHold(owner, token)
 	switch {

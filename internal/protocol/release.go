@@ -8,12 +8,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Release ends a hold and grants the lock to the first in the stored queue, in the same
-// write (rule: progress). heldFor is how long the caller knows that the hold has lasted, on
-// its monotonic clock. The hold may have lasted longer. If heldFor is less than
-// minHoldSeconds, the lock closes for the rest of that time instead. Release fails with
-// ErrNotHeld if the owner has no hold with this token. So it never ends the next holder's
-// hold (rule: lost replies).
+// Release ends a hold and grants the lock to the head of the stored queue in the same write (rule: progress). heldFor
+// is a lower bound of the hold's duration, on the caller's monotonic clock. If it is less than minHoldSeconds, a
+// cooldown starts instead. Release returns ErrNotHeld unless the owner holds this token, so a retry never ends the
+// next hold (rule: lost replies).
 func (s State) Release(owner string, token int64, heldFor time.Duration, now time.Time) (State, error) {
 	next, err := s.removeHold(owner, token)
 	if err != nil {
@@ -22,9 +20,9 @@ func (s State) Release(owner string, token int64, heldFor time.Duration, now tim
 	return next.startCooldown(s.minHoldRemaining(heldFor)).HandOver(now), nil
 }
 
-// Expire ends a hold that its holder no longer renews. Call it only if HoldIsStale said so,
-// and only for the hold that you observed yourself. The lock closes for lockDelaySeconds,
-// or for what is left of minHoldSeconds if that is longer. It fails with ErrNotHeld.
+// Expire ends a hold that is no longer renewed. Call it only for a hold that you observed and that HoldIsStale
+// reports. It starts a cooldown of lockDelaySeconds or the rest of minHoldSeconds, whichever is longer. It can return
+// ErrNotHeld.
 func (s State) Expire(owner string, token int64, heldFor time.Duration, now time.Time) (State, error) {
 	next, err := s.removeHold(owner, token)
 	if err != nil {
@@ -33,10 +31,8 @@ func (s State) Expire(owner string, token int64, heldFor time.Duration, now time
 	return next.startCooldown(max(s.minHoldRemaining(heldFor), s.Spec.LockDelaySeconds)).HandOver(now), nil
 }
 
-// HandOver grants the lock to the first in the stored queue, and to those behind it, while
-// there is room (rules: order, progress). A waiter for more permits than the lock has is
-// taken off the queue. Otherwise it would hold up everybody behind it until a controller is
-// there.
+// HandOver grants the lock to the stored queue in order, while capacity remains (rules: order, progress). It drops a
+// waiter that exceeds the capacity, which would otherwise block the queue until a controller runs.
 func (s State) HandOver(now time.Time) State {
 	for len(s.Status.Queue) > 0 {
 		head := s.Status.Queue[0]
@@ -58,9 +54,8 @@ func (s State) queuedModesAreStale() bool {
 	return s.Status.QueuedWithCapacity && s.Spec.Permits() == nil
 }
 
-// CooldownRemaining returns how much longer the lock stays closed. The caller says for how long it
-// has seen the present closedSeconds. If minHoldSeconds or lockDelaySeconds is lowered, the
-// lock opens sooner: it never stays closed for longer than the greater of the two.
+// CooldownRemaining returns the remaining cooldown, given how long the caller has observed the current closedSeconds.
+// It never exceeds the greater of minHoldSeconds and lockDelaySeconds, so lowering them shortens a cooldown.
 func (s State) CooldownRemaining(seen time.Duration) time.Duration {
 	return max(0, time.Duration(min(s.Status.ClosedSeconds, s.longestClosing()))*time.Second-seen)
 }
@@ -86,17 +81,15 @@ func (s State) removeHold(owner string, token int64) (State, error) {
 	return next, nil
 }
 
-// startCooldown closes the lock for at least so many seconds from now. It uses up a token that
-// nobody gets: observers count from when they first saw this token with these
-// closedSeconds. So each closing must look different from all earlier ones, even to an
-// observer that missed the end of one.
+// startCooldown starts a cooldown of at least the given length. It consumes a token, because observers time a cooldown
+// from when they first see its token. Two cooldowns are therefore never mistaken for one.
 func (s State) startCooldown(seconds int32) State {
 	if seconds <= 0 || s.Spec.Hub != nil { // the lock at the hub closes
 		return s
 	}
 	next := s.clone()
 	next.Status.ClosedSeconds = max(s.Status.ClosedSeconds, seconds)
-	if token, err := s.nextToken(); err == nil { // if none is left, nothing is granted any more anyway
+	if token, err := s.nextToken(); err == nil { // without a token, no grant is possible anyway
 		next.issuedToken, next.Status.FencingToken = token, token
 	}
 	return next
@@ -110,7 +103,7 @@ func (s State) minHoldRemaining(heldFor time.Duration) int32 {
 	return int32((left + time.Second - 1) / time.Second) //nolint:gosec // at most minHoldSeconds
 }
 
-// dequeue takes a waiter off the stored queue.
+// dequeue removes a waiter from the stored queue.
 func (s State) dequeue(owner string) State {
 	i := slices.IndexFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner })
 	if i < 0 {

@@ -23,17 +23,16 @@ func CanReserve(locks []State) bool {
 	return !slices.ContainsFunc(locks, func(s State) bool { return s.Missing || s.Deleted || s.Spec.Hub != nil })
 }
 
-// Queued returns a request for several locks as one that stands in the queue of one of them, and
-// keeps it while it waits for the others. Nobody renews its hold, so this has no lease.
+// Queued returns a multi-lock request as a waiter in one lock's queue. It keeps that lock while it waits for the
+// others. The hold has no lease, because nothing renews it.
 func (r Request) Queued() Request {
 	r.MultiLock, r.LeaseDurationSeconds = false, nil
 	return r
 }
 
-// NextToReserve returns which of several locks a request queues for, while it keeps those that it
-// has, or -1. It stays in a queue that it has joined. Otherwise it takes the lock whose holder has
-// had it for longest, because that one will probably be free first. If all that it lacks are free,
-// it queues for none: it can take them at once.
+// NextToReserve returns the index of the lock that a multi-lock request should queue for, or -1 if all its missing
+// locks are free. It stays in a queue that it has joined. Otherwise it picks the lock that has been held longest,
+// which is likely to be free first.
 func NextToReserve(locks []State, owner string) int {
 	next := -1
 	for i, s := range locks {

@@ -8,8 +8,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Revoke asks a holder to stop. After that, its hold can't be renewed. A hold that was
-// already revoked stays as it is. It fails with ErrNotHeld.
+// Revoke asks a holder to stop, and prevents further renewals. It is idempotent, and can return ErrNotHeld.
 func (s State) Revoke(owner string, now time.Time) (State, error) {
 	i := s.holdIndex(owner)
 	if i < 0 {

@@ -6,13 +6,11 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// A program may hold many locks. Then it binds its holds to a session, and renews only that. The
-// session is a hold of a lock that nobody else wants: a DistLock for a key. A hold that is bound
-// to it names this DistLock in ref, and ends with the hold of the session.
+// A program with many locks binds its holds to a session, and renews only the session. A session is a hold on a
+// private per-key lock. A bound hold refers to that lock, and ends with the session.
 
-// BoundLease is the lease of a hold that is bound to a session. It is only for those that don't
-// know sessions, such as an earlier version of DistLock: they see such a hold end late, and never
-// too early.
+// BoundLease is the nominal lease of a hold in a session. It matters only to versions without sessions, which then
+// expire the hold late but never early.
 const BoundLease = time.Hour
 
 // BindToSession binds a leased hold to a session, and renews it. It fails with ErrNotHeld,
@@ -28,7 +26,7 @@ func (s State) BindToSession(owner string, token int64, session v1alpha1.ObjectR
 	return next, nil
 }
 
-// SessionRef returns the reference to the session that a lock stands for.
+// SessionRef returns the reference to a session's lock.
 func SessionRef(l *v1alpha1.DistLock) v1alpha1.ObjectRef {
 	return v1alpha1.ObjectRef{APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock", Name: l.Name, UID: l.UID}
 }
@@ -36,9 +34,9 @@ func SessionRef(l *v1alpha1.DistLock) v1alpha1.ObjectRef {
 // InSession reports whether a hold is bound to a session.
 func InSession(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "DistLock" }
 
-// sessionHasEnded reports whether a hold ends because of its session. A holder sees a revocation
-// before its next heartbeat counts. So it has stopped when the lease of the session has passed, and
-// then the hold ends. left is how long until then; zero: the hold is in no session, or not revoked.
+// sessionHasEnded reports whether a hold ends because of its session. A holder sees a revocation before its next
+// heartbeat counts, so a revoked hold can end after one session lease. left is the time until then, or zero if that
+// does not apply.
 func sessionHasEnded(h v1alpha1.Hold, f HoldFacts) (over bool, left time.Duration) {
 	if h.RevokeTime == nil || f.SessionLease == 0 {
 		return f.SessionEnded, 0

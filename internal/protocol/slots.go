@@ -7,8 +7,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// freeSlots returns the slots that nobody has. The one that was granted last comes last, so
-// that each rests for as long as possible.
+// freeSlots returns the unassigned slots in round-robin order, which maximizes the time before a slot is reused.
 func (s State) freeSlots() []string {
 	taken := make(map[string]bool, len(s.Status.Slots))
 	for _, held := range s.Status.Slots {
@@ -33,7 +32,7 @@ func (s State) assignSlots(r v1alpha1.Waiter) State {
 	return s
 }
 
-// CapacityRemedy says how a lock gets more permits.
+// CapacityRemedy returns advice on raising a lock's capacity.
 func CapacityRemedy(spec v1alpha1.DistLockSpec) string {
 	if len(spec.Slots) > 0 {
 		return "add names to spec.slots"

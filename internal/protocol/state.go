@@ -1,11 +1,9 @@
-// Package protocol has the rules of a lock: who is granted it, whose hold ends, and which
-// fencing token a holder gets. Its functions take the state that was read and return the
-// state to store. They do no IO and read no clock. The time that a caller passes in is only
-// written down: no decision depends on it.
+// Package protocol implements the rules of a lock: grants, the ends of holds, and fencing tokens. Its functions map
+// the state that was read to the state to store. They do no I/O and read no clock. Wall times are only recorded, and
+// never affect a decision.
 //
-// Store a new state only in place of the version that it was decided from (rule: one way to
-// write). After a conflict, read again and decide again. Fencing tokens rise only if every
-// caller does this: see State.nextToken.
+// Store a new state only over the version that it was derived from (rule: one way to write). After a conflict, read
+// and decide again. Fencing depends on every caller doing so: see State.nextToken.
 package protocol
 
 import (
@@ -22,27 +20,27 @@ import (
 
 // The errors of State's methods. The state that is returned with one is the unchanged one.
 var (
-	// ErrHeld: the present holds leave no room for the request.
+	// ErrHeld means that the current holds leave no capacity for the request.
 	ErrHeld = errors.New("the lock is held")
-	// ErrCooldown: the lock grants nothing for a while (minHoldSeconds, lockDelaySeconds).
+	// ErrCooldown means that minHoldSeconds or lockDelaySeconds delays the next grant.
 	ErrCooldown = errors.New("the lock is in cooldown")
-	// ErrDeleted: the lock is being deleted. A new hold would be deleted with it.
+	// ErrDeleted means that the lock is being deleted.
 	ErrDeleted = errors.New("the lock is being deleted")
-	// ErrMissing: there is no such lock.
+	// ErrMissing means that the lock does not exist.
 	ErrMissing = errors.New("the lock does not exist")
-	// ErrOutdated: a per-key lock has yet to take over a change to its parent.
+	// ErrOutdated means that a per-key lock has not yet inherited a change to its parent.
 	ErrOutdated = errors.New("the lock grants nothing until it is free and has the spec.hub and spec.allowedNamespaces of its parent")
-	// ErrQueued: others wait, and the request is not the first of them.
+	// ErrQueued means that other requests are ahead in the queue.
 	ErrQueued = errors.New("other requests are queued for the lock")
-	// ErrTooManyPermits: the request asks for more than the lock's capacity.
+	// ErrTooManyPermits means that the request exceeds the lock's capacity.
 	ErrTooManyPermits = errors.New("more permits than the lock's capacity")
-	// ErrNotHeld: the owner has no hold with that token.
+	// ErrNotHeld means that the owner has no hold with that token.
 	ErrNotHeld = errors.New("the lock is not held by this owner with this token")
-	// ErrRevoked: the hold was revoked and cannot be renewed.
+	// ErrRevoked means that the hold was revoked and cannot be renewed.
 	ErrRevoked = errors.New("the hold was revoked")
-	// ErrNotLeased: the hold has no lease, so it needs no renewal.
+	// ErrNotLeased means that the hold has no lease to renew.
 	ErrNotLeased = errors.New("the hold is bound and needs no renewal")
-	// ErrTokensExhausted: the next token would exceed v1alpha1.MaxToken.
+	// ErrTokensExhausted means that the next token would exceed v1alpha1.MaxToken.
 	ErrTokensExhausted = fmt.Errorf("no fencing token is left: the maximum is %d", int64(v1alpha1.MaxToken))
 )
 
@@ -54,24 +52,23 @@ type State struct {
 	Version int64
 	Spec    v1alpha1.DistLockSpec
 	Status  v1alpha1.DistLockStatus
-	// Deleted: the lock is being deleted (it has a deletionTimestamp). Nothing is granted
-	// any more.
+	// Deleted means that the lock has a deletionTimestamp, which prevents grants.
 	Deleted bool
-	// Missing: there is no such lock. Nothing is granted, and there is nothing to write.
+	// Missing means that the lock does not exist, so nothing is granted or written.
 	Missing bool
-	// Outdated: a change from FollowParent can't be stored yet. Nothing is granted or queued for a handover.
+	// Outdated means that a change from FollowParent can't be stored yet. Nothing is granted or queued for a handover.
 	Outdated bool
-	// UnstoredWaiter: an earlier request is waiting but not yet in the stored queue. GrantAll yields to it.
+	// UnstoredWaiter means that an earlier request is not yet in the stored queue. GrantAll yields to it.
 	UnstoredWaiter bool
 
 	key         types.NamespacedName // for messages
-	issuedToken int64                // the token of the write that is being prepared; 0: it has none yet
+	issuedToken int64                // the token issued for the pending write, or 0
 	leastToken  int64                // the next token is at least this
-	hubToken    int64                // the token of the hold at the hub; 0: there is none
+	hubToken    int64                // the token of the hold at the hub, or 0
 }
 
-// StateOf returns the state of a lock, as it was read or as a write returned it. It fails
-// if the resourceVersion is not an integer of at most 63 bits: no token can be made of it.
+// StateOf returns the state of a stored lock. It fails if the resourceVersion is not an integer of at most 63 bits,
+// because tokens are derived from it.
 func StateOf(l *v1alpha1.DistLock) (State, error) {
 	version, err := strconv.ParseInt(l.ResourceVersion, 10, 64)
 	if errors.Is(err, strconv.ErrRange) {

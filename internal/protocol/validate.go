@@ -26,12 +26,10 @@ var (
 // DistLock allow.
 const MaxTokenBefore = 1<<53 - 1
 
-// ErrOldSchema means that the API server refused a valid status, because the CRDs are those
-// of an earlier version.
+// ErrOldSchema means that outdated CRDs have rejected a valid status.
 var ErrOldSchema = errors.New("the CRDs of DistLock on this cluster are older than this program, and allow no fencing token so large: apply config/crd of its version")
 
-// ExplainInvalid is for a status that the API server refused as invalid. It adds to the error
-// what to do about it, if that is known.
+// ExplainInvalid adds a remedy, if one is known, to the API server's rejection of a status.
 func ExplainInvalid(refused v1alpha1.DistLockStatus, err error) error {
 	if refused.FencingToken > MaxTokenBefore {
 		return fmt.Errorf("%w: %w", ErrOldSchema, err)
@@ -39,9 +37,8 @@ func ExplainInvalid(refused v1alpha1.DistLockStatus, err error) error {
 	return err
 }
 
-// Validate returns the rule that a write breaks, as far as the status before and after it
-// show: exclusion, fencing, and that a revoked hold isn't renewed. The API server enforces
-// these rules. Only tests call this function.
+// Validate checks a status transition for exclusion, fencing, and the renewal of a revoked hold. It is for tests, and
+// mirrors the API server's validation.
 func Validate(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus) error {
 	if after.FencingToken < before.FencingToken {
 		return ErrTokenDecreased

@@ -14,16 +14,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Sources is what was read about a lock. All but Lock may be missing.
+// Sources are the objects that a timeline is built from. Only Lock is required.
 type Sources struct {
 	*diagnosis.Usage
 	History *v1alpha1.LockHistory
-	Events  []corev1.Event // about the lock, and about Jobs that want it
+	Events  []corev1.Event // on the lock and on the Jobs that request it
 }
 
-// Build makes the timeline of a lock, from a time until now. It begins later if the lock is
-// younger. The history, and the controller's clock, come first. Where they say nothing, times are
-// those that the holder, the Job controller or the API server wrote down.
+// Build returns the timeline of a lock from a given time, or from its creation if that is later. It prefers the
+// history, which uses the controller's clock, and falls back to the timestamps of holders, Jobs and the API server.
 func Build(s Sources, from, now time.Time) Timeline {
 	if created := s.Lock.CreationTimestamp.Time; created.After(from) {
 		from = created
@@ -60,7 +59,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 // memberClaim matches the name of a member cluster's claim, which consists of the cluster and its Job.
 var memberClaim = regexp.MustCompile(`^LockClaim/([^/]+)/(.+)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
-// end returns when an entry was over; now, if it is not, or if nobody knows.
+// end returns the end of an entry, or now if it is open or unknown.
 func (e Entry) end(now time.Time) time.Time {
 	if e.State == Deleted || e.State == Unknown && e.Until.IsZero() {
 		return firstNonZero(e.HeldSince, e.WaitingSince)
@@ -72,11 +71,10 @@ type builder struct {
 	Sources
 	now       time.Time
 	entries   []Entry
-	positions map[string]int // of those that wait, by name
+	positions map[string]int // queue positions by name
 }
 
-// compareEntries compares two entries: those that had the lock come first, and then those that wait, by
-// their place in the queue.
+// compareEntries orders holders before waiters, and waiters by queue position.
 func (b *builder) compareEntries(x, y Entry) int {
 	if x.State == Waiting && y.State == Waiting {
 		return cmp.Or(cmp.Compare(b.positions[x.Holder], b.positions[y.Holder]), x.WaitingSince.Compare(y.WaitingSince))
@@ -151,8 +149,8 @@ func (b *builder) addUnwritten(from time.Time) string {
 	return ""
 }
 
-// endBeforeNext ends turns when the next one begins, unless both share the lock. Their own end may
-// not be known yet, or it is that of a Job, which can be complete later than its hold has ended.
+// endBeforeNext ends each turn no later than the next one starts, unless both are shared. A turn's own end may be
+// unknown, or be a Job's completion time, which can follow the release.
 func (b *builder) endBeforeNext() {
 	for i := range b.entries {
 		e := &b.entries[i]
@@ -193,8 +191,7 @@ func (b *builder) find(holder string, token int64) *Entry {
 // precision is how exact times are: Kubernetes writes whole seconds.
 const precision = time.Second
 
-// narrow makes a gap shorter where it is known who held the lock alone: nobody else can have held
-// it then.
+// narrow shrinks a gap by the periods in which a known holder had the lock exclusively.
 func (b *builder) narrow(gap *Entry) {
 	for again := gap.State == Gap; again; {
 		again = false
@@ -213,7 +210,7 @@ func (b *builder) narrow(gap *Entry) {
 	}
 }
 
-// addHolders adds those that hold the lock, and notes who waits at which place.
+// addHolders adds the current holders, and records the queue positions.
 func (b *builder) addHolders() {
 	for _, h := range b.Lock.Status.Holders {
 		if holder := protocol.HistoryNameOf(h.Owner, h.Ref); b.find(holder, h.FencingToken) == nil {
@@ -227,8 +224,7 @@ func (b *builder) addHolders() {
 	}
 }
 
-// addQueue adds those in the stored queue whose Jobs and claims were not read. It doesn't say since
-// when they wait.
+// addQueue adds the stored waiters whose Jobs and claims were not read. Their waiting times are unknown.
 func (b *builder) addQueue() {
 	for _, w := range b.Lock.Status.Queue {
 		holder := protocol.HistoryNameOf(w.Owner, w.Ref)

@@ -11,8 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
-// addGrants adds the turns of Jobs that nobody has recorded yet, and that only events still know:
-// their Jobs are deleted. Events don't say when a turn has ended.
+// addGrants adds the unrecorded turns of deleted Jobs from their events, which have no end time.
 func (b *builder) addGrants() {
 	var written int64
 	if b.History != nil {
@@ -66,8 +65,8 @@ func (b *builder) addDeletedWaiters() {
 	}
 }
 
-// addRevocations finds the turns that ended by a revocation which nobody has recorded yet. If somebody
-// waited then, the lock went on at once. Otherwise the end stays unknown.
+// addRevocations marks the unrecorded turns that ended by revocation. The end is known only if a waiter then got the
+// lock.
 func (b *builder) addRevocations() {
 	for _, event := range b.Events {
 		if event.Reason != diagnosis.EventRevoked {
@@ -84,8 +83,8 @@ func (b *builder) addRevocations() {
 	}
 }
 
-// notesFromEvents returns the events that say more than the entries. The same event can be on the lock and
-// on a Job: it counts once.
+// notesFromEvents returns the events that the entries don't already cover. An event on both the lock and a Job counts
+// once.
 func notesFromEvents(events []corev1.Event, entries []Entry, from time.Time) (notes []Note) {
 	for _, e := range events {
 		n := Note{Time: LastSeen(e), About: e.InvolvedObject.Kind + "/" + e.InvolvedObject.Name, Reason: e.Reason, Text: e.Message}
@@ -102,7 +101,7 @@ func notesFromEvents(events []corev1.Event, entries []Entry, from time.Time) (no
 	return notes
 }
 
-// LastSeen returns when an event happened last. Which field has that depends on who wrote it.
+// LastSeen returns the last occurrence of an event. The field depends on the API that wrote it.
 func LastSeen(e corev1.Event) time.Time {
 	switch {
 	case e.Series != nil:

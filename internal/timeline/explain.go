@@ -13,13 +13,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// minExplainedDelay is for how long a lock has to be free, while somebody waits, so that people are told.
+// minExplainedDelay is how long a free lock must have a waiter before the explanation mentions it.
 const minExplainedDelay = 10 * time.Second
 
-// Explain returns the part of a timeline that says why somebody had to wait, with the answer in
-// words. name is as in an Entry, or without its kind. It can also be a CronJob's, for its Jobs. If
-// there are several of them, it is about the one that waited for longest. Of a Job that waited more
-// than once, as after a revocation, only the last time counts. ok is false if there is none.
+// Explain returns the part of a timeline that explains a wait, and sets its Answer. name is an Entry's holder, with or
+// without its kind, or a CronJob. Of several matches, it picks the longest wait, and of several waits by one Job, the
+// last. ok is false if nothing matches.
 func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	found, called := t.find(DisplayName(name))
 	if found < 0 {
@@ -36,7 +35,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	part.From, part.To = from, firstNonZero(late.Until, t.To)
 	part.Entries = nil
 	var holders []string
-	unheld, seen := time.Duration(0), from // up to then, all is known
+	unheld, seen := time.Duration(0), from // the period before seen is accounted for
 	for i, e := range t.Entries {
 		overlap := e.heldBetween(from, until, t.To)
 		if i != found && overlap <= 0 {
@@ -92,7 +91,7 @@ func (t Timeline) find(name string) (found, called int) {
 	return found, len(all)
 }
 
-// whileItWaited says who held the lock meanwhile, and for how long nobody did.
+// whileItWaited describes who held the lock during a wait, and how long it was free.
 func whileItWaited(holders []string, unheld time.Duration) string {
 	answer := "No holder is recorded for the time it waited"
 	if len(holders) > 0 {
@@ -125,7 +124,7 @@ func laterOf(a, b time.Time) time.Time {
 	return a
 }
 
-// heldFor says who held the lock for some time, and claims no more than is known.
+// heldFor describes the known holders during a period.
 func (e Entry) heldFor(d time.Duration) string {
 	switch e.State { //nolint:exhaustive // all others are ordinary turns
 	case Gap:
@@ -153,7 +152,7 @@ func (e Entry) heldBetween(from, until, now time.Time) time.Duration {
 	return end.Sub(begin)
 }
 
-// isSameJob reports whether both are of one Job. Programs may share a name.
+// isSameJob reports whether two entries belong to one Job. Programs can share a name.
 func (e Entry) isSameJob(other Entry) bool {
 	return e.Holder == other.Holder && strings.HasPrefix(e.Holder, "Job/") && e.State != SummedUp
 }
@@ -161,11 +160,11 @@ func (e Entry) isSameJob(other Entry) bool {
 // run is what a CronJob adds to its name for each Job.
 var run = regexp.MustCompile(`-\d+$`)
 
-// printedKind is how kubectl's -o name prints the kinds that want locks.
+// printedKind maps the kinds that request locks to their form in kubectl's -o name.
 var printedKind = regexp.MustCompile(`(?i)^(?:(cron)?jobs?(\.batch)?|(lockclaims?|lc)(\.distlock\.dev)?)/`)
 
-// DisplayName returns a name as an Entry has it, if it is given as kubectl prints it: job.batch/nightly is
-// Job/nightly. A CronJob stands for its Jobs.
+// DisplayName converts a name in kubectl's form to that of an Entry, such as job.batch/nightly to Job/nightly. A
+// CronJob matches its Jobs.
 func DisplayName(given string) string {
 	kind := printedKind.FindStringSubmatch(given)
 	switch {

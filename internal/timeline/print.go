@@ -49,7 +49,7 @@ func (t Timeline) Text(w io.Writer) error {
 
 func (t Timeline) writeTable(w io.Writer) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	row := func(cells ...string) { _, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) } // a buffer takes all
+	row := func(cells ...string) { _, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) } // writing to a buffer can't fail
 	row("NAME", "QUEUED", "WAITED", "ACQUIRED", "HELD", "STATE", "TOKEN", "|"+strings.Repeat("-", barLength)+"|")
 	for _, e := range t.Entries {
 		waited, held, token := "", "", ""
@@ -73,7 +73,7 @@ func (t Timeline) writeTable(w io.Writer) {
 	_ = table.Flush()
 }
 
-// truncate puts <= before a length, unless that says it already.
+// truncate prefixes a duration with <=, unless it is already an upper bound.
 func truncate(length string) string { return "<=" + strings.TrimPrefix(length, "<") }
 
 // bar draws an entry with characters.
@@ -104,8 +104,7 @@ func (t Timeline) column(at time.Time) int {
 	return min(int((t.x(at)-chartLeft)/chartWidth*barLength), barLength-1)
 }
 
-// JSON prints a timeline for programs. What a terminal would act on is escaped, so the output can
-// be looked at, too.
+// JSON prints a timeline as JSON. Control characters are escaped, so it is safe for terminals.
 func (t Timeline) JSON(w io.Writer) error {
 	if t.Entries == nil {
 		t.Entries = []Entry{} // a list for scripts, and not null

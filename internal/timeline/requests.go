@@ -16,7 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// addJob adds what a Job says of its wait and of its hold.
+// addJob adds the wait and the hold that a Job records.
 func (b *builder) addJob(j *batchv1.Job) {
 	holder, since := b.ObjectName("Job", j), request.FromJob(j).Since
 	outcome := ptr.Deref(jobstate.Outcome(j), batchv1.JobCondition{})
@@ -31,7 +31,7 @@ func (b *builder) addJob(j *batchv1.Job) {
 		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since}) // perhaps once more, after a revocation
 		return
 	case e != nil:
-	case holds: // the Job does not know yet
+	case holds: // the grant is not applied yet
 		return
 	case token == 0 || j.Status.StartTime == nil:
 		return
@@ -66,7 +66,7 @@ func (b *builder) holds(owner string) bool {
 	return slices.ContainsFunc(b.Lock.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner })
 }
 
-// addClaim adds a claim that waits. One that holds the lock is there already.
+// addClaim adds a waiting claim. Holders have already been added.
 func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 	holder, since := b.ObjectName("LockClaim", c), c.CreationTimestamp.Time
 	if b.holds(protocol.ClaimOwner(c.UID)) {

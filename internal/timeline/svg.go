@@ -37,8 +37,8 @@ const style = `<style>
 </style>
 `
 
-// SVG draws a timeline as a picture. It can be a file, or a part of an HTML page. It needs no other
-// file, has no script, and each row says in words what it shows.
+// SVG draws a timeline as a self-contained image without scripts, for a file or an HTML page. Each row has a text
+// description.
 func (t Timeline) SVG(w io.Writer) error {
 	var b bytes.Buffer
 	answer := lines(t.Answer+" "+t.Incomplete, lineLength)
@@ -138,7 +138,7 @@ func classOf(s State) string {
 	return "distlock-hold"
 }
 
-// lengths says for how long an entry waited and held.
+// lengths describes an entry's waiting and holding times.
 func (t Timeline) lengths(e Entry) string {
 	held := "held " + formatDuration(e.Held(t.To))
 	switch e.State {
@@ -195,9 +195,9 @@ func label(b *bytes.Buffer, x, y int, class, text string) {
 	fmt.Fprintf(b, `<text class="distlock-text %s" x="%d" y="%d">%s</text>`+"\n", class, x, y, escape(text))
 }
 
-// escape makes a text part of an XML or HTML document.
+// escape escapes text for XML or HTML.
 func escape(s string) string {
 	var b bytes.Buffer
-	_ = xml.EscapeText(&b, []byte(s)) // a buffer takes all
+	_ = xml.EscapeText(&b, []byte(s)) // writing to a buffer can't fail
 	return b.String()
 }

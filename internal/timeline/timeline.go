@@ -1,6 +1,5 @@
-// Package timeline shows who waited for a lock and who held it. Build makes a Timeline of what
-// was read from the cluster. Text, JSON and SVG print it. Nothing here does any other IO, or reads
-// a clock.
+// Package timeline shows who waited for a lock and who held it. Build creates a Timeline from cluster objects, and
+// Text, JSON and SVG render it. The package does no other I/O and reads no clock.
 package timeline
 
 import (
@@ -9,36 +8,34 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Timeline is what is known about the turns of a lock between two times. All its times are in the
-// same time zone.
+// Timeline is the known history of a lock over a period. All its times are in one time zone.
 type Timeline struct {
 	Namespace string    `json:"namespace"`
 	Lock      string    `json:"lock"`
 	From      time.Time `json:"from"`
 	To        time.Time `json:"to"`
-	// Answer says in words why somebody had to wait, if Explain was asked.
+	// Answer explains a wait. Only Explain sets it.
 	Answer string `json:"answer,omitempty"`
-	// Incomplete says that recent holds may be missing, if so.
+	// Incomplete is a warning that recent holds may be missing, or empty.
 	Incomplete string `json:"incomplete,omitempty"`
-	// Entries has turns, waiters and gaps, in the order in which they got the lock. Those that
-	// wait come last, in the order in which they came.
+	// Entries are the turns and gaps in grant order, followed by the waiters in arrival order.
 	Entries []Entry `json:"entries"`
-	// Notes has the events about the lock that say more than the entries, the first one first.
+	// Notes are the events that the entries don't cover, oldest first.
 	Notes []Note `json:"notes,omitempty"`
 }
 
-// Entry is somebody's turn or wait, several turns in one, or a time that nobody recorded.
+// Entry is a turn, a wait, several merged turns, or a gap in the record.
 type Entry struct {
-	// Holder waited or held, such as Job/nightly. Programs may choose any text. For several turns,
-	// it is who held the lock for longest; for a gap, it is empty.
+	// Holder is the holder or waiter, such as Job/nightly. Programs can use any text. For merged turns it is the
+	// longest holder, and for a gap it is empty.
 	Holder string `json:"who,omitempty"`
 	State  State  `json:"state"`
-	// WaitingSince is when it came; zero: not known, or it did not wait.
+	// WaitingSince is the start of the wait, or zero if there was none or it is unknown.
 	WaitingSince time.Time `json:"waitingSince,omitzero"`
-	// HeldSince is when it got the lock, or when the gap begins; zero: it never had the lock.
+	// HeldSince is the start of the hold or gap, or zero if the lock was never granted.
 	HeldSince time.Time `json:"heldSince,omitzero"`
-	// Until is when it stopped to hold or to wait, or when the gap ends. It is zero for who still
-	// does. If the State is Unknown, it had stopped by then, or it is zero.
+	// Until is the end of the hold, wait or gap, or zero if it continues. If State is Unknown, it is an upper bound or
+	// zero.
 	Until time.Time     `json:"until,omitzero"`
 	Token int64         `json:"fencingToken,omitempty"`
 	Mode  v1alpha1.Mode `json:"mode,omitempty"`
@@ -46,13 +43,13 @@ type Entry struct {
 	StartedAt time.Time `json:"startedAt,omitzero"`
 	// FinishedAt is when its Job finished, if the hold lasted much longer.
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
-	// Turns is how many turns this is, if several are summed up.
+	// Turns is the number of merged turns.
 	Turns int64 `json:"turns,omitempty"`
 	// LongestSeconds is how long the longest of them lasted.
 	LongestSeconds float64 `json:"longestSeconds,omitempty"`
 }
 
-// State says what an Entry is, and how it ended.
+// State is the kind and outcome of an Entry.
 type State string
 
 // The states of an Entry.
@@ -66,10 +63,10 @@ const (
 	Holding     State = v1alpha1.TurnHolding       // it still holds the lock
 	Released    State = v1alpha1.TurnReleased      // it gave the lock back
 	Expired     State = v1alpha1.TurnExpired       // its lease ran out
-	Revoked     State = v1alpha1.TurnRevoked       // it was asked to stop, and did
-	Unknown     State = v1alpha1.TurnUnknown       // it held the lock, and nobody saw how and when that ended
-	SummedUp    State = v1alpha1.TurnsSummedUp     // several turns, to save space
-	Gap         State = v1alpha1.TurnsMissing      // there may have been turns that nobody recorded
+	Revoked     State = v1alpha1.TurnRevoked       // it stopped after a revocation
+	Unknown     State = v1alpha1.TurnUnknown       // the end of the hold was not observed
+	SummedUp    State = v1alpha1.TurnsSummedUp     // several merged turns
+	Gap         State = v1alpha1.TurnsMissing      // turns may be missing
 )
 
 // Note is an event about the lock.
@@ -80,8 +77,7 @@ type Note struct {
 	Text   string    `json:"text"`
 }
 
-// Waited returns for how long an entry has waited, up to its turn or to now. It is never
-// negative, although the times may come from different clocks.
+// Waited returns an entry's waiting time so far. It is never negative, despite clock skew.
 func (e Entry) Waited(now time.Time) time.Duration {
 	if e.WaitingSince.IsZero() {
 		return 0
@@ -89,8 +85,7 @@ func (e Entry) Waited(now time.Time) time.Duration {
 	return max(0, firstNonZero(e.HeldSince, e.end(now)).Sub(e.WaitingSince))
 }
 
-// Held returns for how long an entry has held the lock, up to now if it still does. It is zero if
-// nobody knows the end, and never negative.
+// Held returns an entry's holding time so far. It is zero if the end is unknown, and never negative.
 func (e Entry) Held(now time.Time) time.Duration {
 	if e.HeldSince.IsZero() || e.State == Unknown && e.Until.IsZero() {
 		return 0
@@ -98,10 +93,10 @@ func (e Entry) Held(now time.Time) time.Duration {
 	return max(0, firstNonZero(e.Until, now).Sub(e.HeldSince))
 }
 
-// began returns when an entry came or, if that is not known, when it got the lock.
+// began returns the start of an entry's wait or, if that is unknown, of its hold.
 func (e Entry) began() time.Time { return firstNonZero(e.WaitingSince, e.HeldSince, e.Until) }
 
-// firstNonZero returns the first of some times that is known.
+// firstNonZero returns the first time that is not zero.
 func firstNonZero(times ...time.Time) time.Time {
 	for _, t := range times {
 		if !t.IsZero() {

@@ -8,7 +8,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
-// shorten cuts a text to so many characters.
+// shorten truncates a text to a number of characters.
 func shorten(s string, most int) string {
 	if r := []rune(s); len(r) > most {
 		return string(r[:most-1]) + "…"
@@ -16,7 +16,7 @@ func shorten(s string, most int) string {
 	return s
 }
 
-// lines breaks a text into lines of about so many characters.
+// lines wraps a text at an approximate width.
 func lines(s string, most int) (all []string) {
 	for word := range strings.FieldsSeq(s) {
 		if last := len(all) - 1; last >= 0 && len(all[last])+len(word) < most {
@@ -70,12 +70,12 @@ func (e Entry) holderName() string {
 	return printable.Line(e.Holder)
 }
 
-// longest is how long the longest of several turns lasted.
+// longest returns the maximum duration of merged turns.
 func (e Entry) longest() string {
 	return formatDuration(time.Duration(e.LongestSeconds * float64(time.Second)))
 }
 
-// Sentence says in words what an entry is.
+// Sentence describes an entry in words.
 func (t Timeline) Sentence(e Entry) string {
 	at, held := t.clockTime, formatDuration(e.Held(t.To))
 	switch e.State {

@@ -42,8 +42,8 @@ func gatesScheduledRuns(cron *batchv1.CronJob) bool {
 	return hasCurrentCopy(cron) || maps.Equal(jobspec.RunOf(cron).Annotations, jobspec.RunOf(template).Annotations)
 }
 
-// adoptCronJob sends an empty patch, so that the policies process the CronJob as if it had
-// been reapplied. It returns 1 if the next sweep should check the result.
+// adoptCronJob sends an empty patch, so that the policies process the CronJob as if it had been reapplied. It returns
+// 1 if the next scan should check the result.
 func (s *Scanner) adoptCronJob(ctx context.Context, cron *batchv1.CronJob) (found int, err error) {
 	now := cron.DeepCopy()
 	err = s.Cluster.Client.Patch(ctx, now, client.RawPatch(types.MergePatchType, []byte("{}")), client.DisableReadYourWritesConsistency)

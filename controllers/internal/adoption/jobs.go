@@ -30,9 +30,8 @@ import (
 
 // +kubebuilder:rbac:groups=batch,resources=cronjobs,verbs=list;patch
 
-// adoptAll puts these Jobs, and all annotated CronJobs that the policies missed,
-// behind their locks. It returns how many it found. If one can't be changed, the others are
-// changed all the same.
+// adoptAll adopts the given Jobs and all annotated CronJobs that the policies missed, and returns their number. It
+// continues after an error.
 func (s *Scanner) adoptAll(ctx context.Context, jobs []*batchv1.Job) (found int, err error) {
 	countFound := func(o client.Object, n int, err error) {
 		found += n
@@ -62,9 +61,8 @@ func kindOf(o client.Object) string {
 	return "Job"
 }
 
-// each calls f for each object of a kind that is in scope and not being deleted. It reads the objects
-// at the API server, page by page. A cache of all Jobs would need memory for every Job that
-// wants no lock.
+// each calls f for each object of a kind that is in scope and not being deleted. It uses paginated live reads, because
+// caching unrelated Jobs would waste memory.
 func (s *Scanner) each(ctx context.Context, empty client.ObjectList, f func(runtime.Object)) error {
 	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 		page := empty.DeepCopyObject().(client.ObjectList)
@@ -103,9 +101,8 @@ func adopted(job *batchv1.Job) *batchv1.Job {
 	return job
 }
 
-// ungatedJobs returns the annotated Jobs that the gate missed and that are not finished.
-// Before it returns, it adds those that may have pods to the queue of their lock, so that
-// the lock is granted to nobody beside them.
+// ungatedJobs returns the unfinished annotated Jobs that the gate missed. It first adds those that may have pods to
+// their lock's queue, which blocks other grants.
 func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err error) {
 	cronJobs, err := s.lockedCronJobs(ctx)
 	if err != nil {
@@ -147,12 +144,9 @@ func mayBeUngated(job metav1.Object, lockedCronJobs sets.Set[types.UID]) bool {
 	return (lock != "" || owner != nil && lockedCronJobs.Has(owner.UID)) && job.GetLabels()[v1alpha1.GatedLabel] != v1alpha1.GatedValue(lock)
 }
 
-// adoptJob gives a Job the label of gated Jobs. So the cache shows the Job, and it
-// joins the queue. If the Job runs, it is suspended after it has started, and its lock is
-// granted to nobody until its pods have ended (see confirmRunsWithoutLock). It must not be
-// suspended here: if it has not started yet, nothing would show later that no pod is under
-// way. Its pod template gets the gate's labels and annotations when it is resumed. A Job that the
-// gate would have rejected is stopped too, but never resumed.
+// adoptJob adds the gated label to a Job, so that it is cached and queued. A running Job is suspended later, once it
+// has started (see confirmRunsWithoutLock). Suspending it here would leave no proof that no pod creation is in flight.
+// Its pod template is updated when it is resumed. A Job with an invalid request is stopped and never resumed.
 func (s *Scanner) adoptJob(ctx context.Context, job *batchv1.Job) (found int, err error) {
 	ops := objects.JobPatch{
 		objects.Test("/metadata/uid", job.UID),
@@ -170,7 +164,7 @@ func (s *Scanner) adoptJob(ctx context.Context, job *batchv1.Job) (found int, er
 	err = s.PatchJob(ctx, updated, ops)
 	switch {
 	case errors.Is(err, reconciler.ErrStale):
-		return 1, nil // it has changed; the next sweep looks at it again
+		return 1, nil // the next scan retries it
 	case reconciler.IsRejection(err):
 		s.warnNotAdopted(job, err)
 		return 0, nil

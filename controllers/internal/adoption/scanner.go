@@ -18,18 +18,14 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
 )
 
-// scanDelays are the pauses before the first sweeps after a change of the policies. A
-// stored policy takes effect later: each API server has to see it by its watch, and then
-// compiles it within about a second. What is created before that is not gated. The first
-// pause is enough in most cases. The second is for an API server that lags.
+// scanDelays are the delays before the first scans after a policy change. Each API server needs about a second to
+// apply a stored policy, and does not gate Jobs until then. The second scan covers an API server that lags.
 //
-// A dry run that creates a Job could show that the gate works. But it would prove this for
-// only one of the API servers, and would need the right to create Jobs.
+// A dry run could test the gate, but only on one API server, and would require permission to create Jobs.
 var scanDelays = []time.Duration{3 * time.Second, 30 * time.Second}
 
-// Scanner looks for annotated Jobs and CronJobs that the gate missed. It does so when it
-// starts, and after each change of the policies that leaves them as they must be. Each replica
-// does so, because none may grant a lock beside such a Job. The leader puts them behind their lock.
+// Scanner finds annotated Jobs and CronJobs that the gate missed. It scans at startup and whenever the policies are
+// restored. Every replica scans, so that none grants a lock while such a Job runs. Only the leader adopts them.
 type Scanner struct {
 	Options
 	Policies        *policies.Watch
@@ -37,14 +33,14 @@ type Scanner struct {
 	rescan          policies.Signal // rings when the scope has changed
 
 	// Only Start uses these.
-	fingerprint string // of the policies when they were last looked at; empty: they had faults
-	checked     bool   // the policies have been looked at before
+	fingerprint string // of the policies at the last check; empty if they had faults
+	checked     bool   // whether the policies have been checked
 	scans       int    // how many sweeps have ended since the policies changed
 	due         time.Time
 	retryDelay  time.Duration // before the next try, after a failure
 
 	mu            sync.Mutex
-	grantsAllowed bool          // Reconcile may go on
+	grantsAllowed bool         
 	untilAllowed  chan struct{} // closed while grantsAllowed
 	err           error
 }
@@ -91,14 +87,13 @@ func (s *Scanner) Start(ctx context.Context) error {
 			if s.scans > 0 { // otherwise the first scan is still waiting for the policies to take effect
 				s.due, s.scans = s.Cluster.Clock.Now(), 0
 			}
-		case <-elected: // there may be some that it has only looked at
+		case <-elected: // as a follower, it has adopted nothing
 			elected, s.due = nil, s.Cluster.Clock.Now()
 		}
 	}
 }
 
-// step sweeps if it is time to. It returns how long until the next sweep; zero: none before
-// the policies change.
+// step scans if a scan is due. It returns the time until the next one, or zero if none is scheduled.
 func (s *Scanner) step(ctx context.Context) time.Duration {
 	scanned := s.Scope.StartScan()
 	faults, fingerprint, err := s.Policies.Check(ctx)
@@ -115,8 +110,7 @@ func (s *Scanner) step(ctx context.Context) time.Duration {
 	}
 	if fingerprint != s.fingerprint {
 		s.due = now
-		// When this process starts, the policies have usually been in effect for long, and
-		// a failover should be quick.
+		// At startup the policies have usually long been in effect, and failover should be quick.
 		if s.checked {
 			s.due = now.Add(scanDelays[0])
 		}
@@ -144,8 +138,7 @@ func (s *Scanner) step(ctx context.Context) time.Duration {
 	return s.scanFinished(found)
 }
 
-// scanFinished notes that a sweep has ended, and how many Jobs and CronJobs it found. It
-// returns the pause before the next sweep.
+// scanFinished records a completed scan, and returns the delay before the next one.
 func (s *Scanner) scanFinished(found int) time.Duration {
 	s.setFailure(nil)
 	s.retryDelay = 0
@@ -197,9 +190,8 @@ func (s *Scanner) setGrantsAllowed(allowed bool) {
 	s.grantsAllowed = allowed
 }
 
-// AwaitScan waits until the sweep has found all Jobs that run although the gate missed
-// them. A lock that is granted earlier could be granted beside their pods (rule: pods
-// before the next). While policies are missing, it doesn't wait.
+// AwaitScan blocks until the scan has found all running Jobs that the gate missed, whose pods a grant could overlap
+// (rule: pods before the next). It does not block while policies are missing.
 func (s *Scanner) AwaitScan(ctx context.Context) error {
 	if s == nil {
 		return nil

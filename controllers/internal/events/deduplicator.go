@@ -17,9 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-// independentReasons are told in addition to the reason why a Job waits. Each is remembered
-// under a key of its own. Otherwise the two would replace each other, and both would be
-// told again and again.
+// independentReasons are reported in addition to the reason for waiting. Each has its own key, so that the two do not
+// replace each other and repeat.
 var independentReasons = map[string]types.UID{
 	UpdateRejected: "/refused",
 	Cooldown:       "/closed",
@@ -31,9 +30,8 @@ var independentReasons = map[string]types.UID{
 	Blocked:        "/heldup",
 }
 
-// Deduplicator remembers what each Job, claim or lock was last told, so that it is told only once.
-// While this replica doesn't lead, it tells only what it has done itself: the leader tells all
-// else. It is safe for concurrent use.
+// Deduplicator remembers the last event of each Job, claim or lock, to suppress repeats. A follower reports only its
+// own actions. It is safe for concurrent use.
 type Deduplicator struct {
 	leads func() bool
 
@@ -42,20 +40,19 @@ type Deduplicator struct {
 	previous map[string]*previousEvents // by namespace
 }
 
-// previousEvents is locked while the events of a namespace are read. Others that need them
-// wait.
+// previousEvents is locked while a namespace's events are being loaded.
 type previousEvents struct {
 	sync.Mutex
 	read bool
 }
 
-// NewDeduplicator returns a Told that remembers nothing yet.
+// NewDeduplicator returns an empty Deduplicator.
 func NewDeduplicator(leads func() bool) *Deduplicator {
 	return &Deduplicator{leads: leads, reasons: map[types.UID]string{}, previous: map[string]*previousEvents{}}
 }
 
-// MarkIfNew reports whether an object was last told something else, and remembers the new
-// reason. about tells two events with the same reason apart.
+// MarkIfNew records an event, and reports whether it differs from the object's last one. about distinguishes events
+// with the same reason.
 func (t *Deduplicator) MarkIfNew(object types.UID, reason string, subject ...string) bool {
 	if !t.leads() && !isHoldEvent(reason) {
 		return false
@@ -71,7 +68,7 @@ func (t *Deduplicator) MarkIfNew(object types.UID, reason string, subject ...str
 	return true
 }
 
-// Clear forgets one of the separate reasons, and reports whether it had been reported.
+// Clear forgets one of the independent reasons, and reports whether it had been reported.
 func (t *Deduplicator) Clear(object types.UID, reason string) bool {
 	object += independentReasons[reason]
 	t.mu.Lock()
@@ -81,8 +78,7 @@ func (t *Deduplicator) Clear(object types.UID, reason string) bool {
 	return reported
 }
 
-// ForgetAll removes what all objects were told. A new leader reads it from the events: others may
-// have told them more since.
+// ForgetAll clears all records. A new leader reloads them from the stored events.
 func (t *Deduplicator) ForgetAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,7 +86,7 @@ func (t *Deduplicator) ForgetAll() {
 	clear(t.previous)
 }
 
-// Forget removes what an object was told.
+// Forget removes the records of an object.
 func (t *Deduplicator) Forget(object types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +96,7 @@ func (t *Deduplicator) Forget(object types.UID) {
 	}
 }
 
-// namespace returns what is known of the earlier events in a namespace.
+// namespace returns the loading state of a namespace.
 func (t *Deduplicator) namespace(namespace string) *previousEvents {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -110,9 +106,8 @@ func (t *Deduplicator) namespace(namespace string) *previousEvents {
 	return t.previous[namespace]
 }
 
-// LoadPrevious reads, once for each namespace, what earlier leaders have told its Jobs, so
-// that a new leader doesn't tell them again. Until this succeeds, the Jobs are told
-// nothing.
+// LoadPrevious loads the events of previous leaders once per namespace, to avoid repeating them. Nothing is reported
+// to the namespace's waiters until it succeeds.
 func (t *Deduplicator) LoadPrevious(ctx context.Context, live client.Reader, namespace string) error {
 	if !t.leads() {
 		return nil
@@ -123,7 +118,7 @@ func (t *Deduplicator) LoadPrevious(ctx context.Context, live client.Reader, nam
 	if loaded.read {
 		return nil
 	}
-	last := map[types.UID]event{} // by the same keys as Told.reasons
+	last := map[types.UID]event{} // keyed like Deduplicator.reasons
 	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 		page := &eventsv1.EventList{}
 		return page, live.List(ctx, page, client.InNamespace(namespace), client.Limit(o.Limit), client.Continue(o.Continue),
@@ -150,7 +145,7 @@ type event struct {
 	reason  string
 }
 
-// remember notes what objects were told by earlier leaders.
+// remember records the events of previous leaders.
 func (t *Deduplicator) remember(last map[types.UID]event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

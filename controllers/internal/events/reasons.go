@@ -1,7 +1,7 @@
 package events
 
-// The reasons of the events. Each has a section in docs/operations.md. The last two are on
-// the controller's pod, all others on Jobs, CronJobs and DistLocks.
+// Event reasons. Each has a section in docs/operations.md. The last two apply to the controller's pod, and the others
+// to Jobs, CronJobs and DistLocks.
 const (
 	Granted            = "LockGranted"
 	Waiting            = "WaitingForLock"

@@ -1,4 +1,4 @@
-// Package events creates the events that tell people about their locks.
+// Package events records and deduplicates Kubernetes events.
 package events
 
 import (
@@ -27,11 +27,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
-// Recorder implements client-go's EventRecorder. It stores one event at a time, and namespaces take turns.
-// The recorder in client-go sends them all at once. When thousands of Jobs arrive together,
-// the leader can then not renew its lease, and some events are lost. That recorder also
-// takes two events for the same one if only their notes differ, as with another token. It
-// is safe for concurrent use.
+// Recorder implements client-go's EventRecorder. It stores one event at a time, round-robin by namespace. client-go's
+// recorder is not used because its bursts starve the leader's lease renewal, and because it merges events that differ
+// only in their message. It is safe for concurrent use.
 type Recorder struct {
 	api    eventsclient.EventsV1Interface
 	scheme *runtime.Scheme
@@ -51,8 +49,7 @@ func NewRecorder(api eventsclient.EventsV1Interface, scheme *runtime.Scheme, clk
 	return &Recorder{api: api, scheme: scheme, clock: clk, host: host, order: order, queue: order.WorkQueue()}
 }
 
-// Eventf implements events.EventRecorder. It returns at once, and the event is stored
-// later.
+// Eventf implements events.EventRecorder. It stores the event asynchronously.
 func (r *Recorder) Eventf(regarding, related runtime.Object, eventtype, reason, action, note string, args ...any) {
 	subject, err := reference.GetReference(r.scheme, regarding)
 	if err != nil {
@@ -94,9 +91,8 @@ func (r *Recorder) Eventf(regarding, related runtime.Object, eventtype, reason, 
 	}
 }
 
-// isHoldEvent reports whether events with this reason tell what became of a hold. Their note has its
-// token, so no two are the same. When a replica dies, another one may tell the same once more. So
-// the name of such an event depends on nothing else, and the second one is refused.
+// isHoldEvent reports whether a reason describes a change to a hold. Such an event contains the token and is unique,
+// so it gets a deterministic name, and the API server rejects a duplicate from another replica.
 func isHoldEvent(reason string) bool {
 	return reason == Granted || reason == Revoked || reason == Expired
 }
@@ -109,7 +105,7 @@ func hashOf(parts ...string) int64 {
 	return int64(h.Sum64() >> 1) // it must not be negative
 }
 
-// truncate cuts a note that is too long: the API server accepts 1024 bytes.
+// truncate shortens a message to the API server's limit of 1024 bytes.
 func truncate(note string) string {
 	if len(note) > 900 {
 		return strings.ToValidUTF8(note[:900], "") + "…"
@@ -117,8 +113,7 @@ func truncate(note string) string {
 	return note
 }
 
-// NeedLeaderElection implements manager.LeaderElectionRunnable. Every replica tells people
-// something.
+// NeedLeaderElection implements manager.LeaderElectionRunnable. Every replica records events.
 func (*Recorder) NeedLeaderElection() bool { return false }
 
 // Start implements manager.Runnable. It stores events until ctx ends.
@@ -126,7 +121,7 @@ func (r *Recorder) Start(ctx context.Context) error {
 	defer context.AfterFunc(ctx, r.queue.ShutDown)()
 	for {
 		e, stopped := r.queue.Get()
-		if stopped || ctx.Err() != nil { // another replica tells what is left
+		if stopped || ctx.Err() != nil { // another replica reports the remaining events
 			return nil
 		}
 		r.store(ctx, e)
@@ -137,14 +132,13 @@ func (r *Recorder) Start(ctx context.Context) error {
 // maxRetryDelay is the longest pause between two tries.
 const maxRetryDelay = 10 * time.Second
 
-// store tries to store an event until it is stored or refused. It gives up after some
-// minutes.
+// store retries an event for a few minutes, until it is stored or rejected.
 func (r *Recorder) store(ctx context.Context, e *eventsv1.Event) {
 	var last error
 	err := wait.ExponentialBackoffWithContext(ctx, wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Jitter: 0.5, Steps: 12, Cap: maxRetryDelay}, func(ctx context.Context) (bool, error) {
 		_, last = r.api.Events(e.Namespace).Create(ctx, e, metav1.CreateOptions{})
 		switch {
-		case last == nil, apierrors.IsAlreadyExists(last): // it was stored before, but the answer was lost
+		case last == nil, apierrors.IsAlreadyExists(last): // an earlier attempt succeeded but its response was lost
 			return true, nil
 		case apierrors.IsInvalid(last), apierrors.IsForbidden(last), apierrors.IsNotFound(last): // for example, its namespace is being deleted
 			return false, last

@@ -13,26 +13,25 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// The bounds of what is kept. A turn needs about 160 bytes in the API server, so a full history has
-// about 11 KiB, and 10,000 of them 110 MB.
+// Retention limits. A stored turn takes about 160 bytes, so a full history takes about 11 KiB.
 const (
-	maxStored  = 64                 // turns in a LockHistory
-	maxPending = 16                 // turns of a lock in memory
+	maxStored  = 64                 // turns per LockHistory
+	maxPending = 16                 // unwritten turns per lock
 	maxAge     = 7 * 24 * time.Hour // of a turn in a LockHistory
 )
 
-// batch has the turns of a lock that have yet to be stored. The zero value has none.
+// batch holds the unwritten turns of one lock. The zero value is empty.
 type batch struct {
 	lock    *v1alpha1.DistLock // the last version in which a hold began or ended
 	before  int64              // the lock's version before the first change
 	token   int64              // the lock's token then
 	since   time.Time          // when the first change was seen
 	entries []entry
-	// Which write it is after a pause in which nothing happened.
+	// Whether this is the first or second write after an idle period.
 	isFirst, isSecond bool
 }
 
-// observe adds what a new version of a lock shows. before is nil for a new lock.
+// observe adds the turns from a lock update. before is nil for a new lock.
 func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldChange, at time.Time) {
 	if before == nil {
 		before = &v1alpha1.DistLock{}
@@ -49,7 +48,7 @@ func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldCh
 		}
 		i := slices.IndexFunc(from.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == c.Owner && h.FencingToken == c.Token })
 		if i < 0 {
-			continue // the lock was deleted and created again meanwhile
+			continue // the lock was recreated
 		}
 		b.put(entryOf(from.Status.Holders[i], c, version, skipped, at))
 	}
@@ -64,9 +63,8 @@ func versionBefore(l *v1alpha1.DistLock) int64 {
 	return objects.VersionOf(l)
 }
 
-// skippedVersions reports whether a watch that was interrupted has not shown all versions of a lock,
-// and somebody may have held it in between. The token of a grant tells which version the grant
-// replaced (see nextToken in package protocol).
+// skippedVersions reports whether an interrupted watch may have missed a hold. A fencing token identifies the version
+// that its grant replaced (see nextToken in package protocol).
 func skippedVersions(before, now *v1alpha1.DistLock) bool {
 	next := max(before.Status.FencingToken+1, versionBefore(before), now.Spec.MinFencingToken)
 	return before.ResourceVersion != "" && slices.ContainsFunc(now.Status.Holders, func(h v1alpha1.Hold) bool {
@@ -95,11 +93,11 @@ func entryOf(h v1alpha1.Hold, c metrics.HoldChange, version int64, skipped bool,
 	return t
 }
 
-// put adds a turn, in place of what was known when it began.
+// put adds a turn, or replaces the record of its start.
 func (b *batch) put(t entry) {
 	if i := slices.IndexFunc(b.entries, t.continues); i >= 0 {
 		t.startedAt, t.earlier = b.entries[i].startedAt, b.entries[i].earlier
-		if t.WaitingSince == nil { // after a restart, nobody has seen it wait
+		if t.WaitingSince == nil { // the wait is unknown after a restart
 			t.WaitingSince = b.entries[i].WaitingSince
 		}
 		b.entries[i] = t
@@ -108,7 +106,7 @@ func (b *batch) put(t entry) {
 	b.entries = append(b.entries, t)
 }
 
-// continues reports whether a turn is another one that had not ended yet.
+// continues reports whether a turn is the continuation of an open one.
 func (t entry) continues(earlier entry) bool {
 	return earlier.isOpen() && protocol.MatchesName(earlier.Holder, t.Holder) && earlier.FencingToken == t.FencingToken
 }
@@ -117,7 +115,7 @@ func compareEntries(a, b entry) int {
 	return cmp.Or(a.HeldSince.Compare(b.HeldSince.Time), cmp.Compare(a.FencingToken, b.FencingToken))
 }
 
-// followedBy returns the batch with what came after it.
+// followedBy returns the concatenation of two batches.
 func (b *batch) followedBy(later *batch) *batch {
 	if later.lock == nil {
 		return b
@@ -130,9 +128,8 @@ func (b *batch) followedBy(later *batch) *batch {
 	return b
 }
 
-// addTo adds the turns to a history. It reports whether that changes anything: they may all be in
-// there already, if the answer to an earlier write was lost. watchedSince is from when on this
-// process has seen all changes.
+// addTo adds the turns to a history, and reports whether it changed. They may already be present if the response to a
+// write was lost. This process has observed all changes since watchedSince.
 func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool {
 	version := objects.VersionOf(b.lock)
 	if h.LockVersion >= version {
@@ -174,8 +171,7 @@ func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool
 	return true
 }
 
-// gap is a time in which there may have been turns that nobody recorded. It is never negative,
-// although the times may be of two clocks.
+// gap returns a period in which turns may be missing. Its length is never negative, despite clock skew.
 func gap(from, to time.Time) entry {
 	if to.Before(from) {
 		to = from
@@ -183,8 +179,7 @@ func gap(from, to time.Time) entry {
 	return entry{PastTurn: v1alpha1.PastTurn{State: v1alpha1.TurnsMissing, HeldSince: metav1.NewTime(from), Until: &metav1.Time{Time: to}}}
 }
 
-// closeUnobserved ends the turns that had not ended when they were stored, and that ended while nobody
-// watched.
+// closeUnobserved closes the stored open turns that ended while no replica was watching.
 func (b *batch) closeUnobserved(lock *v1alpha1.DistLock, watchedSince time.Time) {
 	for i, t := range b.entries {
 		held := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool {
@@ -197,7 +192,7 @@ func (b *batch) closeUnobserved(lock *v1alpha1.DistLock, watchedSince time.Time)
 	}
 }
 
-// trim returns the turns that a history keeps. If it forgets some, RecordedSince says so.
+// trim applies the retention limits, and advances RecordedSince past the turns that it drops.
 func trim(h *v1alpha1.LockHistory, turns []entry, now time.Time) []v1alpha1.PastTurn {
 	turns = compact(turns, maxStored, now)
 	kept := make([]v1alpha1.PastTurn, 0, len(turns))
@@ -205,7 +200,7 @@ func trim(h *v1alpha1.LockHistory, turns []entry, now time.Time) []v1alpha1.Past
 		tooMany := len(turns)-i > maxStored
 		if !tooMany && (t.isOpen() || now.Sub(t.end()) <= maxAge) {
 			kept = append(kept, t.PastTurn)
-		} else if !t.isOpen() && t.end().After(h.RecordedSince.Time) { // the lock itself shows those that are open
+		} else if !t.isOpen() && t.end().After(h.RecordedSince.Time) { // open turns are also in the lock's status
 			h.RecordedSince = metav1.NewTime(t.end())
 		}
 	}

@@ -13,16 +13,15 @@ import (
 // entry is a PastTurn, with the versions of the lock that showed it.
 type entry struct {
 	v1alpha1.PastTurn
-	startedAt int64 // 0: not known
-	ended     int64 // 0: it has not ended
-	// earlier: it began before the batch that it is in. So the history may have its beginning, and
-	// it must be found there.
+	startedAt int64 // zero if unknown
+	ended     int64 // zero if the turn is open
+	// earlier means that the turn started before its batch, so the history may already contain its start.
 	earlier bool
 }
 
 func (t entry) isOpen() bool { return t.State == v1alpha1.TurnHolding }
 
-// end returns when a turn ended; for one that has not, when it began.
+// end returns the end of a turn, or its start if it is open.
 func (t entry) end() time.Time {
 	if t.Until == nil {
 		return t.HeldSince.Time
@@ -30,7 +29,7 @@ func (t entry) end() time.Time {
 	return t.Until.Time
 }
 
-// longest returns how long a turn, or the longest of several, lasted.
+// longest returns the duration of a turn, or the maximum duration of merged turns.
 func (t entry) longest() time.Duration {
 	if t.Longest != nil {
 		return t.Longest.Duration
@@ -38,10 +37,9 @@ func (t entry) longest() time.Duration {
 	return max(0, t.end().Sub(t.HeldSince.Time))
 }
 
-// compact makes at most so many turns of some that are in the order in which they began. It puts
-// neighbors together: first those that are short compared with how long ago they were. So long
-// turns and recent ones stay as they are. It keeps more if too many have not ended, or have to be found
-// in the history.
+// compact merges adjacent turns, which are sorted by start, until they fit the limit. It prefers turns that are short
+// relative to their age. Open turns and those that continue a stored turn are never merged, so the result can exceed
+// the limit.
 func compact(turns []entry, most int, now time.Time) []entry {
 	for len(turns) > most {
 		first, second := cheapestPair(turns, now)
@@ -54,8 +52,8 @@ func compact(turns []entry, most int, now time.Time) []entry {
 	return turns
 }
 
-// cheapestPair returns the two neighbors with which the least is lost; -1: there are none. A gap
-// stays apart from turns.
+// cheapestPair returns the index of the adjacent turns whose merge loses the least detail, or -1. A gap is never
+// merged with a turn.
 func cheapestPair(turns []entry, now time.Time) (first, second int) {
 	first, second = -1, -1
 	least, before := math.Inf(1), -1
@@ -77,7 +75,7 @@ func cheapestPair(turns []entry, now time.Time) (first, second int) {
 
 func isGap(t entry) bool { return t.State == v1alpha1.TurnsMissing }
 
-// merge returns one turn for two.
+// merge combines two turns.
 func merge(a, b entry) entry {
 	until := a.end()
 	if b.end().After(until) {

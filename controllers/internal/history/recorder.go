@@ -1,6 +1,5 @@
-// Package history records the turns of locks in LockHistories, for kubectl distlock timeline.
-// Nothing is decided from them, and nobody waits for them: if they can't be written, locks are
-// granted all the same.
+// Package history records each lock's turns in a LockHistory, for kubectl distlock timeline. Histories are
+// informational: a failed write never delays a grant.
 package history
 
 import (
@@ -33,27 +32,23 @@ import (
 )
 
 const (
-	// initialDelay is how long after the first change a history is written, so that a release and
-	// the next grant are one write.
+	// initialDelay delays the first write after a change, so that a release and the next grant are written together.
 	initialDelay = 2 * time.Second
-	// writeInterval is the time between two writes of the same history. After a quiet one, the second write
-	// comes as soon as the first. So mostly the end of a turn is recorded at once, too.
+	// writeInterval is the minimum time between writes of one history. The first two writes after an idle period use
+	// initialDelay instead, so that a short turn's end is recorded promptly.
 	writeInterval = time.Minute
 	// writesPerSecond bounds the writes of all histories together. etcd keeps old versions for some
 	// minutes: at this rate, they need about 30 MB.
 	writesPerSecond = 10
-	// maxLocks is how many locks can have holds that have yet to be written. Those of further locks
-	// are shown as a gap.
+	// maxLocks limits the number of locks with unwritten turns. Turns beyond the limit are recorded as a gap.
 	maxLocks = 20_000
-	// flushTimeout is how long the last writes of a replica that ends may take. The process ends five
-	// seconds after it was told to.
+	// flushTimeout limits the final writes at shutdown, for which the process has five seconds.
 	flushTimeout = 4 * time.Second
-	// flushWorkers is how many of them are made at the same time.
+	// flushWorkers is the concurrency of the final writes.
 	flushWorkers = 32
 )
 
-// Recorder records what the watch on locks shows, while this replica leads. It is safe for
-// concurrent use.
+// Recorder records changes to holds while this replica is the leader. It is safe for concurrent use.
 type Recorder struct {
 	api   client.Client // without a cache: the histories are not kept in memory
 	locks client.Reader // the cache
@@ -62,7 +57,7 @@ type Recorder struct {
 	queue workqueue.TypedDelayingInterface[types.NamespacedName]
 
 	mu      sync.Mutex
-	batches map[types.NamespacedName]*batch // also those that were written less than a pause ago
+	batches map[types.NamespacedName]*batch // includes empty batches that were written recently
 	counts  map[string]int                  // of batches, by namespace
 
 	flushing sync.WaitGroup // the last writes
@@ -76,7 +71,7 @@ type Recorder struct {
 
 // AddTo adds a Recorder to a manager. Its Observe has to be called with all changes.
 func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Recorder, error) {
-	// It finds the kind by itself: if that is missing, the search must not hold up the manager's clients.
+	// Use a separate client, so that discovery of a missing CRD does not block the manager's clients.
 	api, err := client.New(mgr.GetConfig(), client.Options{HTTPClient: mgr.GetHTTPClient(), Scheme: mgr.GetScheme()})
 	if err != nil {
 		return nil, fmt.Errorf("creating the LockHistory client: %w", err)
@@ -91,7 +86,7 @@ func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Record
 	return r, mgr.Add(r)
 }
 
-// Observe notes that holds of a lock have begun or ended. It returns at once.
+// Observe records holds that have started or ended. It does not block.
 func (r *Recorder) Observe(before, now *v1alpha1.DistLock, changes []metrics.HoldChange) {
 	if !r.leads() {
 		return
@@ -102,7 +97,7 @@ func (r *Recorder) Observe(before, now *v1alpha1.DistLock, changes []metrics.Hol
 	b := r.batches[key]
 	if b == nil {
 		if !fair.HasShare(r.counts[key.Namespace], maxLocks-len(r.batches)) || protocol.ParentRef(now) != nil && !anyWaited(changes) {
-			return // there may be a lock for every order, and mostly nobody waits for it
+			return // per-key locks are numerous and mostly uncontended
 		}
 		b = &batch{isFirst: true}
 		r.batches[key] = b
@@ -142,8 +137,8 @@ func anyWaited(changes []metrics.HoldChange) bool {
 	return false
 }
 
-// Start implements manager.Runnable. Only the leader runs it. It writes until ctx ends. What is left
-// then is written while the manager ends, because that gives up the lead only after Start has returned.
+// Start implements manager.Runnable, and runs only on the leader. When ctx ends, it flushes the pending turns. The
+// manager keeps its lease until then.
 func (r *Recorder) Start(ctx context.Context) error {
 	r.startedAt = r.clock.Now()
 	defer context.AfterFunc(ctx, r.queue.ShutDown)()
@@ -169,7 +164,7 @@ func (r *Recorder) Start(ctx context.Context) error {
 	}
 }
 
-// take returns what is to be written of a lock. If there is nothing, it forgets the lock.
+// take removes and returns a lock's pending turns. If there are none, it forgets the lock.
 func (r *Recorder) take(key types.NamespacedName) *batch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -193,16 +188,16 @@ func (r *Recorder) requeue(key types.NamespacedName, b *batch) {
 	r.batches[key] = b.followedBy(r.batches[key])
 }
 
-// errPreviousLock: the history is that of an earlier lock of the same name, and about to be deleted.
+// errPreviousLock means that the history belongs to a deleted lock of the same name, and awaits garbage collection.
 var errPreviousLock = errors.New("the history of an earlier lock of this name is still there")
 
 // store writes the history of a lock, with what a batch adds to it.
 func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch) error {
-	ctx, cancel := context.WithTimeout(ctx, writeInterval) // a request that hangs must not hold up the others for ever
+	ctx, cancel := context.WithTimeout(ctx, writeInterval) // a hung request must not block other histories
 	defer cancel()
 	lock := &v1alpha1.DistLock{}
 	if err := r.locks.Get(ctx, key, lock); apierrors.IsNotFound(err) || err == nil && lock.UID != b.lock.UID {
-		return nil // its history goes, too
+		return nil // the history is deleted with the lock
 	}
 	h := &v1alpha1.LockHistory{}
 	err := r.api.Get(ctx, key, h)
@@ -230,8 +225,8 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	return err
 }
 
-// logError logs that histories can't be written: once, until one is written again. If their kind is
-// missing, no other can be written either, and tell returns after a pause.
+// logError logs the first of consecutive write errors. If the CRD is missing, it also sleeps, because no write can
+// succeed.
 func (r *Recorder) logError(ctx context.Context, err error) {
 	switch {
 	case err == nil:

@@ -26,8 +26,8 @@ type Connection struct {
 	Watch  WatchFunc
 }
 
-// WatchFunc watches this cluster's claims until ctx ends, and returns their cache, indexed by
-// spec.lockName. It calls changed for each event; nil stands for a claim that doesn't exist.
+// WatchFunc watches this cluster's claims until ctx ends, and returns their cache, indexed by spec.lockName. It calls
+// changed for each event, with nil for a claim that does not exist.
 type WatchFunc func(ctx context.Context, changed func(before, after *v1alpha1.LockClaim)) (claims client.Reader, synced func() bool, err error)
 
 // load parses a kubeconfig and resolves its relative paths against dir, as kubectl does.
@@ -97,12 +97,11 @@ func startInformer(ctx context.Context, claims cache.Cache, changed func(before,
 	}); err != nil {
 		return nil, err
 	}
-	go func() { _ = claims.Start(ctx) }() // it only ends with ctx
+	go func() { _ = claims.Start(ctx) }() // returns when ctx ends
 	return informer.HasSynced, nil
 }
 
-// resources returns where the objects are that a Hub needs. The usual way is to ask the API server, and a
-// hub may not answer.
+// resources returns a static REST mapper, because discovery would block on an unreachable hub.
 func resources() meta.RESTMapper {
 	mapper := meta.NewDefaultRESTMapper(nil)
 	for kind, resource := range map[schema.GroupVersionKind]string{

@@ -22,8 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// requestTimeout is how long a hub may take to answer. So a hub that can't be reached doesn't hold up
-// other locks for long.
+// requestTimeout limits each request, so that an unreachable hub does not delay other locks for long.
 const requestTimeout = 2 * time.Second
 
 // Hub is the connection to one hub. It reaches only the LockClaims in the namespace that its kubeconfig
@@ -38,13 +37,13 @@ type Hub struct {
 	client     client.Client // reads at the hub
 	startWatch WatchFunc
 	wake       func(context.Context, types.NamespacedName)
-	timedOut   chan struct{} // receives when a request had no answer
+	timedOut   chan struct{} // signals a request timeout
 
 	mu       sync.Mutex
 	claims   watch
 	err      error
 	since    time.Time                      // when the trouble began
-	pending  sets.Set[types.NamespacedName] // locks to wake when the hub answers again
+	pending  sets.Set[types.NamespacedName] // locks to enqueue when the hub recovers
 	backoffs map[types.NamespacedName]backoff
 }
 
@@ -55,19 +54,19 @@ type watch struct {
 	stop   context.CancelFunc
 }
 
-// backoff is a pause before a lock is asked for again.
+// backoff delays the next request for a lock.
 type backoff struct {
 	until time.Time
 	why   error
 }
 
-// ErrConnecting means that the hub has yet to answer for the first time.
+// ErrConnecting means that the hub has not responded yet.
 var ErrConnecting = errors.New("still connecting")
 
-// errSharedKubeconfig begins what is said if the kubeconfig of this cluster is in use elsewhere.
+// errSharedKubeconfig means that another cluster uses the same kubeconfig.
 var errSharedKubeconfig = errors.New("another cluster")
 
-// byLock is the index of claims by the lock that they ask for.
+// byLock indexes claims by lock name.
 const byLock = "spec.lockName"
 
 // watch replaces the watch on the claims, because the previous one may be slow to notice that the hub
@@ -103,8 +102,8 @@ func isRenewal(before, after *v1alpha1.LockClaim) bool {
 		protocol.ClaimIsDone(before) == protocol.ClaimIsDone(after) && equality.Semantic.DeepEqual(before.Status, after.Status)
 }
 
-// Claims returns the claims of this cluster for a lock, by the uid of the Job or claim that each stands
-// for. It fails if the hub can't be asked now.
+// Claims returns this cluster's claims for a lock, by the UID of the local Job or claim. It fails if the hub is
+// unavailable.
 func (h *Hub) Claims(ctx context.Context, lock types.NamespacedName) (map[types.UID]*v1alpha1.LockClaim, error) {
 	claims, err := h.availableClaims(lock)
 	if err != nil {
@@ -124,7 +123,7 @@ func (h *Hub) Claims(ctx context.Context, lock types.NamespacedName) (map[types.
 	return found, nil
 }
 
-// Create asks for a lock. If the hub's DistLock is too old for what the claim says, it fails.
+// Create creates a claim. It fails if the hub's CRD lacks one of the claim's fields.
 func (h *Hub) Create(ctx context.Context, c *v1alpha1.LockClaim) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -141,13 +140,12 @@ func (h *Hub) Create(ctx context.Context, c *v1alpha1.LockClaim) error {
 	return h.wrapError(err)
 }
 
-// Renew renews the claim with a name, and returns it as it is stored now, or nil if there is none. Each
-// renewal changes the claim, so a deletion that was decided before is refused.
+// Renew renews a claim and returns it, or nil if it does not exist. A renewal makes any earlier deletion conflict.
 func (h *Hub) Renew(ctx context.Context, claim string, now time.Time) (*v1alpha1.LockClaim, error) {
 	return h.annotate(ctx, claim, v1alpha1.RenewedAnnotation, now.UTC().Format(time.RFC3339)+" "+string(uuid.NewUUID()))
 }
 
-// MarkDone says that the work under a claim has succeeded.
+// MarkDone records that a claim's work has succeeded.
 func (h *Hub) MarkDone(ctx context.Context, claim string) error {
 	_, err := h.annotate(ctx, claim, v1alpha1.DoneAnnotation, "true")
 	return err
@@ -167,8 +165,8 @@ func (h *Hub) annotate(ctx context.Context, claim, name, value string) (*v1alpha
 	return stored, h.wrapError(err)
 }
 
-// Delete gives up a claim, and its hold. It does nothing if the claim has changed since it was read: the hub
-// may have granted it the lock, or another replica has renewed it and is about to start a Job.
+// Delete deletes a claim, unless it has changed since it was read. The hub may have granted it, or another replica may
+// have renewed it to start a Job.
 func (h *Hub) Delete(ctx context.Context, c *v1alpha1.LockClaim) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -179,7 +177,7 @@ func (h *Hub) Delete(ctx context.Context, c *v1alpha1.LockClaim) error {
 	return h.wrapError(err)
 }
 
-// wrapError says which hub an error is from, and notes if it did not answer. It returns nil for nil.
+// wrapError adds the hub's name to an error, and signals a timeout to probeLoop. It returns nil for nil.
 func (h *Hub) wrapError(err error) error {
 	if err == nil {
 		return nil
@@ -190,7 +188,7 @@ func (h *Hub) wrapError(err error) error {
 		h.mu.Unlock()
 		select {
 		case h.timedOut <- struct{}{}:
-		default: // greet knows already
+		default: // already signaled
 		}
 	}
 	return h.explain(err)
@@ -208,20 +206,20 @@ func (h *Hub) explain(err error) error {
 	return fmt.Errorf("hub %s is unreachable: %w", h.Name, err)
 }
 
-// isStatusError reports whether an error is an answer of the API server.
+// isStatusError reports whether an error is a response from the API server.
 func isStatusError(err error) bool {
 	var status apierrors.APIStatus
 	return errors.As(err, &status)
 }
 
-// BackOff makes a pause before a lock is asked for again, and notes why.
+// BackOff delays the next request for a lock, and records the reason.
 func (h *Hub) BackOff(lock types.NamespacedName, until time.Time, why error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.backoffs[lock] = backoff{until, why}
 }
 
-// BackoffReason returns why a lock is not asked for now, or nil.
+// BackoffReason returns why requests for a lock are delayed, or nil.
 func (h *Hub) BackoffReason(lock types.NamespacedName, now time.Time) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package hub connects to other clusters, the hubs, in which locks live that several clusters
-// share. There, a LockClaim stands for each Job and claim of this cluster that wants such a lock.
+// Package hub connects to hub clusters, which host the locks that several clusters share. Each local Job or claim that
+// requests such a lock is represented by a LockClaim at the hub.
 package hub
 
 import (
@@ -44,28 +44,28 @@ var ErrUnknown = errors.New("has no kubeconfig: correct spec.hub.name of the loc
 // reloadInterval is how often the kubeconfigs are read.
 const reloadInterval = time.Second
 
-// member is what a hub has to know of this cluster and this replica.
+// member identifies this cluster and replica to a hub.
 type member struct {
 	identity func(context.Context) (string, error)
 	leads    func() bool
 	held     func(ctx context.Context, hub string) []types.NamespacedName
 }
 
-// New returns Hubs that are connected to none. dir has the kubeconfig of each hub, in a file with its
-// name. Connections end with ctx. identity returns a name that no other cluster has, leads reports
-// whether this replica leads, and held returns the locks of a hub that somebody here holds.
+// New returns Hubs without connections. dir contains one kubeconfig per hub, and connections end with ctx. identity
+// returns this cluster's unique name, leads reports whether this replica is the leader, and held returns a hub's locks
+// that are held locally.
 func New(ctx context.Context, dir string, identity func(context.Context) (string, error), leads func() bool,
 	held func(ctx context.Context, hub string) []types.NamespacedName,
 ) *Hubs {
 	return &Hubs{Events: make(chan event.GenericEvent), ctx: ctx, dir: dir, member: member{identity, leads, held}, hubs: map[string]*Hub{}}
 }
 
-// Start implements manager.Runnable. It keeps the connections to all hubs as the kubeconfigs say. So this
-// cluster hears of revocations, and gives up what it has there, even if no lock here asks the hub.
+// Start implements manager.Runnable. It connects to every configured hub, so that revocations and stale claims are
+// handled even if no local lock uses the hub.
 func (h *Hubs) Start(ctx context.Context) error {
 	for ctx.Err() == nil {
 		for _, name := range h.names() {
-			_, _ = h.Get(name) // the locks that need it say what is wrong
+			_, _ = h.Get(name) // the affected locks report the error
 		}
 		select {
 		case <-time.After(reloadInterval):
@@ -75,9 +75,9 @@ func (h *Hubs) Start(ctx context.Context) error {
 	return nil
 }
 
-// names returns the hubs that have a kubeconfig, and those that had one.
+// names returns the hubs that have a kubeconfig or a connection.
 func (h *Hubs) names() []string {
-	files, _ := os.ReadDir(h.dir) // without the folder, there are no hubs
+	files, _ := os.ReadDir(h.dir) // a missing directory means no hubs
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	names := slices.Collect(maps.Keys(h.hubs))
@@ -105,8 +105,7 @@ func (h *Hubs) Except(but string) []*Hub {
 	return others
 }
 
-// Get returns the connection to a hub. It is made when it is needed for the first time, and made again
-// when the kubeconfig has changed.
+// Get returns the connection to a hub. It connects on first use, and reconnects when the kubeconfig changes.
 func (h *Hubs) Get(name string) (*Hub, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -20,20 +20,20 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 )
 
-// probeInterval is how often a replica looks whether the hub answers. Every third time, the leader renews
-// this cluster's Lease there, without which the hub passes over this cluster's waiters.
+// probeInterval is the period of health probes. On every third probe, the leader renews this cluster's Lease, without
+// which the hub skips this cluster's waiters.
 const probeInterval = 10 * time.Second
 
 const (
-	probeRetryInterval   = 300 * time.Millisecond // if the hub has not answered
+	probeRetryInterval   = 300 * time.Millisecond // after a failed probe
 	leaseRenewalInterval = 3 * probeInterval
 )
 
-// unreachableAfter is how long a hub may not answer before it counts as away. Requests are given up sooner, and a
-// machine that stands still for a moment makes them late, too.
+// unreachableAfter is how long probes must fail before a hub counts as unreachable. It exceeds the request timeout, to
+// tolerate short stalls.
 const unreachableAfter = 10 * time.Second
 
-// Unreachable reports whether the hub can't be asked, and not just for a moment.
+// Unreachable reports whether the hub has been unavailable for unreachableAfter.
 func (h *Hub) Unreachable() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -42,7 +42,7 @@ func (h *Hub) Unreachable() bool {
 
 func (h *Hub) isFailing() bool { return h.err != nil && !errors.Is(h.err, ErrConnecting) }
 
-// setErr notes whether the hub can be asked. The caller holds the mutex.
+// setErr records the hub's availability. The caller holds the mutex.
 func (h *Hub) setErr(trouble error) {
 	if !h.isFailing() {
 		h.since = time.Now()
@@ -50,14 +50,15 @@ func (h *Hub) setErr(trouble error) {
 	h.err = trouble
 }
 
-// Err returns why the hub can't be asked, or nil.
+// Err returns why the hub is unavailable, or nil.
 func (h *Hub) Err() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.explain(h.err)
 }
 
-// availableClaims returns the claims, or why the hub can't be asked for a lock. Then the lock is woken when it can.
+// availableClaims returns the claim cache. If the hub is unavailable, it returns an error, and the lock is enqueued
+// when the hub recovers.
 func (h *Hub) availableClaims(lock types.NamespacedName) (client.Reader, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,14 +72,13 @@ func (h *Hub) availableClaims(lock types.NamespacedName) (client.Reader, error) 
 	return h.claims, h.explain(why)
 }
 
-// probeLoop finds out whether the hub answers. While it does not, and until its claims are known, greet looks
-// more often.
+// probeLoop probes the hub, more often while it is unavailable or its claims are not synced.
 func (h *Hub) probeLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause := h.Probe(ctx)
 		select {
 		case <-time.After(wait.Jitter(pause, 0.2)):
-		case <-h.timedOut: // until greet has an answer, nobody here is granted a lock of this hub
+		case <-h.timedOut: // no lock of this hub is granted until a probe succeeds
 			<-time.After(wait.Jitter(probeRetryInterval, 0.2))
 		case <-ctx.Done():
 		}
@@ -91,7 +91,7 @@ func (h *Hub) Probe(ctx context.Context) time.Duration {
 	err := h.renewLease(asked)
 	cancel()
 	if before := h.Err(); err == nil && before != nil && !errors.Is(before, ErrConnecting) {
-		err = h.watch(ctx) // it was away
+		err = h.watch(ctx) // the hub has recovered
 	}
 	synced, waiting := h.recordProbe(err)
 	for _, lock := range waiting {
@@ -103,8 +103,7 @@ func (h *Hub) Probe(ctx context.Context) time.Duration {
 	return probeInterval
 }
 
-// recordProbe notes whether the hub answers. It returns whether the claims are known, and the locks that can be
-// asked for now.
+// recordProbe records a probe's result. It returns whether the claims are synced, and the locks to enqueue.
 func (h *Hub) recordProbe(trouble error) (synced bool, waiting []types.NamespacedName) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -116,8 +115,8 @@ func (h *Hub) recordProbe(trouble error) (synced bool, waiting []types.Namespace
 	return synced, waiting
 }
 
-// renewLease reads this cluster's Lease at the hub and, as the leader, renews it. It fails if the Lease is
-// that of another cluster: the two would take each other's claims for their own, and delete them.
+// renewLease reads this cluster's Lease at the hub, and renews it on the leader. It fails if another cluster owns the
+// Lease, because the two would delete each other's claims.
 func (h *Hub) renewLease(ctx context.Context) error {
 	identity, err := h.member.identity(ctx)
 	if err != nil {

@@ -33,10 +33,10 @@ type Collector struct {
 	Keys func() (keys, limit int)
 
 	clock clock.PassiveClock
-	leads func() bool // Only the leader counts and shows the metrics of locks. So the values of several replicas can be added up.
+	leads func() bool // Only the leader exports lock metrics, so they can be summed over replicas.
 
-	// OnHolds is called when the watch shows that holds of a lock have begun or ended, if it is set
-	// before Watch. before is nil for a new lock. It must return soon.
+	// OnHolds is called when holds start or end. before is nil for a new lock. It must be set before Watch, and must
+	// not block.
 	OnHolds func(before, now *v1alpha1.DistLock, changes []HoldChange)
 
 	wait, hold                             *prometheus.HistogramVec
@@ -49,13 +49,13 @@ type Collector struct {
 	since       map[types.UID]time.Time    // when a Job or claim was first seen to wait
 	problems    map[string]map[problem]int // by namespace
 	countedJobs map[types.UID]bool         // Jobs that ran without their lock and are already counted
-	missing     int                        // missing policies; negative: not known yet
+	missing     int                        // number of missing policies; negative if unknown
 }
 
 // buckets reach from some milliseconds, for a handover, to a day.
 var buckets = []float64{.05, .25, 1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 12 * 3600, 24 * 3600}
 
-// New returns a Collector that has seen nothing yet.
+// New returns an empty Collector.
 func New(clk clock.PassiveClock, leads func() bool) *Collector {
 	counter := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts{Namespace: "distlock", Name: name, Help: help})
@@ -89,8 +89,7 @@ func (m *Collector) SetMissingPolicies(n int) {
 	m.missing = n
 }
 
-// Watch updates the metrics when the manager's watches show something, in the order of the
-// events.
+// Watch updates the metrics from the manager's informers.
 func (m *Collector) Watch(ctx context.Context, mgr ctrl.Manager) error {
 	arrivals := toolscache.ResourceEventHandlerDetailedFuncs{
 		AddFunc: func(obj any, atStart bool) { m.objectAdded(obj.(client.Object), atStart) },
@@ -131,8 +130,8 @@ func onDelete(obj any, do func(client.Object)) {
 	}
 }
 
-// objectAdded notes a Job or claim. If it was there before this process started, it has
-// waited since it was created or put back into the queue.
+// objectAdded records the arrival of a Job or claim. One that predates this process has waited since it was created or
+// requeued.
 func (m *Collector) objectAdded(o client.Object, atStart bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,7 +172,7 @@ func (m *Collector) RecordRevocations(lock *v1alpha1.DistLock, revoked []v1alpha
 type Decision struct {
 	Lock    *v1alpha1.DistLock
 	Effects protocol.Effects
-	// MoreWaiting is how many others wait behind those in Effects.
+	// MoreWaiting is the number of waiters behind those in Effects.
 	MoreWaiting int
 	// WaitingFor is the reason for distlock_waiting_for, or empty without waiters.
 	WaitingFor string
@@ -188,7 +187,7 @@ func (m *Collector) RecordDecision(d Decision) {
 	defer m.mu.Unlock()
 	if f := m.statsOf(d.Lock); f != nil {
 		f.waiting, f.waitingSince, f.waitingFor = 0, time.Time{}, ""
-		if len(e.Waiting) > 0 { // otherwise the others are from namespaces that the lock doesn't allow
+		if len(e.Waiting) > 0 { // otherwise all remaining waiters are from disallowed namespaces
 			f.waiting, f.waitingFor = len(e.Waiting)+d.MoreWaiting, d.WaitingFor
 		}
 		if i := slices.IndexFunc(e.Waiting, func(w protocol.Request) bool { return !w.Running }); i >= 0 {
@@ -197,7 +196,7 @@ func (m *Collector) RecordDecision(d Decision) {
 	}
 	for _, w := range e.Waiting {
 		if !w.Running {
-			break // those that run come first
+			break // running requests sort first
 		}
 		if d.JobExists(w.Ref.UID) {
 			m.countJobWithoutLock(w.Ref.UID)

@@ -46,8 +46,7 @@ func (m *Collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. A replica that doesn't lead shows no metrics of
-// locks.
+// Collect implements prometheus.Collector. Followers export no lock metrics.
 func (m *Collector) Collect(ch chan<- prometheus.Metric) {
 	for _, c := range []prometheus.Collector{m.conflicts, m.jobsWithoutLock, m.rejections} {
 		c.Collect(ch)

@@ -32,13 +32,13 @@ type holdStats struct {
 	protocol.ObservedHold[time.Time]
 	object   types.UID // the Job or claim behind the hold; empty: none
 	acquired time.Time // on the granting process's clock
-	waited   time.Time // since when its Job or claim had waited; zero: not known
+	waited   time.Time // when the wait started; zero if unknown
 	lease    time.Duration
 	revoked  bool
 	cause    revocationCause
 }
 
-// revocationCause is who asked a holder to stop.
+// revocationCause identifies who revoked a hold.
 type revocationCause int
 
 const (
@@ -70,7 +70,7 @@ func (f *lockStats) hold(h v1alpha1.Hold) *holdStats {
 	return nil
 }
 
-// statsOf returns the figures of a lock, or nil if the watch doesn't show this lock now.
+// statsOf returns the statistics of a lock, or nil if it is not in the cache.
 func (m *Collector) statsOf(l *v1alpha1.DistLock) *lockStats {
 	if f := m.locks[client.ObjectKeyFromObject(l)]; f != nil && f.uid == l.UID {
 		return f
@@ -78,17 +78,16 @@ func (m *Collector) statsOf(l *v1alpha1.DistLock) *lockStats {
 	return nil
 }
 
-// HoldChange is a hold that has begun or ended. All times are those at which this process saw
-// something.
+// HoldChange describes a hold that has started or ended. Times are those of this process's observations.
 type HoldChange struct {
 	Owner  string
 	Token  int64
-	Waited time.Time       // since when its Job or claim had waited; zero: not known
+	Waited time.Time       // when the wait started; zero if unknown
 	Since  time.Time       // when it began
 	Ending protocol.Ending // empty for a hold that has started
 }
 
-// lockChanged notes a version of a lock, and tells OnHolds what has changed.
+// lockChanged records a lock update, and calls OnHolds.
 func (m *Collector) lockChanged(before, now *v1alpha1.DistLock, atStart bool) {
 	m.SetProblem(client.ObjectKeyFromObject(now), MalformedStatus, now.Status.Malformed != "")
 	if changes := m.observeLock(now, atStart); len(changes) > 0 && !atStart && m.OnHolds != nil {
@@ -96,8 +95,8 @@ func (m *Collector) lockChanged(before, now *v1alpha1.DistLock, atStart bool) {
 	}
 }
 
-// observeLock notes a version of a lock, and returns which holds have begun and ended since the
-// one before. What is there when this process starts is not counted.
+// observeLock records a lock update, and returns the holds that have started or ended. Holds that predate this process
+// are not counted.
 func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []HoldChange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -148,7 +147,7 @@ func alertAfter(l *v1alpha1.DistLock) float64 {
 	}
 }
 
-// holdStarted notes a new hold.
+// holdStarted records a new hold.
 func (m *Collector) holdStarted(f *lockStats, namespace string, h v1alpha1.Hold, now time.Time, atStart bool) *holdStats {
 	hold := &holdStats{ObservedHold: protocol.ObservedHold[time.Time]{}.Observe(h, now), acquired: h.AcquireTime.Time, lease: protocol.Lease(h), cause: byAdmin}
 	if h.RevokeTime != nil {
@@ -171,8 +170,7 @@ func (m *Collector) holdStarted(f *lockStats, namespace string, h v1alpha1.Hold,
 	return hold
 }
 
-// holdEnded notes that a hold has ended: it has expired, or was released. If its Job or claim
-// still exists, it waits again from now on.
+// holdEnded records the end of a hold. A Job or claim that still exists counts as waiting again.
 func (m *Collector) holdEnded(f *lockStats, namespace string, previous *holdStats, now time.Time) {
 	if _, there := m.since[previous.object]; there {
 		m.since[previous.object] = now
@@ -230,6 +228,5 @@ func WaitsSince(o client.Object) time.Time {
 	return request.FromJob(o).Since
 }
 
-// seconds returns a duration in seconds. It may be negative if another machine's clock is
-// wrong. Then it is zero.
+// seconds converts a duration to seconds. A negative duration, from clock skew, becomes zero.
 func seconds(d time.Duration) float64 { return max(0, d.Seconds()) }

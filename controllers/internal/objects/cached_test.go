@@ -49,6 +49,9 @@ func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 		for fact := range reflect.TypeFor[protocol.JobState]().Fields() {
 			says[fact.Name] = fmt.Sprint(reflect.ValueOf(f).FieldByIndex(fact.Index))
 		}
+		for _, fact := range []string{"Counting", "Completing", "StopsWithin"} { // derived only from live reads
+			delete(says, fact)
+		}
 		return says
 	})
 	sayTheSame(t, func(p *corev1.Pod) map[string]any {

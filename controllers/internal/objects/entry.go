@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// LocksOfClaim returns the names of the locks that a claim wants.
+// LocksOfClaim returns the locks that a claim requests.
 func LocksOfClaim(c *v1alpha1.LockClaim) []types.NamespacedName {
 	return LocksIn(c.Namespace, c.Spec.LockName)
 }
@@ -32,7 +32,7 @@ func LocksIn(namespace, names string) []types.NamespacedName {
 	return locks
 }
 
-// foreignNamespace returns a namespace if somebody there asks for a lock of another one, and "" otherwise.
+// foreignNamespace returns the requester's namespace if it differs from the lock's, and "" otherwise.
 func foreignNamespace(namespace, names string) string {
 	if lock, _ := protocol.SplitLock(names, namespace); lock != namespace {
 		return namespace
@@ -63,8 +63,7 @@ func EntryOfClaim(c *v1alpha1.LockClaim) queue.Entry {
 	}
 }
 
-// VersionOf returns an object's resourceVersion as a number. One that isn't a number counts
-// as the greatest.
+// VersionOf parses an object's resourceVersion. A non-numeric version sorts last.
 func VersionOf(o client.Object) int64 {
 	v, err := strconv.ParseInt(o.GetResourceVersion(), 10, 64)
 	if err != nil {
@@ -96,7 +95,7 @@ func EntryOfJob(job *batchv1.Job) queue.Entry {
 func deadlineOf(r request.Request) time.Time {
 	switch {
 	case r.Skip:
-		return time.Unix(1, 0) // at once, whatever a clock says
+		return time.Unix(1, 0) // always in the past, regardless of clock skew
 	case r.Timeout > 0:
 		return r.Since.Add(r.Timeout + time.Second) // the time of creation is truncated
 	}

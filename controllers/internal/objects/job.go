@@ -1,5 +1,4 @@
-// Package objects reads Jobs, LockClaims and pods: what they ask of a lock, how far they
-// are, and which of their fields the cache has to keep.
+// Package objects extracts lock requests and states from Jobs, LockClaims and pods, and strips them for the cache.
 package objects
 
 import (
@@ -22,7 +21,7 @@ func HasCondition(job *batchv1.Job, t batchv1.JobConditionType) bool {
 	return jobstate.Condition(job, t) != nil
 }
 
-// phaseOf returns how far the Job is, for its place in the queue.
+// phaseOf returns the queue phase of a Job.
 func phaseOf(f protocol.JobState) queue.Phase {
 	switch {
 	case f.Pods == protocol.NoMorePods:

@@ -15,9 +15,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// JobPatch is a JSON Patch (RFC 6902). If one of its tests fails, it changes nothing. The
-// tests are used in place of a resourceVersion, because that also changes when the Job
-// controller writes the Job's status.
+// JobPatch is a JSON Patch (RFC 6902). Its tests replace a resourceVersion precondition, which would conflict with the
+// Job controller's status updates.
 type JobPatch []PatchOp
 
 // PatchOp is one operation of a JSON Patch.
@@ -33,9 +32,7 @@ func (JobPatch) Type() types.PatchType { return types.JSONPatchType }
 // Data implements client.Patch.
 func (p JobPatch) Data(client.Object) ([]byte, error) { return json.Marshal(p) }
 
-// TestUnchanged returns tests that a Job is still the one that was read, and has not been resumed, suspended
-// or requeued since. Each of these changes spec.suspend, or one of DistLock's annotations. The other
-// annotations are not cached.
+// TestUnchanged returns tests that fail if the Job was replaced, resumed, suspended or requeued since it was read.
 func TestUnchanged(job *batchv1.Job, suspended bool) JobPatch {
 	return slices.Concat(JobPatch{Test("/metadata/uid", job.UID), Test("/spec/suspend", suspended)},
 		testAnnotations("/metadata/annotations", job.Annotations, jobAnnotations),
@@ -68,10 +65,10 @@ func TestConditions(job *batchv1.Job) PatchOp {
 	return Test("/status/conditions", job.Status.Conditions)
 }
 
-// Test makes the whole patch fail if the Job has another value.
+// Test adds a precondition on a value.
 func Test(path string, value any) PatchOp { return PatchOp{"test", path, value} }
 
-// Set sets a value, even if there is none yet.
+// Set adds or replaces a value.
 func Set(path string, value any) PatchOp { return PatchOp{"add", path, value} }
 
 // Remove removes a value, which must be there.

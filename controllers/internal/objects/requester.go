@@ -11,8 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Requester is a Job or a LockClaim. It has what both have in common. Starting and stopping
-// differ, so code that does either tests for the kind.
+// Requester is the common interface of Jobs and LockClaims. Code that starts or stops one depends on its kind.
 type Requester interface {
 	// Request returns what it requests of a lock with this spec.
 	Request(spec v1alpha1.DistLockSpec) protocol.Request

@@ -14,13 +14,11 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 )
 
-// policyPrefix is how the names of all policies and bindings in config/policy begin, and no
-// others.
+// policyPrefix is the name prefix of all policies and bindings in config/policy.
 const policyPrefix = "distlock-"
 
-// policyKinds returns the kinds of objects in config/policy that exist in every version of
-// Kubernetes that DistLock runs on. The webhook's configuration is one of them, too: the
-// webhook is the gate where there are no gateKinds.
+// policyKinds returns the kinds in config/policy that every supported Kubernetes version has. This includes the
+// webhook configuration, which replaces gateKinds on older versions.
 func policyKinds() []client.Object {
 	return []client.Object{
 		&admissionregistrationv1.ValidatingAdmissionPolicy{},
@@ -37,10 +35,8 @@ func gateKinds() []client.Object {
 	}
 }
 
-// StripOther removes from an object, before it is cached, what the controller doesn't read.
-// It is for all kinds that have no such function of their own. Of other people's policies,
-// it keeps little more than the names. The cache can't select DistLock's policies by a
-// label: one that has lost its label is still in effect.
+// StripOther is the cache transform for kinds without their own. It reduces third-party policies to their names. The
+// cache can't select DistLock's policies by label, because one that has lost its label is still in effect.
 func StripOther(obj any) (any, error) {
 	switch obj.(type) {
 	case *admissionregistrationv1.ValidatingAdmissionPolicy, *admissionregistrationv1.ValidatingAdmissionPolicyBinding,
@@ -67,8 +63,8 @@ func stripPolicy(obj any) (any, error) {
 	return bare, nil
 }
 
-// shippedPolicies returns the policies and bindings that are built into this version: those
-// of the gate, and the others. The controller runs in the given namespace.
+// shippedPolicies returns the embedded gate policies and the other embedded policies, for a controller in the given
+// namespace.
 func shippedPolicies(namespace string) (gate, others []client.Object, err error) {
 	all, err := policy.All(namespace)
 	if err != nil {
@@ -85,9 +81,8 @@ func shippedPolicies(namespace string) (gate, others []client.Object, err error)
 	return gate, others, nil
 }
 
-// findFaults compares the policies on the cluster with those that are built into this
-// version. faults has one line for each that is missing, differs or doesn't compile. The
-// fingerprint changes whenever one of them changes.
+// findFaults compares the installed policies with the embedded ones. faults has a line for each that is missing,
+// modified or invalid. The fingerprint changes with any of them.
 func findFaults(ctx context.Context, cluster client.Reader, shipped []client.Object) (faults []string, fingerprint string, err error) {
 	var fingerprints strings.Builder
 	scope := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}

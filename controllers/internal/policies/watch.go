@@ -26,13 +26,11 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 )
 
-// retryInterval is the pause after a look at the policies that failed.
+// retryInterval is the delay after a failed check.
 const retryInterval = time.Second
 
-// Watch tells people, on every replica, when the policies that gate Jobs are not as they
-// must be: in the log, in an event and by Ready. It stops nothing. Those that already hold
-// a lock, or wait for one, still take turns. Jobs that are created in the meantime, and so
-// are not gated, are put behind their lock when the policies are back. It is safe for
+// Watch reports missing or modified policies in the log, in an event and through Ready. It runs on every replica, and
+// does not stop grants. Jobs that are created meanwhile are adopted once the policies are restored. It is safe for
 // concurrent use.
 type Watch struct {
 	cluster cache.Cache // has the policies
@@ -52,17 +50,16 @@ type Watch struct {
 
 // +kubebuilder:rbac:groups=admissionregistration.k8s.io,resources=mutatingadmissionpolicies;mutatingadmissionpolicybindings;validatingadmissionpolicies;validatingadmissionpolicybindings;mutatingwebhookconfigurations,verbs=list;watch
 
-// Options says whom a Watch informs.
+// Options configures a Watch.
 type Options struct {
-	// Namespace is the one in which the controller runs. The policies name it.
+	// Namespace is the controller's namespace, which the policies refer to.
 	Namespace string
 	Events    clientevents.EventRecorder
-	// Subject is the object that the events are on. It should be one that an operator looks
-	// at.
+	// Subject is the object on which events are recorded.
 	Subject runtime.Object
-	// Count is called with the number of faults, after each look at the policies.
+	// Count is called with the number of faults after each check.
 	Count func(faults int)
-	// Changed rings when one of the policies has changed.
+	// Changed is notified when a policy changes.
 	Changed Signal
 	// Failure returns another reason why this replica is not ready, or nil.
 	Failure func() error
@@ -106,8 +103,7 @@ func (p *Watch) observe(ctx context.Context, kinds []client.Object) error {
 	return nil
 }
 
-// NeedLeaderElection implements manager.LeaderElectionRunnable. Every replica looks at the
-// policies.
+// NeedLeaderElection implements manager.LeaderElectionRunnable. Every replica checks the policies.
 func (p *Watch) NeedLeaderElection() bool { return false }
 
 // Start implements manager.Runnable.
@@ -116,7 +112,7 @@ func (p *Watch) Start(ctx context.Context) error {
 		var retry <-chan time.Time
 		if faults, _, err := p.Check(ctx); err == nil {
 			p.report(ctx, faults)
-		} else { // the API server may be away, and before Kubernetes 1.36 it is asked
+		} else { // before Kubernetes 1.36, the check needs the API server, which may be down
 			ctrl.LoggerFrom(ctx).WithName("policies").Error(err, "Failed to check the admission policies; retrying")
 			retry = time.After(retryInterval)
 		}
@@ -184,7 +180,7 @@ func (p *Watch) gateIsServed(ctx context.Context) (bool, error) {
 	return p.served, err
 }
 
-// report tells people if the faults have changed since the last look.
+// report logs and records the faults if they have changed.
 func (p *Watch) report(ctx context.Context, faults []string) {
 	webhook := p.cluster.Get(ctx, client.ObjectKey{Name: policy.WebhookName}, &admissionregistrationv1.MutatingWebhookConfiguration{}) == nil
 	p.mu.Lock()
@@ -233,8 +229,7 @@ func (p *Watch) Ready(*http.Request) error {
 	return p.options.Failure()
 }
 
-// Signal wakes whoever receives from it. If it rings several times before that, it wakes only
-// once.
+// Signal is a notification channel that coalesces pending notifications.
 type Signal chan struct{}
 
 // NewSignal returns a Bell that has not rung yet.

@@ -10,36 +10,35 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Entry is a Job or claim that names a lock, as the watch last showed it. The watch may
-// lag. So a Contender says where to look, and proves nothing.
+// Entry is the last observed state of a Job or claim that requests a lock. It may be stale, so it is only a hint for
+// what to read.
 type Entry struct {
 	Kind Kind
 	UID  types.UID
 	Name string
-	// Since is when it joined the queue, or earlier if it is urgent. Seen is its
-	// resourceVersion when the watch first showed it. resourceVersions grow with every write
-	// in the cluster. So among those that this process saw arrive, Seen gives the order of
-	// creation, and the same order on every replica.
+	// Since is the queue time, which is earlier for an urgent request. FirstVersion is the first observed
+	// resourceVersion. Because versions increase across the cluster, it gives the order of creation, identically on
+	// every replica.
 	Since        time.Time
 	FirstVersion int64
 	Version      int64 // the resourceVersion that the watch last showed
 	Phase        Phase
 	// InheritedOrder is as in protocol.Request.
 	InheritedOrder int64
-	// Deadline is when it stops waiting, by the API server's clock; zero: never.
+	// Deadline is the end of the wait on the API server's clock, or zero for no limit.
 	Deadline time.Time
-	// Namespace is its namespace, if the lock is in another one.
+	// Namespace is set only if it differs from the lock's.
 	Namespace string
 	// Locks is the comma-separated list of a multi-lock request, and otherwise empty.
 	Locks string
 	// Group is the protocol.JobGroup of a Job, and Created its creation time in Unix seconds.
 	Group   string
 	Created int64
-	// Leased: it is a claim with a lease. Its holder watches the lock itself.
+	// Leased is true for a claim with a lease, whose client watches the lock.
 	Leased bool
-	// Deleted: the Job is deleted. It stays here until its pods have ended.
+	// Deleted is true for a deleted Job whose pods may still run.
 	Deleted bool
-	// NeedsReport: it has to be told why it waits.
+	// NeedsReport is true until the waiter has been notified of why it waits.
 	NeedsReport bool
 	Finding     Finding
 }
@@ -48,10 +47,9 @@ type Entry struct {
 type Phase int
 
 const (
-	// Inactive means that it doesn't want the lock, and that none of its pods is under way.
+	// Inactive does not request the lock, and has no pending pod creation.
 	Inactive Phase = iota
-	// Waiting means that it wants the lock, or holds it and doesn't know yet. A Job in this
-	// phase is suspended.
+	// Waiting requests the lock, or has a grant that is not applied yet. A Job in this phase is suspended.
 	Waiting
 	// Draining is a suspended Job that gets no more pods, but whose last ones are still terminating, or
 	// that needs a start time to finish.
@@ -67,27 +65,24 @@ const (
 	Granted
 )
 
-// Finding is what this process found out about a Job or claim, while the watch may still
-// show something older.
+// Finding is the result of a live read that the watch may not reflect yet.
 type Finding int
 
 const (
-	// NoFinding means that there is only what the watch shows.
+	// NoFinding means that the watch is the only source.
 	NoFinding Finding = iota
 	// PodsWithoutLock is a Job that may have pods although it doesn't hold the lock.
 	PodsWithoutLock
-	// HoldEnded is a Job whose hold has ended, and that was not resumed since. None of its
-	// pods was under way when the hold ended.
+	// HoldEnded is a Job whose hold has ended with no pod creation in flight, and that has not been resumed since.
 	HoldEnded
-	// Finished means that it has had the lock and doesn't want it any more, or that its pods
-	// have ended.
+	// Finished means that the requester is done with the lock, or that its pods have ended.
 	Finished
 )
 
-// requestsLock reports whether the watch shows that it wants the lock, or holds it.
+// requestsLock reports whether the cached object requests or holds the lock.
 func (e Entry) requestsLock() bool { return !e.Deleted && e.Phase >= Waiting && e.Phase <= Running }
 
-// IsActive reports whether it wants the lock, or holds it.
+// IsActive reports whether the entry requests or holds the lock, considering its Finding.
 func (e Entry) IsActive() bool { return e.requestsLock() && e.Finding != Finished }
 
 // MayCreatePods reports whether the Job controller may still create pods of the Job.
@@ -100,17 +95,15 @@ func (e Entry) MayHavePods() bool {
 	return e.Finding != Finished && (e.MayCreatePods() || e.Finding == PodsWithoutLock)
 }
 
-// needsCheck reports whether every decision has to look at it, whatever its place in the
-// queue: it may have pods, its status says that it holds the lock, it has to be told
-// something, or it is a leased claim that its holder should have deleted.
+// needsCheck reports whether every decision must check the entry: it may have pods, claims to hold the lock, needs a
+// report, or is a leased claim that its client should have deleted.
 func (e Entry) needsCheck() bool {
 	return e.Phase > Waiting || e.NeedsReport || e.Finding == PodsWithoutLock || e.Leased && e.Finding == Finished
 }
 
-// currentFinding returns what was found out, as far as it is still true. A suspended Job
-// wants the lock again. If its pods had ended before, look for them once more. If its hold
-// was over, that says nothing any more. The result is the same whether the watch shows the
-// suspension before or after the finding.
+// currentFinding returns the part of a Finding that is still valid. A suspended Job requests the lock again, so its
+// pods must be rechecked and the end of its previous hold no longer applies. The result does not depend on whether the
+// suspension is observed before or after the finding.
 func (e Entry) currentFinding() Finding {
 	if e.Kind == Job && e.requestsLock() && e.Phase != Running {
 		switch e.Finding {

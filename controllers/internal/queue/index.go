@@ -1,5 +1,4 @@
-// Package queue knows which Jobs and claims name a lock, and in which order they wait. The
-// watches tell it.
+// Package queue indexes the Jobs and claims that request each lock, in queue order.
 package queue
 
 import (
@@ -13,33 +12,30 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// Index has the Jobs and claims of each lock. Those that wait are kept in order, so a
-// decision has to look only at the first few of thousands.
+// Index holds the Jobs and claims of each lock. Waiters are sorted, so a decision reads only the first few.
 //
-// The watches update it before they update the cache. After a watch was interrupted, the
-// whole new list is in here before any of it wakes a lock. So nobody gets the lock before
-// somebody who came first but is shown a moment later. It is safe for concurrent use.
+// The cache transform updates it before the cache. A relist is therefore fully indexed before it triggers a reconcile,
+// and no waiter is overtaken because it was listed later. It is safe for concurrent use.
 type Index struct {
 	mu    sync.Mutex
 	locks map[types.NamespacedName]*lockEntries
 }
 
-// lockEntries has those of one lock. What a pointer leads to is replaced, and never changed.
+// lockEntries holds the entries of one lock. Entries are immutable, and replaced on change.
 type lockEntries struct {
 	byUID     map[types.UID]*Entry
-	waiting   []*Entry                       // those that wait, the first one first
-	multiLock []*Entry                       // those that wait for several locks, the first one first
-	needCheck map[types.UID]struct{}         // those that every decision has to look at
+	waiting   []*Entry                       // in queue order
+	multiLock []*Entry                       // multi-lock waiters, in queue order
+	needCheck map[types.UID]struct{}         // entries that every decision must check
 	groups    map[string]sets.Set[types.UID] // by Contender.Group
 }
 
-// NewIndex returns Contenders that know nobody yet.
+// NewIndex returns an empty Index.
 func NewIndex() *Index {
 	return &Index{locks: map[types.NamespacedName]*lockEntries{}}
 }
 
-// Update notes what the watch shows of a Job or claim, unless something newer is known.
-// What this process found out about it stays.
+// Update stores an entry unless a newer version is known. It preserves the entry's Finding.
 func (s *Index) Update(lock types.NamespacedName, e Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +57,7 @@ func (s *Index) Update(lock types.NamespacedName, e Entry) {
 	l.store(e)
 }
 
-// store stores a Job or claim, and adds it to those that wait, or removes it from them.
+// store stores an entry, and updates its place in the queue.
 func (l *lockEntries) store(e Entry) {
 	e.Finding = e.currentFinding()
 	waits := e.IsActive()
@@ -92,7 +88,7 @@ func (l *lockEntries) queueOf(e *Entry) *[]*Entry {
 	return &l.waiting
 }
 
-// dequeue removes a Job or claim from those that wait.
+// dequeue removes an entry from the queue.
 func (l *lockEntries) dequeue(e *Entry) {
 	waiters := l.queueOf(e)
 	if i, found := slices.BinarySearchFunc(*waiters, e, (*Entry).compare); found {
@@ -100,8 +96,8 @@ func (l *lockEntries) dequeue(e *Entry) {
 	}
 }
 
-// MarkDeleted notes that a Job or claim was deleted. It reports whether it stays here all
-// the same: a Job does until its pods have ended.
+// MarkDeleted records a deletion, and reports whether the entry remains. A Job's entry remains until its pods have
+// ended.
 func (s *Index) MarkDeleted(lock types.NamespacedName, uid types.UID) (stays bool) {
 	if e, _ := s.Find(lock, uid); e.MayHavePods() {
 		s.change(lock, uid, func(e *Entry) { e.Deleted = true })
@@ -111,8 +107,7 @@ func (s *Index) MarkDeleted(lock types.NamespacedName, uid types.UID) (stays boo
 	return false
 }
 
-// MarkHoldEnded notes that a hold has ended. A claim's holder has then finished. And a deleted
-// Job has no pods left: whoever ended its hold has made sure of that.
+// MarkHoldEnded records the end of a hold. This implies that a claim has finished, and that a deleted Job has no pods.
 func (s *Index) MarkHoldEnded(lock types.NamespacedName, uid types.UID) {
 	if e, _ := s.Find(lock, uid); e.Deleted {
 		s.Remove(lock, uid)
@@ -127,25 +122,23 @@ func (s *Index) MarkHoldEnded(lock types.NamespacedName, uid types.UID) {
 	})
 }
 
-// Deactivate notes that a Job is finished, or that a Job or claim has given up. The watch may
-// never show it.
+// Deactivate records that a Job or claim has finished or given up, in case the watch never delivers that.
 func (s *Index) Deactivate(lock types.NamespacedName, uid types.UID) {
 	s.change(lock, uid, func(e *Entry) { e.Phase = Inactive })
 }
 
-// SetFinding notes what this process found out about a Job or claim.
+// SetFinding sets the Finding of an entry.
 func (s *Index) SetFinding(lock types.NamespacedName, uid types.UID, found Finding) {
 	s.change(lock, uid, func(e *Entry) { e.Finding = found })
 }
 
-// SetReported notes whether a Job or claim has been told why it waits. Leased claims need not
-// be told: their holders watch the lock themselves.
+// SetReported records whether a waiter has been notified of why it waits. Leased claims need no notification, because
+// their clients watch the lock.
 func (s *Index) SetReported(lock types.NamespacedName, uid types.UID, reported bool) {
 	s.change(lock, uid, func(e *Entry) { e.NeedsReport = !reported && !e.Leased })
 }
 
-// ResetAllReported notes that nobody has been told yet why it waits. It returns all locks that somebody
-// names.
+// ResetAllReported marks all waiters as not notified, and returns all requested locks.
 func (s *Index) ResetAllReported() []types.NamespacedName {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,7 +148,7 @@ func (s *Index) ResetAllReported() []types.NamespacedName {
 	return slices.SortedFunc(maps.Keys(s.locks), CompareLocks)
 }
 
-// ResetReported notes that every waiter of a lock needs a new report.
+// ResetReported marks the waiters of a lock as not notified.
 func (s *Index) ResetReported(lock types.NamespacedName) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,8 +196,7 @@ func (s *Index) change(lock types.NamespacedName, uid types.UID, change func(*En
 	}
 }
 
-// WaitingAfter returns the next n that wait for a lock behind the given one, in order. The
-// zero Contender stands before all others.
+// WaitingAfter returns the next n waiters after position, in order. The zero Entry precedes all waiters.
 func (s *Index) WaitingAfter(lock types.NamespacedName, position Entry, n int) []Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,8 +222,7 @@ func valuesOf(all []*Entry) []Entry {
 	return values
 }
 
-// NeedingCheck returns those that every decision about a lock has to look at, whatever
-// their place.
+// NeedingCheck returns the entries that every decision must check, regardless of their position.
 func (s *Index) NeedingCheck(lock types.NamespacedName) []Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -247,9 +238,8 @@ func (s *Index) NeedingCheck(lock types.NamespacedName) []Entry {
 	return out
 }
 
-// TimedOut returns those that wait for a lock, and stop waiting at the given time or earlier.
-// It also returns when the next one does; zero: none does. A Job that runs, or still has pods,
-// doesn't give up.
+// TimedOut returns the waiters whose deadline is not after now, and the next deadline, or zero. A Job that may have
+// pods never times out.
 func (s *Index) TimedOut(lock types.NamespacedName, now time.Time) (due []Entry, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -271,7 +261,7 @@ func (s *Index) TimedOut(lock types.NamespacedName, now time.Time) (due []Entry,
 	return due, next
 }
 
-// AnyFrom reports whether somebody waits for a lock, from a namespace that is as wanted.
+// AnyFrom reports whether a lock has a waiter from a matching namespace.
 func (s *Index) AnyFrom(lock types.NamespacedName, wanted func(namespace string) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -290,8 +280,7 @@ func (s *Index) RequestingNamespace(lock types.NamespacedName) string {
 	return l.waiting[0].Namespace
 }
 
-// LatestSince returns when the last in the queue of a lock joined it. It is zero if nobody
-// waits for the lock or holds it.
+// LatestSince returns the queue time of a lock's last entry, or zero if it has none.
 func (s *Index) LatestSince(lock types.NamespacedName) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -301,7 +290,7 @@ func (s *Index) LatestSince(lock types.NamespacedName) time.Time {
 	return time.Time{}
 }
 
-// Locks returns the locks of a namespace that somebody names, if their name is as wanted.
+// Locks returns the requested locks in a namespace whose names match.
 func (s *Index) Locks(namespace string, wanted func(name string) bool) []types.NamespacedName {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -327,8 +316,7 @@ func (s *Index) Find(lock types.NamespacedName, uid types.UID) (Entry, bool) {
 	return Entry{}, false
 }
 
-// Position returns the place of a Job or claim in the queue of a lock, and how many are in
-// the queue. Both count the holders, too.
+// Position returns an entry's position and the length of the queue. Both include holders.
 func (s *Index) Position(lock types.NamespacedName, uid types.UID) (position, total int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,11 +6,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Kind says which kind of object is behind a hold.
+// Kind is the kind of object that a hold refers to.
 type Kind int
 
-// The controller follows Jobs and LockClaims. Everything else is Other: pods, and whatever
-// programs name.
+// The controller manages Jobs and LockClaims. Other covers pods and any other reference.
 const (
 	Other Kind = iota
 	Job

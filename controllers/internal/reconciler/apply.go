@@ -18,9 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// staleRetryDelay is how long until a change of a Job is tried again, after the API server
-// refused it because the Job had changed, or could not be changed yet. Usually the watch
-// shows the Job's next change earlier. This is for a change that was missed.
+// staleRetryDelay is the retry delay after a Job update that was stale or premature. It is a fallback, because the
+// Job's next change usually triggers a reconcile.
 const staleRetryDelay = time.Second
 
 // apply updates a lock's Jobs and claims to match its stored status. A failure doesn't stop the other updates. It
@@ -63,9 +62,8 @@ func splitStale(errs []error) (time.Duration, error) {
 	return again, errors.Join(others...)
 }
 
-// confirmHold makes sure that a hold was there, and not revoked, after its Job or claim was
-// read. Either this reconcile has written the hold itself, or a live read shows it. It
-// returns the slots of the hold, separated by commas.
+// confirmHold verifies that a hold existed and was not revoked after its Job or claim was read, either because this
+// reconcile wrote it or by a live read. It returns the hold's slots, separated by commas.
 func (r *Reconciler) confirmHold(ctx context.Context, d *decision, h v1alpha1.Hold) (slots string, err error) {
 	lock := d.Stored
 	if !d.Written {
@@ -87,8 +85,8 @@ func holdsUnrevoked(lock *v1alpha1.DistLock, owner string, token int64) bool {
 	return holds && h.FencingToken == token && h.RevokeTime == nil
 }
 
-// confirmUnchanged makes sure that the lock is still as it was when the decision was made, unless
-// the decision was written: the cache may show a hold that has just ended.
+// confirmUnchanged verifies that an unwritten decision was based on the current lock. The cache may contain a hold
+// that has just ended.
 func (r *Reconciler) confirmUnchanged(ctx context.Context, d *decision) error {
 	if d.Written {
 		return nil

@@ -33,8 +33,8 @@ func StuckPodOf(o client.Object) []string {
 // explanationLifetime is how long the events of a Job without a pod are cached.
 const explanationLifetime = time.Minute
 
-// findBlocker diagnoses a decided lock, and returns when to do so again. Without waiters, only a holder that can't
-// run is a blocker.
+// findBlocker diagnoses why a lock is blocked, and returns when to repeat the diagnosis. Without waiters, only a
+// holder that can't run is a blocker.
 func (r *Reconciler) findBlocker(ctx context.Context, d *decision) (_ report.Blocker, recheck time.Duration) {
 	b := r.diagnose(ctx, d)
 	observed, why, known := r.Tracker.ObserveBlocker(d.Stored.UID, b.Key())
@@ -98,9 +98,8 @@ func (r *Reconciler) observeHolder(ctx context.Context, d *decision, h v1alpha1.
 	return holder
 }
 
-// explainNoPod returns the last event that says why a Job could not be started, or why a pod of
-// it could not be created. For example, a quota or the Pod Security Standards may refuse
-// it.
+// explainNoPod returns the latest event about a failure to start a Job or create its pod, for example because of a
+// quota.
 func (r *Reconciler) explainNoPod(ctx context.Context, job *batchv1.Job) string {
 	var said eventsv1.EventList
 	if err := r.Live.List(ctx, &said, client.InNamespace(job.Namespace),

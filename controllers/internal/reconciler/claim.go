@@ -33,7 +33,7 @@ func newClaimsSnapshot() claimsSnapshot {
 	return claimsSnapshot{Claims: map[types.UID]*v1alpha1.LockClaim{}, sessionPods: map[types.UID]*v1alpha1.ObjectRef{}}
 }
 
-// findClaim returns the claim that a ref names, or nil if there is none with this uid that requests the lock.
+// findClaim returns the referenced claim, or nil if it is gone or does not request the lock.
 func (r *Reconciler) findClaim(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
 	claim, err := findOnce(ctx, r, l, l.Claims, ref)
 	if claim != nil && !slices.Contains(objects.LocksOfClaim(claim), l.Key) {
@@ -83,8 +83,7 @@ func (r *Reconciler) requestOfClaim(ctx context.Context, l *load, entry queue.En
 	return &request, nil
 }
 
-// applyToClaim tells the claim of a bound hold that it holds the lock, or that its hold was
-// revoked.
+// applyToClaim writes the grant or revocation of a bound hold to its claim.
 func (r *Reconciler) applyToClaim(ctx context.Context, d *decision, h v1alpha1.Hold) error {
 	claim := d.Claims[h.Ref.UID]
 	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && h.RevokeTime == nil {
@@ -117,7 +116,7 @@ func (r *Reconciler) applyToClaim(ctx context.Context, d *decision, h v1alpha1.H
 	return r.grantClaim(ctx, claim, h, slots)
 }
 
-// grantClaim tells a bound claim that it holds the lock. Call confirmHold first.
+// grantClaim writes a grant to a bound claim. Call confirmHold first.
 func (r *Reconciler) grantClaim(ctx context.Context, c *v1alpha1.LockClaim, h v1alpha1.Hold, slots string) error {
 	next := c.DeepCopy()
 	next.Status.FencingToken, next.Status.Slot = h.FencingToken, slots
@@ -176,7 +175,7 @@ func (r *Reconciler) endLostClaims(ctx context.Context, d *decision) error {
 	return errors.Join(errs...)
 }
 
-// claimMessage returns what a claim is told that doesn't hold the lock. message is for most.
+// claimMessage returns the status message for a claim that does not hold the lock. message is the default.
 func claimMessage(d *decision, w protocol.Request, c *v1alpha1.LockClaim, message string) string {
 	switch {
 	case w.Deferred != "" && !w.Ineligible:
@@ -195,7 +194,7 @@ func claimMessage(d *decision, w protocol.Request, c *v1alpha1.LockClaim, messag
 	return message
 }
 
-// setNotGranted tells a bound claim why it doesn't hold the lock.
+// setNotGranted writes why a bound claim does not hold the lock.
 func (r *Reconciler) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, reason, message string) error {
 	return r.setGrantedCondition(ctx, c, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 }
@@ -219,9 +218,9 @@ func (r *Reconciler) reportWaitingClaim(ctx context.Context, d *decision, w prot
 	return err
 }
 
-// setGrantedCondition writes the Granted condition of a claim, if its status, its reason or
-// the token has changed. The holder of a leased claim watches the lock itself, and is only
-// told when it has several locks. The write fails if the claim has changed since it was read.
+// setGrantedCondition updates a claim's Granted condition if its status, reason or token has changed. A leased claim
+// is updated only for a multi-lock request, because its client watches the lock. The write conflicts if the claim has
+// changed.
 func (r *Reconciler) setGrantedCondition(ctx context.Context, before, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
 	watchesItself := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.IsMultiLock(before.Spec.LockName))
 	if watchesItself || before.DeletionTimestamp != nil {

@@ -43,9 +43,8 @@ func (r *Reconciler) findExpiredClaims(s *snapshot) {
 	}
 }
 
-// finishLeasedClaim notes that a leased claim has had its hold, although its status doesn't
-// say so. The holder has released the lock, and should delete the claim now. If it doesn't,
-// the controller does it after claimDeletionGrace.
+// finishLeasedClaim records that a leased claim's hold has ended, although its status does not say so. If the client
+// does not delete the claim, the controller does after claimDeletionGrace.
 func (r *Reconciler) finishLeasedClaim(l *load, claim *v1alpha1.LockClaim) {
 	r.Index.SetFinding(l.Key, claim.UID, queue.Finished)
 	if left := claimDeletionGrace - r.Tracker.MarkEnded(claim.UID); left > 0 {
@@ -77,14 +76,12 @@ func (r *Reconciler) deleteEndedClaims(ctx context.Context, d *decision) (errs [
 // ends later: the deletion wakes the reconciler, which finds no claim that could join the
 // queue again.
 //
-// The deletion can't depend on the lock's version. So a live read first makes sure that the
-// hold is still the one that was judged, and was not renewed. Somebody's policy or webhook
-// may refuse the deletion again and again. Then the claim's status says that its hold has
-// ended, so it doesn't join the queue again either.
+// A deletion can't be conditional on the lock's version, so a live read first verifies that the hold was not renewed.
+// If admission rejects the deletion, the claim's status records the end of the hold, which keeps it out of the queue.
 func (r *Reconciler) deleteClaimFirst(ctx context.Context, d *decision, h v1alpha1.Hold) error {
 	lock := &v1alpha1.DistLock{}
 	if err := r.Live.Get(ctx, d.Key, lock); err != nil {
-		return fmt.Errorf("reading DistLock %s: %w", d.Key, err) // if the lock is gone, its claims wait for another one
+		return fmt.Errorf("reading DistLock %s: %w", d.Key, err) // the claims of a deleted lock wait for its replacement
 	}
 	r.observeLock(lock)
 	now, holds := protocol.State{Status: lock.Status}.Hold(h.Owner)
@@ -101,7 +98,7 @@ func (r *Reconciler) deleteClaimFirst(ctx context.Context, d *decision, h v1alph
 	return errors.Join(err, r.writeGrantedCondition(ctx, next, metav1.ConditionFalse, v1alpha1.ReasonLost, "the hold ended, and this LockClaim could not be deleted"))
 }
 
-// deleteClaim deletes a claim that was read for this lock. nil stands for one that is gone.
+// deleteClaim deletes a claim from the snapshot. It ignores nil.
 func (r *Reconciler) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) error {
 	if c == nil {
 		return nil
@@ -114,8 +111,7 @@ func (r *Reconciler) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) err
 	return nil
 }
 
-// expireClaim deletes a claim that nobody has renewed. If somebody does that now, the deletion is
-// refused.
+// expireClaim deletes a claim that was not renewed. A concurrent renewal makes the deletion conflict.
 func (r *Reconciler) expireClaim(ctx context.Context, d *decision, c expiredClaim) error {
 	err := r.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {

@@ -16,26 +16,23 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// PollInterval is how long until the controller looks at a lock again, if something that
-// matters to the lock is shown by no watch.
+// PollInterval is the delay before a lock that depends on unwatched state is reconciled again.
 const PollInterval = 5 * time.Second
 
-// MaxBackoff is the longest pause between two tries. So a lock is served within this time
-// after the API server is back.
+// MaxBackoff is the maximum retry delay, and so bounds the recovery from an API server outage.
 const MaxBackoff = 10 * time.Second
 
 // Cluster has what the controller needs to reach the cluster.
 type Cluster struct {
-	// Client writes, and reads from a cache that shows this process's own writes.
+	// Client reads from a cache that reflects this process's own writes.
 	Client client.Client
 	// Live reads at the API server.
 	Live client.Reader
-	// Clock has two readings: the wall clock is written down, and the monotonic clock
-	// measures how long something has been observed.
+	// Clock provides wall time for stored timestamps, and monotonic time for durations.
 	Clock clock.PassiveClock
-	// Events records what people should know.
+	// Events records Kubernetes events.
 	Events clientevents.EventRecorder
-	// Elected is closed when this replica begins to lead.
+	// Elected is closed when this replica becomes the leader.
 	Elected <-chan struct{}
 }
 
@@ -51,10 +48,8 @@ func (c *Cluster) Leads() bool {
 
 // +kubebuilder:rbac:groups=apiextensions.k8s.io,resources=customresourcedefinitions,resourceNames=distlocks.distlock.dev,verbs=get
 
-// isUninstalled reports whether all locks are gone because the CRD of DistLock was deleted.
-// Deleting the CRD deletes the locks, too, and no policy can prevent that. Whoever does it
-// doesn't mean to stop the Jobs that run. The CRD gets its deletionTimestamp before the
-// locks go. So if a lock is missing for this reason, the CRD shows it.
+// isUninstalled reports whether the DistLock CRD is being deleted. That deletes all locks, which no policy can
+// prevent, but must not stop running Jobs. The CRD gets its deletionTimestamp before any lock is deleted.
 func (r *Reconciler) isUninstalled(ctx context.Context) (bool, error) {
 	crd, err := r.crd(ctx)
 	if apierrors.IsNotFound(err) {

@@ -21,9 +21,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// addTimedOut makes the requests of those that don't wait any longer, whatever their place in
-// the queue. The time of their creation is the API server's, so they are compared with its
-// clock: the controller's own may be wrong.
+// addTimedOut adds the requests whose wait has timed out, regardless of their position. Creation times come from the
+// API server, so they are compared with its clock.
 func (r *Reconciler) addTimedOut(ctx context.Context, l *load) error {
 	now, fresh := r.Server.Now()
 	due, next := r.Index.TimedOut(l.Key, now)
@@ -99,11 +98,10 @@ func jobGiveUpMessage(d *decision, job *batchv1.Job, req protocol.Request, reaso
 	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], request.LockOf(job), report.WhyNotGranted(d.view(), req))
 }
 
-// endWaitingJob ends a Job that has no pod and gets none. A scheduled run is deleted, as if its CronJob had
-// skipped it. Any other Job fails, or succeeds if its work is already done. So does a scheduled run whose
-// deletion a policy rejects.
+// endWaitingJob ends a Job that has no pods. A scheduled run is deleted, as if its CronJob had skipped it. Any other
+// Job, or a run whose deletion is rejected, fails, or succeeds if its work is already done.
 func (r *Reconciler) endWaitingJob(ctx context.Context, d *decision, job *batchv1.Job, reason, message string) error {
-	_, holds := d.State.Hold(objects.JobOwner(job)) // only the Job can show that this hold was never used
+	_, holds := d.State.Hold(objects.JobOwner(job)) // only the Job proves that the hold was never used
 	if reason != v1alpha1.ReasonWaitTimeout && isUnstartedScheduledRun(job) && !holds {
 		if err := r.deleteScheduledRun(ctx, d, job, message); !IsRejection(err) {
 			return err
@@ -115,16 +113,15 @@ func (r *Reconciler) endWaitingJob(ctx context.Context, d *decision, job *batchv
 	return r.endJob(ctx, job, batchv1.JobFailureTarget, reason, message)
 }
 
-// isUnstartedScheduledRun reports whether a CronJob has made the Job at a scheduled time, and the Job has
-// never held its lock. A run by hand has no scheduled time.
+// isUnstartedScheduledRun reports whether a Job is a CronJob's scheduled run that has never held its lock. A manual
+// run has no scheduled time.
 func isUnstartedScheduledRun(job *batchv1.Job) bool {
 	owner := metav1.GetControllerOfNoCopy(job)
 	return owner != nil && owner.Kind == "CronJob" && job.Annotations[batchv1.CronJobScheduledTimestampAnnotation] != "" &&
 		job.Status.StartTime == nil && job.Spec.Template.Annotations[v1alpha1.TokenAnnotation] == ""
 }
 
-// deleteScheduledRun deletes a Job, and tells this in an event on its CronJob. The deletion fails if
-// the Job has changed since it was read.
+// deleteScheduledRun deletes a Job unless it has changed, and records an event on its CronJob.
 func (r *Reconciler) deleteScheduledRun(ctx context.Context, d *decision, job *batchv1.Job, message string) error {
 	err := r.Client.Delete(ctx, job.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationBackground),
 		client.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion})
@@ -141,9 +138,8 @@ func (r *Reconciler) deleteScheduledRun(ctx context.Context, d *decision, job *b
 	return nil
 }
 
-// endJob makes the Job controller end a Job, as Failed or as Complete. The Job
-// controller does this only if the Job has a start time. It creates no pod, even if somebody
-// resumes the Job now.
+// endJob makes the Job controller mark a Job as Failed or Complete, which requires a start time. The Job gets no pod,
+// even if it is resumed.
 func (r *Reconciler) endJob(ctx context.Context, job *batchv1.Job, how batchv1.JobConditionType, reason, message string) error {
 	serverTime, err := r.Server.Time(ctx) // a Job that starts after it has ended never ends
 	if err != nil {

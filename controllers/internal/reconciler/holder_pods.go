@@ -18,9 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-// HolderPodWatcher watches the pods of leased holds while somebody waits for the lock. When such a
-// pod has ended, the hold ends at once, and not only after its lease (rule: no orphans). It
-// is safe for concurrent use for different locks.
+// HolderPodWatcher watches the pods of leased holds while the lock has waiters, so that a hold ends with its pod
+// instead of its lease (rule: no orphans). It is safe for concurrent use for different locks.
 type HolderPodWatcher struct {
 	ctx    context.Context //nolint:containedctx // of the watches, which outlive the reconcile that starts them
 	client kubernetes.Interface
@@ -37,7 +36,7 @@ type podWatch struct {
 	ended bool
 }
 
-// holdKey identifies one hold of a lock. The same owner may get another hold later.
+// holdKey identifies a hold, which an owner alone does not.
 type holdKey struct {
 	owner string
 	token int64
@@ -53,8 +52,8 @@ func NewHolderPodWatcher(ctx context.Context, c kubernetes.Interface) *HolderPod
 	}
 }
 
-// Follow watches the pods of these holds of a lock, and stops the lock's other watches. nil
-// means that the pod of a hold is not known now. If it was known before, its watch goes on.
+// Follow watches the pods of the given holds, and stops the lock's other watches. A nil pod means unknown, and keeps
+// any existing watch.
 func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[holdKey]*v1alpha1.ObjectRef) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -81,8 +80,7 @@ func (p *HolderPodWatcher) Follow(lock types.NamespacedName, holds map[holdKey]*
 	}
 }
 
-// watch waits until the kubelet says that a pod has ended. A pod that is only gone from the
-// API may still run.
+// watch waits until the kubelet reports that a pod has ended. A pod that was only deleted from the API may still run.
 func (p *HolderPodWatcher) watch(ctx context.Context, lock types.NamespacedName, w *podWatch) {
 	pods := toolscache.NewListWatchFromClient(p.client.CoreV1().RESTClient(), "pods", lock.Namespace, fields.OneTermEqualSelector(metav1.ObjectNameField, w.pod.Name))
 	_, err := watchtools.UntilWithSync(ctx, pods, &corev1.Pod{}, nil, func(e watch.Event) (bool, error) {
@@ -101,7 +99,7 @@ func (p *HolderPodWatcher) watch(ctx context.Context, lock types.NamespacedName,
 	}
 }
 
-// hasEnded reports whether the kubelet has said that the pod of a hold has ended.
+// hasEnded reports whether the kubelet has reported the end of a hold's pod.
 func (p *HolderPodWatcher) hasEnded(lock types.NamespacedName, h v1alpha1.Hold) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,9 +107,8 @@ func (p *HolderPodWatcher) hasEnded(lock types.NamespacedName, h v1alpha1.Hold) 
 	return w != nil && w.ended
 }
 
-// kubeletEnded reports whether the kubelet has said that no container of a pod runs any
-// more. A phase alone doesn't prove it: pod garbage collection sets one without knowing
-// what runs. But it leaves the status of the containers as the kubelet last reported it.
+// kubeletEnded reports whether the kubelet has reported all of a pod's containers as stopped. The phase is not enough,
+// because pod garbage collection sets it without contacting the node.
 func kubeletEnded(pod *corev1.Pod) bool {
 	if !objects.IsTerminal(pod) || len(pod.Status.ContainerStatuses) < len(pod.Spec.Containers) {
 		return false
@@ -131,8 +128,8 @@ func kubeletEnded(pod *corev1.Pod) bool {
 	return true
 }
 
-// podOfHold returns the pod of a leased hold: the pod that the hold names, the owner of its
-// claim, or the pod of its session. It returns nil if none is known.
+// podOfHold returns the pod that a leased hold refers to, that owns its claim, or that owns its session. It returns
+// nil if there is none.
 func podOfHold(s *snapshot, h v1alpha1.Hold) *v1alpha1.ObjectRef {
 	if h.Ref == nil {
 		return nil
@@ -146,7 +143,7 @@ func podOfHold(s *snapshot, h v1alpha1.Hold) *v1alpha1.ObjectRef {
 	return s.sessionPods[h.Ref.UID]
 }
 
-// watchHolderPods watches the pods of a lock's leased holds while somebody waits for the lock.
+// watchHolderPods watches the pods of a lock's leased holds while the lock has waiters.
 func (r *Reconciler) watchHolderPods(d *decision) {
 	holds := map[holdKey]*v1alpha1.ObjectRef{}
 	for _, h := range d.Stored.Status.Holders {

@@ -19,12 +19,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// hubPollInterval is how long until a lock that somebody waits for is looked at again, if it lives in a
-// hub. The hub may stop answering, and people should know.
+// hubPollInterval is how often a hub lock with waiters is reconciled, to report a hub that stops responding.
 const hubPollInterval = 10 * time.Second
 
-// hubResponseTimeout is how long a hub may take to answer a new claim. If it takes longer, people are told. The age of
-// the claim is by two clocks, so this is not exact.
+// hubResponseTimeout is how long a new claim can go unanswered before that is reported. It is approximate, because it
+// compares two clocks.
 const hubResponseTimeout = 10 * time.Second
 
 // isUnanswered reports whether the hub's controller should have answered a claim by now.
@@ -32,17 +31,17 @@ func isUnanswered(c *v1alpha1.LockClaim, now time.Time) bool {
 	return c != nil && len(c.Status.Conditions) == 0 && now.Sub(c.CreationTimestamp.Time) > hubResponseTimeout
 }
 
-// hubSnapshot is what the hub shows of a lock that lives there.
+// hubSnapshot is the state of a lock at its hub.
 type hubSnapshot struct {
-	*hub.Hub                                    // nil: the lock lives here, or there is no such hub
-	Err       error                             // why the hub can't be asked; nil: it can
+	*hub.Hub                                    // nil for a local lock or an unknown hub
+	Err       error                             // why the hub is unavailable, or nil
 	Claims    map[types.UID]*v1alpha1.LockClaim // by the Job or claim here for which it stands
-	confirmed map[types.UID]*v1alpha1.LockClaim // those that the hub has shown to hold the lock since they were read
+	confirmed map[types.UID]*v1alpha1.LockClaim // claims whose grant was confirmed after their requester was read
 	unrenewed map[types.UID]time.Duration       // by UID at the hub: the time since the last renewal
-	stops     map[string]string                 // by holder: why the hub makes it stop
+	stops     map[string]string                 // why the hub stops each holder
 }
 
-// Answers reports whether the lock lives in a hub that can be asked.
+// Answers reports whether the lock has a hub that is available.
 func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
 
 // needsAttention reports whether a request gets no response from the hub, or one that needs attention.
@@ -70,11 +69,11 @@ func (r *Reconciler) readHub(ctx context.Context, s *snapshot) (h hubSnapshot) {
 	return h
 }
 
-// LocksHeldAt returns the locks of a hub that somebody in this cluster holds.
+// LocksHeldAt returns the locks of a hub that are held in this cluster.
 func (r *Reconciler) LocksHeldAt(ctx context.Context, name string) (held []types.NamespacedName) {
 	var locks v1alpha1.DistLockList
 	if err := r.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
-		return nil // the cache is not there yet, and will show all locks when it is
+		return nil // the cache has not started, and will enqueue every lock when it does
 	}
 	for i := range locks.Items {
 		if lock := &locks.Items[i]; lock.Spec.Hub != nil && lock.Spec.Hub.Name == name && len(lock.Status.Holders) > 0 {
@@ -84,8 +83,8 @@ func (r *Reconciler) LocksHeldAt(ctx context.Context, name string) (held []types
 	return held
 }
 
-// addHubRequests makes the requests of those that have a claim at the hub, whatever their place here: the hub
-// may have granted them the lock.
+// addHubRequests loads the requests that have a hub claim, regardless of their local position, because the hub may
+// have granted them.
 func (r *Reconciler) addHubRequests(ctx context.Context, l *load) error {
 	for uid := range queue.ByUID(l.Hub.Claims) {
 		if entry, known := r.Index.Find(l.Key, uid); known {
@@ -126,8 +125,8 @@ func (r *Reconciler) syncWithHub(ctx context.Context, s snapshot) (snapshot, err
 	return s, nil
 }
 
-// evaluateHoldAtHub finds out whether a hold has to end because of the hub. While the hub can't be asked, the
-// holder goes on, unless the lock says for how long at most.
+// evaluateHoldAtHub determines whether the hub ends a hold. While the hub is unavailable, the hold continues, unless
+// the lock sets a limit.
 func (r *Reconciler) evaluateHoldAtHub(ctx context.Context, s *snapshot, h v1alpha1.Hold, facts *protocol.HoldFacts) error {
 	if queue.KindOf(h.Ref) == queue.Other {
 		return nil
@@ -177,15 +176,14 @@ func (r *Reconciler) renewHubClaim(ctx context.Context, s *snapshot, ref *v1alph
 	return true, nil
 }
 
-// recordWorkAtHub tells the hub which work has succeeded, before the hold here ends. The hold stays until
-// the hub knows.
+// recordWorkAtHub records successful work at the hub. The local hold is kept until that succeeds.
 func (r *Reconciler) recordWorkAtHub(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, facts *protocol.HoldFacts) {
 	if c := s.Hub.Claims[ref.UID]; facts.Done == "" || c != nil && protocol.ClaimIsDone(c) {
 		return
 	}
 	err := s.Hub.Err
 	if err == nil {
-		err = s.Hub.MarkDone(ctx, protocol.NameAtHub(ref)) // the watch may not have shown the claim
+		err = s.Hub.MarkDone(ctx, protocol.NameAtHub(ref)) // the claim may not be cached yet
 	}
 	if err != nil {
 		facts.Ended = false
@@ -193,8 +191,8 @@ func (r *Reconciler) recordWorkAtHub(ctx context.Context, s *snapshot, ref *v1al
 	}
 }
 
-// addHubResponse adds to a request what the hub says. One that skips a lock that is held has to wait for
-// that, unless the hub is away.
+// addHubResponse adds the hub's response to a request. A try-lock waits for the response, unless the hub is
+// unreachable.
 func (r *Reconciler) addHubResponse(ctx context.Context, s *snapshot, request *protocol.Request) error {
 	c, response := s.Hub.Claims[request.Ref.UID], &request.AtHub
 	reason := reasonOf(c)
@@ -242,7 +240,7 @@ func (h *hubSnapshot) whyWaiting(lock types.NamespacedName, c *v1alpha1.LockClai
 	return ""
 }
 
-// renewIfDue renews the claim of somebody who waits, or whose hold was revoked and has yet to end.
+// renewIfDue renews the hub claim of a waiter, or of a revoked hold that has not ended.
 func (r *Reconciler) renewIfDue(ctx context.Context, s *snapshot, c *v1alpha1.LockClaim) {
 	if c == nil || c.Spec.RenewSeconds == nil || !s.Hub.Available() {
 		return
@@ -268,8 +266,8 @@ func messageOf(c *v1alpha1.LockClaim) string {
 	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition).Message
 }
 
-// confirmHoldAtHub returns the slots of a hold, separated by commas. If the lock lives in a hub, it makes sure
-// that the hub has shown the hold after the Job or claim was read.
+// confirmHoldAtHub returns the slots of a hold, separated by commas. For a hub lock, it verifies that the hub
+// confirmed the hold after the Job or claim was read.
 func (r *Reconciler) confirmHoldAtHub(ctx context.Context, d *decision, h v1alpha1.Hold) (slots string, err error) {
 	s := &d.snapshot
 	if s.Lock.Spec.Hub == nil {

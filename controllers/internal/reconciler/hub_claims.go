@@ -21,12 +21,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// hubBackoff is the pause before a hub is asked again whose tokens are too low. Meanwhile, other clusters
-// can have the lock.
+// hubBackoff is the retry delay after a hub has issued a token that is too low. Other clusters can use the lock
+// meanwhile.
 const hubBackoff = 20 * time.Second
 
-// applyToHub asks the hub for the lock, for each that waits here, and gives up there what nobody here
-// needs any more. If the hub refuses something, those that wait are told.
+// applyToHub creates a hub claim for each local waiter, and deletes the obsolete ones. Rejections are reported to the
+// waiters.
 func (r *Reconciler) applyToHub(ctx context.Context, d *decision, e protocol.Effects) error {
 	if !d.Hub.Available() {
 		return nil
@@ -63,7 +63,7 @@ func (r *Reconciler) writeToHub(ctx context.Context, d *decision, e protocol.Eff
 	return errs
 }
 
-// claimAtHub asks the hub for the lock, for one that waits here.
+// claimAtHub creates the hub claim of a local waiter.
 func (r *Reconciler) claimAtHub(ctx context.Context, d *decision, w protocol.Request) error {
 	// Another replica may have withdrawn a token that was too low before this one saw it.
 	if w.RevokedToken != 0 && w.RevokedToken < d.State.Status.FencingToken && !d.hubHasReachedLocalToken() && !r.Tracker.TakeRetry(w.Ref.UID, hubBackoff) {
@@ -102,11 +102,10 @@ func (s *snapshot) hubHasReachedLocalToken() bool {
 	return false
 }
 
-// releaseAtHub deletes a claim at the hub, unless somebody here holds the lock with it.
+// releaseAtHub deletes a hub claim, unless a local hold uses it.
 //
-// Nobody must be started under it after that, and another replica may be about to do so: it saw the claim
-// before. So the Job or LockClaim must be one that can't start any more, or the claim one that was never
-// granted the lock. Otherwise the Job or LockClaim is changed first, and its start is refused then.
+// Another replica may be about to start a requester under the claim. Deleting it is safe only if the requester can no
+// longer start, or the claim was never granted. Otherwise the requester is updated first, so that the start conflicts.
 func (r *Reconciler) releaseAtHub(ctx context.Context, d *decision, uid types.UID, c *v1alpha1.LockClaim) error {
 	holds := slices.ContainsFunc(d.Stored.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == uid })
 	if holds || c.DeletionTimestamp != nil || protocol.AwaitsRecordAtHub(c) {
@@ -149,8 +148,8 @@ func (r *Reconciler) hubClaimRequester(ctx context.Context, lock types.Namespace
 	return requester, user, nil
 }
 
-// deleteAtHub deletes a claim at a hub. If the lock here remembers that its work has succeeded, it tells the
-// hub instead. The claim is deleted when the hub has noted that: then it has lost its hold.
+// deleteAtHub deletes a hub claim. If the local lock has recorded its work, it marks the claim as done instead. The
+// claim is deleted once the hub has recorded the work and ended the hold.
 func deleteAtHub(ctx context.Context, d *decision, h *hub.Hub, c *v1alpha1.LockClaim) error {
 	if c.Status.FencingToken == 0 || protocol.HasEndedAtHub(c) || d.Stored == nil || !(protocol.State{Status: d.Stored.Status}).HasDone(c.Spec.Once) {
 		return h.Delete(ctx, c)
@@ -171,10 +170,8 @@ func (r *Reconciler) cleanUpFormerHubs(ctx context.Context, d *decision) time.Du
 	return after
 }
 
-// releaseAtFormerHubs deletes the claims for a lock at the hubs where it does not live: it may have moved, or it
-// was deleted, for example with its namespace, while pods still run. If this cluster knows one hub by two names,
-// it sees the claims of the lock's hub under the other name, too, and leaves them alone. It returns how long until
-// it has to look again.
+// releaseAtFormerHubs deletes a lock's claims at hubs that it no longer uses, because it has moved or was deleted. It
+// skips the current hub under an alias. It returns when to check again.
 func (r *Reconciler) releaseAtFormerHubs(ctx context.Context, d *decision) (time.Duration, error) {
 	lives := ""
 	if d.Stored != nil && d.Stored.Spec.Hub != nil {
@@ -185,9 +182,9 @@ func (r *Reconciler) releaseAtFormerHubs(ctx context.Context, d *decision) (time
 	for _, other := range r.Hubs.Except(lives) {
 		claims, err := other.Claims(ctx, d.Key)
 		if err != nil || len(claims) == 0 {
-			continue // if the hub does not answer, the lock is woken when it does
+			continue // the lock is enqueued when the hub recovers
 		}
-		live := &v1alpha1.DistLock{} // the cache may show the lock as it was before it moved to this hub
+		live := &v1alpha1.DistLock{} // the cached lock may predate its move to this hub
 		if err := r.Live.Get(ctx, d.Key, live); client.IgnoreNotFound(err) != nil || live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name {
 			again, errs = PollInterval, append(errs, client.IgnoreNotFound(err))
 			continue
@@ -206,8 +203,8 @@ func (r *Reconciler) releaseAtFormerHubs(ctx context.Context, d *decision) (time
 	return again, errors.Join(errs...)
 }
 
-// mayBeWorking reports whether the Job for which a claim at a hub stands has pods that may run, or whether the
-// LockClaim does that was told that it has the lock.
+// mayBeWorking reports whether the local Job of a hub claim may have running pods, or its local LockClaim has been
+// granted.
 func (r *Reconciler) mayBeWorking(ctx context.Context, c *v1alpha1.LockClaim) (bool, error) {
 	ref, namespace := protocol.RepresentedBy(c)
 	if queue.KindOf(ref) == queue.Job {

@@ -25,7 +25,7 @@ import (
 type jobsSnapshot struct {
 	Jobs          map[types.UID]*batchv1.Job
 	PodsLeft      map[types.UID][]corev1.Pod  // the pods that must terminate before the Job's hold ends
-	LatePods      map[types.UID]time.Duration // how much longer a deleted Job may get a pod
+	LatePods      map[types.UID]time.Duration // the remaining grace period of each deleted Job
 	BadRequests   []report.BadRequest
 	jobNamespaces map[types.UID]string // of the Jobs outside the lock's namespace
 }
@@ -36,7 +36,7 @@ func newJobsSnapshot() jobsSnapshot {
 	}
 }
 
-// recordNamespace notes where the Job of a hold or request is.
+// recordNamespace records the namespace of a referenced Job.
 func (s *snapshot) recordNamespace(ref *v1alpha1.ObjectRef) {
 	if namespace := protocol.NamespaceOf(ref, s.Key.Namespace); namespace != s.Key.Namespace {
 		s.jobNamespaces[ref.UID] = namespace
@@ -50,12 +50,12 @@ func (s *snapshot) namespaceOf(job types.UID) string {
 	return s.Key.Namespace
 }
 
-// findJob returns the Job that a ref names, or nil if there is none with this uid.
+// findJob returns the referenced Job, or nil if it is gone.
 func (r *Reconciler) findJob(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (*batchv1.Job, error) {
 	return findOnce(ctx, r, l, l.Jobs, ref)
 }
 
-// liveJob reads a Job at the API server. It returns nil if there is none with this uid.
+// liveJob reads the referenced Job from the API server. It returns nil if the Job is gone.
 func (r *Reconciler) liveJob(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (*batchv1.Job, error) {
 	job := &batchv1.Job{}
 	if found, err := r.findLive(ctx, namespace, ref, job); err != nil || !found {
@@ -95,9 +95,9 @@ func isUnrelated(job *batchv1.Job, lock types.NamespacedName) bool {
 	return !requestsLock(job, lock) && (job.Namespace != lock.Namespace || job.Labels[v1alpha1.GatedLabel] == "")
 }
 
-// pinnedRequest returns what the Job behind a hold requested at its grant, and whether the lock must store
-// that. Without a record, the Job's current request counts. A started Job's empty request is not worth
-// restoring after an older client has dropped it, which would take a write for each of its renewals.
+// pinnedRequest returns what a hold's Job requested when it was granted, and whether the lock must store that. Without
+// a stored request, it uses the Job's current one. An empty request of a started Job is not restored, because an older
+// client would drop it again with each renewal.
 func (r *Reconciler) pinnedRequest(l *load, h v1alpha1.Hold, holder protocol.JobState) (pin v1alpha1.PinnedRequest, store bool) {
 	if h.Ref.APIVersion == v1alpha1.SeveralLocks { // it has neither work nor a group
 		return pin, false
@@ -114,8 +114,7 @@ func (r *Reconciler) pinnedRequest(l *load, h v1alpha1.Hold, holder protocol.Job
 	return pin, pin.Once != "" || pin.Supersede != "" || holder.Pods == protocol.StoppedUntilResumed
 }
 
-// stateOfHolder returns the state of the Job behind a hold, which is nil if it is gone, and whether the lock allows
-// its request.
+// stateOfHolder returns the state of a hold's Job, which may be nil, and whether the lock allows its request.
 func (r *Reconciler) stateOfHolder(l *load, h v1alpha1.Hold, job *batchv1.Job) (state protocol.JobState, allowed bool) {
 	if job == nil || job.DeletionTimestamp != nil {
 		return r.stateOfDeletedHolder(h, job), false
@@ -144,9 +143,8 @@ func (r *Reconciler) stateOfDeletedHolder(h v1alpha1.Hold, job *batchv1.Job) pro
 	return state
 }
 
-// jobOfHold returns the Job of a hold, or nil if it is gone. The cache may still show the
-// Job as it was under an earlier hold. So if the Job doesn't do what this hold stands for,
-// it is read again at the API server.
+// jobOfHold returns the Job of a hold, or nil if it is gone. A cached Job that contradicts the hold may date from an
+// earlier hold, and is read again from the API server.
 func (r *Reconciler) jobOfHold(ctx context.Context, l *load, h v1alpha1.Hold) (*batchv1.Job, error) {
 	job, err := r.findJob(ctx, l, h.Ref)
 	if err != nil || job == nil || h.RevokeTime != nil || !jobstate.Of(job).OutOfSync(h) {
@@ -190,8 +188,8 @@ func (r *Reconciler) requestOfJob(ctx context.Context, l *load, entry queue.Entr
 	return r.annotatedRequest(l, job, running), nil
 }
 
-// annotatedRequest returns what a Job requests in its annotations, and notes if that is impossible.
-// An impossible request of a Job that may have pods still keeps others from the lock.
+// annotatedRequest returns the request in a Job's annotations, and records whether it is invalid. An invalid request
+// still blocks the lock while the Job may have pods.
 func (r *Reconciler) annotatedRequest(l *load, job *batchv1.Job, running bool) *protocol.Request {
 	request := objects.Job{Job: job}.Request(l.Lock.Spec)
 	request.Running = running
@@ -239,14 +237,11 @@ func (r *Reconciler) applyToJob(ctx context.Context, d *decision, e protocol.Eff
 	return nil
 }
 
-// resume starts the Job and gives it its fencing token and slots, unless the Job has changed
-// since it was read. The hold was proven after that. A revocation changes the Job's
-// annotations before it ends the hold. So a resume that arrives late is refused.
+// resume starts a Job with its fencing token and slots. The patch fails if the Job has changed since it was read. A
+// revocation annotates the Job before it ends the hold, so a delayed resume is rejected.
 //
-// A Job that has run before has a start time. Kubernetes before 1.36 then doesn't allow
-// changes to its pod template. So the start time is removed first, but only now that the
-// Job holds the lock again. Without a start time, a Job that may still have pods would look
-// like one that has never started.
+// Before Kubernetes 1.36, a Job with a start time has an immutable pod template. The start time is removed only now,
+// under the new hold. Any earlier, a Job that may still have pods would appear never to have started.
 func (r *Reconciler) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hold, slots string) error {
 	if job.Status.StartTime != nil {
 		if err := r.patchJobStatus(ctx, job, append(objects.TestUnchanged(job, true), objects.Remove("/status/startTime"))); err != nil {

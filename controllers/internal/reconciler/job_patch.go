@@ -19,9 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// PatchJob patches a Job. It fails with gather.ErrStale if the Job is gone, has changed
-// since it was read, or can't be changed yet. If somebody's policy or webhook refuses the
-// patch, an event says so.
+// PatchJob patches a Job. It returns ErrStale if the Job is gone, has changed, or can't be changed yet. It records an
+// event if admission rejects the patch.
 func (r *Reconciler) PatchJob(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
 	return r.handlePatchError(ctx, job, r.Client.Patch(ctx, job.DeepCopy(), ops, patchOptions(job)))
 }
@@ -31,8 +30,7 @@ func (r *Reconciler) patchJobStatus(ctx context.Context, job *batchv1.Job, ops o
 	return r.handlePatchError(ctx, job, r.Client.Status().Patch(ctx, job.DeepCopy(), ops, &client.SubResourcePatchOptions{PatchOptions: *patchOptions(job)}))
 }
 
-// patchOptions returns the options for a patch. The cache never shows a Job that is not
-// gated, so don't wait for it.
+// patchOptions returns the options for a patch. An ungated Job is never cached, so the client must not wait for it.
 func patchOptions(job *batchv1.Job) *client.PatchOptions {
 	return &client.PatchOptions{DisableReadYourWritesConsistency: job.Labels[v1alpha1.GatedLabel] == ""}
 }
@@ -40,8 +38,7 @@ func patchOptions(job *batchv1.Job) *client.PatchOptions {
 // handlePatchError finds out why a patch failed, if it did.
 func (r *Reconciler) handlePatchError(ctx context.Context, job *batchv1.Job, err error) error {
 	if apierrors.IsInvalid(err) {
-		// Either a test of the patch has failed, or somebody's policy has refused it. The
-		// API server answers both in the same way.
+		// The API server reports a failed test and an admission rejection in the same way.
 		live, readErr := r.liveJob(ctx, protocol.JobRef(job.Name, job.UID), job.Namespace)
 		if readErr != nil || live == nil || !objects.SameForPatch(live, job) || isTemplateStillImmutable(job, err) {
 			return fmt.Errorf("%w: %w", ErrStale, err)
@@ -57,10 +54,9 @@ func (r *Reconciler) handlePatchError(ctx context.Context, job *batchv1.Job, err
 	return nil
 }
 
-// isTemplateStillImmutable reports whether the API server refused a change of the pod template because
-// the Job controller has not finished suspending the Job: the Suspended condition is
-// missing, or the Job still has pods. Kubernetes 1.36.0 and 1.36.1 also refuse it if the
-// Job has never run.
+// isTemplateStillImmutable reports whether a pod template update was rejected because the Job is not fully suspended:
+// it lacks the Suspended condition or still has pods. Kubernetes 1.36.0 and 1.36.1 also reject it for a Job that has
+// never run.
 func isTemplateStillImmutable(job *batchv1.Job, err error) bool {
 	var refused apierrors.APIStatus
 	if !errors.As(err, &refused) || refused.Status().Details == nil || objects.HasCondition(job, batchv1.JobSuspended) && job.Status.Active == 0 {
@@ -69,8 +65,7 @@ func isTemplateStillImmutable(job *batchv1.Job, err error) bool {
 	return slices.ContainsFunc(refused.Status().Details.Causes, func(c metav1.StatusCause) bool { return c.Field == "spec.template" })
 }
 
-// reportRejection counts, and tells in an event, that somebody's policy or webhook refuses to
-// change a Job.
+// reportRejection counts an admission rejection of a Job update, and records an event.
 func (r *Reconciler) reportRejection(job *batchv1.Job, err error) {
 	if !IsRejection(err) {
 		return

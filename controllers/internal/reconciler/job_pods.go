@@ -74,8 +74,7 @@ func (r *Reconciler) podsOfDecidedJobEnded(ctx context.Context, l *load, h v1alp
 	return ended && waited >= grace, err
 }
 
-// podsOfDeletedJobEnded reports whether a Job that is deleted, or is being deleted, has no
-// pods left that may run, and gets no more.
+// podsOfDeletedJobEnded reports whether a deleted or terminating Job has no running pods, and can get no more.
 func (r *Reconciler) podsOfDeletedJobEnded(ctx context.Context, l *load, job types.UID, allPodsSeen bool) (bool, error) {
 	gone := r.Tracker.MarkEnded(job)
 	if !allPodsSeen && gone >= tracker.ShortPodCreationGrace && gone < tracker.PodCreationGrace {
@@ -120,10 +119,8 @@ var mayRunSelector = fields.AndSelectors(
 	fields.OneTermNotEqualSelector("status.phase", string(corev1.PodSucceeded)),
 	fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed)))
 
-// podsEnded reports whether none of a Job's pods may still run, according to a live list. A
-// pod that is being deleted may run until its phase says that it has ended. If pods are
-// left, the watch on pods says when to look again. But it doesn't for a pod that is not in the
-// cache or doesn't name the lock. Then the lock is looked at again after a pause.
+// podsEnded reports whether all of a Job's pods have ended, according to a live list. A terminating pod counts as
+// running until its phase is terminal. If a remaining pod is not watched, the lock is polled.
 func (r *Reconciler) podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {
 	pods, err := r.podsOf(ctx, l.namespaceOf(job), job, mayRunSelector, 1)
 	if err != nil || len(pods) == 0 {
@@ -143,10 +140,8 @@ func (r *Reconciler) hasRunningPods(ctx context.Context, namespace string, job t
 	return len(pods) > 0, err
 }
 
-// podsOf lists pods at the API server: those that the selector finds, and that have the
-// Job's uid as a label. It stops when it has found as many as the limit; zero means no
-// limit. A page may be empty although others follow. So podsOf reads to the last page
-// before it returns none.
+// podsOf lists a Job's pods that match a selector from the API server, up to limit, or all for zero. It continues past
+// empty pages, because more may follow.
 func (r *Reconciler) podsOf(ctx context.Context, namespace string, job types.UID, which fields.Selector, limit int64) ([]corev1.Pod, error) {
 	var found []corev1.Pod
 	for next := ""; ; {
@@ -163,10 +158,9 @@ func (r *Reconciler) podsOf(ctx context.Context, namespace string, job types.UID
 	}
 }
 
-// deletedJobHasAllPods reports whether a deleted Job has as many pods as it may have at a
-// time, according to a live list. By now the Job controller knows that the Job is deleted.
-// It replaces a pod only after that has ended. So no other pod is being created, and none
-// will be.
+// deletedJobHasAllPods reports whether a deleted Job has its maximum number of concurrent pods, according to a live
+// list. The Job controller replaces a pod only after it has ended, and by now knows of the deletion, so no further pod
+// can be created.
 func (r *Reconciler) deletedJobHasAllPods(ctx context.Context, l *load, job types.UID) (bool, error) {
 	most := r.Tracker.Job(job).MaxPods
 	if most == 0 {

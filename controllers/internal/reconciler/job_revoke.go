@@ -17,12 +17,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// requeueRevokedJob suspends the Job of a revoked hold and puts it at the end of the queue.
-// If the Job was resumed, it has to start first. Only then does its Suspended condition
-// prove later that no pod is under way.
+// requeueRevokedJob suspends the Job of a revoked hold, and moves it to the end of the queue. It waits for a resumed
+// Job to start, because only then will the Suspended condition prove that no pod creation is in flight.
 func (r *Reconciler) requeueRevokedJob(ctx context.Context, d *decision, job *batchv1.Job, f protocol.JobState, h v1alpha1.Hold) error {
 	if !f.Suspended && !f.Started {
-		return nil // its next event comes when it has started
+		return nil // the Job's start triggers another reconcile
 	}
 	if err := r.awaitCounting(ctx, d, job, h); err != nil {
 		return err
@@ -64,9 +63,8 @@ func (r *Reconciler) restoreStartTimes(ctx context.Context, d *decision) (errs [
 	return errs
 }
 
-// endOfQueue returns the time to write down for a Job that now joins the end of the queue.
-// It is later than the times of all others in the queue. These come from the API server's
-// clock, which may be ahead of this one.
+// endOfQueue returns a queue time later than that of every waiter. Their times come from the API server's clock, which
+// may be ahead.
 func (r *Reconciler) endOfQueue(lock types.NamespacedName) time.Time {
 	now, last := r.Clock.Now(), r.Index.LatestSince(lock)
 	if now.Unix() <= last.Unix() {

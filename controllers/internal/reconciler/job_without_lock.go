@@ -14,14 +14,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// confirmRunsWithoutLock checks, at the API server, whether a Job really runs without the
-// lock. It returns the Job as it is now, or nil if the Job doesn't want the lock any more,
-// and whether the Job may have pods. If the Job is stopped, a live list of its pods says
-// so, because the Job's status may lag.
+// confirmRunsWithoutLock uses live reads to confirm that a Job runs without its lock. It returns the current Job, or
+// nil if that no longer requests the lock, and whether it may have pods. For a stopped Job it lists the pods, because
+// the Job's status may lag.
 //
-// A Job gets the lock before it runs. So the Job is read first, and the lock after it. If
-// the lock has changed since it was gathered, the Job may hold it now, and
-// confirmRunsWithoutLock fails with ErrStale.
+// A grant precedes the Job's start, so the Job is read before the lock. If the lock has changed since the snapshot,
+// the Job may now hold it, and the result is ErrStale.
 func (r *Reconciler) confirmRunsWithoutLock(ctx context.Context, l *load, job *batchv1.Job) (*batchv1.Job, bool, error) {
 	live, err := r.liveJob(ctx, protocol.JobRef(job.Name, job.UID), job.Namespace)
 	if err != nil || live == nil || !jobstate.Of(live).IsActive() {
@@ -57,8 +55,8 @@ func (r *Reconciler) isEndingWithoutPods(ctx context.Context, l *load, job *batc
 		}
 		return ended, err
 	}
-	// An older replica releases a lock as soon as the Job's only pod has succeeded. Nothing is noted here, so
-	// the Job is checked again until it has finished.
+	// An older replica releases a lock as soon as the Job's only pod has succeeded. Nothing is recorded here, so the
+	// Job is rechecked until it has finished.
 	if known, _ := r.Index.Find(l.Key, job.UID); known.Finding != queue.HoldEnded {
 		return false, nil
 	}
@@ -70,8 +68,8 @@ func (r *Reconciler) isEndingWithoutPods(ctx context.Context, l *load, job *batc
 	return r.podsEnded(ctx, l, job.UID)
 }
 
-// requestOfDeletedJob keeps others from the lock while a deleted Job still has pods that
-// run without the lock. If the Job has a hold, loadJobHold sees to that.
+// requestOfDeletedJob blocks the lock while a deleted Job has pods that run without it. loadJobHold handles a Job with
+// a hold.
 func (r *Reconciler) requestOfDeletedJob(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
 	now, _ := r.Index.Find(l.Key, entry.UID)
 	owner := protocol.JobOwner(entry.Name, entry.UID)
@@ -99,8 +97,7 @@ func (r *Reconciler) podsOfJobWithoutHoldEnded(ctx context.Context, l *load, ent
 	return ended, err
 }
 
-// blockingRequest returns an Exclusive request. It is for a Job that may have pods,
-// if nobody can say any more what it asks for.
+// blockingRequest returns an Exclusive request for a Job that may have pods, and whose request is unknown.
 func (r *Reconciler) blockingRequest(l *load, owner string, ref *v1alpha1.ObjectRef) *protocol.Request {
 	return &protocol.Request{
 		Waiter:  protocol.NewWaiter(l.Lock.Spec, owner, new(v1alpha1.Exclusive), nil, nil, ref),
@@ -108,13 +105,13 @@ func (r *Reconciler) blockingRequest(l *load, owner string, ref *v1alpha1.Object
 	}
 }
 
-// suspendJobsWithoutLock suspends the Jobs that run without the lock. They are the first
-// in the queue until their pods have ended, so nobody else gets the lock.
+// suspendJobsWithoutLock suspends the Jobs that run without the lock. They stay at the head of the queue until their
+// pods have ended, which blocks other grants.
 func (r *Reconciler) suspendJobsWithoutLock(ctx context.Context, d *decision, waiting []protocol.Request) []error {
 	var errs []error
 	for _, w := range waiting {
 		if !w.Running {
-			break // those that run come first
+			break // running requests sort first
 		}
 		if job := d.Jobs[w.Ref.UID]; job != nil && jobstate.Of(job).CanStart() {
 			errs = append(errs, r.suspendStartedJob(ctx, job))
@@ -125,7 +122,7 @@ func (r *Reconciler) suspendJobsWithoutLock(ctx context.Context, d *decision, wa
 
 func (r *Reconciler) suspendStartedJob(ctx context.Context, job *batchv1.Job) error {
 	if !jobstate.Of(job).Started {
-		return nil // its next event comes when it has started
+		return nil // the Job's start triggers another reconcile
 	}
 	return r.PatchJob(ctx, job, append(objects.TestUnchanged(job, false), objects.Set("/spec/suspend", true)))
 }

@@ -22,13 +22,11 @@ import (
 // yet. Read it again and decide again.
 var ErrStale = errors.New("it changed meanwhile")
 
-// maxCacheLag is how long a read waits until the cache shows this process's own writes. After
-// that, it goes to the API server.
+// maxCacheLag is how long a read waits for the cache to reflect this process's writes before it uses the API server.
 const maxCacheLag = 3 * time.Second
 
-// read reads an object from the cache, once that shows this process's own writes of the
-// object. If a watch is stuck, that may take too long. Then this reconcile reads at the API
-// server from now on. It also does so for an object that is too large to be cached whole.
+// read reads an object from the cache. If the cache lags by more than maxCacheLag, the rest of the reconcile uses live
+// reads. A truncated object is also read live.
 func (r *Reconciler) read(ctx context.Context, l *load, key types.NamespacedName, o client.Object) error {
 	if !l.lagging {
 		cached, cancel := context.WithTimeout(ctx, maxCacheLag)
@@ -47,9 +45,8 @@ func (r *Reconciler) read(ctx context.Context, l *load, key types.NamespacedName
 	return r.Live.Get(ctx, key, o)
 }
 
-// find reads an object, and reports whether it exists. If the cache doesn't have it with
-// this uid, find looks at the API server. If the object is there, no watch will tell when
-// it changes or goes. So the lock is looked at again after a pause.
+// find reads a referenced object, and reports whether it exists. After a cache miss it uses a live read. If that finds
+// the object, the lock is polled, because the object may not be watched.
 func (r *Reconciler) find(ctx context.Context, l *load, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, l.Key.Namespace), Name: ref.Name}
 	if !canExist(ref, l.Key.Namespace) {
@@ -88,7 +85,7 @@ func (r *Reconciler) findLive(ctx context.Context, namespace string, ref *v1alph
 	return true, nil
 }
 
-// findOnce looks for an object only if it was not found before.
+// findOnce is like find, but reuses an object that is already in the snapshot.
 func findOnce[T any, O interface {
 	*T
 	client.Object

@@ -19,8 +19,8 @@ type missingLockSnapshot struct {
 	Remedy      string             // what a user can do about it
 }
 
-// loadMissingLock is for a lock that does not exist. If Jobs or claims name it, there is
-// still something to decide: they wait, and a Job that runs all the same is suspended.
+// loadMissingLock loads the requests for a lock that does not exist. They wait, and a Job that is running is
+// suspended.
 func (r *Reconciler) loadMissingLock(ctx context.Context, l *load) error {
 	if !r.IsRequested(l.Key) {
 		return nil

@@ -27,7 +27,7 @@ import (
 
 // multiLockSnapshot has the multi-lock requests that name a lock, by UID.
 type multiLockSnapshot struct {
-	MultiLocks map[types.UID]MultiLock // those that can advance
+	MultiLocks map[types.UID]MultiLock // the requests that can advance
 	InHub      map[types.UID]string    // the hub lock that a request names, if any
 }
 
@@ -35,8 +35,8 @@ func newMultiLockSnapshot() multiLockSnapshot {
 	return multiLockSnapshot{MultiLocks: map[types.UID]MultiLock{}, InHub: map[types.UID]string{}}
 }
 
-// lockSet has the locks of a multi-lock request, in the order in which it names them. A lock that
-// doesn't exist has a Missing state. They may share memory with the cache, so don't modify them.
+// lockSet holds the locks of a multi-lock request, in request order. A nonexistent lock has a Missing state. They may
+// share memory with the cache, and must not be modified.
 type lockSet struct {
 	Objects []*v1alpha1.DistLock
 	States  []protocol.State
@@ -65,15 +65,14 @@ func (r *Reconciler) loadMultiLocks(ctx context.Context, l *load) error {
 	return nil
 }
 
-// loadMultiLock adds a request to the facts, and reports whether it can advance. It reads from the
-// API server only if the cache shows something to do. A request that has started may already have
-// released some locks, so it is read before them.
+// loadMultiLock adds a request to the snapshot, and reports whether it can advance. It uses live reads only if the
+// cache indicates progress. The request is read before its locks, because a started one may have released some.
 func (r *Reconciler) loadMultiLock(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (found bool, err error) {
 	m := MultiLock{Requester: l.requester(ref)}
 	facts := func() protocol.MultiLockFacts {
 		return protocol.MultiLockFacts{Locks: m.States, Request: m.Request, Reserves: l.reserver == ref.UID}
 	}
-	// Until the watch shows the request, it may not show earlier waiters either.
+	// If the request is not cached yet, earlier waiters may be missing too.
 	if _, watched := r.Index.Find(l.Key, ref.UID); !watched || m.Requester == nil || !m.AwaitsStart() {
 		return false, nil
 	}
@@ -132,7 +131,7 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 	return set, nil
 }
 
-// addMultiLock adds the multi-lock requests. They block no one, except for the one that reserves.
+// addMultiLock adds the multi-lock requests. Only the one that is reserving blocks other waiters.
 func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
 	multiLock := r.Index.MultiLockWaiters(l.Key, protocol.Limits.MultiLock)
 	if len(multiLock) == 0 {
@@ -150,7 +149,7 @@ func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
 			return err
 		}
 		names := objects.LocksIn(l.Key.Namespace, entry.Locks)
-		set, err := readLocks(ctx, r.Client, names) // a lagging cache only makes it join another queue
+		set, err := readLocks(ctx, r.Client, names) // with a stale cache, the request at worst joins another queue
 		if err != nil {
 			return err
 		}
@@ -273,15 +272,15 @@ func (r *Reconciler) startMultiLock(ctx context.Context, d *decision, requester 
 	return err
 }
 
-// isRegranted reports whether somebody who wants several locks has only got a greater token.
+// isRegranted reports whether a multi-lock holder has only received a higher token.
 func isRegranted(lock *v1alpha1.DistLock, uid types.UID) bool {
 	return slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool {
 		return h.Ref != nil && h.Ref.UID == uid && h.Ref.APIVersion == v1alpha1.SeveralLocks
 	})
 }
 
-// enqueueMultiLockPeers wakes the locks that somebody wants together with this one. It may be their
-// turn now, or somebody has got this one and joins the queue of another.
+// enqueueMultiLockPeers enqueues the locks that are requested together with this one, because their multi-lock
+// requests may now advance.
 func (r *Reconciler) enqueueMultiLockPeers(q workQueue, lock *v1alpha1.DistLock) {
 	for _, entry := range r.Index.MultiLockWaiters(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
 		for _, name := range protocol.LockNames(entry.Locks) {

@@ -21,8 +21,8 @@ import (
 
 const cannotCreate = "The controller can't create it: "
 
-// findParent finds out whether the missing lock is one for a key, and has to be made. It reads
-// at the API server, as protocol.LockForKey asks for.
+// findParent determines whether a missing lock is a key that must be created. It uses a live read, as
+// protocol.LockForKey requires.
 func (r *Reconciler) findParent(ctx context.Context, l *load) error {
 	name := protocol.ParentOf(l.Key.Name)
 	if name == "" {
@@ -82,7 +82,8 @@ func (r *Reconciler) createKey(ctx context.Context, s snapshot) (snapshot, error
 	}
 }
 
-// leaveMissing schedules a retry. During an uninstall it clears g.Lock, so that no running Job is stopped.
+// leaveMissing schedules a retry. During an uninstall it clears the snapshot's lock, so that no running Job is
+// stopped.
 func (r *Reconciler) leaveMissing(ctx context.Context, s snapshot) (snapshot, error) {
 	s.recheckAfter(PollInterval)
 	uninstalled, err := r.isUninstalled(ctx)
@@ -232,7 +233,7 @@ func (r *Reconciler) saveTokenInParent(ctx context.Context, parent types.Namespa
 	return err
 }
 
-// enqueueRequestedKeys wakes the locks for keys of a lock that somebody wants. They can be made now.
+// enqueueRequestedKeys enqueues the requested keys of a parent, which can now be created.
 func (r *Reconciler) enqueueRequestedKeys(q workQueue, parent *v1alpha1.DistLock) {
 	isForKey := func(name string) bool { return protocol.ParentOf(name) == parent.Name }
 	for _, lock := range r.Index.Locks(parent.Namespace, isForKey) {
@@ -240,11 +241,11 @@ func (r *Reconciler) enqueueRequestedKeys(q workQueue, parent *v1alpha1.DistLock
 	}
 }
 
-// enqueueExistingKeys wakes the locks that were created for a parent's keys, so that they follow it.
+// enqueueExistingKeys enqueues the existing keys of a parent, so that they inherit its changes.
 func (r *Reconciler) enqueueExistingKeys(q workQueue, parent *v1alpha1.DistLock) {
 	var locks v1alpha1.DistLockList
 	err := r.Client.List(context.Background(), &locks, client.InNamespace(parent.Namespace), client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
-	if err != nil { // the cache is not there yet, and will show all locks when it is
+	if err != nil { // the cache has not started, and will enqueue every lock when it does
 		return
 	}
 	for i := range locks.Items {

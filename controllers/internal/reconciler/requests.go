@@ -23,12 +23,11 @@ type requestSet struct {
 	reserver  types.UID                       // the multi-lock request that may reserve locks, if any
 }
 
-// unseen is the Seen of a request that the watch has yet to show.
+// unseen is the FirstVersion of a request that is not cached yet.
 const notYetWatched = math.MaxInt64
 
-// loadRequests makes the requests that can matter for this decision: of the holders, of
-// the stored queue, of the first that wait, and of those that always need a check. The
-// others are only counted.
+// loadRequests loads the requests that can affect this decision: the holders, the stored queue, the first waiters, and
+// those that always need a check. The others are only counted.
 func (r *Reconciler) loadRequests(ctx context.Context, l *load) error {
 	if err := r.addHoldersAndQueue(ctx, l); err != nil {
 		return err
@@ -59,8 +58,8 @@ func (r *Reconciler) loadRequests(ctx context.Context, l *load) error {
 	return nil
 }
 
-// addHoldersAndQueue makes the requests of the holders and of the stored queue. A holder
-// whose hold ends may want the lock again.
+// addHoldersAndQueue loads the requests of the holders and of the stored queue. A holder whose hold ends may request
+// the lock again.
 func (r *Reconciler) addHoldersAndQueue(ctx context.Context, l *load) error {
 	for _, ref := range protocol.RefsIn(l.Lock.Status) {
 		kind := queue.KindOf(ref)
@@ -93,9 +92,8 @@ func (r *Reconciler) addQueueHead(ctx context.Context, l *load) error {
 	}
 }
 
-// addFirstWaiters makes the requests of those that wait, in their order. It stops when
-// nobody further back could be granted the lock now or get a place in the stored queue.
-// Nobody behind an Exclusive request can be granted the lock.
+// addFirstWaiters loads waiters in order, until no later one could be granted the lock or fit into the stored queue.
+// An Exclusive request blocks all later grants.
 func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
 	var last queue.Entry
 	blocks := l.State.BlocksLaterRequests(l.Observed.Holds)
@@ -106,7 +104,7 @@ func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
 		}
 		for _, last = range next {
 			if !r.allows(l, last) {
-				continue // it is only looked at to tell it, and when it gives up
+				continue // it is loaded only for reports and timeouts
 			}
 			request, err := r.requestOf(ctx, l, last)
 			if err != nil {
@@ -140,13 +138,12 @@ func (r *Reconciler) postpones(l *load, entry queue.Entry) bool {
 	return true
 }
 
-// allows reports whether the lock may be taken from the namespace of a Job or claim.
+// allows reports whether the lock allows the namespace of a Job or claim.
 func (r *Reconciler) allows(l *load, entry queue.Entry) bool {
 	return entry.Namespace == "" || l.State.Missing || protocol.Allows(l.Lock.Spec, l.Key.Namespace, entry.Namespace)
 }
 
-// requestOf returns the request of a Job or claim as it is now, or nil if it doesn't want
-// the lock.
+// requestOf returns the current request of a Job or claim, or nil if it has none.
 func (r *Reconciler) requestOf(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
 	if request, done := l.requests[entry.UID]; done {
 		return request, nil
@@ -162,7 +159,7 @@ func (r *Reconciler) requestOf(ctx context.Context, l *load, entry queue.Entry) 
 	case queue.Other:
 	}
 	if err == nil && request == nil && l.Jobs[entry.UID] == nil && l.Claims[entry.UID] == nil {
-		r.Index.MarkDeleted(l.Key, entry.UID) // the API server says that it is gone
+		r.Index.MarkDeleted(l.Key, entry.UID) // confirmed by a live read
 	}
 	switch namespace := cmp.Or(entry.Namespace, l.Key.Namespace); {
 	case request == nil || request.Running:

@@ -20,14 +20,13 @@ type ServerClock struct {
 
 	mu    sync.Mutex
 	ahead time.Duration // how much the server's clock is ahead of the local one
-	asked time.Time     // when the server was asked last, by the local clock; zero: never
+	asked time.Time     // local time of the last query; zero if none
 }
 
-// offsetLifetime is how long the difference between the clocks is relied on. Somebody may set one of
-// them.
+// offsetLifetime is how long a measured clock offset is trusted, because either clock can be reset.
 const offsetLifetime = 10 * time.Second
 
-// NewServerClock returns a clock that asks the API server with an HTTP client.
+// NewServerClock returns a clock that queries the API server.
 func NewServerClock(local clock.PassiveClock, config *rest.Config, client *http.Client) (*ServerClock, error) {
 	base, _, err := rest.DefaultServerUrlFor(config)
 	if err != nil {
@@ -36,14 +35,14 @@ func NewServerClock(local clock.PassiveClock, config *rest.Config, client *http.
 	return &ServerClock{local: local, client: client, url: base.JoinPath("/version").String()}, nil
 }
 
-// Now returns the time on the API server's clock, and whether the server was asked lately.
+// Now returns the API server's estimated time, and whether the estimate is fresh.
 func (c *ServerClock) Now() (now time.Time, fresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.local.Now().Add(c.ahead), !c.asked.IsZero() && c.local.Since(c.asked) < offsetLifetime
 }
 
-// Time returns the time on the API server's clock. It asks the server, unless that was done lately.
+// Time returns the API server's time, and queries the server if the estimate is stale.
 func (c *ServerClock) Time(ctx context.Context) (time.Time, error) {
 	if now, fresh := c.Now(); fresh {
 		return now, nil
@@ -51,7 +50,7 @@ func (c *ServerClock) Time(ctx context.Context) (time.Time, error) {
 	return c.Ask(ctx)
 }
 
-// Ask asks the API server for its time. It is exact to the second, and never too late.
+// Ask queries the API server's time. The result is up to one second behind, and never ahead.
 func (c *ServerClock) Ask(ctx context.Context) (time.Time, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url, http.NoBody)
 	if err != nil {

@@ -13,8 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// idleLocksPerSecond is how many locks that nobody wants are looked at in a second, after the session
-// of their holder has ended.
+// idleLocksPerSecond limits the cleanup of locks without waiters after their holder's session has ended.
 const idleLocksPerSecond = 100
 
 // SessionIndex is the index of cached locks by the uids of the sessions that their holds are
@@ -37,9 +36,8 @@ func SessionsOf(o client.Object) (uids []string) {
 
 // loadSessionHold returns the facts about a hold that is bound to a session.
 //
-// A session is a lock that is held once, so it has ended when nobody holds it any more. Its
-// holder renews that lock and not this one. So the end must be proven by a live read: it shows
-// that the write that expired the session was stored, and then no later renewal can be.
+// A session is a lock that is acquired once, and ends when it has no holder. Its end must be confirmed by a live read:
+// once the expiry is stored, no renewal can succeed.
 func (r *Reconciler) loadSessionHold(ctx context.Context, l *load, h v1alpha1.Hold) (facts protocol.HoldFacts, err error) {
 	session := &v1alpha1.DistLock{}
 	found, err := r.find(ctx, l, h.Ref, session)
@@ -55,8 +53,7 @@ func (r *Reconciler) loadSessionHold(ctx context.Context, l *load, h v1alpha1.Ho
 	return facts, r.loadSessionPod(ctx, l, h.Ref.UID, heartbeat)
 }
 
-// loadSessionPod notes the pod of the program that has a session. Its heartbeat is for a lock
-// that was made on first use, so there is a LockClaim.
+// loadSessionPod records the pod that owns a session, which it finds through the session's LockClaim.
 func (r *Reconciler) loadSessionPod(ctx context.Context, l *load, session types.UID, heartbeat v1alpha1.Hold) error {
 	if queue.KindOf(heartbeat.Ref) != queue.Claim {
 		return nil
@@ -69,14 +66,13 @@ func (r *Reconciler) loadSessionPod(ctx context.Context, l *load, session types.
 	return err
 }
 
-// enqueueSessionLocks wakes the locks whose holds end because a lock was a session, and is not held
-// any more. There may be thousands of them. So those that nobody wants come one after the other, and
-// hold up no other lock.
+// enqueueSessionLocks enqueues the locks that were held by an ended session. There may be thousands, so those without
+// waiters are rate limited.
 func (r *Reconciler) enqueueSessionLocks(q workQueue, session *v1alpha1.DistLock) {
 	var bound v1alpha1.DistLockList
 	err := r.Client.List(context.Background(), &bound, client.InNamespace(session.Namespace), client.UnsafeDisableDeepCopy,
 		client.MatchingFields{SessionIndex: string(session.UID)}, client.DisableReadYourWritesConsistency)
-	if err != nil { // the cache is not there yet, and will show all locks when it is
+	if err != nil { // the cache has not started, and will enqueue every lock when it does
 		return
 	}
 	for i := range bound.Items {

@@ -101,8 +101,7 @@ func (r *Reconciler) loadLock(ctx context.Context, locks client.Reader, l *load)
 	} else {
 		err = locks.Get(ctx, l.Key, lock)
 	}
-	// A cache that lags may show an old version again. That would look like another change
-	// of the lock.
+	// A stale cache could return an old version, which would be mistaken for a new change.
 	if apierrors.IsNotFound(err) || (err == nil && r.Tracker.IsOutdated(lock)) {
 		err = r.Live.Get(ctx, l.Key, lock)
 	}
@@ -146,7 +145,7 @@ func (r *Reconciler) loadHolds(ctx context.Context, l *load) error {
 	return nil
 }
 
-// observeLock notes a version of a lock, and which holds have ended since the version before.
+// observeLock records a version of a lock, and the holds that have ended since the previous one.
 func (r *Reconciler) observeLock(lock *v1alpha1.DistLock) {
 	key := client.ObjectKeyFromObject(lock)
 	for _, uid := range r.Tracker.ObserveLock(lock) {
@@ -155,7 +154,7 @@ func (r *Reconciler) observeLock(lock *v1alpha1.DistLock) {
 		}
 		r.Index.MarkHoldEnded(key, uid)
 		if _, there := r.Index.Find(key, uid); !there {
-			r.reported.Forget(uid) // the Job may have been told something after it was deleted
+			r.reported.Forget(uid) // an event may have been recorded after the Job's deletion
 		}
 	}
 }

@@ -36,8 +36,8 @@ func (r *Reconciler) addGroups(ctx context.Context, l *load) error {
 	return nil
 }
 
-// ownersInUnknownGroups returns the owners of the grouped Jobs that the watch has yet to show. It may not
-// show the rest of their groups either.
+// ownersInUnknownGroups returns the owners of the grouped Jobs that are not cached yet. The rest of their groups may
+// be missing too.
 func (s *snapshot) ownersInUnknownGroups() (owners []string) {
 	for _, r := range s.Observed.Requests {
 		if job := s.Jobs[r.Ref.UID]; r.FirstVersion == notYetWatched && job != nil && protocol.JobGroup(job) != "" {

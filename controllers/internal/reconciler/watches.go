@@ -22,15 +22,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Each watch first notes what it shows, in the order of the events, and then wakes the
-// reconciler of the lock. So the reconciler always sees what woke it.
+// Each handler records its event before it enqueues the lock, so a reconcile always sees what triggered it.
 
 type workQueue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 
-// watchOf calls onChange with each object that a watch shows, and with the version before
-// it; the zero value stands for none. It calls onDelete with each object that is gone;
-// known says whether last is really its last version. If a watch was interrupted, it shows
-// an object that was deleted and created again as a change. watchOf then calls both.
+// watchOf adapts two callbacks to an event handler. onChange gets the zero value as before for a new object. For
+// onDelete, known reports whether last is the final state. An update that changes the UID, as after an interrupted
+// watch, calls both.
 func watchOf[T client.Object](onChange func(q workQueue, before, now T), onDelete func(q workQueue, last T, known bool)) handler.EventHandler {
 	var none T
 	return handler.Funcs{
@@ -60,7 +58,7 @@ func enqueueAll(q workQueue, locks []types.NamespacedName) {
 // OnLocks returns the handler for DistLock events.
 func (r *Reconciler) OnLocks() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *v1alpha1.DistLock) {
-		if !r.Tracker.IsOutdated(now) { // an old version comes after a live read that showed a newer one
+		if !r.Tracker.IsOutdated(now) { // a live read may have returned a newer version
 			r.observeLock(now)
 		}
 		enqueue(q, client.ObjectKeyFromObject(now))
@@ -89,8 +87,7 @@ func (r *Reconciler) OnLocks() handler.EventHandler {
 	})
 }
 
-// Transform must see each Job, pod and claim before it is cached. It removes what the
-// controller doesn't read, and notes who asks for which lock.
+// Transform strips each object before it is cached, and indexes its lock requests.
 func (r *Reconciler) Transform(obj any) (any, error) {
 	if o, ok := obj.(client.Object); ok && objects.IsOutOfScope(o) {
 		r.forgetRequester(o) // not in the handler, which could run after the namespace has returned
@@ -136,7 +133,7 @@ func (r *Reconciler) OnJobs() handler.EventHandler {
 		if before != nil {
 			was := jobstate.Of(before)
 			if f == was && objects.SameAnnotations(before, now) {
-				return // a change of anything else wakes nobody
+				return // no relevant field has changed
 			}
 			if was.Lock != f.Lock {
 				for _, lock := range objects.LocksOf(before) {
@@ -187,8 +184,8 @@ func (r *Reconciler) forgetRequester(o client.Object) {
 	r.reported.Forget(o.GetUID())
 }
 
-// OnPods wakes the lock that a pod names when the pod has ended, is stuck or is gone. The watch may
-// show a pod for the first time when it has ended already.
+// OnPods returns the handler for Pod events. It enqueues a pod's locks when the pod ends, gets stuck or is deleted. A
+// pod may already have ended when it is first observed.
 func (r *Reconciler) OnPods() handler.EventHandler {
 	return watchOf(func(q workQueue, before, now *corev1.Pod) {
 		before = cmp.Or(before, &corev1.Pod{})

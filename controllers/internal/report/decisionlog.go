@@ -10,9 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// LogDecisions logs what was decided and stored. So people can find out the next morning
-// why a Job ran when it did. What programs write by themselves is not logged, because a
-// busy lock would fill the log.
+// LogDecisions logs the stored decisions, to explain afterwards why a Job ran when it did. Writes by clients are not
+// logged, because a busy lock would flood the log.
 func LogDecisions(ctx context.Context, lock types.NamespacedName, e protocol.Effects) {
 	for _, d := range []struct {
 		what  string

@@ -76,8 +76,7 @@ func heldBy(v View) string {
 	return s
 }
 
-// holderName returns the owner of a hold. The owner of a claim's hold is only a uid, so the
-// name of the claim is added.
+// holderName returns the owner of a hold. For a claim, whose owner is a UID, it adds the claim's name.
 func holderName(v View, h v1alpha1.Hold) string {
 	if queue.KindOf(h.Ref) == queue.Claim {
 		return h.Owner + " (" + cmp.Or(diagnosis.MemberName(v.Claims[h.Ref.UID]), diagnosis.ClaimText(h.Ref)) + ")"
@@ -85,8 +84,7 @@ func holderName(v View, h v1alpha1.Hold) string {
 	return h.Owner
 }
 
-// missingLockMessage says that a lock does not exist. If it does not allow another namespace, those
-// there are told the same.
+// missingLockMessage says that a lock does not exist. Namespaces that the lock does not allow get the same message.
 func missingLockMessage(v View, w protocol.Request) string {
 	if v.IsCrossNamespace(w) {
 		return fmt.Sprintf("Waiting for DistLock %s: %s", v.Key, HiddenLockMessage)
@@ -94,6 +92,5 @@ func missingLockMessage(v View, w protocol.Request) string {
 	return fmt.Sprintf("Waiting for DistLock %s, which does not exist in this namespace. %s", v.Key.Name, v.Remedy)
 }
 
-// HiddenLockMessage is for those in other namespaces than a lock. It must not tell whether the lock
-// exists.
+// HiddenLockMessage is the message for other namespaces. It must not reveal whether the lock exists.
 const HiddenLockMessage = "it does not exist, or does not allow this namespace"

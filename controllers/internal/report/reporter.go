@@ -1,5 +1,4 @@
-// Package report tells people what was decided about their locks: by events on Jobs and
-// locks, and in the log.
+// Package report publishes decisions as events on Jobs and locks, and in the log.
 package report
 
 import (
@@ -33,15 +32,14 @@ type Reporter struct {
 	Reported *events.Deduplicator
 }
 
-// Report creates events about a stored decision, on its lock and Jobs. It must know what the
-// Jobs that wait have been told already. If it can't find out, it tells them nothing and
-// fails.
+// Report records the events for a stored decision. If it can't read the previous events, it reports nothing to waiters
+// and returns an error.
 func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error {
 	for _, h := range e.Granted {
 		if h.Ref != nil {
 			r.Index.SetReported(v.Key, h.Ref.UID, true)
 		}
-		if h.Ref != nil && h.Ref.APIVersion != v1alpha1.SeveralLocks && h.RevokeTime == nil { // who wants several is told when it has all
+		if h.Ref != nil && h.Ref.APIVersion != v1alpha1.SeveralLocks && h.RevokeTime == nil { // a multi-lock Job gets one event when it has all its locks
 			r.Granted(v, h)
 		}
 	}
@@ -65,7 +63,7 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 	r.reportPause(v, e)
 	for _, w := range e.Ineligible {
 		if !v.IsCrossNamespace(w) {
-			continue // it is told what is wrong with it
+			continue // it gets an event about its invalid request instead
 		}
 		if r.warnJob(v, w.Ref, events.LockNotFound, "Wait", "%s", missingLockMessage(v, w)) {
 			r.warnCronJob(v, w)
@@ -87,9 +85,8 @@ func (r *Reporter) Report(ctx context.Context, v View, e protocol.Effects) error
 	return nil
 }
 
-// reportWaiting tells Jobs why they wait. It tells them only once, and not again when the
-// holder or the place in the queue changes. Otherwise each handover would cost a write for
-// each Job.
+// reportWaiting records why each Job waits. It does not repeat the event when the holder or position changes, because
+// each handover would then cost a write per waiter.
 func (r *Reporter) reportWaiting(v View, e protocol.Effects) {
 	for i, w := range e.Waiting {
 		if v.State.Missing {
@@ -108,7 +105,7 @@ func (r *Reporter) reportWaiting(v View, e protocol.Effects) {
 			continue
 		}
 		if v.Lock.Spec.Hub != nil && w.AtHub.Reason == "" {
-			continue // the hub has yet to say why
+			continue // the hub has not responded yet
 		}
 		if r.Reported.MarkIfNew(job.UID, events.Waiting) {
 			position, total := r.positionOf(v.Lock, w)
@@ -116,7 +113,7 @@ func (r *Reporter) reportWaiting(v View, e protocol.Effects) {
 			switch {
 			case v.IsCrossNamespace(w):
 				note = fmt.Sprint(e.WhyWaiting(w))
-			case position > 0: // who wants several locks has none
+			case position > 0: // multi-lock requests have no position
 				note += fmt.Sprintf("; position %d of %d", position, total)
 			}
 			r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Waiting, "Wait", "Waiting for DistLock %s: %s", request.LockOf(job), note)
@@ -156,14 +153,14 @@ func (r *Reporter) warnCronJob(v View, w protocol.Request) {
 	}
 }
 
-// reportMultiLock tells Jobs that want several locks why they wait.
+// reportMultiLock records why multi-lock Jobs wait.
 func (r *Reporter) reportMultiLock(v View, e protocol.Effects) {
 	for _, w := range e.MultiLockBlocked {
 		job := jobOf(v, w.Ref)
 		switch {
 		case job == nil:
 			continue
-		case v.State.Missing && r.Reported.MarkIfNew(job.UID, events.BadRequest, v.Key.Name): // others of its locks say that it waits
+		case v.State.Missing && r.Reported.MarkIfNew(job.UID, events.BadRequest, v.Key.Name): // its other locks report the wait
 			r.Events.Eventf(job, v.Lock, corev1.EventTypeWarning, events.LockNotFound, "Wait", "%s", missingLockMessage(v, w))
 			r.warnCronJob(v, w)
 		case !v.State.Missing && v.Lock.Spec.Hub != nil:
@@ -198,8 +195,7 @@ func (r *Reporter) positionOf(lock *v1alpha1.DistLock, w protocol.Request) (posi
 	return position, max(total, position)
 }
 
-// Granted tells a Job that it holds the lock: when the controller grants it, or when it starts a Job to which
-// the holder before has passed the lock.
+// Granted records that a Job holds the lock, whether the controller or the previous holder granted it.
 func (r *Reporter) Granted(v View, h v1alpha1.Hold) {
 	if job := jobOf(v, h.Ref); job != nil && r.Reported.MarkIfNew(job.UID, events.Granted) {
 		r.Events.Eventf(job, v.Lock, corev1.EventTypeNormal, events.Granted, "Grant",
@@ -207,8 +203,7 @@ func (r *Reporter) Granted(v View, h v1alpha1.Hold) {
 	}
 }
 
-// Revoked tells people that a hold was revoked: when the controller decides it, or when it
-// finds that an administrator did it.
+// Revoked records that the controller or an administrator has revoked a hold.
 func (r *Reporter) Revoked(v View, h v1alpha1.Hold) {
 	if queue.KindOf(h.Ref) == queue.Other || r.Reported.MarkIfNew(h.Ref.UID, events.Revoked) {
 		why := v.HubStops[h.Owner]
@@ -233,8 +228,7 @@ func (r *Reporter) warnLockAndJob(v View, ref *v1alpha1.ObjectRef, reason, actio
 	r.Events.Eventf(v.Lock, related, corev1.EventTypeWarning, reason, action, note, args...)
 }
 
-// warnJob creates a warning on a Job, unless the Job was last told the same. It reports
-// whether it did.
+// warnJob records a warning on a Job unless it repeats the last one, and reports whether it did.
 func (r *Reporter) warnJob(v View, ref *v1alpha1.ObjectRef, reason, action, note string, args ...any) bool {
 	job := jobOf(v, ref)
 	if job == nil || !r.Reported.MarkIfNew(job.UID, reason) {

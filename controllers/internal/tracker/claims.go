@@ -16,16 +16,15 @@ type renewal struct {
 	first time.Time
 }
 
-// ObserveRenewal notes a version of a claim that has to be renewed, and returns for how long it was
-// seen without a renewal.
+// ObserveRenewal records a version of a renewable claim, and returns the time since its last observed renewal.
 func (t *Tracker) ObserveRenewal(c *v1alpha1.LockClaim) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.observeRenewal(t.renewals, c)
 }
 
-// ObserveHubClaims notes a lock's claims at its hub, and returns how long each was seen without a
-// renewal, by its UID at the hub. Claims that are no longer listed are forgotten.
+// ObserveHubClaims records a lock's hub claims, and returns the time since each one's last observed renewal, by its
+// UID at the hub. Unlisted claims are forgotten.
 func (t *Tracker) ObserveHubClaims(lock types.UID, claims map[types.UID]*v1alpha1.LockClaim) map[types.UID]time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -9,13 +9,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// After a Job is deleted, a pod may still be under way: the Job controller had begun to
-// create it. A deleted Job doesn't show when that is over. So its hold lasts a little
-// longer than its pods. If this process has seen all pods that the Job may have, a live
-// list finds them, and ShortPodCreationGrace is enough. If not, the creation of a pod may still
-// wait in the Job controller's own rate limiter or in a webhook: then it is
-// PodCreationGrace. A Job that was known to be stopped before its deletion has no pod under
-// way, and needs neither.
+// The hold of a deleted Job outlasts its pods, because the Job controller may have a pod creation in flight.
+// ShortPodCreationGrace applies if all of the Job's pods have been observed. Otherwise a creation may be delayed by a
+// rate limiter or a webhook, and PodCreationGrace applies. A Job that was stopped before its deletion needs no grace
+// period.
 const (
 	ShortPodCreationGrace = 5 * time.Second
 	PodCreationGrace      = time.Minute
@@ -29,15 +26,15 @@ func (t *Tracker) SawAllPods(h v1alpha1.Hold) bool {
 	return job.HasAllPods || job.Started && !job.WasResumedFor(h)
 }
 
-// MarkEnded returns for how long this process has known that a Job is deleted or decided, or that the
-// hold of a leased claim has ended. If it didn't know, the time begins with this call.
+// MarkEnded records that a Job is deleted or decided, or that a leased claim's hold has ended. It returns the time
+// since the first such call.
 func (t *Tracker) MarkEnded(job types.UID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.clock.Since(t.markEnded(job))
 }
 
-// markEnded notes that a Job is deleted, and returns when this was first known.
+// markEnded is like MarkEnded, but returns the time of the first call.
 func (t *Tracker) markEnded(job types.UID) time.Time {
 	first, ok := t.endedSince[job]
 	if !ok {
@@ -47,7 +44,7 @@ func (t *Tracker) markEnded(job types.UID) time.Time {
 	return first
 }
 
-// MarkExists notes that a Job is not deleted, even if the watch said so.
+// MarkExists undoes MarkEnded after a live read has found the Job.
 func (t *Tracker) MarkExists(job types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -63,11 +60,11 @@ func (t *Tracker) ForgetJob(job types.UID) {
 	delete(t.renewals, job)
 }
 
-// ObserveJob notes a version of a Job.
+// ObserveJob records a version of a Job.
 func (t *Tracker) ObserveJob(uid types.UID, f protocol.JobState) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	before := t.jobs[uid] // a deleted Job keeps what was true before: no new pods get under way
+	before := t.jobs[uid] // no pod creation starts after a deletion, so the earlier state still applies
 	seen := protocol.JobState{
 		Token:      f.Token,
 		Started:    f.Started,
@@ -94,7 +91,7 @@ func (t *Tracker) Job(uid types.UID) protocol.JobState {
 	return t.jobs[uid]
 }
 
-// MarkAllPodsCreated notes that a deleted Job has all the pods that it may have.
+// MarkAllPodsCreated records that a deleted Job can get no further pods.
 func (t *Tracker) MarkAllPodsCreated(uid types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -114,12 +111,9 @@ func (t *Tracker) isHolder(uid types.UID) bool {
 	return false
 }
 
-// JobDeleted notes that a Job is gone. last is what it was like then; the zero value if
-// that is not known. podsLeft says that it may have pods without a hold. What was seen of
-// the Job is removed, unless it still decides when the hold or the pods have ended. A Job
-// that was not finished is remembered for PodCreationGrace: a controller that doesn't know
-// yet that it is gone may grant it the lock. And the watch on locks may show its hold only
-// after the watch on Jobs has shown its end.
+// JobDeleted records a Job's deletion. last is its final state, or the zero value if unknown. podsLeft means that it
+// may have pods without a hold. Observations are kept while they affect a hold or those pods. An unfinished Job is
+// remembered for PodCreationGrace, because a stale replica may still grant it the lock, and the lock's watch may lag.
 func (t *Tracker) JobDeleted(uid types.UID, last protocol.JobState, podsLeft bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -13,10 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Tracker has the times at which this process saw changes, on its own monotonic clock.
-// It uses no timestamp that another machine wrote (rule: the holder stops first). The
-// watches feed it on every replica, so each one counts by itself. It is safe for concurrent
-// use.
+// Tracker records when this process observed changes, on its monotonic clock. It never uses another machine's
+// timestamps (rule: the holder stops first). Each replica has its own. It is safe for concurrent use.
 type Tracker struct {
 	clock clock.PassiveClock
 
@@ -37,7 +35,7 @@ type lockState struct {
 	cooldown   protocol.ObservedCooldown[time.Time]
 	waiting    int32     // status.waiting
 	countSince time.Time // when this value was first seen
-	usedAt     time.Time // when it was last wanted, or changed
+	usedAt     time.Time // the last request or change
 	blocker    blockerState
 
 	hubRenewals map[types.UID]renewal // of its claims at a hub
@@ -59,7 +57,7 @@ type blockerState struct {
 	asked time.Time // when why was found out
 }
 
-// New returns Tracker that have seen nothing yet.
+// New returns an empty Tracker.
 func New(c clock.PassiveClock) *Tracker {
 	return &Tracker{
 		clock:      c,
@@ -73,8 +71,8 @@ func New(c clock.PassiveClock) *Tracker {
 	}
 }
 
-// ObserveLock notes a version of a lock. It returns the objects whose hold has ended since
-// the version before, and removes what was seen of them.
+// ObserveLock records a version of a lock. It forgets and returns the objects whose hold has ended since the previous
+// version.
 func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -119,7 +117,7 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 	return ended
 }
 
-// ForgetLock removes what was seen of a lock that is gone.
+// ForgetLock removes the observations of a deleted lock.
 func (t *Tracker) ForgetLock(uid types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -184,7 +182,7 @@ func (t *Tracker) MarkUsed(lock types.UID) {
 // IdleFor returns the time since a lock was last used.
 func (t *Tracker) IdleFor(lock types.UID) time.Duration { return t.since(t.lock(lock).usedAt) }
 
-// since returns the time since something was first seen; zero if it was never seen.
+// since returns the time since an observation, or zero if there was none.
 func (t *Tracker) since(first time.Time) time.Duration {
 	if first.IsZero() {
 		return 0
@@ -192,8 +190,8 @@ func (t *Tracker) since(first time.Time) time.Duration {
 	return t.clock.Since(first)
 }
 
-// ObserveBlocker returns for how long this blocker has been there, why it is there, and how
-// long ago that was found out. An empty name means that there is no blocker.
+// ObserveBlocker returns the age of a blocker, its cached explanation, and the age of that. An empty name means no
+// blocker.
 func (t *Tracker) ObserveBlocker(lock types.UID, name string) (lasted time.Duration, why string, known time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -208,7 +206,7 @@ func (t *Tracker) ObserveBlocker(lock types.UID, name string) (lasted time.Durat
 	return t.clock.Since(seen.blocker.first), seen.blocker.why, t.clock.Since(seen.blocker.asked)
 }
 
-// ExplainBlocker notes why the present blocker is there.
+// ExplainBlocker caches the explanation of the current blocker.
 func (t *Tracker) ExplainBlocker(lock types.UID, why string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -20,12 +20,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
-// AttemptAnnotation marks a claim that acquire made. Each run gives it a value of its own. So
-// a run whose creation got no reply can tell its claim from that of another.
+// AttemptAnnotation marks a claim that acquire created. Its value is unique to each run, so that a run can recognize
+// its claim after a lost response.
 const AttemptAnnotation = "distlock.dev/acquired-by"
 
-// settleTimeout is how long the API server is asked again about a claim. It must be known whether
-// the claim is there, also after the program was interrupted.
+// settleTimeout limits the retries that establish whether a claim exists. They continue after an interrupt.
 const settleTimeout = 20 * time.Second
 
 // Handle names one claim. A later claim of the same name has another handle.
@@ -38,14 +37,13 @@ func DeleteCommand(namespace, claim string) string {
 	return fmt.Sprintf("kubectl delete -n %s lockclaim %s", namespace, claim)
 }
 
-// GrantedCondition is what a claim says about its lock. It is nil before the controller has
-// answered.
+// GrantedCondition returns a claim's Granted condition, or nil if the controller has not responded.
 func GrantedCondition(c *v1alpha1.LockClaim) *metav1.Condition {
 	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
 }
 
-// CreateClaim creates a claim once, however often the reply is lost (rule: lost replies). It
-// goes on after ctx has ended: a claim that may be there must be found to be removed.
+// CreateClaim creates a claim exactly once, despite lost responses (rule: lost replies). It continues after ctx ends,
+// so that the caller can delete a claim that was created.
 func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	ctx = context.WithoutCancel(ctx)
 	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, AttemptAnnotation, "kubectl-distlock-"+string(uuid.NewUUID()))
@@ -62,7 +60,7 @@ func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 	return nil, err
 }
 
-// findOwnClaim returns the claim that has the name already, if this run made it.
+// findOwnClaim returns the existing claim with that name, if this run created it.
 func findOwnClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	found, err := ReadClaim(ctx, c, claim.Name)
 	if err == nil && found.Annotations[AttemptAnnotation] != claim.Annotations[AttemptAnnotation] {
@@ -77,8 +75,7 @@ func ReadClaim(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.Lock
 	return found, settle(ctx, func(ctx context.Context) error { return c.Get(ctx, c.Key(name), found) })
 }
 
-// DeleteClaim deletes this claim, and no later one of its name. It does so also after ctx has
-// ended.
+// DeleteClaim deletes a claim by UID. It continues after ctx ends.
 func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 	err := settle(context.WithoutCancel(ctx), func(ctx context.Context) error {
 		return c.Delete(ctx, claim, client.Preconditions{UID: &claim.UID})
@@ -90,7 +87,7 @@ func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 		claim.Name, DeleteCommand(claim.Namespace, claim.Name), err)
 }
 
-// settle asks the API server until it answers, for settleTimeout at most.
+// settle retries a request until the API server responds, for at most settleTimeout.
 func settle(ctx context.Context, ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -106,10 +103,10 @@ func NewClaimName(prefix string) string {
 	return name
 }
 
-// ResponseTimeout is how long --no-wait waits for the controller to say whether the lock is free.
+// ResponseTimeout is how long --no-wait waits for the controller's response.
 const ResponseTimeout = 15 * time.Second
 
-// ResponseWarningDelay is when the user is told that the controller has not answered yet.
+// ResponseWarningDelay is the delay before warning that the controller has not responded.
 const ResponseWarningDelay = 3 * time.Second
 
 // PodEnv has the uid of the pod in which this runs. In some namespaces, the claims of a pod must

@@ -18,7 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// stateTimeout is how long it may take to find out who holds a lock. That is only for people.
+// stateTimeout limits the lookup of a lock's holder, which is only informational.
 const stateTimeout = 5 * time.Second
 
 func TokenText(h v1alpha1.Hold) string { return strconv.FormatInt(h.FencingToken, 10) }

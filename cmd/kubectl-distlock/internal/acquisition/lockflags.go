@@ -18,11 +18,11 @@ import (
 // MaxPermits is the most that the CRDs accept.
 const MaxPermits = 1_000_000
 
-// LockFlags say how run and acquire take a lock: in which mode, and how long they wait for it.
+// LockFlags are the flags that run and acquire share, such as the mode and the wait timeout.
 type LockFlags struct {
 	Shared, Exclusive bool
-	Permits           int32         // 0: not given
-	Wait              time.Duration // 0: for ever
+	Permits           int32         // 0 if unset
+	Wait              time.Duration // 0 means no limit
 	NoWait            bool
 	Ahead             time.Duration
 }
@@ -64,8 +64,8 @@ func (f *LockFlags) RequestedPermits() *int32 {
 	return &f.Permits
 }
 
-// FindLock reads a lock, and refuses permits that it can never grant. On a lock without a
-// capacity permits would let everybody in, so there the user has to say --shared.
+// FindLock reads a lock, and rejects permits that it can never grant. On a lock without a capacity, permits would
+// admit everyone, so --shared is required instead.
 func (f *LockFlags) FindLock(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.DistLock, error) {
 	l, err := c.LockToAcquire(ctx, name)
 	if err != nil {
@@ -82,8 +82,7 @@ func (f *LockFlags) FindLock(ctx context.Context, c *cli.Cluster, name string) (
 	return l, nil
 }
 
-// FindLocks is findLock for those who may take several locks. It returns their names, separated by
-// commas.
+// FindLocks is like FindLock for a list of locks. It returns their names, separated by commas.
 func (f *LockFlags) FindLocks(ctx context.Context, c *cli.Cluster, given string) (string, error) {
 	name, err := cli.NameOfKind("DistLock", "NAME", given)
 	if err != nil {

@@ -12,24 +12,23 @@ import (
 	"github.com/distlock-dev/distlock/internal/supervisor"
 )
 
-// How long a log waits for the next news of a wait: at first some seconds, and each time twice as
-// long, so that a wait of a day makes about thirty lines.
+// The interval between progress lines in a log doubles each time, so that a day's wait prints about thirty lines.
 const (
 	FirstInterval = 10 * time.Second
 	maxInterval   = time.Hour
 )
 
-// Progress tells people how a wait goes. At a terminal it is a line that changes, and is wiped in
-// the end. Elsewhere, what is new makes a line of its own.
+// Progress reports the progress of a wait. On a terminal it updates one line, and clears it at the end. Otherwise it
+// prints a line for each change.
 type Progress struct {
 	*cli.Plugin
-	statuses chan WaitStatus // the latest, unless it was told
+	statuses chan WaitStatus // the latest unreported status
 	ctx      context.Context //nolint:containedctx // of the wait
 	end      context.CancelFunc
 	ended    chan struct{}
 }
 
-// NewProgress begins to tell how a wait goes. Call stop after it. It also ends with ctx.
+// NewProgress starts reporting until ctx ends or Stop is called.
 func NewProgress(ctx context.Context, p *cli.Plugin) *Progress {
 	ctx, end := context.WithCancel(ctx)
 	w := &Progress{Plugin: p, statuses: make(chan WaitStatus, 1), ctx: ctx, end: end, ended: make(chan struct{})}
@@ -37,8 +36,7 @@ func NewProgress(ctx context.Context, p *cli.Plugin) *Progress {
 	return w
 }
 
-// Stop returns when nothing more is written, and no line is left. It does not wait for a terminal that
-// takes nothing, as after Ctrl-S.
+// Stop ends reporting and clears the line. It does not wait for a blocked terminal, as after Ctrl-S.
 func (w *Progress) Stop() {
 	w.end()
 	select {
@@ -47,7 +45,7 @@ func (w *Progress) Stop() {
 	}
 }
 
-// Report says how the wait stands now. It returns at once.
+// Report sets the current status. It does not block.
 func (w *Progress) Report(now WaitStatus) {
 	for {
 		select {
@@ -58,7 +56,7 @@ func (w *Progress) Report(now WaitStatus) {
 	}
 }
 
-// ReportLocks tells how an owner stands who waits for these locks. It watches them.
+// ReportLocks watches the given locks, and reports the owner's status.
 func ReportLocks(c *cli.Cluster, w *Progress, asked, owner string) {
 	names := protocol.LockNames(asked)
 	locks := make([]*v1alpha1.DistLock, len(names))
@@ -89,7 +87,7 @@ func (w *Progress) run() {
 		defer stopped.Stop()
 	}
 	defer w.Messages.Show("")
-	second := time.NewTicker(time.Second) // it says for how long, and the terminal may get another width
+	second := time.NewTicker(time.Second) // refresh the elapsed time and the terminal width
 	defer second.Stop()
 	var now WaitStatus
 	var log Pace
@@ -119,15 +117,15 @@ func (w *Progress) run() {
 	}
 }
 
-// Pace says when a log gets news.
+// Pace limits the rate of progress lines in a log.
 type Pace struct {
 	Told, seen string
-	pause      time.Duration // after what was told
-	next       time.Time     // nothing is told before
+	pause      time.Duration // the delay after the last line
+	next       time.Time     // the earliest time for the next line
 }
 
-// IsDue is asked once a second. The first news is told at once, and others if they last until the next
-// second.
+// IsDue reports whether to print a status, and is called once a second. The first status is due at once, and later
+// ones only if they last a second.
 func (p *Pace) IsDue(news string, now time.Time) bool {
 	lasts := p.Told == "" || p.seen == news
 	if p.seen = news; !lasts || news == p.Told || now.Before(p.next) {

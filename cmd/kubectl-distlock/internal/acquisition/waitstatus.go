@@ -12,19 +12,19 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// WaitStatus is how somebody stands who waits for a lock.
+// WaitStatus describes a waiter's progress.
 type WaitStatus struct {
 	What              string    // is waited for
-	position, waiting int       // place in the queue, 1 for the next one, and how many wait; 0: not known
-	holder            string    // such as Job/nightly +2; empty: nobody
+	position, waiting int       // one-based queue position and number of waiters; 0 if unknown
+	holder            string    // such as Job/nightly +2; empty if the lock is free
 	since             time.Time // when the first holder was granted the lock
-	Note              string    // what else there is to know
+	Note              string    // additional detail
 }
 
-// changeFrom is another text when there is something to tell.
+// changeFrom returns a text that changes whenever the status is worth reporting.
 func (s WaitStatus) changeFrom() string { return fmt.Sprint(s.What, s.position, s.holder, s.Note) }
 
-// String has the place first, because a terminal may have no room for all of a long name.
+// String puts the position first, because a narrow terminal truncates the line.
 func (s WaitStatus) String() string {
 	var facts []string
 	switch {
@@ -54,8 +54,8 @@ func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
 	return s
 }
 
-// waitStatusBehind is how an owner stands who waits for these locks: behind the first one that is not
-// free. A lock that was not seen yet is nil. It reports false while it can't be told.
+// waitStatusBehind returns an owner's status for the first of its locks that is not free. A lock that has not been
+// observed is nil. It reports false if the status is not known yet.
 func waitStatusBehind(asked string, locks []*v1alpha1.DistLock, owner string) (s WaitStatus, known bool) {
 	s.What = asked
 	if i := slices.IndexFunc(locks, isUnavailable); len(locks) > 1 && i >= 0 {
@@ -71,7 +71,7 @@ func waitStatusBehind(asked string, locks []*v1alpha1.DistLock, owner string) (s
 	default:
 		s.holder, s.since = Holder(l), l.Status.Holders[0].AcquireTime.Time
 	}
-	if !protocol.IsMultiLock(asked) { // else it has no place
+	if !protocol.IsMultiLock(asked) { // multi-lock requests have no position
 		s.position, s.waiting = protocol.PositionIn(locks[0].Status, owner)
 	}
 	return s, true

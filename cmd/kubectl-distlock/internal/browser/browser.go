@@ -11,9 +11,8 @@ import (
 	"runtime"
 )
 
-// Open opens a URL in the user's browser, if there is one. Other users of this machine see
-// the arguments of a command, so the browser gets a file that leads to the URL, and that only this
-// user can read. forget removes the file.
+// Open opens a URL in the user's browser, if there is one. Command arguments are visible to other users, so it passes
+// a private file that redirects to the URL. forget removes the file.
 func Open(ctx context.Context, url string) (forget func()) {
 	program := browserCommand()
 	if program == nil {
@@ -26,7 +25,7 @@ func Open(ctx context.Context, url string) (forget func()) {
 	file := filepath.Join(folder, "open.html")
 	page := fmt.Sprintf("<!doctype html><meta charset=utf-8><title>DistLock</title><meta http-equiv=refresh content=\"0;url=%s\">", html.EscapeString(url))
 	if os.WriteFile(file, []byte(page), 0o600) == nil {
-		cmd := exec.CommandContext(context.WithoutCancel(ctx), program[0], append(program[1:], file)...) // it may be the browser itself
+		cmd := exec.CommandContext(context.WithoutCancel(ctx), program[0], append(program[1:], file)...) // the launcher may be the browser itself
 		cmd.SysProcAttr = ownSession()
 		go func() { _ = cmd.Run() }() // if it fails, the user has the URL
 	}

@@ -4,5 +4,5 @@ package browser
 
 import "syscall"
 
-// ownSession does nothing: what opens the browser ends at once.
+// ownSession returns nil, because the launcher exits immediately on this platform.
 func ownSession() *syscall.SysProcAttr { return nil }

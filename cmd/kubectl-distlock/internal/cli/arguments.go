@@ -11,8 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/grammar"
 )
 
-// CheckArguments checks how many arguments a verb gets. Its Use names them, as in
-// revoke NAME [OWNER].
+// CheckArguments checks the number of arguments against the command's Use, such as revoke NAME [OWNER].
 func CheckArguments(cmd *cobra.Command, args []string) error {
 	names := strings.Fields(cmd.Use)[1:]
 	switch {

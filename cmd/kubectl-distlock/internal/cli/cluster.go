@@ -25,7 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Scheme knows the types of Kubernetes and of DistLock.
+// Scheme contains the Kubernetes and DistLock types.
 var Scheme = runtime.NewScheme()
 
 func init() {
@@ -43,7 +43,7 @@ type Cluster struct {
 
 // Connect reads the kubeconfig. It sends no request yet.
 func (p *Plugin) Connect() (*Cluster, error) {
-	ctrl.SetLogger(logr.Discard()) // the client's log has nothing to tell a user
+	ctrl.SetLogger(logr.Discard()) // the client's log is not meant for users
 	config, namespace, err := p.readKubeconfig()
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (c *Cluster) Key(name string) types.NamespacedName {
 	return types.NamespacedName{Namespace: c.Namespace, Name: name}
 }
 
-// NamespaceOption says where to list: in the namespace, or in all of them.
+// NamespaceOption restricts a list to the current namespace, unless allNamespaces is set.
 func (c *Cluster) NamespaceOption(allNamespaces bool) client.InNamespace {
 	if allNamespaces {
 		return ""
@@ -80,7 +80,7 @@ func (c *Cluster) NameSelector(name string) client.ListOption {
 	return &client.ListOptions{Namespace: c.Namespace, FieldSelector: fields.OneTermEqualSelector("metadata.name", name)}
 }
 
-// Lock reads the DistLock that an argument names. It fails with exitNoLock where there is none.
+// Lock reads the DistLock that an argument names. The error for a missing lock has the code ExitNoLock.
 func (c *Cluster) Lock(ctx context.Context, given string) (*v1alpha1.DistLock, error) {
 	name, err := NameOfKind("DistLock", "NAME", given)
 	if err != nil {
@@ -128,7 +128,7 @@ func (c *Cluster) QuietInspector() inspect.Client {
 	return inspect.Client{Client: c.WithWatch, Warn: func(string, ...any) {}}
 }
 
-// Locks reads the DistLocks that arguments name. It reports those that it cannot read.
+// Locks reads the DistLocks that the arguments name, and reports each error.
 func (c *Cluster) Locks(ctx context.Context, names []string) (*v1alpha1.DistLockList, error) {
 	found := &v1alpha1.DistLockList{}
 	return found, ForEach(c.Plugin, names, func(name string) error {
@@ -140,8 +140,8 @@ func (c *Cluster) Locks(ctx context.Context, names []string) (*v1alpha1.DistLock
 	})
 }
 
-// ChangeLock reads a lock and stores the status that change gives it, unless that reports
-// that there is nothing to store. After a conflict it does both again (rule: one way to write).
+// ChangeLock reads a lock, applies change, and stores the status if change reports true. It retries on conflict (rule:
+// one way to write).
 func (c *Cluster) ChangeLock(ctx context.Context, name string, change func(*v1alpha1.DistLock) (bool, error)) error {
 	return retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		l, err := c.Lock(ctx, name)
@@ -160,7 +160,7 @@ func (c *Cluster) ChangeLock(ctx context.Context, name string, change func(*v1al
 }
 
 func init() {
-	clientcmd.ClusterDefaults.Server = os.Getenv("KUBERNETES_MASTER") // it is localhost:8080 otherwise, where something else may answer
+	clientcmd.ClusterDefaults.Server = os.Getenv("KUBERNETES_MASTER") // never default to localhost:8080, which may be another service
 }
 
 // readKubeconfig finds the API server and the namespace that the flags name.

@@ -22,8 +22,7 @@ const completionTimeout = 3 * time.Second
 
 const NoFiles = cobra.ShellCompDirectiveNoFileComp
 
-// Complete makes a completion from a function that finds all possible words. An error
-// completes nothing.
+// Complete returns a completion that filters the candidates from find. After an error it offers none.
 func (p *Plugin) Complete(find func(ctx context.Context, c *Cluster, args []string) ([]string, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)

@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// Exit codes, beside 0 and those of the command that run runs. Scripts rely on them:
-// docs/reference/kubectl.md lists them.
+// Exit codes, other than 0 and those of a wrapped command. They are a public interface, listed in
+// docs/reference/kubectl.md.
 const (
-	ExitFailed   = 1   // anything that has no code of its own
+	ExitFailed   = 1   // any other error
 	ExitUsage    = 64  // EX_USAGE of sysexits.h
 	ExitNoLock   = 66  // there is no such DistLock
-	ExitHeld     = 75  // EX_TEMPFAIL: others hold it or wait for it, and --no-wait was given
+	ExitHeld     = 75  // EX_TEMPFAIL: the lock is unavailable, with --no-wait
 	ExitLost     = 79  // the hold was lost or revoked
 	ExitTimedOut = 124 // --wait is over, as with timeout(1)
 
@@ -24,7 +24,7 @@ const (
 	ExitSignal    = 128 // and the number of the signal
 )
 
-// ExitError is an error with an exit code of its own. Without an err nothing is printed.
+// ExitError is an error with an exit code. If Err is nil, nothing is printed.
 type ExitError struct {
 	Code int
 	Err  error
@@ -39,7 +39,7 @@ func (e ExitError) Error() string {
 
 func (e ExitError) Unwrap() error { return e.Err }
 
-// ExitWith makes an error that ends the program with a code.
+// ExitWith returns a formatted error with an exit code.
 func ExitWith(code int, format string, args ...any) error {
 	return ExitError{Code: code, Err: fmt.Errorf(format, args...)}
 }
@@ -61,7 +61,7 @@ func ExplainUsage(err error) error {
 	return UsageError("%s", text)
 }
 
-// ExitCode is the code with which the program ends for an error.
+// ExitCode returns the exit code for an error.
 func ExitCode(err error) int {
 	if e, ok := errors.AsType[ExitError](err); ok {
 		return e.Code

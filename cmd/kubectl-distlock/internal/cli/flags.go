@@ -10,13 +10,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/grammar"
 )
 
-// Restrict has a flag refuse values for which allowed reports false. The rule tells the user
-// which values are allowed.
+// Restrict makes a flag reject values for which allowed reports false, with rule as the message.
 func Restrict(cmd *cobra.Command, flag, rule string, allowed func() bool) {
 	f := cmd.Flags().Lookup(flag)
 	f.Value = restrictedValue{f.Value, rule, allowed}
 	if f.DefValue == "0s" {
-		f.DefValue = "" // as the help shows other flags without a default
+		f.DefValue = "" // hide a zero default in the help text
 	}
 }
 
@@ -66,7 +65,7 @@ func (p *Plugin) AddDryRun(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("dry-run", cobra.FixedCompletions(values, NoFiles))
 }
 
-// DryRunNote ends a line that tells of a change.
+// DryRunNote returns the dry-run suffix for a message about a change.
 func (p *Plugin) DryRunNote() string {
 	switch p.DryRun {
 	case DryRunClient:

@@ -21,10 +21,9 @@ import (
 // pollInterval is how often a lock is read that can't be watched.
 const pollInterval = 15 * time.Second
 
-// Follow shows each object that a list finds, and then each change. It shows nil when an
-// object is gone, and when the list finds none. It returns when done reports true, when the
-// API server refuses, or when ctx ends, with the cause of that. A watch that ends begins again
-// with a list, so an object may be shown again unchanged.
+// Follow calls done for each listed object and each later change, and with nil for a deletion or an empty list. It
+// returns when done reports true, the API server rejects the request, or ctx ends. It relists when a watch ends, so an
+// object can be repeated.
 func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
 	err := UntilAnswered(ctx, func(ctx context.Context) error {
 		return c.listThenWatch(ctx, list.DeepCopyObject().(client.ObjectList), done, where)
@@ -35,8 +34,7 @@ func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(
 	return err
 }
 
-// FollowLock shows a lock, and then each change. Where the user may read the lock, but not watch it,
-// it is read now and then. It returns when ctx ends.
+// FollowLock calls show for a lock and for each change, until ctx ends. It polls if the user may not watch.
 func (c *Cluster) FollowLock(ctx context.Context, name string, show func(*v1alpha1.DistLock)) {
 	_ = c.Follow(ctx, &v1alpha1.DistLockList{}, func(found runtime.Object) bool {
 		if l, there := found.(*v1alpha1.DistLock); there {
@@ -84,8 +82,7 @@ func (c *Cluster) listThenWatch(ctx context.Context, list client.ObjectList, don
 	return err
 }
 
-// UntilAnswered asks the API server once a second, until it answers or ctx ends. It returns
-// the last error.
+// UntilAnswered retries once a second until the API server responds or ctx ends. It returns the last error.
 func UntilAnswered(ctx context.Context, ask func(context.Context) error) error {
 	var last error
 	_ = wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {

@@ -7,17 +7,16 @@ import (
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
-// Messages is standard error, for what people read. At a terminal it can show a line that changes,
-// until something else is written. Safe for concurrent use.
+// Messages writes diagnostics to standard error. On a terminal it can also show a status line, which the next write
+// replaces. It is safe for concurrent use.
 type Messages struct {
 	out io.Writer
 
 	mu   sync.Mutex
-	line string // that is shown; empty: none
+	line string // the current status line, or empty
 }
 
-// Write implements io.Writer. Whatever a cluster has put into a text stays text: nothing of it
-// reaches the terminal as a command.
+// Write implements io.Writer. It escapes control characters, so that text from a cluster can't control the terminal.
 func (m *Messages) Write(text []byte) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -25,16 +24,15 @@ func (m *Messages) Write(text []byte) (int, error) {
 	return printable.Writer{Writer: m.out}.Write(text)
 }
 
-// Show shows a line in place of the one before, or none if it is empty. The line must fit into the
-// terminal.
+// Show replaces the status line, or clears it if line is empty. The line must fit the terminal.
 func (m *Messages) Show(line string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.replace(line)
 }
 
-// replace leaves the cursor where the line begins. So all of the line can be wiped, also when the
-// terminal was made narrower and has broken it.
+// replace leaves the cursor at the start of the line, so that the line can be erased even after a resize has wrapped
+// it.
 func (m *Messages) replace(line string) {
 	if line == m.line {
 		return
@@ -46,7 +44,7 @@ func (m *Messages) replace(line string) {
 	_, _ = io.WriteString(m.out, "\r\x1b[J"+line)
 }
 
-// Cut shortens a line to so many columns of a terminal. Characters outside of ASCII may be two wide.
+// Cut truncates a line to a terminal width. Non-ASCII characters count as two columns.
 func Cut(line string, columns int) string {
 	for i, r := range line {
 		columns--

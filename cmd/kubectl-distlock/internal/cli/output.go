@@ -22,7 +22,7 @@ const (
 	None       = inspect.None
 )
 
-// ListFlags say what a verb lists, and how it prints that.
+// ListFlags select the objects to list and the output format.
 type ListFlags struct {
 	*genericclioptions.PrintFlags
 	noHeaders     bool
@@ -47,7 +47,7 @@ func (f *ListFlags) CheckNamespaces(names []string) error {
 
 func (f *ListFlags) IsTable() bool { return *f.OutputFormat == "" || *f.OutputFormat == formatWide }
 
-// Printer prints tables if the user wants one, else objects. It prints a header only once.
+// Printer returns a table or object printer, according to the flags. It prints a header only once.
 func (f *ListFlags) Printer() (printers.ResourcePrinter, error) {
 	if !f.IsTable() {
 		return ObjectPrinter(f.PrintFlags)
@@ -97,7 +97,7 @@ func toUnstructured(o runtime.Object) (*unstructured.Unstructured, error) {
 	return object, err
 }
 
-// NewTable makes an empty table. Its wide columns show with -o wide only.
+// NewTable returns an empty table. The wide columns appear only with -o wide.
 func NewTable(columns, wideColumns []string) *metav1.Table {
 	t := &metav1.Table{}
 	for _, name := range columns {
@@ -125,8 +125,7 @@ func OrNone(s string) string {
 	return s
 }
 
-// OneOrAll returns what to print as an object: a lock that was named alone, else the list, as
-// kubectl get does.
+// OneOrAll returns the single named lock, or otherwise the list, as kubectl get does.
 func OneOrAll(names []string, locks *v1alpha1.DistLockList) runtime.Object {
 	if len(names) == 1 {
 		return &locks.Items[0]

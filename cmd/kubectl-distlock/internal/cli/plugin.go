@@ -18,15 +18,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
-// Plugin is what all verbs share.
+// Plugin holds the state that all subcommands share.
 type Plugin struct {
 	genericiooptions.IOStreams
 	Stdout       io.Writer // Out without escaping
-	Messages     *Messages // what people read, on ErrOut
+	Messages     *Messages // diagnostics, on ErrOut
 	KubectlFlags *genericclioptions.ConfigFlags
 	Parsed       bool // the command line; errors from then on are not errors of usage
 	version      string
-	DryRun       string // what --dry-run says, for the verbs that have it
+	DryRun       string // the value of --dry-run
 }
 
 // New returns a Plugin that has not read its kubeconfig yet.
@@ -34,7 +34,7 @@ func New(streams genericiooptions.IOStreams, version string) *Plugin {
 	return &Plugin{version: version, IOStreams: streams, Stdout: streams.Out, Messages: &Messages{out: streams.ErrOut}, KubectlFlags: genericclioptions.NewConfigFlags(true)}
 }
 
-// RunE makes the RunE of a verb from what it does on the cluster that the flags name.
+// RunE adapts a function that needs a cluster to cobra's RunE.
 func (p *Plugin) RunE(run func(ctx context.Context, c *Cluster, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		p.Parsed = true
@@ -63,20 +63,19 @@ func (p *Plugin) Printf(format string, args ...any) error {
 	return err
 }
 
-// Infof writes a line for people. It is no part of the output.
+// Infof writes a diagnostic line to standard error.
 func (p *Plugin) Infof(format string, args ...any) {
 	_, _ = fmt.Fprintf(p.Messages, "distlock: "+format+"\n", args...)
 }
 
-// Report writes an error for people.
+// Report writes an error to standard error.
 func (p *Plugin) Report(err error) {
 	if text := inspect.Explain(err).Error(); text != "" {
 		_, _ = fmt.Fprintln(p.Messages, "error:", text)
 	}
 }
 
-// ForEach does something for each of several. An error is reported at once, and keeps none of
-// the others from it. The result is an exit code, that of the first error.
+// ForEach calls do for each item. It reports each error and continues, and returns the exit code of the first.
 func ForEach[T any](p *Plugin, all []T, do func(T) error) (failed error) {
 	for _, one := range all {
 		if err := do(one); err != nil {
@@ -87,7 +86,7 @@ func ForEach[T any](p *Plugin, all []T, do func(T) error) (failed error) {
 	return failed
 }
 
-// Examples indents the examples of a verb as the help wants them.
+// Examples indents examples for the help text.
 func Examples(text string) string {
 	var b strings.Builder
 	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// CatchSignals catches signals from now on. Those that were ignored when the program was
-// started, as by nohup, stay ignored. From now on a write also fails where nobody reads any
-// more, instead of ending the program: there is a claim or a command to take care of.
+// CatchSignals starts catching signals, except those that were ignored at startup, as with nohup. It also turns
+// SIGPIPE into a write error, so that the program can clean up its claim or command.
 func CatchSignals(all ...os.Signal) chan os.Signal {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	caught := make(chan os.Signal, 64)
@@ -36,8 +35,8 @@ func CancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 	return ctx, stop
 }
 
-// Interruptible ends a context with the first caught signal that ends a program. The cause
-// then has its exit code. After stop no more signals are taken from caught.
+// Interruptible cancels a context on the first terminating signal from caught, with that signal's exit code as the
+// cause. stop ends the reading from caught.
 func Interruptible(ctx context.Context, caught <-chan os.Signal) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var taking sync.WaitGroup
