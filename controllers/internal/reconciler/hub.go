@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -41,7 +40,7 @@ type hubSnapshot struct {
 	stops     map[string]string                 // why the hub stops each holder
 }
 
-// Answers reports whether the lock has a hub that is available.
+// Available reports whether the lock has a hub that is available.
 func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
 
 // needsAttention reports whether a request gets no response from the hub, or one that needs attention.
@@ -96,24 +95,33 @@ func (r *Reconciler) addHubRequests(ctx context.Context, l *load) error {
 	return nil
 }
 
-// syncWithHub returns a snapshot with the hub's responses. It precedes the decision although it writes, because
+// renewHoldsAtHub renews the holders' hub claims, and adds the results to their facts. It runs before the waiters are
+// read, so that a failing read can't make the hub expire a running holder.
+func (r *Reconciler) renewHoldsAtHub(ctx context.Context, l *load) error {
+	if l.Lock.Spec.Hub == nil || l.State.Missing {
+		return nil
+	}
+	l.Hub.confirmed, l.Hub.stops = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}
+	for _, h := range l.Lock.Status.Holders {
+		facts := l.Observed.Holds[h.Owner]
+		if err := r.evaluateHoldAtHub(ctx, &l.snapshot, h, &facts); err != nil {
+			return err
+		}
+		l.Observed.Holds[h.Owner] = facts
+	}
+	return nil
+}
+
+// syncWithHub returns a snapshot with the hub's responses to the waiters. It precedes the decision although it writes, because
 // only the renewal of a claim proves that the hub still grants it.
 func (r *Reconciler) syncWithHub(ctx context.Context, s snapshot) (snapshot, error) {
 	if s.Lock.Spec.Hub == nil || s.State.Missing {
 		return s, nil
 	}
-	s.Hub.confirmed, s.Hub.stops = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}
-	s.Observed.Holds, s.Observed.Requests = maps.Clone(s.Observed.Holds), slices.Clone(s.Observed.Requests)
-	for _, h := range s.Lock.Status.Holders {
-		facts := s.Observed.Holds[h.Owner]
-		if err := r.evaluateHoldAtHub(ctx, &s, h, &facts); err != nil {
-			return s, err
-		}
-		s.Observed.Holds[h.Owner] = facts
-	}
+	s.Observed.Requests = slices.Clone(s.Observed.Requests)
 	for i := range s.Observed.Requests {
 		waiter := &s.Observed.Requests[i]
-		if _, holds := s.State.Hold(waiter.Owner); holds || waiter.Running || waiter.Ineligible {
+		if _, holds := s.State.Hold(waiter.Owner); holds || waiter.Running || waiter.Ineligible || s.requester(waiter.Ref) == nil {
 			continue
 		}
 		s.recheckAfter(hubPollInterval)

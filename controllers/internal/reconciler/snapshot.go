@@ -38,7 +38,7 @@ func (s *snapshot) recheckAfter(delays ...time.Duration) {
 	s.RecheckAfter = protocol.Soonest(append(delays, s.RecheckAfter)...)
 }
 
-// CheckEligible returns why the lock is never granted to a request, or nil.
+// checkEligible returns why the lock is never granted to a request, or nil.
 func (s *snapshot) checkEligible(r protocol.Request) error {
 	return s.State.CheckEligible(r, s.Key.Namespace)
 }
@@ -70,8 +70,8 @@ type load struct {
 	lagging bool // the cache is too slow to reflect this process's own writes
 }
 
-// readSnapshot reads the lock from the given reader, and everything else that its decision needs. It sends no
-// write. An object that is not in the cache counts as deleted only after a live read.
+// readSnapshot reads the lock from the given reader, and everything else that its decision needs. Its only
+// writes are those of renewHoldsAtHub. An object that is not in the cache counts as deleted only after a live read.
 func (r *Reconciler) readSnapshot(ctx context.Context, locks client.Reader, key types.NamespacedName) (snapshot, error) {
 	l := &load{
 		snapshot:   snapshot{Key: key, jobsSnapshot: newJobsSnapshot(), claimsSnapshot: newClaimsSnapshot(), multiLockSnapshot: newMultiLockSnapshot()},
@@ -81,7 +81,7 @@ func (r *Reconciler) readSnapshot(ctx context.Context, locks client.Reader, key 
 		return l.snapshot, err
 	}
 	l.Hub = r.readHub(ctx, &l.snapshot)
-	for _, step := range []func(context.Context, *load) error{r.loadHolds, r.loadRequests, r.loadPause} {
+	for _, step := range []func(context.Context, *load) error{r.loadHolds, r.renewHoldsAtHub, r.loadRequests, r.loadPause} {
 		if err := step(ctx, l); err != nil {
 			return snapshot{}, err
 		}
@@ -117,7 +117,7 @@ func (r *Reconciler) loadLock(ctx context.Context, locks client.Reader, l *load)
 	return err
 }
 
-// loadHolds finds out the facts about each hold.
+// loadHolds loads the facts about each hold.
 func (r *Reconciler) loadHolds(ctx context.Context, l *load) error {
 	l.Observed.CooldownAge, l.Observed.WaitingCountAge = r.Tracker.CooldownAge(l.Lock.UID), r.Tracker.WaitingCountAge(l.Lock.UID)
 	l.Observed.Holds = make(map[string]protocol.HoldFacts, len(l.Lock.Status.Holders))
