@@ -192,9 +192,9 @@ func measureHolders(ctx context.Context, s *stage) (growth, []renewal, error) {
 
 // renewal is what each second costs while the locks of some processes are renewed.
 type renewal struct {
-	Processes int     `json:"processes"`
-	Lease     int     `json:"leaseSeconds"`
-	Each      float64 `json:"writesOfEachProcess"`
+	Processes int
+	Lease     int
+	Each      float64
 	step
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -18,12 +19,12 @@ type growth struct {
 
 // step has the costs for one number.
 type step struct {
-	Of         int     `json:"of"`
-	Writes     float64 `json:"writes"`        // writes to the API server, including those that conflicted
-	Server     float64 `json:"serverMs"`      // processor time of the API server
-	Controller float64 `json:"controllerMs"`  // processor time of the controller
-	Memory     float64 `json:"controllerMiB"` // the controller's peak so far
-	Latency    float64 `json:"latencyMs"`     // median
+	Of         int
+	Writes     float64 // writes to the API server, including those that conflicted
+	Server     float64 // processor time of the API server
+	Controller float64 // processor time of the controller
+	Memory     float64 // the controller's peak so far
+	Latency    float64 // median
 }
 
 // meter measures what is used between its creation and read.
@@ -68,4 +69,15 @@ func writesSince(all []request, began time.Time) (n int) {
 		}
 	}
 	return n
+}
+
+// table returns a table with a row for each step.
+func (g growth) table() table {
+	t := table{name: g.name, head: []string{
+		g.of, "writes per " + g.each, "API server's CPU, ms", "controller's CPU, ms", "controller's peak memory, MiB", g.delay + ", median ms",
+	}}
+	for _, s := range g.steps {
+		t.rows = append(t.rows, []string{strconv.Itoa(s.Of), number(s.Writes), number(s.Server), number(s.Controller), number(s.Memory), number(s.Latency)})
+	}
+	return t
 }

@@ -36,13 +36,13 @@ type sociable interface {
 
 // hot is what many goroutines in several processes got of one lock, in one way.
 type hot struct {
-	Name      string  `json:"figure"`
-	Label     string  `json:"-"`
-	Section   float64 `json:"sectionMs"`
-	Rate      float64 `json:"sectionsPerSecond"`
-	LeaseRate float64 `json:"leaseUpdatesPerSecond"` // sequential, just before
-	Worked    float64 `json:"workedPercent"`         // of the time, somebody was in a section
-	Longest   float64 `json:"longestWaitMs"`
+	Name      string
+	Label     string
+	Section   float64
+	Rate      float64
+	LeaseRate float64 // sequential, just before
+	Worked    float64 // of the time, somebody was in a section
+	Longest   float64
 }
 
 // measureHot returns how many sections in a second many goroutines get done, and the longest

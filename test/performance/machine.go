@@ -12,12 +12,12 @@ import (
 
 // machine is the hardware and software on which the figures depend.
 type machine struct {
-	CPUs       int    `json:"cpus"`
-	CPU        string `json:"cpu"`
-	OS         string `json:"os"`
-	Go         string `json:"go"`
-	Kubernetes string `json:"kubernetes"`
-	EtcdFsync  bool   `json:"etcdFsync"`
+	CPUs       int
+	CPU        string
+	OS         string
+	Go         string
+	Kubernetes string
+	EtcdFsync  bool
 }
 
 func factsOf(s *stage) (machine, error) {

@@ -60,11 +60,9 @@ var lockPhases = []string{"many", "client", "newkey", "handover", "drain", "hot"
 func main() {
 	n := flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
 	only := flag.String("only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; by default all")
-	asJSON := flag.Bool("json", false, "print one line of JSON per figure instead of tables")
-	asDocs := flag.Bool("docs", false, "also update the tables and plots of docs/reference/performance.md")
+	asDocs := flag.Bool("docs", false, "also update the tables of docs/reference/performance.md")
 	var with settings
 	flag.StringVar(&with.dir, "dir", "", "directory in which to keep the control planes' data and logs; by default a temporary one")
-	flag.StringVar(&with.profiles, "profiles", "", "directory for CPU profiles of the API server in each phase; profiling slows it down")
 	flag.BoolVar(&with.peers, "peers", true, "also measure other locks, and LocalTurns")
 	flag.Parse()
 	chosen, err := choose(*only)
@@ -76,7 +74,7 @@ func main() {
 	log.SetLogger(logr.Discard())
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, *n, chosen, *asJSON, *asDocs, with); err != nil {
+	if err := run(ctx, *n, chosen, *asDocs, with); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1) //nolint:gocritic // exitAfterDefer: the process ends here, and its signal handler with it
 	}
@@ -100,7 +98,7 @@ func choose(only string) ([]string, error) {
 	return chosen, nil
 }
 
-func run(ctx context.Context, n int, phases []string, asJSON, asDocs bool, with settings) error {
+func run(ctx context.Context, n int, phases []string, asDocs bool, with settings) error {
 	r := report{n: n, loadBefore: load()}
 	var failed error
 	for _, together := range onStages(phases) {
@@ -112,10 +110,7 @@ func run(ctx context.Context, n int, phases []string, asJSON, asDocs bool, with 
 		}
 	}
 	r.loadAfter = load()
-	switch {
-	case asJSON:
-		return errors.Join(failed, r.printJSON(os.Stdout))
-	case asDocs:
+	if asDocs {
 		failed = errors.Join(failed, r.document())
 	}
 	return errors.Join(failed, r.print(os.Stdout))
@@ -153,7 +148,7 @@ func onStage(ctx context.Context, with settings, measure func(context.Context, *
 func (r *report) addAll(ctx context.Context, s *stage, phases []string, n int) error {
 	for _, phase := range phases {
 		_, _ = fmt.Fprintf(os.Stderr, "bench: %s\n", phase)
-		if err := s.profiled(ctx, phase, func() error { return r.add(ctx, s, phase, n) }); err != nil {
+		if err := r.add(ctx, s, phase, n); err != nil {
 			return fmt.Errorf("%s: %w", phase, err)
 		}
 	}

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -33,10 +31,10 @@ type report struct {
 
 // measure is a single number that was measured.
 type measure struct {
-	Name  string  `json:"figure"`
-	Label string  `json:"-"`
-	Value float64 `json:"value"`
-	Unit  string  `json:"unit,omitempty"`
+	Name  string
+	Label string
+	Value float64
+	Unit  string
 }
 
 // facts returns the hardware and software on which the figures depend.
@@ -93,67 +91,6 @@ func (r report) ofRequests() table {
 }
 
 func number(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
-
-// printJSON prints the results for programs. Each line has everything that it depends on.
-func (r report) printJSON(out io.Writer) error {
-	durable := report{machine: r.machine, comparison: r.durable}
-	durable.machine.EtcdFsync = true
-	encoder := json.NewEncoder(out)
-	for _, line := range append(r.lines(), durable.lines()...) {
-		if err := encoder.Encode(line); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (r report) lines() (lines []any) {
-	for _, f := range slices.Concat(r.latencies(), r.quorum) {
-		lines = append(lines, struct {
-			Figure   string  `json:"figure"`
-			N        int     `json:"n"`
-			MedianMS float64 `json:"medianMs"`
-			P99MS    float64 `json:"p99Ms"`
-			Ratio    float64 `json:"ratio"`
-			machine
-		}{f.Name, f.N, ms(f.Median), ms(f.P99), f.Ratio, r.machine})
-	}
-	for _, m := range slices.Concat(r.measures, r.queued, r.scale, r.gate, r.keys, r.large, r.namespaces) {
-		lines = append(lines, struct {
-			measure
-			machine
-		}{m, r.machine})
-	}
-	for _, h := range r.hot {
-		lines = append(lines, struct {
-			hot
-			machine
-		}{h, r.machine})
-	}
-	for _, g := range r.growths {
-		for _, s := range g.steps {
-			lines = append(lines, struct {
-				Figure string `json:"figure"`
-				step
-				machine
-			}{"growth-" + g.name, s, r.machine})
-		}
-	}
-	for _, held := range r.renewals {
-		lines = append(lines, struct {
-			Figure string `json:"figure"`
-			renewal
-			machine
-		}{"renewal", held, r.machine})
-	}
-	for _, h := range r.heartbeats {
-		lines = append(lines, struct {
-			heartbeats
-			machine
-		}{h, r.machine})
-	}
-	return lines
-}
 
 // mib is a MiB in bytes.
 const mib = 1 << 20

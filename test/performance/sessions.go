@@ -30,10 +30,10 @@ const (
 // heartbeats is what it costs to renew many locks in one way, and how soon they are free when their
 // processes die.
 type heartbeats struct {
-	Name   string  `json:"figure"`
-	Label  string  `json:"-"`
-	Median float64 `json:"takeoverMs"`
-	Max    float64 `json:"longestTakeoverMs"`
+	Name   string
+	Label  string
+	Median float64
+	Max    float64
 	step
 }
 

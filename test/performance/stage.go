@@ -26,10 +26,9 @@ const (
 
 // settings configure a stage.
 type settings struct {
-	dir      string // for data and logs; empty for a temporary directory
-	profiles string // directory for CPU profiles; empty for none
-	peers    bool
-	fsync    bool // of every store
+	dir   string // for data and logs; empty for a temporary directory
+	peers bool
+	fsync bool // of every store
 }
 
 // in returns the settings with a subdirectory for data and logs.

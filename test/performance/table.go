@@ -49,7 +49,7 @@ func (t table) markdown() string {
 // documented names the tables that the docs include. The others are only printed.
 var documented = []string{"compared", "fsync", "operations", "gate", "keys", "large", "namespaces"}
 
-// document writes the tables into their places in the docs, and the plots beside them.
+// document writes the tables into their places in the docs.
 func (r report) document() error {
 	tree, err := assets.Root()
 	if err != nil {
@@ -65,11 +65,6 @@ func (r report) document() error {
 		}
 		if err := putInto(filepath.Join(docs, "performance.md"), t.name, t.markdown()); err != nil {
 			return err
-		}
-	}
-	for _, g := range r.growths {
-		if err := g.plot(filepath.Join(docs, "performance", g.name+".svg")); err != nil {
-			return fmt.Errorf("plotting %s: %w", g.name, err)
 		}
 	}
 	return nil

@@ -39,7 +39,7 @@ func measureWaiting(ctx context.Context, s *stage, n int) ([]figure, []measure, 
 	with := map[int]samples{}
 	for _, waiting := range []int{1, fewWaiting, 500, manyWaiting} {
 		n := n
-		if waiting != fewWaiting && waiting != manyWaiting { // these are only for the plot
+		if waiting != fewWaiting && waiting != manyWaiting { // no bound uses these
 			n = min(n, 20)
 		}
 		cost, err := l.handOvers(ctx, waiting, n)
