@@ -2127,7 +2127,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       !authorizer.group('distlock.dev').resource('distlocks').namespace(request.namespace)
@@ -2215,7 +2216,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: the-controller
   matchConstraints:
     resourceRules:
@@ -2313,7 +2315,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       !authorizer.group('distlock.dev').resource('distlocks').namespace(request.namespace).name(request.name)
@@ -2544,7 +2547,8 @@ spec:
 
         || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
     name: marked-and-unfinished
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
     resourceRules:
@@ -2620,7 +2624,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: the-controller
   matchConstraints:
     resourceRules:
@@ -2683,7 +2688,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
@@ -2813,7 +2819,8 @@ spec:
   - expression: |
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: request.options.?fieldManager.orValue('') == ''
     name: not-applied
@@ -2846,7 +2853,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
     resourceRules:

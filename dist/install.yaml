@@ -2710,7 +2710,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       !authorizer.group('distlock.dev').resource('distlocks').namespace(request.namespace)
@@ -2798,7 +2799,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: the-controller
   matchConstraints:
     resourceRules:
@@ -2896,7 +2898,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       !authorizer.group('distlock.dev').resource('distlocks').namespace(request.namespace).name(request.name)
@@ -3127,7 +3130,8 @@ spec:
 
         || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
     name: marked-and-unfinished
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
     resourceRules:
@@ -3203,7 +3207,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: the-controller
   matchConstraints:
     resourceRules:
@@ -3266,7 +3271,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
@@ -3396,7 +3402,8 @@ spec:
   - expression: |
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: request.options.?fieldManager.orValue('') == ''
     name: not-applied
@@ -3429,7 +3436,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
     resourceRules:

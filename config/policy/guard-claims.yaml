@@ -16,7 +16,8 @@ spec:
       resources: [lockclaims]
   matchConditions:
   - name: not-the-controller
-    expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: > # generated: not-the-controller
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
   - name: not-an-overseer
     expression: >
       !authorizer.group('distlock.dev').resource('distlocks').namespace(request.namespace)

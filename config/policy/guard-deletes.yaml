@@ -20,7 +20,8 @@ spec:
       resources: [mutatingwebhookconfigurations]
   matchConditions:
   - name: the-controller
-    expression: request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: > # generated: the-controller
+      request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
   variables:
   - name: old
     expression: dyn(oldObject)

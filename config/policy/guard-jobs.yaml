@@ -25,7 +25,8 @@ spec:
       .exists(m, m.hasValue() && ('distlock.dev/lock' in m.value() || 'distlock.dev/gated' in m.value()
         || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
   - name: not-the-controller
-    expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: > # generated: not-the-controller
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
   variables:
   - name: gated
     expression: "'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({})"

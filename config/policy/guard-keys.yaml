@@ -13,7 +13,8 @@ spec:
       resources: [distlocks]
   matchConditions:
   - name: the-controller
-    expression: request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: > # generated: the-controller
+      request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
   variables:
   - name: metadata
     expression: "request.operation == 'CREATE' ? object.metadata : oldObject.metadata"

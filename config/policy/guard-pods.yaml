@@ -16,7 +16,8 @@ spec:
       resources: [pods, pods/status]
   matchConditions:
   - name: not-the-controller
-    expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: > # generated: not-the-controller
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
   - name: may-be-rejected # skips routine updates
     expression: >
       object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels

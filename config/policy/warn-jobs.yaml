@@ -21,7 +21,8 @@ spec:
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({})
       && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
   - name: not-the-controller
-    expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: > # generated: not-the-controller
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
   - name: not-applied
     expression: request.options.?fieldManager.orValue('') == ''
   validations:

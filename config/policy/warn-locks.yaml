@@ -16,7 +16,8 @@ spec:
   matchConditions:
   # The controller saves a key's token in the parent before it deletes the key.
   - name: not-the-controller
-    expression: request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: > # generated: not-the-controller
+      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
   variables:
   - name: durationPattern
     expression: > # generated: duration-pattern

@@ -41,6 +41,12 @@ var environment string
 // marked matches a generated expression: its first line, the name, and the indented body.
 var marked = regexp.MustCompile(`(?m)^( {4}expression: > # generated: (\S+)\n)(?: {6}.*\n)*`)
 
+// controller is the controller's username.
+const controller = "system:serviceaccount:" + v1alpha1.ControllerNamespace + ":" + v1alpha1.ControllerServiceAccount
+
+// controllerInExpression matches the controller's username within a longer expression, which is not marked.
+var controllerInExpression = regexp.MustCompile(`system:serviceaccount:distlock-[\w-]+:[\w-]+`)
+
 func main() {
 	if err := cmp.Or(rewrite(), writeLateGate(), writeScopeComponent()); err != nil {
 		fmt.Fprintln(os.Stderr, "policies:", err)
@@ -51,6 +57,8 @@ func main() {
 func expressions() map[string]string {
 	quote := func(text string) string { return "'" + text + "'" }
 	return map[string]string{
+		"the-controller":          "request.userInfo.username == " + quote(controller),
+		"not-the-controller":      "request.userInfo.username != " + quote(controller),
 		"request-annotations":     "[" + quote(strings.Join(v1alpha1.RequestAnnotations, "', '")) + "]",
 		"canonical":               strings.ReplaceAll(strings.TrimSpace(canonical), "DURATION", quote(grammar.DurationPattern)),
 		"interrupted":             strings.TrimSpace(interrupted),
@@ -85,7 +93,7 @@ func rewrite() error {
 		if err != nil {
 			return err
 		}
-		next := marked.ReplaceAllStringFunc(string(text), func(block string) string {
+		next := marked.ReplaceAllStringFunc(controllerInExpression.ReplaceAllString(string(text), controller), func(block string) string {
 			parts := marked.FindStringSubmatch(block)
 			expression, known := expressions()[parts[2]]
 			if !known {

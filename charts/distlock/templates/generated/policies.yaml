@@ -512,7 +512,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       !authorizer.group('distlock.dev').resource('distlocks').namespace(request.namespace)
@@ -600,7 +601,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: the-controller
   matchConstraints:
     resourceRules:
@@ -698,7 +700,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       !authorizer.group('distlock.dev').resource('distlocks').namespace(request.namespace).name(request.name)
@@ -929,7 +932,8 @@ spec:
 
         || m.value().size() <= 256 && m.value().exists(k, k.startsWith('distlock.dev/'))))
     name: marked-and-unfinished
-  - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
     resourceRules:
@@ -1005,7 +1009,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: the-controller
   matchConstraints:
     resourceRules:
@@ -1068,7 +1073,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: |
       object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
@@ -1198,7 +1204,8 @@ spec:
   - expression: |
       'distlock.dev/lock' in oldObject.metadata.?annotations.orValue({}) && !oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True')
     name: unfinished
-  - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: request.options.?fieldManager.orValue('') == ''
     name: not-applied
@@ -1231,7 +1238,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConditions:
-  - expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
+  - expression: |
+      request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   matchConstraints:
     resourceRules:
