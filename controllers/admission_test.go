@@ -17,6 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // If another policy rejects the start of a Job, an event on the Job reports it.
@@ -32,7 +33,7 @@ func TestJobStart_RejectedByAnotherPolicy(t *testing.T) {
 	if n, ok := c.figure(t, "distlock_refused_job_updates_total", nil); !ok || n < 1 {
 		t.Errorf("%v refusals are counted", n)
 	}
-	must(t, admin.Delete(t.Context(), &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
+	fixture.Must(t, admin.Delete(t.Context(), &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
 	untilStarted(t, ns, "a")
 }
 
@@ -70,10 +71,10 @@ func refuseUpdates(t *testing.T, probe client.Object, group, resource string) (a
 		},
 	}
 	for _, o := range []client.Object{policy, binding} {
-		must(t, admin.Create(t.Context(), o))
+		fixture.Must(t, admin.Create(t.Context(), o))
 		t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), o) })
 	}
-	must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		var err error
 		if _, status := strings.CutSuffix(resource, "/status"); status {
 			err = admin.Status().Patch(ctx, probe, client.RawPatch(types.MergePatchType, []byte(`{"status":{"ready":0}}`)), client.DryRunAll)
@@ -82,7 +83,7 @@ func refuseUpdates(t *testing.T, probe client.Object, group, resource string) (a
 		}
 		return apierrors.IsInvalid(err), client.IgnoreNotFound(ignoreInvalid(err))
 	}))
-	return func() { must(t, admin.Delete(t.Context(), binding)) }
+	return func() { fixture.Must(t, admin.Delete(t.Context(), binding)) }
 }
 
 func ignoreInvalid(err error) error {

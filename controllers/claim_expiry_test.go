@@ -9,18 +9,19 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func annotate(t *testing.T, c *v1alpha1.LockClaim, name, value string) {
 	t.Helper()
-	must(t, admin.Patch(t.Context(), c, client.RawPatch(types.MergePatchType, fmt.Appendf(nil, `{"metadata": {"annotations": {%q: %q}}}`, name, value))))
+	fixture.Must(t, admin.Patch(t.Context(), c, client.RawPatch(types.MergePatchType, fmt.Appendf(nil, `{"metadata": {"annotations": {%q: %q}}}`, name, value))))
 }
 
 func claimWith(t *testing.T, ns, name string, spec v1alpha1.LockClaimSpec) *v1alpha1.LockClaim {
 	t.Helper()
 	c := &v1alpha1.LockClaim{Spec: spec}
 	c.Namespace, c.Name, c.Spec.LockName = ns, name, "ledger"
-	must(t, admin.Create(t.Context(), c))
+	fixture.Must(t, admin.Create(t.Context(), c))
 	return c
 }
 
@@ -39,7 +40,7 @@ func TestClaim_NotRenewed(t *testing.T) {
 	clk.step(50 * time.Second)
 	annotate(t, third, "example.com/wake", "1")
 	untilQueued(t, ns, "ledger", 2)
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(first), first)) // 50 seconds after the renewal it is still there
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(first), first)) // 50 seconds after the renewal it is still there
 
 	clk.step(17 * time.Second)
 	annotate(t, third, "example.com/wake", "2")
@@ -66,7 +67,7 @@ func TestRunOnce_ClaimMarkedDone(t *testing.T) {
 
 	bad := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: "forgets", Once: "schema-42"}}
 	bad.Namespace, bad.Name = ns, "bad"
-	must(t, admin.Create(t.Context(), bad))
+	fixture.Must(t, admin.Create(t.Context(), bad))
 	until(t, bad, &v1alpha1.LockClaimList{}, "told to set spec.remember", func(c *v1alpha1.LockClaim) bool {
 		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Message == "spec.once: the lock has no spec.remember: set it to the number of run-once records to keep"
 	})

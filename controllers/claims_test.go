@@ -10,6 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A claim waits, acquires the lock, and hands it over when it is deleted.
@@ -21,14 +22,14 @@ func TestClaim_Lifecycle(t *testing.T) {
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	second := untilClaim(t, claimOn(t, ns, "second", "nightly", nil), v1alpha1.ReasonWaiting)
 	third := untilClaim(t, claimOn(t, ns, "third", "nightly", nil), v1alpha1.ReasonWaiting)
-	must(t, admin.Delete(t.Context(), second)) // gives up its place
+	fixture.Must(t, admin.Delete(t.Context(), second)) // gives up its place
 	untilQueued(t, ns, "nightly", 1)
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	third = untilClaim(t, third, v1alpha1.ReasonGranted)
 	if third.Status.FencingToken <= first.Status.FencingToken {
 		t.Errorf("token %d after token %d", third.Status.FencingToken, first.Status.FencingToken)
 	}
-	must(t, admin.Delete(t.Context(), third))
+	fixture.Must(t, admin.Delete(t.Context(), third))
 	untilFree(t, ns, "nightly")
 }
 
@@ -46,7 +47,7 @@ func TestRevoke_ClaimHoldsUntilDeleted(t *testing.T) {
 	if l := untilQueued(t, ns, "nightly", 1); l.Status.Holders[0].FencingToken != first.Status.FencingToken {
 		t.Errorf("held with token %d, want %d", l.Status.Holders[0].FencingToken, first.Status.FencingToken)
 	}
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilClaim(t, second, v1alpha1.ReasonGranted)
 }
 
@@ -88,7 +89,7 @@ func TestClaim_NotRequeuedAfterRelease(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	releasedClaim(t, ns)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonGranted)
-	must(t, admin.Delete(t.Context(), next))
+	fixture.Must(t, admin.Delete(t.Context(), next))
 	untilFree(t, ns, "nightly")
 }
 
@@ -102,7 +103,7 @@ func TestClaim_DeletedIfLeftAfterRelease(t *testing.T) {
 	claim := releasedClaim(t, ns)
 	look(t, ns, "nightly")
 	// The holder has some time to delete the claim itself.
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
 	clk.step(time.Minute)
 	look(t, ns, "nightly")
 	eventsSince(t, claim, &v1alpha1.LockClaimList{}, func(e watch.Event) bool { return e.Type == watch.Deleted }, client.MatchingFields{"metadata.name": claim.Name})
@@ -133,7 +134,7 @@ func releasedClaim(t *testing.T, ns string) *v1alpha1.LockClaim {
 	claim := claimOn(t, ns, "released", "nightly", new(int32(3600)))
 	h := &holder{ns: ns, lock: "nightly", owner: "claim/" + string(claim.UID)}
 	h.token = untilLock(t, ns, "nightly", "held by the claim", heldByClaim(claim)).Status.FencingToken
-	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 		return s.Release(h.owner, h.token, time.Minute, time.Now())
 	}))
 	return claim

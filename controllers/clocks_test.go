@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // jumpingClock is a clock whose wall time is off by some seconds, while its monotonic time
@@ -92,7 +93,7 @@ func TestClock_HolderJumps_Slow(t *testing.T) {
 			holder.ahead = time.Duration(hour) * time.Second
 			holder.renewTimes(t, 10)
 			begun := time.Now()
-			must(t, holder.renew(t.Context())) // its last renewal
+			fixture.Must(t, holder.renew(t.Context())) // its last renewal
 			untilClaim(t, next, v1alpha1.ReasonGranted)
 			inTime(t, time.Since(begun), expiresAfter(4))
 		})

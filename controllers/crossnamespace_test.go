@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // twoNamespaces returns a namespace with locks, and another one whose Jobs may want them. One
@@ -40,11 +41,11 @@ func TestCrossNamespace_AllowedJob(t *testing.T) {
 	}
 	third := jobOn(t, shared, "third", "ledger")
 	untilQueued(t, shared, "ledger", 2)
-	must(t, admin.Delete(t.Context(), second, client.PropagationPolicy("Orphan"))) // its pod runs on
+	fixture.Must(t, admin.Delete(t.Context(), second, client.PropagationPolicy("Orphan"))) // its pod runs on
 	untilLock(t, shared, "ledger", "held while the pod runs", heldBy(second))
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilClaim(t, claim, v1alpha1.ReasonGranted)
-	must(t, admin.Delete(t.Context(), claim))
+	fixture.Must(t, admin.Delete(t.Context(), claim))
 	setPhase(t, podOf(t, third), corev1.PodSucceeded)
 	untilFree(t, shared, "ledger")
 	for _, said := range notesIn(t, team) {
@@ -75,9 +76,9 @@ func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
 			l := lockIn(t, shared, "ledger", v1alpha1.DistLockSpec{AllowedNamespaces: []string{team}})
 			c.ask(t, team, shared+"/ledger")
 			await(t, reached, "its start")
-			must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), l))
+			fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), l))
 			l.Spec.AllowedNamespaces = nil
-			must(t, admin.Update(t.Context(), l))
+			fixture.Must(t, admin.Update(t.Context(), l))
 			next := jobOn(t, shared, "next", "ledger")
 			startController(t, shared, both)
 			podOf(t, next)
@@ -105,7 +106,7 @@ func TestCrossNamespace_DisallowedLockIsInvisible(t *testing.T) {
 		untilTold(t, waits, "LockNotFound")
 		untilTold(t, jobOn(t, team, "after-"+lock, "none"), "LockNotFound") // events are stored in order, so all earlier ones are there
 		text := claim.Status.Conditions[0].Message
-		must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(late), late))
+		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(late), late))
 		for _, c := range late.Status.Conditions {
 			text += "\n" + c.Reason + ": " + c.Message
 		}
@@ -120,19 +121,19 @@ func TestCrossNamespace_DisallowedLockIsInvisible(t *testing.T) {
 		t.Errorf("of a lock that is not allowed:\n%s\nof one that is missing:\n%s", said["private"], said["missing"])
 	}
 	l := &v1alpha1.DistLock{}
-	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: shared, Name: "private"}, l))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: shared, Name: "private"}, l))
 	if l.Status.FencingToken != 0 || len(l.Status.Queue) > 0 {
 		t.Errorf("the lock was used: %+v", l.Status)
 	}
 	l.Spec.AllowedNamespaces = []string{team}
-	must(t, admin.Update(t.Context(), l))
+	fixture.Must(t, admin.Update(t.Context(), l))
 	untilStarted(t, team, "waits-private")
 }
 
 func notesIn(t *testing.T, ns string) (notes []string) {
 	t.Helper()
 	var list eventsv1.EventList
-	must(t, admin.List(t.Context(), &list, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &list, client.InNamespace(ns)))
 	for _, e := range list.Items {
 		if e.ReportingController == v1alpha1.ControllerServiceAccount {
 			notes = append(notes, e.Note)
@@ -147,7 +148,7 @@ func TestCrossNamespace_RunOnceRecordsAreInvisible(t *testing.T) {
 	shared, team := twoNamespaces(t)
 	l := lockIn(t, shared, "private", v1alpha1.DistLockSpec{Remember: 3, AllowedNamespaces: []string{"somebody-else"}})
 	l.Status.Done = []string{"schema-42"}
-	must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	job := jobOn(t, team, "asks", shared+"/private", asks(v1alpha1.OnceAnnotation, "schema-42"), asks(v1alpha1.WaitTimeoutAnnotation, "2s"))
 	untilFailed(t, job, "WaitTimeout", "it does not exist, or does not allow this namespace")
 }

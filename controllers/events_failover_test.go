@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A new leader does not repeat a Job's waiting event.
@@ -76,7 +77,7 @@ func TestEvents_CooldownNotRepeatedByNewLeader(t *testing.T) {
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	a := jobOn(t, ns, "a", "nightly")
 	untilTold(t, a, "WaitingForLock")
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilTold(t, a, "LockClosed")
 	c.kill()
 	startController(t, ns)
@@ -131,7 +132,7 @@ func TestEvents_GrantByApplication(t *testing.T) {
 	h := newHolder(t, ns, "ledger", 3600)
 	next := jobOn(t, ns, "next", "ledger")
 	untilQueued(t, ns, "ledger", 1)
-	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Release(h.owner, h.token, 0, time.Now()) }))
+	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Release(h.owner, h.token, 0, time.Now()) }))
 	token := untilLock(t, ns, "ledger", "passed on", heldBy(next)).Status.FencingToken
 	untilToldOf(t, next, "LockGranted", fmt.Sprintf("Holds DistLock ledger with fencing token %d", token))
 }
@@ -148,7 +149,7 @@ func untilToldOf(t *testing.T, o client.Object, reason, part string) *eventsv1.E
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w, err := admin.Watch(ctx, &eventsv1.EventList{}, client.InNamespace(o.GetNamespace()), client.MatchingFields{"regarding.uid": string(o.GetUID())})
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	for e := range w.ResultChan() {
 		if event, ok := e.Object.(*eventsv1.Event); ok && e.Type == watch.Added && event.Reason == reason && strings.Contains(event.Note, part) {
@@ -164,7 +165,7 @@ func untilToldOf(t *testing.T, o client.Object, reason, part string) *eventsv1.E
 func wantTold(t *testing.T, o client.Object, want map[string]int) {
 	t.Helper()
 	var events eventsv1.EventList
-	must(t, admin.List(t.Context(), &events, client.InNamespace(o.GetNamespace()),
+	fixture.Must(t, admin.List(t.Context(), &events, client.InNamespace(o.GetNamespace()),
 		client.MatchingFields{"regarding.uid": string(o.GetUID()), "reportingController": v1alpha1.ControllerServiceAccount}))
 	told := map[string]int{}
 	for _, e := range events.Items {

@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // failoversAtOnce is how many failovers run at the same time.
@@ -111,7 +112,7 @@ func (s scenario) run(t *testing.T, n int, stored bool, other otherReplica) []st
 func (s scenario) settled(t *testing.T, ns string, bystander *holder) {
 	untilFree(t, ns, "nightly")
 	var jobs batchv1.JobList
-	must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
 	for _, j := range jobs.Items {
 		untilJob(t, ns, j.Name, "completed", completed)
 		if token := j.Annotations[v1alpha1.RevokedTokenAnnotation]; (token != "") != (j.Name == s.revoked) {
@@ -119,7 +120,7 @@ func (s scenario) settled(t *testing.T, ns string, bystander *holder) {
 		}
 	}
 	var claims v1alpha1.LockClaimList
-	must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
 	for _, c := range claims.Items {
 		t.Errorf("LockClaim %s is still there", c.Name)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A controller that is killed and restarted continues to serve its locks.
@@ -65,7 +66,7 @@ func TestQueue_HolderAndWaitersDeleted(t *testing.T) {
 	}
 	untilLock(t, ns, "nightly", "with waiters", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) > 0 })
 
-	must(t, admin.DeleteAllOf(t.Context(), &batchv1.Job{}, client.InNamespace(ns), client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(t, admin.DeleteAllOf(t.Context(), &batchv1.Job{}, client.InNamespace(ns), client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	untilFree(t, ns, "nightly")
 	untilStarted(t, ns, jobOn(t, ns, "next", "nightly").Name)
 }
@@ -104,7 +105,7 @@ func TestToken_IncreasesAfterRecreation(t *testing.T) {
 		}
 		last = held.Status.FencingToken
 		setPhase(t, podOf(t, j), corev1.PodSucceeded)
-		must(t, admin.Delete(t.Context(), untilFree(t, ns, "nightly")))
+		fixture.Must(t, admin.Delete(t.Context(), untilFree(t, ns, "nightly")))
 		lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	}
 }
@@ -121,7 +122,7 @@ func TestLease_RenewalRacesExpiry(t *testing.T) {
 		defer letGo()
 		await(t, reached, "the expiry") // it is decided, and not written yet
 		clk.stop()                      // so the hold does not expire after this renewal
-		must(t, holder.renew(t.Context()))
+		fixture.Must(t, holder.renew(t.Context()))
 		answered := c.answers(put)
 		letGo()
 		if code := await(t, answered, "the answer to the expiry"); code != http.StatusConflict {
@@ -151,13 +152,13 @@ func TestLease_RenewalRacesExpiry(t *testing.T) {
 		for range 50 {
 			l := untilLock(t, ns, "service", "there", func(*v1alpha1.DistLock) bool { return true })
 			s, err := protocol.StateOf(l)
-			must(t, err)
+			fixture.Must(t, err)
 			renewed, err := s.Renew(holder.owner, holder.token, time.Now())
-			must(t, err)
+			fixture.Must(t, err)
 			expired, err := s.Expire(holder.owner, holder.token, time.Minute, time.Now())
-			must(t, err)
+			fixture.Must(t, err)
 			expired, err = expired.Grant(protocol.NewWaiter(l.Spec, "next", nil, nil, new(int32(3)), nil), time.Now())
-			must(t, err)
+			fixture.Must(t, err)
 			results := make(chan error, 2)
 			for _, next := range []protocol.State{renewed, expired} {
 				mine := l.DeepCopy()
@@ -242,7 +243,7 @@ func TestSpecChange_ManifestsReapplied(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			must(t, apply())
+			fixture.Must(t, apply())
 			after := untilQueued(t, ns, "nightly", 1)
 			if !sameHoldersQueueAndToken(before, after) {
 				t.Errorf("status before\n%+v\nafter\n%+v", before.Status, after.Status)

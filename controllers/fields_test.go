@@ -13,6 +13,7 @@ import (
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/controllers"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 type countingClient struct {
@@ -29,7 +30,7 @@ func (c *countingClient) Status() client.SubResourceWriter {
 func TestReconciler_StructLiteral(t *testing.T) {
 	t.Parallel()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "literal-"}}
-	must(t, admin.Create(t.Context(), ns))
+	fixture.Must(t, admin.Create(t.Context(), ns))
 	r := &controllers.Reconciler{Client: admin, Live: admin, Clock: nil, Events: nil}
 	caches := r.CacheOptions()
 	caches.DefaultNamespaces = map[string]cache.Config{ns.Name: {}}
@@ -37,13 +38,13 @@ func TestReconciler_StructLiteral(t *testing.T) {
 		Scheme: admin.Scheme(), Cache: caches, Client: controllers.ClientOptions(),
 		Metrics: metricsserver.Options{BindAddress: "0"}, Controller: config.Controller{SkipNameValidation: new(true)},
 	})
-	must(t, err)
-	must(t, r.SetupWithManager(t.Context(), mgr))
+	fixture.Must(t, err)
+	fixture.Must(t, r.SetupWithManager(t.Context(), mgr))
 	wrapped := &countingClient{Client: r.Client}
 	r.Client = wrapped
 	stopped := make(chan error)
 	go func() { stopped <- mgr.Start(t.Context()) }()
-	t.Cleanup(func() { must(t, <-stopped) })
+	t.Cleanup(func() { fixture.Must(t, <-stopped) })
 
 	awaitAnswer(t, ns.Name)
 	await(t, r.Elected, "the election")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // startLeader starts a controller that records.
@@ -33,7 +34,7 @@ func (i *instance) stopAfter(t *testing.T, ns, lock string, ends int64) {
 	t.Helper()
 	i.untilFigure(t, "distlock_releases_total", float64(ends), `lock="`+lock+`"`)
 	later := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "later-"}}
-	must(t, admin.Create(t.Context(), later))
+	fixture.Must(t, admin.Create(t.Context(), later))
 	i.untilFigure(t, "distlock_holds", 0, `lock="`+later.Name+`"`) // a change is seen only after the one before it was noted for the history
 	i.stop()
 	<-i.done
@@ -42,7 +43,7 @@ func (i *instance) stopAfter(t *testing.T, ns, lock string, ends int64) {
 func historyOf(t *testing.T, ns, lock string) *v1alpha1.LockHistory {
 	t.Helper()
 	h := &v1alpha1.LockHistory{}
-	must(t, admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: lock}, h))
+	fixture.Must(t, admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: lock}, h))
 	return h
 }
 
@@ -73,8 +74,8 @@ func TestHistory_RecordedAndDeletedWithLock(t *testing.T) {
 	if got := turnsOf(h); got != "Job/a Released, Job/b Released" {
 		t.Errorf("recorded: %s", got)
 	}
-	must(t, admin.Delete(t.Context(), l))
-	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, admin.Delete(t.Context(), l))
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		err := admin.Get(ctx, client.ObjectKeyFromObject(h), h)
 		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
 	}))
@@ -110,17 +111,17 @@ func TestHistory_GapAfterOutage(t *testing.T) {
 	}
 	grant := func(owner string) {
 		t.Helper()
-		must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+		fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 			return s.Grant(protocol.NewWaiter(s.Spec, owner, nil, nil, new(h.lease), nil), time.Now())
 		}))
 	}
-	must(t, h.write(t.Context(), release))
+	fixture.Must(t, h.write(t.Context(), release))
 	grant("unseen")
-	must(t, h.write(t.Context(), release))
+	fixture.Must(t, h.write(t.Context(), release))
 
 	second := startLeader(t, ns)
 	grant("seen")
-	must(t, h.write(t.Context(), release))
+	fixture.Must(t, h.write(t.Context(), release))
 	second.stopAfter(t, ns, "service", 1)
 	if got := turnsOf(historyOf(t, ns, "service")); got != "program Unknown, Gap, seen Released" {
 		t.Errorf("recorded: %s", got)
@@ -128,7 +129,7 @@ func TestHistory_GapAfterOutage(t *testing.T) {
 
 	third := startLeader(t, ns) // nothing has happened meanwhile, so nothing is missing
 	grant("later")
-	must(t, h.write(t.Context(), release))
+	fixture.Must(t, h.write(t.Context(), release))
 	third.stopAfter(t, ns, "service", 1)
 	if got := turnsOf(historyOf(t, ns, "service")); got != "program Unknown, Gap, seen Released, later Released" {
 		t.Errorf("recorded: %s", got)
@@ -180,7 +181,7 @@ func TestHistory_EndRecordedPromptly_Slow(t *testing.T) {
 	startLeader(t, ns)
 	h := newHolder(t, ns, "service", 3600)
 	untilHistory(t, ns, "service", "program Holding")
-	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Release(h.owner, h.token, 0, time.Now()) }))
+	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Release(h.owner, h.token, 0, time.Now()) }))
 	untilHistory(t, ns, "service", "program Released")
 	recorded := historyOf(t, ns, "service")
 	if late := recorded.RecordedUntil.Sub(recorded.Turns[0].Until.Time); late > 30*time.Second {
@@ -219,7 +220,7 @@ func TestHistory_PendingWriteAfterLeadershipEnds(t *testing.T) {
 	i.stop()
 	<-i.done
 	written := &v1alpha1.LockHistoryList{}
-	must(t, admin.List(t.Context(), written, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), written, client.InNamespace(ns)))
 	if n := len(written.Items); n != locks {
 		t.Errorf("%d of %d histories are written", n, locks)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // holder is a program that takes a lock by itself, and renews its hold.
@@ -34,7 +35,7 @@ func newHolder(t *testing.T, ns, lock string, leaseSeconds int32) *holder {
 // takeByForce ends every hold of the lock, and then takes it under a fixed name.
 func (h *holder) takeByForce(t *testing.T) {
 	t.Helper()
-	must(t, h.take(t.Context()))
+	fixture.Must(t, h.take(t.Context()))
 }
 
 func (h *holder) take(ctx context.Context) error {
@@ -78,7 +79,7 @@ func (h *holder) renewTimes(t *testing.T, n int) {
 	tick := time.NewTicker(time.Duration(h.lease) * time.Second / 8)
 	defer tick.Stop()
 	for range n {
-		must(t, h.renew(t.Context()))
+		fixture.Must(t, h.renew(t.Context()))
 		<-tick.C
 	}
 }
@@ -107,7 +108,7 @@ func (h *holder) renewUntil(ctx context.Context) error {
 func revoke(t *testing.T, ns, lock, owner string) {
 	t.Helper()
 	h := &holder{ns: ns, lock: lock}
-	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Revoke(owner, time.Now()) }))
+	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Revoke(owner, time.Now()) }))
 }
 
 // stop does what the kubelet does for a suspended Job: it ends the pods that are being

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // instance is a controller for one namespace, as a process would run it. It has a network
@@ -76,10 +77,10 @@ func newController(t *testing.T, ns string, change ...func(*settings)) *instance
 	}
 	var err error
 	i.mgr, err = ctrl.NewManager(cfg, s.Options)
-	must(t, err)
+	fixture.Must(t, err)
 	i.ctx, i.stop = context.WithCancel(context.WithoutCancel(t.Context()))
 	t.Cleanup(i.stop)
-	must(t, r.SetupWithManager(i.ctx, i.mgr))
+	fixture.Must(t, r.SetupWithManager(i.ctx, i.mgr))
 	i.reconciler, i.metrics = r, r.Metrics()
 	return i
 }
@@ -106,8 +107,8 @@ func awaitAnswer(t *testing.T, ns string) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "started-"},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "there-is-none"},
 	}
-	must(t, admin.Create(t.Context(), asked))
-	must(t, admin.Delete(t.Context(), untilClaim(t, asked, v1alpha1.ReasonLockNotFound)))
+	fixture.Must(t, admin.Create(t.Context(), asked))
+	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, asked, v1alpha1.ReasonLockNotFound)))
 }
 
 // kill ends the controller as SIGKILL does. From now on, none of its requests reaches the

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // shortly is how long a lock may stay with a deleted Job that never had a pod. It is much
@@ -70,7 +71,7 @@ func TestJobRelease_GrantedAfterDeletion(t *testing.T) {
 	defer letGo()
 	deleteJob(t, a, metav1.DeletePropagationBackground)
 	await(t, reached, "the queue without a")
-	must(t, program.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+	fixture.Must(t, program.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 		return s.Release(program.owner, program.token, time.Hour, time.Now())
 	}))
 	if l := getLock(t, ns, "nightly"); !heldBy(a)(l) {
@@ -100,7 +101,7 @@ func TestJobRelease_DeletedBeforeFailover_Slow(t *testing.T) {
 			pod := podOf(t, untilStarted(t, ns, "a"))
 			b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")
 			untilQueued(t, ns, "nightly", 2)
-			must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":["example.com/f"]}}`))))
+			fixture.Must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":["example.com/f"]}}`))))
 			deleteJob(t, a, metav1.DeletePropagationBackground)
 			setPhase(t, pod, corev1.PodFailed)
 			untilLock(t, ns, "nightly", "held by b", heldBy(b))
@@ -145,7 +146,7 @@ func TestJobRelease_DeletionDelayCountsFromReplicaStart(t *testing.T) {
 
 func deleteJob(t *testing.T, j *batchv1.Job, propagation metav1.DeletionPropagation) {
 	t.Helper()
-	must(t, admin.Delete(t.Context(), j, client.PropagationPolicy(propagation)))
+	fixture.Must(t, admin.Delete(t.Context(), j, client.PropagationPolicy(propagation)))
 }
 
 func startedShortly(t *testing.T, j *batchv1.Job, since time.Time) {
@@ -164,14 +165,14 @@ func TestGrant_LockBeingDeleted(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "nightly", Finalizers: []string{"example.com/f"}}}
-	must(t, admin.Create(t.Context(), l))
-	must(t, admin.Delete(t.Context(), l))
+	fixture.Must(t, admin.Create(t.Context(), l))
+	fixture.Must(t, admin.Delete(t.Context(), l))
 	jobOn(t, ns, "a", "nightly")
 	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonWaiting)
 	if held := untilQueued(t, ns, "nightly", 2); len(held.Status.Holders) > 0 {
 		t.Errorf("held by %+v", held.Status.Holders)
 	}
-	must(t, admin.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`))))
+	fixture.Must(t, admin.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`))))
 	untilClaim(t, claim, v1alpha1.ReasonLockNotFound)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	untilStarted(t, ns, "a")

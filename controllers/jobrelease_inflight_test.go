@@ -26,6 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // When the Job controller learns that a Job was suspended or deleted, it still creates the
@@ -118,7 +119,7 @@ func TestJobRelease_WorkQueueDeletedWithPodInFlight_Slow(t *testing.T) {
 	b := jobOn(t, ns, "b", "nightly")
 	untilQueued(t, ns, "nightly", 1)
 	reached, letGo := holdUpPods(t, ns, "a")
-	must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"parallelism":2}}`))))
+	fixture.Must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"parallelism":2}}`))))
 	await(t, reached, "the second pod of a")
 	stops["deleted"](t, a)
 	setPhase(t, pod, corev1.PodFailed)
@@ -141,7 +142,7 @@ func lookAgain(t *testing.T, ns string) {
 var stops = map[string]func(*testing.T, *batchv1.Job){
 	"revoked": func(t *testing.T, j *batchv1.Job) { revoke(t, j.Namespace, "nightly", ownerOf(j)) },
 	"deleted": func(t *testing.T, j *batchv1.Job) {
-		must(t, admin.Delete(t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+		fixture.Must(t, admin.Delete(t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	},
 }
 
@@ -177,9 +178,9 @@ func holdUpPods(t *testing.T, ns, job string) (reached <-chan struct{}, letGo fu
 	var once sync.Once
 	var inEffect atomic.Bool
 	certPEM, keyPEM, err := cert.GenerateSelfSignedCertKey("127.0.0.1", []net.IP{net.IPv4(127, 0, 0, 1)}, nil)
-	must(t, err)
+	fixture.Must(t, err)
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
-	must(t, err)
+	fixture.Must(t, err)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		var review admissionv1.AdmissionReview
 		var body bytes.Buffer
@@ -216,9 +217,9 @@ func holdUpPods(t *testing.T, ns, job string) (reached <-chan struct{}, letGo fu
 			}},
 		}},
 	}
-	must(t, admin.Create(t.Context(), webhook))
+	fixture.Must(t, admin.Create(t.Context(), webhook))
 	t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), webhook) })
-	must(t, wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		probe := &corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe", Labels: map[string]string{batchv1.JobNameLabel: job}},
 			Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}}},

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func internalError(req *http.Request) *http.Response {
@@ -52,7 +53,7 @@ func TestRevoke_PodSucceedsDuringTermination(t *testing.T) {
 	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilLock(t, ns, "nightly", "held by b", heldBy(b))
-	must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
+	fixture.Must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
 	setPhase(t, podOf(t, b), corev1.PodSucceeded)
 	untilLock(t, ns, "nightly", "held by a again", heldBy(a))
 	setPhase(t, podOf(t, untilStarted(t, ns, "a")), corev1.PodSucceeded)
@@ -70,7 +71,7 @@ func TestJobRelease_ForeignPodWithJobLabel(t *testing.T) {
 	pod := podOf(t, a)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
 	owner := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "owner"}}
-	must(t, admin.Create(t.Context(), owner))
+	fixture.Must(t, admin.Create(t.Context(), owner))
 	foreign := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: ns, Name: "foreign",
@@ -81,7 +82,7 @@ func TestJobRelease_ForeignPodWithJobLabel(t *testing.T) {
 		Spec: pod.Spec,
 	}
 	foreign.Spec.NodeName = node
-	must(t, admin.Create(t.Context(), foreign))
+	fixture.Must(t, admin.Create(t.Context(), foreign))
 	setPhase(t, foreign, corev1.PodSucceeded)
 	reached, letGo := holdUpPods(t, ns, "a")
 	defer letGo()

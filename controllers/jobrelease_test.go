@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func runsOnce(work string) func(*batchv1.Job) {
@@ -58,7 +59,7 @@ func untilSkippedAsDone(t *testing.T, ns, name string) {
 
 func patchObject(t *testing.T, o client.Object, patch string) {
 	t.Helper()
-	must(t, admin.Patch(t.Context(), o, client.RawPatch(types.MergePatchType, []byte(patch))))
+	fixture.Must(t, admin.Patch(t.Context(), o, client.RawPatch(types.MergePatchType, []byte(patch))))
 }
 
 // The Job controller may never count a pod, so its success alone doesn't end the hold.
@@ -109,7 +110,7 @@ func TestJobRelease_FinalizerCannotBeRemoved_Slow(t *testing.T) {
 			return e.Reason == "LockHeldUp" && strings.Contains(e.Note, batchv1.JobTrackingFinalizer)
 		}), err
 	}
-	must(t, wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, patience, true, reported))
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, patience, true, reported))
 	revoke(t, a.Namespace, "nightly", ownerOf(a))
 	if l := look(t, a.Namespace, "nightly"); heldBy(a)(l) {
 		t.Errorf("the revoked Job keeps the lock: %+v", l.Status)
@@ -136,7 +137,7 @@ func TestRevoke_AfterTheWorkHasEnded(t *testing.T) {
 			if c.phase == corev1.PodRunning {
 				allow()
 			}
-			must(t, (&holder{ns: a.Namespace, lock: "nightly"}).write(t.Context(), func(s protocol.State) (protocol.State, error) {
+			fixture.Must(t, (&holder{ns: a.Namespace, lock: "nightly"}).write(t.Context(), func(s protocol.State) (protocol.State, error) {
 				next, err := s.Revoke(ownerOf(a), time.Now())
 				if c.fail {
 					next = next.FailJob(ownerOf(a), v1alpha1.ReasonRevoked)
@@ -162,7 +163,7 @@ func TestRunOnce_EvictedWhileASidecarStops(t *testing.T) {
 	t.Parallel()
 	a, pod, _ := holderAndWaiter(t, runsOnce("schema-42"))
 	setStatus(t, pod, corev1.PodRunning, corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}})
-	must(t, admin.Delete(t.Context(), pod))
+	fixture.Must(t, admin.Delete(t.Context(), pod))
 	setPhase(t, pod, corev1.PodSucceeded)
 	if pod.Status.Phase != corev1.PodSucceeded {
 		t.Fatalf("the pod is marked as %s", pod.Status.Phase)
@@ -219,7 +220,7 @@ func TestSupersede_CanceledJobIsDeleted(t *testing.T) {
 	pod := podOf(t, old)
 	jobOn(t, ns, "new", "nightly", cancels)
 	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
-	must(t, admin.Delete(t.Context(), old, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(t, admin.Delete(t.Context(), old, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	expectStillHeld(t, old)
 	first.kill()
 	clk := &steppedClock{}

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The Job or claim behind the hold was never in the controller's cache, so no watch shows
@@ -20,7 +21,7 @@ func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 	}{
 		"a bound claim that is deleted": {map[string]string{"lockclaims": "holder"}, func(t *testing.T, ns string) func() {
 			holder := untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
-			return func() { must(t, admin.Delete(t.Context(), holder)) }
+			return func() { fixture.Must(t, admin.Delete(t.Context(), holder)) }
 		}},
 		"a leased claim whose lease runs out": {map[string]string{"lockclaims": "holder"}, func(t *testing.T, ns string) func() {
 			holder := claimOn(t, ns, "holder", "nightly", new(int32(3)))

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Jobs run one at a time, each with its own token.
@@ -66,7 +67,7 @@ func TestJobRelease_DeletedJobWaitsForPod(t *testing.T) {
 			untilQueued(t, ns, "nightly", 1)
 
 			listed := c.answers(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
-			must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(propagation)))
+			fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(propagation)))
 			await(t, listed, "the look for pods") // the controller lists the pods after five seconds
 			if l := untilQueued(t, ns, "nightly", 1); !heldBy(a)(l) {
 				t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
@@ -90,8 +91,8 @@ func TestJobRelease_ForgedCompletion(t *testing.T) {
 
 	listed := c.answers(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
 	now := metav1.Now()
-	must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(a), a))
+	fixture.Must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(a), a))
 		a.Status.Conditions = append(a.Status.Conditions,
 			batchv1.JobCondition{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue, LastTransitionTime: now},
 			batchv1.JobCondition{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, LastTransitionTime: now})
@@ -125,7 +126,7 @@ func TestRevoke_JobRequeuedAtEnd(t *testing.T) {
 	})
 	untilEvent(t, ns, "LockRevoked")
 	again := untilClaim(t, claimOn(t, ns, "e", "nightly", nil), v1alpha1.ReasonWaiting) // the controller has now looked at the lock again
-	must(t, admin.Delete(t.Context(), again))
+	fixture.Must(t, admin.Delete(t.Context(), again))
 	if l := untilQueued(t, ns, "nightly", 3); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on while the pod of a was terminating: %+v", l.Status)
 	}
@@ -136,7 +137,7 @@ func TestRevoke_JobRequeuedAtEnd(t *testing.T) {
 		setPhase(t, podOf(t, j), corev1.PodSucceeded)
 	}
 	untilClaim(t, waiting, v1alpha1.ReasonGranted)
-	must(t, admin.Delete(t.Context(), waiting))
+	fixture.Must(t, admin.Delete(t.Context(), waiting))
 	if l := untilLock(t, ns, "nightly", "held by a again", heldBy(a)); l.Status.FencingToken <= token {
 		t.Errorf("granted again with token %d after token %d", l.Status.FencingToken, token)
 	}
@@ -160,8 +161,8 @@ func TestRunningWithoutLock_SuspendedAndBlocksGrants(t *testing.T) {
 	seen, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/intruder"))
 	defer letGo()
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
-	must(t, err)
-	must(t, asController.Patch(t.Context(), intruder, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"suspend":false}}`))))
+	fixture.Must(t, err)
+	fixture.Must(t, asController.Patch(t.Context(), intruder, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"suspend":false}}`))))
 	await(t, seen, "the suspension")
 	pod := podOf(t, intruder)
 	letGo()
@@ -236,7 +237,7 @@ func TestQueue_WaiterCountConverges(t *testing.T) {
 	}
 	for _, c := range []struct{ want, gone int32 }{{30, 0}, {25, 5}} {
 		for _, last := range claims[31-c.gone:] { // none of them is in the stored queue
-			must(t, admin.Delete(t.Context(), last))
+			fixture.Must(t, admin.Delete(t.Context(), last))
 		}
 		untilLock(t, ns, "nightly", fmt.Sprintf("waited for by %d", c.want), func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == c.want })
 	}
@@ -246,7 +247,7 @@ func TestQueue_WaiterCountConverges(t *testing.T) {
 func untilEvent(t *testing.T, ns, reason string) {
 	t.Helper()
 	w, err := admin.Watch(t.Context(), &eventsv1.EventList{}, client.InNamespace(ns))
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	found := make(chan struct{})
 	go func() {

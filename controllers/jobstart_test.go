@@ -14,14 +14,15 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // pauseJobController stops kube-controller-manager until goOn is called. Don't use it in
 // parallel tests: they all have the same one.
 func pauseJobController(t *testing.T) (goOn func()) {
 	t.Helper()
-	must(t, controlPlane.ControllerManager.Pause())
-	resume := sync.OnceFunc(func() { must(t, controlPlane.ControllerManager.Resume()) })
+	fixture.Must(t, controlPlane.ControllerManager.Pause())
+	resume := sync.OnceFunc(func() { fixture.Must(t, controlPlane.ControllerManager.Resume()) })
 	t.Cleanup(resume)
 	return resume
 }
@@ -56,7 +57,7 @@ func TestJobStart_ConcurrentStatusWrite(t *testing.T) {
 	await(t, reached, "the resume")
 	now := untilJob(t, ns, "a", "suspended for the Job controller", isStopped)
 	now.Status.Conditions = append(now.Status.Conditions, batchv1.JobCondition{Type: "Written", Status: corev1.ConditionTrue})
-	must(t, admin.Status().Update(t.Context(), now)) // another write, so that there is one after the controller has read the Job
+	fixture.Must(t, admin.Status().Update(t.Context(), now)) // another write, so that there is one after the controller has read the Job
 	answered := c.answers(writes(http.MethodPatch, "/jobs/a"))
 	letGo()
 	if code := await(t, answered, "the answer to the resume"); code != http.StatusOK {
@@ -76,7 +77,7 @@ func TestJobStart_RejectedResumeIsRetried(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly")
 	await(t, reached, "the resume")
 	held := getLock(t, ns, "nightly")
-	must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"cronjob.kubernetes.io/instantiate":"manual"}}}`))))
+	fixture.Must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"cronjob.kubernetes.io/instantiate":"manual"}}}`))))
 	answered := c.answers(writes(http.MethodPatch, "/jobs/a"))
 	letGo()
 	if code := await(t, answered, "the answer to the resume"); code != http.StatusUnprocessableEntity {
@@ -102,7 +103,7 @@ func TestRevoke_ResumedOnceTemplateIsMutable(t *testing.T) {
 	setPhase(t, pod, corev1.PodFailed)
 
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
-	must(t, err)
+	fixture.Must(t, err)
 	token := []byte(`{"spec":{"template":{"metadata":{"annotations":{"distlock.dev/fencing-token":"1"}}}}}`)
 	if err := asController.Patch(t.Context(), a.DeepCopy(), client.RawPatch(types.MergePatchType, token)); !apierrors.IsInvalid(err) {
 		t.Fatalf("a change of the template: %v, want Invalid", err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -108,12 +109,12 @@ const (
 func startHolder(t *testing.T, ns string) *process.Process {
 	t.Helper()
 	self, err := os.Executable()
-	must(t, err)
+	fixture.Must(t, err)
 	cmd := exec.Command(self)
 	cmd.Env = append(os.Environ(), holderEnv+"="+ns, clientcmd.RecommendedConfigPathEnvVar+"="+kubeconfig)
 	cmd.Stderr = os.Stderr
 	child, err := process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(child.Kill)
 	return child
 }
@@ -145,7 +146,7 @@ func TestQueue_DeadWaiterAtHead(t *testing.T) {
 	ask := func(name string) *v1alpha1.LockClaim {
 		c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}
 		c.Spec = v1alpha1.LockClaimSpec{LockName: "nightly", LeaseDurationSeconds: new(int32(3)), Client: "killed"}
-		must(t, admin.Create(t.Context(), c))
+		fixture.Must(t, admin.Create(t.Context(), c))
 		return c
 	}
 	startController(t, ns)
@@ -160,9 +161,9 @@ func TestQueue_DeadWaiterAtHead(t *testing.T) {
 	third := claimOn(t, ns, "third", "nightly", nil)
 	before := untilQueued(t, ns, "nightly", 4)
 
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "nightly", "held by the next", heldByClaim(next))
-	must(t, admin.Delete(t.Context(), next))
+	fixture.Must(t, admin.Delete(t.Context(), next))
 	var grants []v1alpha1.Hold
 	for _, l := range lockVersions(t, before, heldByClaim(third)) {
 		for _, h := range l.Status.Holders {

@@ -10,13 +10,14 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A leased hold ends early when the kubelet reports that its pod has terminated.
 func TestLease_EndsWhenPodTerminates(t *testing.T) {
 	t.Parallel()
 	claimFor := func(t *testing.T, ns, lock string, pod *corev1.Pod) {
-		must(t, admin.Create(t.Context(), &v1alpha1.LockClaim{
+		fixture.Must(t, admin.Create(t.Context(), &v1alpha1.LockClaim{
 			ObjectMeta: metav1.ObjectMeta{
 				Namespace: ns, Name: "of-the-pod",
 				OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}},
@@ -28,7 +29,7 @@ func TestLease_EndsWhenPodTerminates(t *testing.T) {
 		"taken by the pod": func(t *testing.T, ns string, pod *corev1.Pod) {
 			h := &holder{ns: ns, lock: "nightly"}
 			ref := &v1alpha1.ObjectRef{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}
-			must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+			fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 				return s.Grant(protocol.NewWaiter(s.Spec, "pod/"+pod.Name, nil, nil, new(int32(3600)), ref), time.Now())
 			}))
 		},
@@ -38,8 +39,8 @@ func TestLease_EndsWhenPodTerminates(t *testing.T) {
 			claimFor(t, ns, "session", pod)
 			session := untilLock(t, ns, "session", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 			h := &holder{ns: ns, lock: "nightly", lease: 3600}
-			must(t, h.take(t.Context()))
-			must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+			fixture.Must(t, h.take(t.Context()))
+			fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 				return s.BindToSession(h.owner, h.token, protocol.SessionRef(session), time.Now())
 			}))
 		},
@@ -80,7 +81,7 @@ func runningPod(t *testing.T, ns string) *corev1.Pod {
 			Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}},
 		},
 	}
-	must(t, admin.Create(t.Context(), pod))
+	fixture.Must(t, admin.Create(t.Context(), pod))
 	setStatus(t, pod, corev1.PodRunning, corev1.ContainerState{Running: &corev1.ContainerStateRunning{}})
 	return pod
 }
@@ -95,6 +96,6 @@ func setStatus(t *testing.T, pod *corev1.Pod, phase corev1.PodPhase, state corev
 	next := pod.DeepCopy()
 	next.Status.Phase = phase
 	next.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", Image: "example.com/work", State: state}}
-	must(t, admin.Status().Patch(t.Context(), next, client.MergeFrom(pod)))
+	fixture.Must(t, admin.Status().Patch(t.Context(), next, client.MergeFrom(pod)))
 	*pod = *next
 }

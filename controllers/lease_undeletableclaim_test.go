@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Somebody else's policy, or a webhook that is down, refuses the deletion of claims. The
@@ -67,13 +68,13 @@ func refuseClaimDeletions(t *testing.T, ns string) {
 			},
 		},
 	}
-	must(t, admin.Create(t.Context(), policy))
-	must(t, admin.Create(t.Context(), binding))
+	fixture.Must(t, admin.Create(t.Context(), policy))
+	fixture.Must(t, admin.Create(t.Context(), binding))
 	t.Cleanup(func() {
 		_ = admin.Delete(context.WithoutCancel(t.Context()), binding)
 		_ = admin.Delete(context.WithoutCancel(t.Context()), policy)
 	})
-	must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		err := admin.Delete(ctx, probe.DeepCopy(), client.DryRunAll)
 		return apierrors.IsInvalid(err) || apierrors.IsForbidden(err), nil
 	}))
@@ -89,8 +90,8 @@ func TestLease_ExpiresWhenClaimHasFinalizer(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "killed", Finalizers: []string{"example.com/f"}},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "nightly", LeaseDurationSeconds: new(int32(3))},
 	}
-	must(t, admin.Create(t.Context(), claim))
+	fixture.Must(t, admin.Create(t.Context(), claim))
 	onceLock(t, lock, heldByClaim(claim))
 	untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonGranted)
-	must(t, admin.Patch(t.Context(), claim, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`))))
+	fixture.Must(t, admin.Patch(t.Context(), claim, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`))))
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Grants and ends of holds are counted regardless of who writes them.
@@ -31,7 +32,7 @@ func TestMetrics_GrantsAndEndsByAnyWriter(t *testing.T) {
 	c.untilFigure(t, "distlock_grants_total", 1, lock)
 	c.untilFigure(t, "distlock_holds", 1, lock)
 	h.renewTimes(t, 10) // for longer than the lease
-	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 		return s.Release(h.owner, h.token, time.Minute, time.Now())
 	}))
 	c.untilFigure(t, "distlock_releases_total", 1, lock)
@@ -79,7 +80,7 @@ func TestMetrics_WaitersAndWaitTime(t *testing.T) {
 	c.untilFigure(t, "distlock_waiting", 2, lock)
 	c.untilFigure(t, "distlock_waiting_since_timestamp_seconds", float64(j.CreationTimestamp.Unix()), lock)
 	c.untilFigure(t, "distlock_wait_seconds", 1)
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilStarted(t, ns, j.Name)
 	c.untilFigure(t, "distlock_waiting", 1, lock)
 	c.untilFigure(t, "distlock_wait_seconds", 2)
@@ -112,14 +113,14 @@ func TestMetrics_DeletedLock(t *testing.T) {
 	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	other := lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
 	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonGranted)
-	must(t, admin.Delete(t.Context(), claim))
+	fixture.Must(t, admin.Delete(t.Context(), claim))
 	untilFree(t, ns, "nightly")
 	c.untilFigure(t, "distlock_hold_seconds", 1)
-	must(t, admin.Delete(t.Context(), l))
+	fixture.Must(t, admin.Delete(t.Context(), l))
 	c.untilNoSeries(t, `lock="nightly"`)
 	c.untilFigure(t, "distlock_holds", 0, `lock="other"`)
 	c.untilFigure(t, "distlock_hold_seconds", 1)
-	must(t, admin.Delete(t.Context(), other))
+	fixture.Must(t, admin.Delete(t.Context(), other))
 	c.untilNoSeries(t, `namespace="`+ns+`"`)
 }
 
@@ -134,7 +135,7 @@ func TestMetrics_Conflicts(t *testing.T) {
 	claim := claimOn(t, ns, "claim", "nightly", nil)
 	await(t, reached, "the grant")
 	h := &holder{ns: ns, lock: "nightly"}
-	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 		return s.Grant(protocol.NewWaiter(s.Spec, "program", nil, nil, new(int32(60)), nil), time.Now())
 	}))
 	letGo()
@@ -165,9 +166,9 @@ func TestMetrics_RunningWithoutExistingLock(t *testing.T) {
 func (i *instance) figures(t *testing.T) map[string]float64 {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
-	must(t, registry.Register(i.metrics))
+	fixture.Must(t, registry.Register(i.metrics))
 	families, err := registry.Gather()
-	must(t, err)
+	fixture.Must(t, err)
 	shown := map[string]float64{}
 	for _, f := range families {
 		for _, m := range f.GetMetric() {

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // allHeldBy waits until a Job holds these locks, and returns the token that it has for all.
@@ -42,7 +43,7 @@ func TestMultiLock_JobAllOrNone(t *testing.T) {
 	both := jobOn(t, ns, "both", "disk,network")
 	untilNoted(t, ns, "Waiting until DistLocks disk,network are free at the same time; disk: held by job/disk/")
 	l := &v1alpha1.DistLock{}
-	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "network"}, l))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "network"}, l))
 	if len(l.Status.Holders)+len(l.Status.Queue) > 0 {
 		t.Errorf("it keeps others from the lock that is free: %+v", l.Status)
 	}
@@ -65,7 +66,7 @@ func TestMultiLock_JobAllOrNone(t *testing.T) {
 func workWith(t *testing.T, ns, lock string) {
 	t.Helper()
 	works := &batchv1.Job{}
-	must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		l := untilLock(t, ns, lock, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }) //nolint:contextcheck // it uses the context of t
 		err := admin.Get(ctx, client.ObjectKey{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}, works)
 		return err == nil && !suspended(works), err // a partial acquisition is rolled back without starting its Job
@@ -112,7 +113,7 @@ func TestMultiLock_ClaimAllOrNone(t *testing.T) {
 	lockIn(t, ns, "a", v1alpha1.DistLockSpec{})
 	holder := untilClaim(t, claimOn(t, ns, "holder", "a", nil), v1alpha1.ReasonGranted)
 	both := untilClaim(t, claimOn(t, ns, "both", "a,b", nil), v1alpha1.ReasonWaiting)
-	must(t, admin.Delete(t.Context(), holder))
+	fixture.Must(t, admin.Delete(t.Context(), holder))
 	untilFree(t, ns, "a")
 	lockIn(t, ns, "b", v1alpha1.DistLockSpec{}) // it can only be granted now
 	both = untilClaim(t, both, v1alpha1.ReasonGranted)
@@ -121,7 +122,7 @@ func TestMultiLock_ClaimAllOrNone(t *testing.T) {
 			t.Errorf("%s is held with token %d, and the claim has %d", name, h.FencingToken, both.Status.FencingToken)
 		}
 	}
-	must(t, admin.Delete(t.Context(), both))
+	fixture.Must(t, admin.Delete(t.Context(), both))
 	untilFree(t, ns, "a")
 	untilFree(t, ns, "b")
 }
@@ -195,6 +196,6 @@ func TestMultiLock_UnsatisfiableRequestReservesNothing(t *testing.T) {
 	untilQueued(t, ns, "a", 1)
 	setPhase(t, a, corev1.PodSucceeded)
 	untilLock(t, ns, "a", "kept", heldBy(three))
-	must(t, admin.Delete(t.Context(), c))
+	fixture.Must(t, admin.Delete(t.Context(), c))
 	untilFree(t, ns, "a")
 }

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Jobs with the same key run one at a time.
@@ -55,7 +56,7 @@ func TestPerKey_MisspelledParent(t *testing.T) {
 		t.Errorf("the claim is told %q", said)
 	}
 	var locks v1alpha1.DistLockList
-	must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
 	if len(locks.Items) != 2 {
 		t.Errorf("there are %d locks", len(locks.Items))
 	}
@@ -73,7 +74,7 @@ func TestPerKey_WaitersWokenByParent(t *testing.T) {
 	customers := lockIn(t, ns, "customers", v1alpha1.DistLockSpec{})
 	early = untilClaim(t, claimOn(t, ns, "customer", "customers.7", nil), v1alpha1.ReasonLockNotFound)
 	awaitAnswers(t, ns)
-	must(t, admin.Patch(t.Context(), customers, client.RawPatch("application/merge-patch+json", []byte(`{"spec": {"perKey": true}}`))))
+	fixture.Must(t, admin.Patch(t.Context(), customers, client.RawPatch("application/merge-patch+json", []byte(`{"spec": {"perKey": true}}`))))
 	untilClaim(t, early, v1alpha1.ReasonGranted)
 }
 
@@ -96,17 +97,17 @@ func TestPerKey_RejectedCreationIsRetried(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "few"},
 		Spec:       corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{"count/distlocks.distlock.dev": resource.MustParse("1")}},
 	}
-	must(t, admin.Create(t.Context(), quota))
+	fixture.Must(t, admin.Create(t.Context(), quota))
 	quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: quota.Spec.Hard} // no controller of quotas runs here
-	must(t, admin.Status().Update(t.Context(), quota))
-	must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, admin.Status().Update(t.Context(), quota))
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		probe := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe"}}
 		err := admin.Create(ctx, probe, client.DryRunAll)
 		return apierrors.IsForbidden(err), nil // it takes effect a moment later
 	}))
 	job := jobOn(t, ns, "job", "orders.4711")
 	untilToldOf(t, job, "LockNotFound", "exceeded quota")
-	must(t, admin.Delete(t.Context(), quota))
+	fixture.Must(t, admin.Delete(t.Context(), quota))
 	setPhase(t, podOf(t, job), corev1.PodSucceeded)
 }
 
@@ -151,7 +152,7 @@ func (k *keyedLocks) pass(d time.Duration, finished *batchv1.Job) {
 	lockIn(k.T, k.ns, name, v1alpha1.DistLockSpec{})
 	untilClaim(k.T, waits, v1alpha1.ReasonGranted) // only the watch on locks has woken it
 	k.clock.SetTime(k.clock.Now().Add(d))
-	must(k.T, admin.Delete(k.Context(), finished, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(k.T, admin.Delete(k.Context(), finished, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 }
 
 // An idle per-key lock is deleted.
@@ -186,7 +187,7 @@ func TestPerKey_TokensAfterParentRaised(t *testing.T) {
 	_, first := k.use("orders.4711")
 	raised := time.Now().UnixMilli()
 	k.parent.Status.FencingToken = raised
-	must(t, admin.Status().Update(t.Context(), k.parent))
+	fixture.Must(t, admin.Status().Update(t.Context(), k.parent))
 	_, token := k.use("orders.4712")
 	if token <= raised || first >= raised {
 		t.Errorf("token %d, and %d after %d", first, token, raised)
@@ -233,7 +234,7 @@ func TestPerKey_UseRacesDeletion(t *testing.T) {
 	if code := <-deleted; code != 409 {
 		t.Errorf("the deletion is answered %d", code)
 	}
-	must(t, user.renew(t.Context()))
+	fixture.Must(t, user.renew(t.Context()))
 }
 
 // Many claims for a new key are granted one at a time.
@@ -256,7 +257,7 @@ func TestPerKey_ManyClaimsForNewKey(t *testing.T) {
 	for range 6 {
 		l := untilLock(t, ns, "orders.4711", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 		claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}}
-		must(t, admin.Delete(t.Context(), untilClaim(t, claim, v1alpha1.ReasonGranted)))
+		fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, claim, v1alpha1.ReasonGranted)))
 		untilLock(t, ns, "orders.4711", "released", func(now *v1alpha1.DistLock) bool {
 			return len(now.Status.Holders) == 0 || now.Status.Holders[0].Owner != l.Status.Holders[0].Owner
 		})
@@ -269,7 +270,7 @@ func TestPerKey_ControllerCannotManageOtherLocks(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	account, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
-	must(t, err)
+	fixture.Must(t, err)
 	ledger := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	for what, err := range map[string]error{
 		"create": account.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "orders.4711"}}),

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The next Job waits until the revoked Job's pod has terminated.
@@ -60,7 +61,7 @@ func TestRevoke_JobFailsWhileSuspended(t *testing.T) {
 	evicted, slow := &pods[0], &pods[1]
 	run(t, evicted, node)
 	run(t, slow, node)
-	must(t, admin.Delete(t.Context(), evicted.DeepCopy())) // unlike the suspension, this counts toward backoffLimit
+	fixture.Must(t, admin.Delete(t.Context(), evicted.DeepCopy())) // unlike the suspension, this counts toward backoffLimit
 	untilJob(t, ns, "a", "losing a pod", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Terminating, 0) == 1 })
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
@@ -85,7 +86,7 @@ func TestRevoke_JobFailsWhileRequeued(t *testing.T) {
 	b := jobOn(t, ns, "b", "nightly")
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilLock(t, ns, "nightly", "held by b", heldBy(b))
-	must(t, admin.Patch(t.Context(), a.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"backoffLimit": 0}}`))))
+	fixture.Must(t, admin.Patch(t.Context(), a.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"backoffLimit": 0}}`))))
 	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil })
 }
 
@@ -109,7 +110,7 @@ func TestRevoke_ProcessIgnoresSIGTERM(t *testing.T) {
 	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on while the process of a ran: %+v", l.Status)
 	}
-	must(t, os.WriteFile(filepath.Join(dir, "end"), nil, 0o600))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "end"), nil, 0o600))
 	untilJob(t, ns, b.Name, "completed: its process found that of a gone", completed)
 	untilJob(t, ns, "a", "completed: it writes no more files", completed)
 }
@@ -137,9 +138,9 @@ func TestPodReplacement_WaitsForTermination(t *testing.T) {
 	ungated := jobOn(t, ns, "ungated", "") // the pod of an ungated Job is replaced as soon as it is told to end
 	ungatedPod := podOf(t, ungated)
 
-	must(t, admin.Delete(t.Context(), pod))
+	fixture.Must(t, admin.Delete(t.Context(), pod))
 	untilJob(t, ns, "a", "known to have a pod that terminates", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Terminating, 0) == 1 })
-	must(t, admin.Delete(t.Context(), ungatedPod))
+	fixture.Must(t, admin.Delete(t.Context(), ungatedPod))
 	podOf(t, ungated)
 	if pods := podsOf(t, a); len(pods) != 1 {
 		t.Errorf("a has %d pods, want the one that terminates", len(pods))
@@ -158,7 +159,7 @@ func TestPodReplacement_LostNode_Slow(t *testing.T) {
 	startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	lost := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "lost-" + ns}}
-	must(t, admin.Create(t.Context(), lost))
+	fixture.Must(t, admin.Create(t.Context(), lost))
 	t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), lost) })
 	a := jobOn(t, ns, "a", "nightly")
 	first := podOn(t, a, lost.Name)
@@ -166,14 +167,14 @@ func TestPodReplacement_LostNode_Slow(t *testing.T) {
 	untilQueued(t, ns, "nightly", 1)
 
 	lost.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
-	must(t, admin.Status().Update(t.Context(), lost))
-	must(t, admin.Delete(t.Context(), first)) // as the eviction from a lost node does
+	fixture.Must(t, admin.Status().Update(t.Context(), lost))
+	fixture.Must(t, admin.Delete(t.Context(), first)) // as the eviction from a lost node does
 	untilJob(t, ns, "a", "known to have a pod that terminates", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Terminating, 0) == 1 })
 	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on: %+v", l.Status)
 	}
 	lost.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeOutOfService, Effect: corev1.TaintEffectNoExecute}}
-	must(t, admin.Update(t.Context(), lost))
+	fixture.Must(t, admin.Update(t.Context(), lost))
 	second := podOf(t, a) // there is a second pod because pod garbage collection has called the first one Failed
 	theyNeverRanTogether(t, a, first, second)
 	setPhase(t, second, corev1.PodSucceeded)

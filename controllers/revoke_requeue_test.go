@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A revocation with an old timestamp still sends the Job to the end of the queue.
@@ -46,7 +47,7 @@ func TestRevoke_SecondWithSameTimestamp(t *testing.T) {
 func revokeAt(t *testing.T, ns, owner string, at time.Time) {
 	t.Helper()
 	h := &holder{ns: ns, lock: "nightly"}
-	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Revoke(owner, at) }))
+	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Revoke(owner, at) }))
 }
 
 // The other Jobs joined the queue by the API server's clock, which is ahead of the

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A Job is revoked, and its pod succeeds when it is told to stop, as programs do that
@@ -73,7 +74,7 @@ func TestRevoke_SuspensionObservedLate(t *testing.T) {
 	untilJob(t, ns, "a", "stopped, without pods", func(j *batchv1.Job) bool {
 		return isStopped(j) && j.Status.Active == 0 && ptr.Deref(j.Status.Terminating, 0) == 0
 	})
-	must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
+	fixture.Must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
 	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
 	jobOn(t, ns, "after", "other")
 	see()

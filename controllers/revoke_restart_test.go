@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Which changes of a suspended Job are allowed depends on the version of Kubernetes.
@@ -23,9 +24,9 @@ import (
 // gates bring that back.
 func TestRevoke_RestartWithImmutableTemplate_Slow(t *testing.T) {
 	api, err := kubernetes.NewForConfig(controlPlane.Config())
-	must(t, err)
+	fixture.Must(t, err)
 	version, err := api.Discovery().ServerVersion()
-	must(t, err)
+	fixture.Must(t, err)
 	if minor, err := strconv.Atoi(version.Minor); err != nil || minor < 35 {
 		t.Skipf("Kubernetes 1.%s has no such gates: it is so in all tests", version.Minor)
 	}
@@ -55,12 +56,12 @@ func useControlPlane(t *testing.T, change func(*cluster.Options)) {
 	t.Helper()
 	before, beforeAdmin, beforeKubeconfig, beforeConfig := controlPlane, admin, kubeconfig, controllerConfig
 	own, err := env.Start(t.Context(), env.Pods, change)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() {
 		controlPlane, admin, kubeconfig, controllerConfig = before, beforeAdmin, beforeKubeconfig, beforeConfig
-		must(t, own.Stop())
+		fixture.Must(t, own.Stop())
 	})
-	must(t, setUp(t.Context(), own))
+	fixture.Must(t, setUp(t.Context(), own))
 }
 
 // Kubernetes 1.36.0 and 1.36.1 refuse every change of the pod template until the Job

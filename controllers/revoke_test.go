@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A Job that is revoked before its resume is requeued without having run.
@@ -194,7 +195,7 @@ func TestJobRelease_DeletedWhileSuspended_Slow(t *testing.T) {
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	look(t, ns, "nightly")
-	must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
 	}

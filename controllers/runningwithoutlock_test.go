@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The Job is deleted while somebody else holds the lock. So it has no hold that would last
@@ -36,11 +37,11 @@ func TestRunningWithoutLock_DeletedJobBlocksGrants(t *testing.T) {
 					letGo()
 					untilJob(t, ns, "intruder", "known to be suspended", isStopped)
 				}
-				must(t, admin.Delete(t.Context(), intruder, client.PropagationPolicy(propagation)))
+				fixture.Must(t, admin.Delete(t.Context(), intruder, client.PropagationPolicy(propagation)))
 				letGo()
 				look(t, ns, "nightly")
 
-				must(t, admin.Delete(t.Context(), holder))
+				fixture.Must(t, admin.Delete(t.Context(), holder))
 				untilLock(t, ns, "nightly", "let go by the claim", func(l *v1alpha1.DistLock) bool { return !heldByClaim(holder)(l) })
 				if l := look(t, ns, "nightly"); heldBy(later)(l) {
 					t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
@@ -58,6 +59,6 @@ func TestRunningWithoutLock_DeletedJobBlocksGrants(t *testing.T) {
 func patchAsController(t *testing.T, j *batchv1.Job, patch string) {
 	t.Helper()
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
-	must(t, err)
-	must(t, asController.Patch(t.Context(), j.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(patch))))
+	fixture.Must(t, err)
+	fixture.Must(t, asController.Patch(t.Context(), j.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(patch))))
 }

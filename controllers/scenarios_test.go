@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // scenario is what happens to the lock "nightly". In the end, the lock is free and nobody
@@ -62,7 +63,7 @@ func playExpiry(t *testing.T, ns string) {
 	if err := admin.Get(t.Context(), client.ObjectKeyFromObject(dead), dead); !apierrors.IsNotFound(err) {
 		t.Errorf("the expired claim: %v, want not found", err)
 	}
-	must(t, admin.Delete(t.Context(), next))
+	fixture.Must(t, admin.Delete(t.Context(), next))
 }
 
 func playBoundClaims(t *testing.T, ns string) {
@@ -71,22 +72,22 @@ func playBoundClaims(t *testing.T, ns string) {
 	untilQueued(t, ns, "nightly", 1)
 	revoke(t, ns, "nightly", "claim/"+string(first.UID))
 	untilClaim(t, first, v1alpha1.ReasonRevoked)
-	must(t, admin.Delete(t.Context(), first))
-	must(t, admin.Delete(t.Context(), untilClaim(t, second, v1alpha1.ReasonGranted)))
+	fixture.Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, second, v1alpha1.ReasonGranted)))
 }
 
 func arrangeIntruder(t *testing.T, ns string) {
 	j := jobOn(t, ns, "intruder", "nightly")
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
-	must(t, err)
-	must(t, asController.Patch(t.Context(), j, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"suspend":false}}`))))
+	fixture.Must(t, err)
+	fixture.Must(t, asController.Patch(t.Context(), j, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"suspend":false}}`))))
 	podOf(t, j)
 }
 
 func playIntruder(t *testing.T, ns string) {
 	later := jobOn(t, ns, "later", "nightly")
 	var intruder batchv1.Job
-	must(t, admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: "intruder"}, &intruder))
+	fixture.Must(t, admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: "intruder"}, &intruder))
 	untilLock(t, ns, "nightly", "held by the intruder, who must go", func(l *v1alpha1.DistLock) bool {
 		return heldBy(&intruder)(l) && l.Status.Holders[0].RevokeTime != nil
 	})

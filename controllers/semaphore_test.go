@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A request for permits of a lock without a capacity gets an Exclusive hold and is notified.
@@ -32,7 +33,7 @@ func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "claim"},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "reports", Permits: new(int32(2))},
 	}
-	must(t, admin.Create(t.Context(), claim))
+	fixture.Must(t, admin.Create(t.Context(), claim))
 	if said := untilClaim(t, claim, v1alpha1.ReasonGranted).Status.Conditions[0].Message; !strings.Contains(said, "exclusively: spec.permits: 2 has no effect") {
 		t.Errorf("the claim is told %q", said)
 	}
@@ -44,7 +45,7 @@ func untilNoted(t *testing.T, ns, note string) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w, err := admin.Watch(ctx, &eventsv1.EventList{}, client.InNamespace(ns))
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	for e := range w.ResultChan() {
 		if e, ok := e.Object.(*eventsv1.Event); ok && strings.Contains(e.Note, note) {

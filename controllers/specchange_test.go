@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // What a change of a lock's spec means while the lock is held (fault 27):
@@ -148,14 +149,14 @@ func TestSpecChange_MinHold(t *testing.T) {
 	lock := lockIn(t, ns, "lowered", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	first := untilClaim(t, claimOn(t, ns, "a", "lowered", nil), v1alpha1.ReasonGranted)
 	setSpec(t, ns, "lowered", map[string]any{"minHoldSeconds": 0})
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	next := untilClaim(t, claimOn(t, ns, "b", "lowered", nil), v1alpha1.ReasonGranted)
 	neverClosed(t, lock, next)
 
 	lockIn(t, ns, "raised", v1alpha1.DistLockSpec{})
 	first = untilClaim(t, claimOn(t, ns, "c", "raised", nil), v1alpha1.ReasonGranted)
 	setSpec(t, ns, "raised", map[string]any{"minHoldSeconds": 3600})
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "raised", "closed", isClosed)
 	look(t, ns, "raised") // the cooldown counts from when the controller observes it
 	clk.step(time.Minute)
@@ -210,8 +211,8 @@ func isClosed(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 0 }
 func setSpec(t *testing.T, ns, lock string, fields map[string]any) {
 	t.Helper()
 	patch, err := json.Marshal(map[string]any{"spec": fields})
-	must(t, err)
+	fixture.Must(t, err)
 	l := &v1alpha1.DistLock{}
 	l.Namespace, l.Name = ns, lock
-	must(t, admin.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, patch)))
+	fixture.Must(t, admin.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, patch)))
 }

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A new leader's cache doesn't show the holder's Job, however long it waits: its clock is
@@ -90,7 +91,7 @@ func TestStaleCache_WaiterJobMissing(t *testing.T) {
 
 	startController(t, ns, blindTo(map[string]string{"jobs": "a"}))
 	look(t, ns, "nightly")
-	must(t, admin.Delete(t.Context(), holder))
+	fixture.Must(t, admin.Delete(t.Context(), holder))
 	untilLock(t, ns, "nightly", "held by a, which waited longest", heldBy(a))
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
 	untilJob(t, ns, "a", "completed", completed)
@@ -115,7 +116,7 @@ func TestStaleCache_HolderClaimMissing(t *testing.T) {
 		}
 		clk.step(10 * time.Minute)
 	}
-	must(t, admin.Delete(t.Context(), holder))
+	fixture.Must(t, admin.Delete(t.Context(), holder))
 	look(t, ns, "nightly")
 	untilClaim(t, waiter, v1alpha1.ReasonGranted)
 	blind.kill()
@@ -141,16 +142,16 @@ func TestNamespace_Deleted(t *testing.T) {
 	jobOn(t, ns, "lockless", "missing")
 
 	space := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}
-	must(t, admin.Delete(t.Context(), space))
+	fixture.Must(t, admin.Delete(t.Context(), space))
 	pod = untilPod(t, pod, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	if pods := podsOf(t, b); len(pods) > 0 {
 		t.Errorf("b has %d pods beside a's", len(pods))
 	}
 	setPhase(t, pod, corev1.PodFailed) // as the kubelet does; then it deletes the pod
-	must(t, client.IgnoreNotFound(admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0))))
+	fixture.Must(t, client.IgnoreNotFound(admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0))))
 	untilGone(t, space)
 	for _, list := range []client.ObjectList{&v1alpha1.DistLockList{}, &v1alpha1.LockClaimList{}, &batchv1.JobList{}, &corev1.PodList{}} {
-		must(t, admin.List(t.Context(), list, client.InNamespace(ns)))
+		fixture.Must(t, admin.List(t.Context(), list, client.InNamespace(ns)))
 		if n := meta.LenList(list); n > 0 {
 			t.Errorf("%d are left in %T", n, list)
 		}
@@ -161,7 +162,7 @@ func TestNamespace_Deleted(t *testing.T) {
 func untilGone(t *testing.T, space *corev1.Namespace) {
 	t.Helper()
 	w, err := admin.Watch(t.Context(), &corev1.NamespaceList{}, client.MatchingFields{"metadata.name": space.Name})
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	gone := make(chan struct{})
 	go func() {

@@ -7,6 +7,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A lock is still handed over while the watch on it is stalled.
@@ -23,8 +24,8 @@ func TestStalledWatch_LockProgresses_Slow(t *testing.T) {
 	untilQueued(t, ns, "nightly", 1) // from here on, the cache lacks the controller's own writes
 	two := claimOn(t, ns, "two", "nightly", nil)
 	untilQueued(t, ns, "nightly", 2)
-	must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "one"}}))
-	must(t, admin.Delete(t.Context(), holder))
+	fixture.Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "one"}}))
+	fixture.Must(t, admin.Delete(t.Context(), holder))
 	untilClaim(t, two, v1alpha1.ReasonGranted)
 }
 
@@ -65,7 +66,7 @@ func TestStalledWatch_CooldownAndDeadWaiterEnd_Slow(t *testing.T) {
 			next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
 			c.gate("distlocks").Lock()
 			t.Cleanup(c.gate("distlocks").Unlock)
-			must(t, admin.Delete(t.Context(), holder))
+			fixture.Must(t, admin.Delete(t.Context(), holder))
 			untilClaim(t, next, v1alpha1.ReasonGranted)
 		})
 	}
@@ -86,5 +87,5 @@ func TestStalledWatch_LiveClaimIsKept_Slow(t *testing.T) {
 	h := &holder{ns: ns, lock: "nightly", owner: "claim/" + string(claim.UID), lease: 4, token: l.Status.FencingToken}
 	clk.goOn()
 	h.renewTimes(t, 10) // for longer than the lease and its margin
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -59,21 +60,14 @@ func namespace(t *testing.T) string {
 func uncheckedNamespace(t *testing.T) string {
 	t.Helper()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
-	must(t, admin.Create(t.Context(), ns))
+	fixture.Must(t, admin.Create(t.Context(), ns))
 	return ns.Name
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func lockIn(t *testing.T, ns, name string, spec v1alpha1.DistLockSpec) *v1alpha1.DistLock {
 	t.Helper()
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: spec}
-	must(t, admin.Create(t.Context(), l))
+	fixture.Must(t, admin.Create(t.Context(), l))
 	return l
 }
 
@@ -94,7 +88,7 @@ func jobOn(t *testing.T, ns, name, lock string, change ...func(*batchv1.Job)) *b
 	for _, f := range change {
 		f(j)
 	}
-	must(t, admin.Create(t.Context(), j))
+	fixture.Must(t, admin.Create(t.Context(), j))
 	return j
 }
 
@@ -104,7 +98,7 @@ func claimOn(t *testing.T, ns, name, lock string, lease *int32) *v1alpha1.LockCl
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name},
 		Spec:       v1alpha1.LockClaimSpec{LockName: lock, LeaseDurationSeconds: lease},
 	}
-	must(t, admin.Create(t.Context(), c))
+	fixture.Must(t, admin.Create(t.Context(), c))
 	return c
 }
 
@@ -114,7 +108,7 @@ func until[T client.Object](t *testing.T, o T, list client.ObjectList, what stri
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w, err := admin.Watch(ctx, list, client.InNamespace(o.GetNamespace()), client.MatchingFields{"metadata.name": o.GetName()})
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	last := o
 	for e := range w.ResultChan() {
@@ -197,7 +191,7 @@ func podOn(t *testing.T, j *batchv1.Job, node string) *corev1.Pod {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w, err := admin.Watch(ctx, &corev1.PodList{}, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)})
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	for e := range w.ResultChan() {
 		if p, ok := e.Object.(*corev1.Pod); ok && e.Type == watch.Added && p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodPending {
@@ -212,7 +206,7 @@ func podOn(t *testing.T, j *batchv1.Job, node string) *corev1.Pod {
 // run binds a pod to a node and sets it running. It runs until the test changes its phase.
 func run(t *testing.T, p *corev1.Pod, node string) {
 	t.Helper()
-	must(t, admin.SubResource("binding").Create(t.Context(), p, &corev1.Binding{Target: corev1.ObjectReference{Kind: "Node", Name: node}}))
+	fixture.Must(t, admin.SubResource("binding").Create(t.Context(), p, &corev1.Binding{Target: corev1.ObjectReference{Kind: "Node", Name: node}}))
 	setPhase(t, p, corev1.PodRunning)
 }
 
@@ -220,15 +214,15 @@ func run(t *testing.T, p *corev1.Pod, node string) {
 func setPhase(t *testing.T, p *corev1.Pod, phase corev1.PodPhase) {
 	t.Helper()
 	patch, err := json.Marshal(map[string]any{"status": map[string]any{"phase": phase}})
-	must(t, err)
-	must(t, admin.Status().Patch(t.Context(), p, client.RawPatch(types.MergePatchType, patch)))
+	fixture.Must(t, err)
+	fixture.Must(t, admin.Status().Patch(t.Context(), p, client.RawPatch(types.MergePatchType, patch)))
 }
 
 // podsOf returns the pods of a Job that may run.
 func podsOf(t *testing.T, j *batchv1.Job) []corev1.Pod {
 	t.Helper()
 	var pods corev1.PodList
-	must(t, admin.List(t.Context(), &pods, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)}))
+	fixture.Must(t, admin.List(t.Context(), &pods, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)}))
 	return pods.Items
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The order is that of the stored versions.
@@ -88,7 +89,7 @@ func TestCooldown_MinHoldAfterShortRun(t *testing.T) {
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	b := jobOn(t, ns, "b", "nightly")
 	untilQueued(t, ns, "nightly", 1)
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "nightly", "closed", isClosed)
 
 	clk.goOn()
@@ -110,7 +111,7 @@ func TestCooldown_NoneAfterLongRun(t *testing.T) {
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
 	clk.step(time.Hour)
-	must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilClaim(t, next, v1alpha1.ReasonGranted)
 	neverClosed(t, lock, next)
 }
@@ -141,12 +142,12 @@ func TestCooldown_NoLockDelayAfterRelease(t *testing.T) {
 	h := &holder{ns: ns, lock: "service", lease: 3600}
 	h.takeByForce(t)
 	next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
-	must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
+	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 		return s.Release(h.owner, h.token, 0, time.Now())
 	}))
 	untilClaim(t, next, v1alpha1.ReasonGranted)
 	bound := untilClaim(t, claimOn(t, ns, "bound", "service", nil), v1alpha1.ReasonWaiting)
-	must(t, admin.Delete(t.Context(), next)) // the controller releases the lock for this claim
+	fixture.Must(t, admin.Delete(t.Context(), next)) // the controller releases the lock for this claim
 	untilClaim(t, bound, v1alpha1.ReasonGranted)
 	neverClosed(t, lock, bound)
 }
@@ -195,6 +196,6 @@ func grantTime(t *testing.T, all []*v1alpha1.DistLock, owner string) time.Time {
 func version(t *testing.T, o client.Object) int64 {
 	t.Helper()
 	n, err := strconv.ParseInt(o.GetResourceVersion(), 10, 64)
-	must(t, err)
+	fixture.Must(t, err)
 	return n
 }

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func asks(annotation, value string) func(*batchv1.Job) {
@@ -97,15 +98,15 @@ func TestTimeout_Claim(t *testing.T) {
 	ask := func(name string, spec v1alpha1.LockClaimSpec) *v1alpha1.LockClaim {
 		spec.LockName = "ledger"
 		c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: spec}
-		must(t, admin.Create(t.Context(), c))
+		fixture.Must(t, admin.Create(t.Context(), c))
 		return c
 	}
 	skips := untilClaim(t, ask("skips", v1alpha1.LockClaimSpec{IfHeld: "Skip"}), v1alpha1.ReasonLockHeld)
 	late := untilClaim(t, ask("late", v1alpha1.LockClaimSpec{WaitTimeoutSeconds: new(int32(1))}), v1alpha1.ReasonWaitTimeout)
-	must(t, admin.Delete(t.Context(), holder))
+	fixture.Must(t, admin.Delete(t.Context(), holder))
 	untilFree(t, ns, "ledger")
 	for _, c := range []*v1alpha1.LockClaim{skips, late} {
-		must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(c), c))
+		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(c), c))
 		if message := c.Status.Conditions[0].Message; c.Status.FencingToken != 0 || !strings.Contains(message, "held by claim/") {
 			t.Errorf("%s: token %d, %s", c.Name, c.Status.FencingToken, message)
 		}
@@ -139,7 +140,7 @@ func fromCronJob(t *testing.T, ns, name string) func(*batchv1.Job) {
 			RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}},
 		}}}}},
 	}
-	must(t, admin.Create(t.Context(), cron))
+	fixture.Must(t, admin.Create(t.Context(), cron))
 	return func(j *batchv1.Job) {
 		j.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
 	}
@@ -159,11 +160,11 @@ func TestPriority_JobQueuedEarlier(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "most-urgent"},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "ledger", AheadSeconds: new(int32(3600))},
 	}
-	must(t, admin.Create(t.Context(), claim))
+	fixture.Must(t, admin.Create(t.Context(), claim))
 	untilQueued(t, ns, "ledger", 3)
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilClaim(t, claim, v1alpha1.ReasonGranted)
-	must(t, admin.Delete(t.Context(), claim))
+	fixture.Must(t, admin.Delete(t.Context(), claim))
 	for _, j := range []*batchv1.Job{urgent, ordinary} {
 		untilLock(t, ns, "ledger", "held by "+j.Name, heldBy(j))
 		setPhase(t, podOf(t, j), corev1.PodSucceeded)
@@ -174,7 +175,7 @@ func TestPriority_JobQueuedEarlier(t *testing.T) {
 // untilDeleted waits until an object is gone.
 func untilDeleted(t *testing.T, o client.Object) {
 	t.Helper()
-	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		err := admin.Get(ctx, client.ObjectKeyFromObject(o), o)
 		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
 	}))

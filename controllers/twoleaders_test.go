@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // If two leaders expire the same hold, only one grant is stored.
@@ -30,7 +31,7 @@ func TestTwoLeaders_ExpireSameHold(t *testing.T) {
 		t.Errorf("the expiries were answered %v", codes)
 	}
 	token := untilClaim(t, next, v1alpha1.ReasonGranted).Status.FencingToken
-	must(t, admin.Delete(t.Context(), next))
+	fixture.Must(t, admin.Delete(t.Context(), next))
 	if l := untilFree(t, ns, "service"); l.Status.FencingToken != token || token <= holder.token {
 		t.Errorf("tokens: lock %d, claim %d, expired hold %d", l.Status.FencingToken, token, holder.token)
 	}
@@ -122,7 +123,7 @@ func TestTwoLeaders_BusyLock_Slow(t *testing.T) {
 		}
 	}
 	var jobs batchv1.JobList
-	must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
 	for _, j := range jobs.Items {
 		untilJob(t, ns, j.Name, "completed", completed)
 		if n := len(podsOf(t, &j)); n != 1 {
@@ -163,7 +164,7 @@ func endGrantedClaims(t *testing.T, ns string) {
 func onEach[T client.Object](t *testing.T, ns string, list client.ObjectList, do func(context.Context, T) error) {
 	t.Helper()
 	w, err := admin.Watch(t.Context(), list, client.InNamespace(ns))
-	must(t, err)
+	fixture.Must(t, err)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -195,14 +196,14 @@ func TestTwoLeaders_LateSuspend(t *testing.T) {
 	defer letFirstGo()
 	reached, letGo := late.holdUp(writes(http.MethodPatch, "/jobs/a"))
 	defer letGo()
-	must(t, admin.Status().Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"distlock.dev/lock":"nightly"}}}`))))
+	fixture.Must(t, admin.Status().Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"distlock.dev/lock":"nightly"}}}`))))
 	patchAsController(t, a, `{"metadata":{"labels":{"distlock.dev/gated":"true"}},"spec":{"podReplacementPolicy":"Failed"}}`)
 	await(t, inTime, "the suspend that comes in time")
 	await(t, reached, "the suspend that comes late")
 	letFirstGo()
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	setPhase(t, pod, corev1.PodFailed)
-	must(t, admin.Delete(t.Context(), holder))
+	fixture.Must(t, admin.Delete(t.Context(), holder))
 	untilStarted(t, ns, "a")
 
 	answered := late.answers(writes(http.MethodPatch, "/jobs/a"))

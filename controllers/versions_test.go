@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // look makes the controller look at a lock, and returns the lock after that. It does so
@@ -17,17 +18,17 @@ func look(t *testing.T, ns, lock string) *v1alpha1.DistLock {
 	t.Helper()
 	c := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: lock}}
 	c.Namespace, c.GenerateName = ns, "look-"
-	must(t, admin.Create(t.Context(), c))
+	fixture.Must(t, admin.Create(t.Context(), c))
 	until(t, c, &v1alpha1.LockClaimList{}, "answered", func(c *v1alpha1.LockClaim) bool { return len(c.Status.Conditions) > 0 })
 	seen := getLock(t, ns, lock)
-	must(t, admin.Delete(t.Context(), c))
+	fixture.Must(t, admin.Delete(t.Context(), c))
 	return seen
 }
 
 func getLock(t *testing.T, ns, name string) *v1alpha1.DistLock {
 	t.Helper()
 	l := &v1alpha1.DistLock{}
-	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l))
 	return l
 }
 
@@ -69,7 +70,7 @@ func eventsSince(t *testing.T, o client.Object, list client.ObjectList, last fun
 	defer cancel()
 	since := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: o.GetResourceVersion()}}
 	w, err := admin.Watch(ctx, list, append(narrow, since, client.InNamespace(o.GetNamespace()))...)
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	for e := range w.ResultChan() {
 		if last(e) {

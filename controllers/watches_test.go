@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A watch ends, and the API server answers 410 when the controller wants to resume it.
@@ -35,7 +36,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		next := jobOn(t, ns, "next", "nightly")
 		untilQueued(t, ns, "nightly", 1)
 		letGo := c.forgetWatches(t, "lockclaims")
-		must(t, admin.Delete(t.Context(), first))
+		fixture.Must(t, admin.Delete(t.Context(), first))
 		letGo()
 		running(t, next)
 	})
@@ -59,7 +60,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *corev1.Pod){
 		"a pod ends meanwhile": func(t *testing.T, p *corev1.Pod) { setPhase(t, p, corev1.PodFailed) },
 		"a pod goes meanwhile": func(t *testing.T, p *corev1.Pod) {
-			must(t, admin.Delete(t.Context(), p, client.GracePeriodSeconds(0)))
+			fixture.Must(t, admin.Delete(t.Context(), p, client.GracePeriodSeconds(0)))
 			eventsSince(t, p, &corev1.PodList{}, func(e watch.Event) bool { return e.Type == watch.Deleted }, client.MatchingFields{"metadata.name": p.Name})
 		},
 	} {
@@ -75,7 +76,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		a := jobOn(t, ns, "a", "nightly")
 		untilTold(t, a, "LockNotFound")
 		letGo := c.forgetWatches(t, "jobs")
-		must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+		fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 		again := jobOn(t, ns, "a", "nightly")
 		letGo()
 		untilTold(t, again, "LockNotFound")
@@ -136,7 +137,7 @@ func aPodEndsWhileTheWatchIsAway(t *testing.T, end func(*testing.T, *corev1.Pod)
 	untilStarted(t, ns, "a")
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
 	listed := c.answers(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
-	must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
+	fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
 	await(t, listed, "the look for pods")
 	end(t, pod)
 	letGo()
@@ -160,7 +161,7 @@ func TestWatch_RelistKeepsOrder_Slow(t *testing.T) {
 	letGo()
 	l := untilLock(t, ns, "nightly", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	granted := &batchv1.Job{}
-	must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}, granted))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}, granted))
 	if !granted.CreationTimestamp.Equal(&first.CreationTimestamp) { // within a second, any order is right
 		t.Errorf("granted to %s of %s, and %s of %s waits", granted.Name, granted.CreationTimestamp, first.Name, first.CreationTimestamp)
 	}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
@@ -108,7 +109,7 @@ func (s *store) next(t *testing.T, entry string) *write {
 // ledgerIn makes the lock of the examples.
 func ledgerIn(t *testing.T, ns string, leaseSeconds int32) {
 	t.Helper()
-	must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{
+	fixture.Must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{LeaseDurationSeconds: leaseSeconds},
 	}))
 }
@@ -119,11 +120,11 @@ func startAgent(t *testing.T, ns string) (cmd *exec.Cmd, address string) {
 	cmd = in(t, ns, "kubectl-distlock", "agent", "--port", "0")
 	cmd.Env = append(cmd.Env, agentSecret)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	fixture.Must(t, err)
+	fixture.Must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	line, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
+	fixture.Must(t, err)
 	words := strings.Fields(line)
 	return cmd, words[len(words)-1]
 }
@@ -139,7 +140,7 @@ func startExample(t *testing.T, program []string, agent string, s *store, entrie
 	e := &example{Cmd: exec.CommandContext(t.Context(), program[0], append(program[1:len(program):len(program)], entries...)...)}
 	e.Env = append(os.Environ(), agentSecret, "DISTLOCK_AGENT="+agent, "STORE="+s.url)
 	e.Stdout, e.Stderr = &e.said, &e.said
-	must(t, e.Start())
+	fixture.Must(t, e.Start())
 	t.Cleanup(func() {
 		_ = e.Process.Kill()
 		_ = e.Wait()
@@ -160,7 +161,7 @@ func TestAgentExamples_ClientKilled(t *testing.T) {
 		one := s.next(t, "one")
 		next := startExample(t, program, agent, s, "two", "three")
 		kubectlIn(t, ns, "wait", "--for=jsonpath={.status.queue}", "--timeout=2m", "distlock/ledger")
-		must(t, killed.Process.Kill())
+		fixture.Must(t, killed.Process.Kill())
 		two := s.next(t, "two")
 		close(two.answer)
 		three := s.next(t, "three")
@@ -171,8 +172,8 @@ func TestAgentExamples_ClientKilled(t *testing.T) {
 		if err := next.Wait(); err != nil {
 			t.Errorf("%v: %s", err, &next.said)
 		}
-		must(t, running.Process.Signal(syscall.SIGTERM))
-		must(t, running.Wait())
+		fixture.Must(t, running.Process.Signal(syscall.SIGTERM))
+		fixture.Must(t, running.Wait())
 		if holders := kubectlIn(t, ns, "get", "distlock", "ledger", "-o", "jsonpath={.status.holders}"); holders != "" {
 			t.Errorf("still held: %s", holders)
 		}
@@ -188,7 +189,7 @@ func TestAgentExamples_LeaseExpires(t *testing.T) {
 		frozen, agent := startAgent(t, ns)
 		loses := startExample(t, program, agent, s, "one", "never")
 		one := s.next(t, "one")
-		must(t, frozen.Process.Signal(syscall.SIGSTOP))
+		fixture.Must(t, frozen.Process.Signal(syscall.SIGSTOP))
 		_, another := startAgent(t, ns)
 		next := startExample(t, program, another, s, "two")
 		two := s.next(t, "two")
@@ -213,30 +214,30 @@ func TestAgentExamples_SidecarJobCompletes(t *testing.T) {
 		suite.MissingTool(t, "python3", "add it to PATH")
 	}
 	page, err := os.ReadFile("../docs/tasks/agent.md")
-	must(t, err)
+	fixture.Must(t, err)
 	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)---\n(.*?)```").FindSubmatch(page)
 	if manifest == nil {
 		t.Fatal("the page has no manifest")
 	}
 	job := &batchv1.Job{}
-	must(t, yaml.UnmarshalStrict(manifest[1], job))
+	fixture.Must(t, yaml.UnmarshalStrict(manifest[1], job))
 	ns, s := testEnv.Namespace(t), newStore(t)
 	ledgerIn(t, ns, 3600)
 	file := filepath.Join(t.TempDir(), "account.yaml")
-	must(t, os.WriteFile(file, manifest[2], 0o600))
+	fixture.Must(t, os.WriteFile(file, manifest[2], 0o600))
 	kubectlIn(t, ns, "apply", "-f", file)
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), ns, job.Spec.Template.Spec.ServiceAccountName)
-	must(t, err)
+	fixture.Must(t, err)
 
 	ports, err := cluster.FreePorts(t.Context(), 1)
-	must(t, err)
+	fixture.Must(t, err)
 	port := strconv.Itoa(ports[0])
 	sidecar, main := &job.Spec.Template.Spec.InitContainers[0], &job.Spec.Template.Spec.Containers[0]
 	sidecar.Command = append(sidecar.Command, "--port", port)
 	sidecar.Env = []corev1.EnvVar{{Name: "KUBECONFIG", Value: kubeconfig}, {Name: "KUBERNETES_SERVICE_HOST", Value: "127.0.0.1"}}
 	probe := strings.Join(append(sidecar.StartupProbe.Exec.Command, "--port", port), " ")
 	example, err := filepath.Abs("python/" + main.Command[1])
-	must(t, err)
+	fixture.Must(t, err)
 	main.Command[1] = example
 	main.Command = append([]string{"sh", "-c", "until " + probe + "; do sleep 0.1; done; exec \"$@\"", "sh"}, main.Command...)
 	main.Env = []corev1.EnvVar{{Name: "KUBECONFIG", Value: kubeconfig}, {Name: "DISTLOCK_AGENT", Value: "127.0.0.1:" + port}, {Name: "STORE", Value: s.url}}

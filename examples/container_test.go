@@ -11,6 +11,8 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The containers run as processes here, so what the kubelet and the image would give
@@ -23,7 +25,7 @@ func TestContainer_MutualExclusion(t *testing.T) {
 	kubectlIn(t, ns, "wait", "--for=condition=Complete", "--timeout=3m", "job/reports")
 
 	text, err := os.ReadFile(log)
-	must(t, err)
+	fixture.Must(t, err)
 	if len(turns(t, string(text))) != 3 {
 		t.Errorf("%q; want three turns", text)
 	}
@@ -57,11 +59,11 @@ func TestContainer_ReleasesOnSIGTERM(t *testing.T) {
 func jobAsProcesses(t *testing.T, ns, log string) *batchv1.Job {
 	t.Helper()
 	text, err := os.ReadFile("container/job.yaml")
-	must(t, err)
+	fixture.Must(t, err)
 	job := &batchv1.Job{}
-	must(t, yaml.UnmarshalStrict(text, job))
+	fixture.Must(t, yaml.UnmarshalStrict(text, job))
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), ns, job.Spec.Template.Spec.ServiceAccountName)
-	must(t, err)
+	fixture.Must(t, err)
 	pod := &job.Spec.Template.Spec
 	pod.Volumes, pod.Containers[0].VolumeMounts = nil, nil
 	pod.Containers[0].Env = []corev1.EnvVar{
@@ -77,26 +79,26 @@ func jobAsProcesses(t *testing.T, ns, log string) *batchv1.Job {
 func apply(t *testing.T, ns string, job *batchv1.Job) {
 	t.Helper()
 	text, err := json.Marshal(job)
-	must(t, err)
+	fixture.Must(t, err)
 	file := filepath.Join(t.TempDir(), "job.json")
-	must(t, os.WriteFile(file, text, 0o600))
+	fixture.Must(t, os.WriteFile(file, text, 0o600))
 	kubectlIn(t, ns, "apply", "-f", file)
 }
 
 // The manifest runs what the image would.
 func TestContainer_ManifestMatchesImage(t *testing.T) {
 	dockerfile, err := os.ReadFile("container/Dockerfile")
-	must(t, err)
+	fixture.Must(t, err)
 	entry := regexp.MustCompile(`(?m)^ENTRYPOINT (.*)$`).FindSubmatch(dockerfile)
 	if entry == nil {
 		t.Fatal("no ENTRYPOINT")
 	}
 	var words []string
-	must(t, json.Unmarshal(entry[1], &words))
+	fixture.Must(t, json.Unmarshal(entry[1], &words))
 	text, err := os.ReadFile("container/job.yaml")
-	must(t, err)
+	fixture.Must(t, err)
 	job := &batchv1.Job{}
-	must(t, yaml.UnmarshalStrict(text, job))
+	fixture.Must(t, yaml.UnmarshalStrict(text, job))
 	if got := job.Spec.Template.Spec.Containers[0].Command; strings.Join(got, " ") != strings.Join(words, " ") {
 		t.Errorf("the manifest runs %q, the image %q", got, words)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -81,9 +82,9 @@ func startController(ctx context.Context) error {
 func in(t *testing.T, ns, name string, args ...string) *exec.Cmd {
 	t.Helper()
 	folder, err := assets.Find(t.Context())
-	must(t, err)
+	fixture.Must(t, err)
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
-	must(t, testEnv.KubeconfigIn(ns, kubeconfig))
+	fixture.Must(t, testEnv.KubeconfigIn(ns, kubeconfig))
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig, "PATH="+folder+string(os.PathListSeparator)+os.Getenv("PATH"))
 	cmd.WaitDelay = 30 * time.Second // its children may outlive it
@@ -99,11 +100,4 @@ func namespace(t *testing.T, file string) string {
 		t.Fatal(err, string(out))
 	}
 	return ns
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Two servers start the same batch, one of them somewhat later than the other: it runs
@@ -24,7 +26,7 @@ func TestNightly_RunsOnOneServer(t *testing.T) {
 	}
 	servers.Wait()
 	out, err := in(t, ns, filepath.Join(programs, "nightly")).CombinedOutput() // when that has ended
-	must(t, err)
+	fixture.Must(t, err)
 	said[3] = string(out)
 	ran := 0
 	for _, s := range said {

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // TestShell_MutualExclusion has several append to a file, which would
@@ -31,7 +33,7 @@ func TestShell_MutualExclusion(t *testing.T) {
 	}
 	all.Wait()
 	text, err := os.ReadFile(file)
-	must(t, err)
+	fixture.Must(t, err)
 	tokens := turns(t, string(text))
 	if len(tokens) != 5 || !slices.IsSorted(tokens) {
 		t.Errorf("tokens %v", tokens)
@@ -63,7 +65,7 @@ func TestShell_InterruptedScriptDeletesClaim(t *testing.T) {
 	waiter := in(t, ns, "shell/with-lock.sh", "nightly", "true")
 	for _, cmd := range []*exec.Cmd{holder, waiter} {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-		must(t, cmd.Start())
+		fixture.Must(t, cmd.Start())
 		want := "True"
 		if cmd == waiter {
 			want = "False"
@@ -76,7 +78,7 @@ func TestShell_InterruptedScriptDeletesClaim(t *testing.T) {
 		}
 	}
 	for _, cmd := range []*exec.Cmd{waiter, holder} {
-		must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM))
+		fixture.Must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM))
 		_ = cmd.Wait()
 		if code := cmd.ProcessState.ExitCode(); code != 143 {
 			t.Errorf("exit code %d, want 143", code)

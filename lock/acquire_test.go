@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -22,9 +23,9 @@ func TestAcquire_FreeLockCostsOneWrite(t *testing.T) {
 		var last int64
 		for round := range 5 {
 			h, err := p.Acquire(t.Context(), "ledger")
-			must(t, err)
+			fixture.Must(t, err)
 			acquired := p.taken()
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 			released := p.taken()
 			if h.Token() <= last {
 				t.Errorf("token %d after %d", h.Token(), last)
@@ -46,7 +47,7 @@ func TestAcquire_ErrorNamesHolder(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 		h, err := newProgram(t, ns).TryAcquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		_, err = newProgram(t, ns).TryAcquire(t.Context(), "ledger")
 		var held *lock.HeldError
 		if !errors.As(err, &held) || !errors.Is(err, lock.ErrHeld) {
@@ -68,7 +69,7 @@ func TestAcquire_FIFO(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	startController(t, ns)
 	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	const n = 5
 	got := make(chan *lock.Hold, n)
 	for i := range n {
@@ -86,7 +87,7 @@ func TestAcquire_FIFO(t *testing.T) {
 	for _, w := range read(t, l).Status.Queue {
 		order = append(order, w.Owner)
 	}
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	last := first.Token()
 	for i := range n {
 		h := <-got
@@ -94,7 +95,7 @@ func TestAcquire_FIFO(t *testing.T) {
 			t.Errorf("number %d: %s with token %d after %d, want %s", i, h.Owner(), h.Token(), last, order[i])
 		}
 		last = h.Token()
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 	}
 	until(t, l, "free", free)
 	untilNoClaims(t, ns)
@@ -107,12 +108,12 @@ func untilNoClaims(t *testing.T, ns string) {
 	defer cancel()
 	var claims v1alpha1.LockClaimList
 	for {
-		must(t, admin.List(ctx, &claims, client.InNamespace(ns)))
+		fixture.Must(t, admin.List(ctx, &claims, client.InNamespace(ns)))
 		if len(claims.Items) == 0 {
 			return
 		}
 		w, err := admin.Watch(ctx, &v1alpha1.LockClaimList{}, client.InNamespace(ns), &client.ListOptions{Raw: listFrom(claims.ResourceVersion)})
-		must(t, err)
+		fixture.Must(t, err)
 		<-w.ResultChan()
 		w.Stop()
 	}

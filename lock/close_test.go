@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -92,24 +93,24 @@ func TestClose_LeavesNothingRunning(t *testing.T) {
 	for _, name := range []string{"ledger", "journal"} { // one it waited for, and one it did not
 		if name == "journal" {
 			_, err := p.Acquire(t.Context(), name)
-			must(t, err)
+			fixture.Must(t, err)
 			continue
 		}
 		first, err := q.Acquire(t.Context(), name)
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, p, name)
 		p.awaitRequest(t, "WATCH distlocks")
 		enqueue(t, l)
-		must(t, first.Release(t.Context()))
+		fixture.Must(t, first.Release(t.Context()))
 		waiting.hold(t)
 	}
 	holder, err := q.Acquire(t.Context(), "journal", lock.Wait(time.Second)) // it is held
 	if err == nil {
 		t.Fatalf("held twice: %v", holder)
 	}
-	must(t, q.Close(t.Context()))
-	must(t, p.Close(t.Context()))
-	must(t, p.Close(t.Context()))
+	fixture.Must(t, q.Close(t.Context()))
+	fixture.Must(t, p.Close(t.Context()))
+	fixture.Must(t, p.Close(t.Context()))
 	untilNoGoroutines(t)
 	if open, most := conns.count(); open != 0 || most != 2 {
 		t.Errorf("%d connections are open, and there were %d", open, most)
@@ -129,8 +130,8 @@ func TestClose_RejectsLaterAcquisitions(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	must(t, p.Close(t.Context()))
+	fixture.Must(t, err)
+	fixture.Must(t, p.Close(t.Context()))
 	if h.Context().Err() == nil || !free(read(t, l)) {
 		t.Errorf("held after Close: %+v", read(t, l).Status)
 	}
@@ -140,7 +141,7 @@ func TestClose_RejectsLaterAcquisitions(t *testing.T) {
 	if h, err := p.TryAcquire(t.Context(), "ledger"); err == nil {
 		t.Errorf("acquired %s after Close", h.Owner())
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 }
 
 // One that waits for its turn, and one that waits for an answer.
@@ -149,7 +150,7 @@ func TestClose_ConcurrentAcquisition(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	l.Status.Holders = []v1alpha1.Hold{stored("someone", 0)}
 	l.Status.FencingToken = 1
-	must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	for _, until := range []string{"WATCH distlocks", "POST lockclaims", "GET distlocks"} {
 		var conns connections
 		p := newProgram(t, ns, func(c *rest.Config) { c.Dial = conns.dial })
@@ -161,12 +162,12 @@ func TestClose_ConcurrentAcquisition(t *testing.T) {
 		if until == "POST lockclaims" { // a claim that is stored after Close stays
 			eventually(t, "stored", func() bool {
 				var claims v1alpha1.LockClaimList
-				must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+				fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
 				return len(claims.Items) == 1
 			})
 		}
 		p.behave(nil)
-		must(t, p.Close(t.Context()))
+		fixture.Must(t, p.Close(t.Context()))
 		if got := waiting.result(t); got.err == nil || !strings.Contains(got.err.Error(), "closed") {
 			t.Errorf("%s: got %v, %v", until, got.Hold, got.err)
 		}
@@ -190,7 +191,7 @@ func TestClose_ReturnsInTimeDuringOutage(t *testing.T) {
 			lockIn(t, ns, name, v1alpha1.DistLockSpec{})
 			var err error
 			holds[i], err = p.Acquire(t.Context(), name)
-			must(t, err)
+			fixture.Must(t, err)
 		}
 		p.behave(unreachable)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -206,6 +207,6 @@ func TestClose_ReturnsInTimeDuringOutage(t *testing.T) {
 			}
 		}
 		p.behave(nil)
-		must(t, p.Close(t.Context())) // what is left
+		fixture.Must(t, p.Close(t.Context())) // what is left
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -28,7 +29,7 @@ func TestRenewal_Throttled(t *testing.T) {
 		for i := range n {
 			l := lockIn(t, ns, fmt.Sprintf("ledger-%d", i), v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
 			h, err := p.Acquire(t.Context(), l.Name)
-			must(t, err)
+			fixture.Must(t, err)
 			locks, holds = append(locks, read(t, l)), append(holds, h)
 		}
 		var mu sync.Mutex
@@ -63,7 +64,7 @@ func TestRenewal_ResponseFromProxy(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		last := read(t, l).Status.Holders[0].RenewTime
 		p.once("PUT distlocks/status", func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 			return answered(req, http.StatusNotFound, http.Header{"Content-Type": []string{"text/html"}}), nil
@@ -117,9 +118,9 @@ func TestRenewal_NotBlockedBySlowRequest(t *testing.T) {
 	clock := &lock.Clock{}
 	p := newProgramWith(t, ns, clock, func(c *rest.Config) { c.Dial = network.dial })
 	long, err := p.Acquire(t.Context(), "long")
-	must(t, err)
+	fixture.Must(t, err)
 	short, err := p.Acquire(t.Context(), "short")
-	must(t, err)
+	fixture.Must(t, err)
 	renews(t, short, clock)
 	network.cut()
 	released := make(chan error, 1)
@@ -129,7 +130,7 @@ func TestRenewal_NotBlockedBySlowRequest(t *testing.T) {
 	if short.Context().Err() != nil {
 		t.Error(context.Cause(short.Context()))
 	}
-	must(t, <-released)
+	fixture.Must(t, <-released)
 }
 
 // Renewals that are due together are all in flight at once, on one connection per hundred.

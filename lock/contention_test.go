@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -16,7 +17,7 @@ func withLocalWaiter(t *testing.T, ns string) (*v1alpha1.DistLock, *lock.Hold, *
 	t.Helper()
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	clock := &lock.Clock{}
 	clock.Stop()
 	p := newProgramWith(t, ns, clock)
@@ -63,7 +64,7 @@ func TestContention_GrantPrecedesClaimResponse(t *testing.T) {
 		<-stored
 		enqueue(t, l)
 		edit(t, l, func(s *v1alpha1.DistLockStatus) { *s = protocol.State{Status: *s}.Leave(earlier).Status })
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		time.Sleep(time.Second) //nolint:forbidigo // virtual time
 		began := time.Now()
 		close(respond)
@@ -80,11 +81,11 @@ func releasedBeforeARefill(t *testing.T, ns string) (*v1alpha1.DistLock, *progra
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	waiter := acquire(t, q, "ledger")
 	q.awaitRequests(t, "GET distlocks", 2)
 	edit(t, l, func(s *v1alpha1.DistLockStatus) { s.Waiting = 1 })
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	return l, p, waiter
 }
 
@@ -113,8 +114,8 @@ func TestContention_ControllerOutageDelaysOnce(t *testing.T) {
 				began := time.Now()
 				for range 5 {
 					h, err := p.Acquire(t.Context(), "ledger", lock.Wait(wait))
-					must(t, err)
-					must(t, h.Release(t.Context()))
+					fixture.Must(t, err)
+					fixture.Must(t, h.Release(t.Context()))
 				}
 				if took := time.Since(began); took >= limit {
 					t.Errorf("five acquisitions took %s, want less than %s", took, limit)

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -70,7 +71,7 @@ func TestContract_InMemoryAndRealCluster(t *testing.T) {
 func holdOn(t *testing.T, c *lock.Client, names string, opts ...lock.Option) *lock.Hold {
 	t.Helper()
 	h, err := c.AcquireAll(t.Context(), strings.Split(names, ","), append(opts, lock.Wait(patience))...)
-	must(t, err)
+	fixture.Must(t, err)
 	return h
 }
 
@@ -93,7 +94,7 @@ var contract = map[string]func(*testing.T, testCluster){
 			}()
 			eventually(t, "queued", func() bool { return len(c.Status("a").Queue) == i+1 })
 		}
-		must(t, first.Release(t.Context()))
+		fixture.Must(t, first.Release(t.Context()))
 		wantEqual(t, "order", [3]int{<-served, <-served, <-served}, [3]int{2, 0, 1})
 	},
 	"any string is a key and a typo is not": func(t *testing.T, c testCluster) {
@@ -108,7 +109,7 @@ var contract = map[string]func(*testing.T, testCluster){
 	"a semaphore has distinct slots but one leader": func(t *testing.T, c testCluster) {
 		c.Apply("pool", v1alpha1.DistLockSpec{Slots: []string{"x", "y", "z"}})
 		p := c.Client()
-		must(t, c.Client().Lead(t.Context(), "pool", func(context.Context, *lock.Hold) error {
+		fixture.Must(t, c.Client().Lead(t.Context(), "pool", func(context.Context, *lock.Hold) error {
 			wantIs(t, p.Lead(t.Context(), "pool", nothing, lock.Wait(time.Second)), context.DeadlineExceeded)
 			return nil
 		}))
@@ -119,11 +120,11 @@ var contract = map[string]func(*testing.T, testCluster){
 		p, once := c.Client(), lock.Once("charge")
 		wantIs(t, p.Do(t.Context(), "a", func(ctx context.Context, h *lock.Hold) error { return h.Release(ctx) }, once), lock.ErrNotRecorded)
 		h := holdOn(t, p, "a", once)
-		must(t, p.Close(t.Context()))
+		fixture.Must(t, p.Close(t.Context()))
 		wantIs(t, h.Complete(t.Context()), lock.ErrNotRecorded)
 		wantIs(t, p.Do(t.Context(), "a", nothing), lock.ErrClosed)
 		p = c.Client()
-		must(t, p.Do(t.Context(), "a", func(ctx context.Context, h *lock.Hold) error { return h.Complete(ctx) }, once))
+		fixture.Must(t, p.Do(t.Context(), "a", func(ctx context.Context, h *lock.Hold) error { return h.Complete(ctx) }, once))
 		_, err := p.Acquire(t.Context(), "a", once)
 		wantIs(t, err, lock.ErrAlreadyDone)
 	},
@@ -134,7 +135,7 @@ var contract = map[string]func(*testing.T, testCluster){
 		wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
 		_, err := p.TryAcquire(t.Context(), "a")
 		wantHeldBy(t, err, h)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		h = holdOn(t, p, "a")
 		c.Expire("a")
 		wantIs(t, h.Check(t.Context()), lock.ErrLost)
@@ -169,7 +170,7 @@ var contract = map[string]func(*testing.T, testCluster){
 		holdOn(t, p, "a")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		must(t, p.Close(ctx))
+		fixture.Must(t, p.Close(ctx))
 		wantEqual(t, "holders", len(c.Status("a").Holders), 0)
 	},
 	"a panic in OnWait leaves the queue": func(t *testing.T, c testCluster) {
@@ -178,7 +179,7 @@ var contract = map[string]func(*testing.T, testCluster){
 			defer func() { wantEqual(t, "panic", recover(), "bug") }()
 			_ = p.Do(t.Context(), "a", nothing, lock.Lease(time.Hour), lock.OnWait(func(lock.Waiting) { panic("bug") }))
 		}()
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		holdOn(t, c.Client(), "a")
 	},
 }

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -163,7 +164,7 @@ func TestRevoke_NoticedOnRenewal(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
 		clock := &lock.Clock{}
 		h, err := newProgramWith(t, ns, clock).Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		revoke(t, l)
 		clock.Jump(5*time.Second, 5*time.Second) // a renewal is due
 		select {
@@ -173,7 +174,7 @@ func TestRevoke_NoticedOnRenewal(t *testing.T) {
 		}
 		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
 		wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		until(t, l, "free", free)
 	})
 }

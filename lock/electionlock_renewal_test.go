@@ -11,6 +11,7 @@ import (
 	"k8s.io/client-go/tools/leaderelection"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // campaign has an elector run for the lock, whose times are as ElectionLock wants them.
@@ -18,13 +19,13 @@ import (
 func campaign(t *testing.T, p *program, name string, renewDeadline time.Duration, release bool) <-chan context.Context {
 	t.Helper()
 	candidate, err := p.ElectionLock("leader", name)
-	must(t, err)
+	fixture.Must(t, err)
 	began := make(chan context.Context, 1)
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 		Lock: candidate, LeaseDuration: 10 * time.Second, RenewDeadline: renewDeadline, RetryPeriod: 300 * time.Millisecond, ReleaseOnCancel: release,
 		Callbacks: leaderelection.LeaderCallbacks{OnStartedLeading: func(ctx context.Context) { began <- ctx }, OnStoppedLeading: func() {}},
 	})
-	must(t, err)
+	fixture.Must(t, err)
 	go elector.Run(t.Context())
 	return began
 }

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -27,14 +28,14 @@ type candidate struct {
 func newCandidate(t *testing.T, p *program, ns, identity string) candidate {
 	t.Helper()
 	l, err := p.ElectionLock("leader", identity)
-	must(t, err)
+	fixture.Must(t, err)
 	m, err := ctrl.NewManager(controlPlane.Config(), ctrl.Options{
 		LeaderElection: true, LeaderElectionNamespace: ns, LeaderElectionResourceLockInterface: l, LeaderElectionReleaseOnCancel: true,
 		LeaseDuration: new(10 * time.Second), RenewDeadline: new(6 * time.Second), RetryPeriod: new(300 * time.Millisecond),
 		Metrics: server.Options{BindAddress: "0"},
 	})
-	must(t, err)
-	must(t, m.AddHealthzCheck("ping", healthz.Ping))
+	fixture.Must(t, err)
+	fixture.Must(t, m.AddHealthzCheck("ping", healthz.Ping))
 	ctx, end := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- m.Start(ctx) }()
@@ -75,7 +76,7 @@ func TestElectionLock_ManagerElectsLeader_Slow(t *testing.T) {
 	default:
 	}
 	first.end()
-	must(t, <-first.ended)
+	fixture.Must(t, <-first.ended)
 	second.awaitElected(t)
 	if second.Token() <= first.Token() {
 		t.Errorf("token %d after %d", second.Token(), first.Token())
@@ -109,12 +110,12 @@ func TestElectionLock_RestartedCandidateWithSameName(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
 	before, err := newProgram(t, ns).ElectionLock("leader", "worker-0")
-	must(t, err)
+	fixture.Must(t, err)
 	again, err := newProgram(t, ns).ElectionLock("leader", "worker-0")
-	must(t, err)
-	must(t, before.Update(t.Context(), resourcelock.LeaderElectionRecord{HolderIdentity: before.Identity(), LeaseDurationSeconds: 15}))
+	fixture.Must(t, err)
+	fixture.Must(t, before.Update(t.Context(), resourcelock.LeaderElectionRecord{HolderIdentity: before.Identity(), LeaseDurationSeconds: 15}))
 	record, _, err := again.Get(t.Context())
-	must(t, err)
+	fixture.Must(t, err)
 	if record.HolderIdentity != before.Identity() || record.HolderIdentity == again.Identity() {
 		t.Errorf("%s leads, and the new process is %s", record.HolderIdentity, again.Identity())
 	}
@@ -130,7 +131,7 @@ func TestElectionLock_LostLockNotRegranted_Slow(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "leader", v1alpha1.DistLockSpec{})
 	candidate, err := newProgram(t, ns).ElectionLock("leader", "worker-0")
-	must(t, err)
+	fixture.Must(t, err)
 	began, ended := make(chan int64), make(chan int64, 1)
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 		Lock: candidate, LeaseDuration: 10 * time.Second, RenewDeadline: 3 * time.Second, RetryPeriod: 300 * time.Millisecond,
@@ -139,7 +140,7 @@ func TestElectionLock_LostLockNotRegranted_Slow(t *testing.T) {
 			OnStoppedLeading: func() { ended <- candidate.Token() },
 		},
 	})
-	must(t, err)
+	fixture.Must(t, err)
 	go elector.Run(t.Context())
 	token := <-began
 	for deposed := false; !deposed; { // its renewals may be in between

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -20,10 +21,10 @@ func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
 	startController(t, ns)
 	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	waiting := acquire(t, newProgram(t, ns), "ledger")
 	until(t, l, "queued", queued(1))
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	h := waiting.hold(t)
 	revoke(t, l)
 	select {
@@ -34,7 +35,7 @@ func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
 	if err := h.Check(t.Context()); !errors.Is(err, lock.ErrRevoked) {
 		t.Errorf("got %v", err)
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	untilNoClaims(t, ns)
 }
 
@@ -45,7 +46,7 @@ func TestWait_AcquiresFreeLockOnlyWithoutGrant(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
 		first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		p := newProgram(t, ns)
 		reads := make(chan bool, 100) // whether it shows the lock free
 		p.behave(only("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
@@ -62,7 +63,7 @@ func TestWait_AcquiresFreeLockOnlyWithoutGrant(t *testing.T) {
 		<-reads // to try
 		<-reads // after the watch began
 		p.taken()
-		must(t, first.Release(t.Context()))
+		fixture.Must(t, first.Release(t.Context()))
 		h := waiting.hold(t)
 		writes, free := count(p.taken(), "PUT distlocks/status"), 0
 		for len(reads) > 0 {
@@ -76,7 +77,7 @@ func TestWait_AcquiresFreeLockOnlyWithoutGrant(t *testing.T) {
 		if now := read(t, l); now.Status.Holders[0].Owner != h.Owner() {
 			t.Errorf("holders: %+v", now.Status.Holders)
 		}
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		untilNoClaims(t, ns)
 	})
 }
@@ -88,10 +89,10 @@ func TestRevoke_AnyHolderNotifiedImmediately(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		first, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2) // it watches
-		must(t, first.Release(t.Context()))
+		fixture.Must(t, first.Release(t.Context()))
 		h := waiting.hold(t)
 		q.behave(unreachable) // but for the watch, which is there
 		revoke(t, l)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -18,9 +19,9 @@ func TestCheck_ReadsFromAPIServer(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	p.taken()
-	must(t, h.Check(t.Context()))
+	fixture.Must(t, h.Check(t.Context()))
 	if asked := p.taken(); count(asked, "GET distlocks") != 1 {
 		t.Errorf("asked %q", asked)
 	}
@@ -31,17 +32,17 @@ func TestCheck_ReadsFromAPIServer(t *testing.T) {
 	p.behave(nil)
 	takeAway(t, l)
 	successor, err := q.TryAcquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	wantIs(t, h.Check(t.Context()), lock.ErrLost)
 	wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 	<-h.Lost()
-	must(t, successor.Check(t.Context()))
+	fixture.Must(t, successor.Check(t.Context()))
 	p.taken()
 	wantIs(t, h.Check(t.Context()), lock.ErrLost)
 	if asked := p.taken(); len(asked) > 0 {
 		t.Errorf("asked %q about a hold that is lost", asked)
 	}
-	must(t, successor.Release(t.Context()))
+	fixture.Must(t, successor.Release(t.Context()))
 	wantIs(t, successor.Check(t.Context()), lock.ErrNotHeld)
 	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 }
@@ -52,18 +53,18 @@ func TestCheck_RecreatedLock(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	takeAway(t, l)
-	must(t, admin.Delete(t.Context(), l))
+	fixture.Must(t, admin.Delete(t.Context(), l))
 	wantIs(t, h.Check(t.Context()), lock.ErrLost)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	next, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	if next.Token() <= h.Token() {
 		t.Errorf("token %d after %d", next.Token(), h.Token())
 	}
 	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
-	must(t, next.Check(t.Context()))
+	fixture.Must(t, next.Check(t.Context()))
 }
 
 // A second release has no effect.
@@ -73,7 +74,7 @@ func TestRelease_Idempotent(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel() // it must be released all the same
 		p.taken()
@@ -87,12 +88,12 @@ func TestRelease_Idempotent(t *testing.T) {
 		}
 		releases.Wait()
 		successor, err := q.TryAcquire(t.Context(), "ledger")
-		must(t, err)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, err)
+		fixture.Must(t, h.Release(t.Context()))
 		if asked := p.taken(); count(asked, "PUT distlocks/status") != 1 {
 			t.Errorf("released with %q", asked)
 		}
-		must(t, successor.Check(t.Context()))
+		fixture.Must(t, successor.Check(t.Context()))
 		if now := read(t, l); len(now.Status.Holders) != 1 {
 			t.Errorf("holders: %+v", now.Status.Holders)
 		}
@@ -106,14 +107,14 @@ func TestRelease_RetriesRejectedWrite(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
-	must(t, admin.Update(t.Context(), changed(read(t, l)))) // a conflict first
+	fixture.Must(t, err)
+	fixture.Must(t, admin.Update(t.Context(), changed(read(t, l)))) // a conflict first
 	p.behave(refuses)
 	released := make(chan error, 1)
 	go func() { released <- h.Release(t.Context()) }()
 	p.awaitRequests(t, "GET distlocks", 2)
 	p.behave(nil)
-	must(t, <-released)
+	fixture.Must(t, <-released)
 	until(t, l, "free", free)
 }
 
@@ -130,11 +131,11 @@ func TestRelease_DeletesClaim(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		first, err := p.Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequest(t, "WATCH distlocks")
 		enqueue(t, l)
-		must(t, first.Release(t.Context()))
+		fixture.Must(t, first.Release(t.Context()))
 		h := waiting.hold(t)
 		q.behave(refuses)
 		if err := h.Release(t.Context()); err == nil || errors.Is(err, lock.ErrNotHeld) {
@@ -142,7 +143,7 @@ func TestRelease_DeletesClaim(t *testing.T) {
 		}
 		q.behave(nil)
 		untilNoClaims(t, ns)
-		must(t, h.Release(t.Context())) // it may be tried again
+		fixture.Must(t, h.Release(t.Context())) // it may be tried again
 		until(t, l, "free", free)
 	})
 }
@@ -154,7 +155,7 @@ func TestRelease_KeepsOtherHoldOfSameOwner(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 9})
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		leaseEnd := h.ValidUntil()
 		edit(t, l, func(s *v1alpha1.DistLockStatus) {
 			s.FencingToken++

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -19,7 +20,7 @@ func TestLateGrant_RenewedBeforeUse(t *testing.T) {
 		clock := &lock.Clock{}
 		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2) // the second is the one after the watch began
 		enqueue(t, l)
@@ -27,7 +28,7 @@ func TestLateGrant_RenewedBeforeUse(t *testing.T) {
 		q.taken()
 		q.once("PUT distlocks/status", refuses) // and one error is no loss
 		clock.Jump(40*time.Second, 40*time.Second)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		next := waiting.hold(t)
 		if asked := q.taken(); count(asked, "PUT distlocks/status") < 2 {
 			t.Errorf("it started after %q", asked)
@@ -47,7 +48,7 @@ func TestLateGrant_ObservedAfterExpiry(t *testing.T) {
 		late, other := &lock.Clock{}, &lock.Clock{}
 		p, q, r := newProgram(t, ns), newProgramWith(t, ns, late), newProgramWith(t, ns, other)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2)
 		enqueue(t, l)
@@ -55,24 +56,24 @@ func TestLateGrant_ObservedAfterExpiry(t *testing.T) {
 		heldUp, letGo := held()
 		q.behave(heldUp) // what it asks for, when the event has come
 		late.Jump(70*time.Second, 70*time.Second)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		granted := read(t, l).Status.Holders[0]
 		_, err = r.TryAcquire(t.Context(), "ledger")
 		wantIs(t, err, lock.ErrHeld)
 		other.Jump(70*time.Second, 0)
 		third, err := r.TryAcquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		letGo()
 		q.awaitRequests(t, "WATCH distlocks", 2) // it waits again
 		waiting.stillWaits(t)
 		enqueue(t, l)
-		must(t, third.Check(t.Context()))
-		must(t, third.Release(t.Context()))
+		fixture.Must(t, third.Check(t.Context()))
+		fixture.Must(t, third.Release(t.Context()))
 		next := waiting.hold(t)
 		if next.Token() <= third.Token() || next.Owner() == granted.Owner {
 			t.Errorf("%s with token %d after %d", next.Owner(), next.Token(), third.Token())
 		}
-		must(t, next.Release(t.Context()))
+		fixture.Must(t, next.Release(t.Context()))
 		untilNoClaims(t, ns)
 	})
 }
@@ -86,7 +87,7 @@ func TestLateGrant_KnownToHaveEnded(t *testing.T) {
 		other := &lock.Clock{}
 		p, q, r := newProgram(t, ns), newProgram(t, ns), newProgramWith(t, ns, other)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		lags, catchUp := lagging()
 		t.Cleanup(catchUp)
 		q.behave(only("WATCH distlocks", lags))
@@ -96,18 +97,18 @@ func TestLateGrant_KnownToHaveEnded(t *testing.T) {
 		eventually(t, "following", func() bool { return q.settled("GET distlocks") })
 		heldUp, letGo := held()
 		q.behave(only("GET distlocks", heldUp))
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		_, err = r.TryAcquire(t.Context(), "ledger")
 		wantIs(t, err, lock.ErrHeld)
 		other.Jump(7*time.Second, 0)
 		third, err := r.TryAcquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		q.taken()
 		letGo()
 		q.awaitRequest(t, "GET distlocks")
 		eventually(t, "read", func() bool { return q.settled("GET distlocks") })
 		catchUp()
-		must(t, third.Release(t.Context()))
+		fixture.Must(t, third.Release(t.Context()))
 		if next := waiting.hold(t); next.Token() <= third.Token() {
 			t.Errorf("it believes to hold the lock with token %d after %d", next.Token(), third.Token())
 		}
@@ -123,7 +124,7 @@ func TestLateGrant_LeaseCountsFromLastRead(t *testing.T) {
 		clock := &lock.Clock{}
 		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		reads, served := 0, make(chan struct{})
 		heldUp, letGo := held()
 		q.behave(only("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
@@ -140,7 +141,7 @@ func TestLateGrant_LeaseCountsFromLastRead(t *testing.T) {
 		enqueue(t, l)
 		clock.Jump(15*time.Second, 15*time.Second)
 		letGo()
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		if left := waiting.hold(t).Left(); left > 39*time.Second {
 			t.Errorf("it has %s left", left)
 		}

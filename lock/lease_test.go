@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -41,7 +42,7 @@ func TestClock_GreaterElapsedTimeWins(t *testing.T) {
 				clock := &lock.Clock{}
 				p := newProgramWith(t, ns, clock)
 				h, err := p.Acquire(t.Context(), "ledger")
-				must(t, err)
+				fixture.Must(t, err)
 				p.behave(unreachable)
 				clock.Jump(jump.mono, jump.wall)
 				if left := h.Left(); left > 0 {
@@ -66,7 +67,7 @@ func TestClock_MachineSuspended(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		clock.Jump(21*time.Minute, 21*time.Minute) // a renewal is due, and so it has looked
 		eventually(t, "renewed", func() bool { return h.Left() > 50*time.Minute })
 		clock.Jump(0, 2*time.Hour)
@@ -83,7 +84,7 @@ func TestClock_CheckReadsClocksFirst(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		// The answer says that the hold is there, and comes when its lease is over.
 		p.once("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 			answer, err := next.RoundTrip(req)
@@ -94,7 +95,7 @@ func TestClock_CheckReadsClocksFirst(t *testing.T) {
 		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 		h, err = p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		clock.Jump(0, time.Hour)
 		p.taken()
 		wantIs(t, h.Check(t.Context()), lock.ErrLost)
@@ -116,7 +117,7 @@ func TestClock_SetBackDoesNotExtendLease(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		clock.Jump(0, -time.Hour)
 		if left := h.Left(); left > 54*time.Second || left < 30*time.Second {
 			t.Errorf("it has %s left", left)
@@ -124,7 +125,7 @@ func TestClock_SetBackDoesNotExtendLease(t *testing.T) {
 		if h.Context().Err() != nil {
 			t.Error("it ended for a clock that was set back")
 		}
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 	})
 }
 
@@ -137,7 +138,7 @@ func TestClock_ReadDuringRenewal(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		p.taken()
 		p.behave(unreachable)
 		clock.Jump(21*time.Second, 21*time.Second)
@@ -160,7 +161,7 @@ func TestLease_CountsFromLastSuccessfulSend(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		granted := read(t, l).Status.Holders[0].RenewTime
 		p.taken()
 		// The answer to the first renewal comes after ten seconds.
@@ -196,13 +197,7 @@ func TestLease_CountsFromLastSuccessfulSend(t *testing.T) {
 }
 
 // eventually waits for what only this process knows, and tells nobody.
-func eventually(t *testing.T, what string, so func() bool) {
-	t.Helper()
-	err := wait.PollUntilContextTimeout(t.Context(), time.Millisecond, patience, true, func(context.Context) (bool, error) { return so(), nil })
-	if err != nil {
-		t.Fatalf("never %s: %v", what, err)
-	}
-}
+var eventually = fixture.Poller{Interval: time.Millisecond, Timeout: patience}.Until
 
 // renews has a third of a lease of 15 seconds pass for a holder, and waits until it has renewed, or lost the lock.
 func renews(t *testing.T, h *lock.Hold, clock *lock.Clock) {
@@ -249,7 +244,7 @@ func TestLease_ObserverAddsMargin(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 		l.Status.Holders = []v1alpha1.Hold{stored("someone", 60)}
 		l.Status.FencingToken = 1
-		must(t, admin.Status().Update(t.Context(), l))
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
 		clock := &lock.Clock{}
 		clock.Stop() // it goes on by jumps alone
 		p := newProgramWith(t, ns, clock)
@@ -266,18 +261,18 @@ func TestLease_ObserverAddsMargin(t *testing.T) {
 		stillHeld("a lease after it was seen, and no margin")
 		l = read(t, l)
 		l.Status.Holders[0].RenewTime.Time = l.Status.Holders[0].RenewTime.Add(time.Microsecond)
-		must(t, admin.Status().Update(t.Context(), l))
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
 		clock.Jump(60*time.Second, 60*time.Second)
 		stillHeld("renewed by a microsecond, and seen so for the first time")
 		clock.Jump(65*time.Second, 65*time.Second)
 		stillHeld("a lease and most of a margin after it was seen renewed")
 		clock.Jump(time.Second, 0)
 		h, err := p.TryAcquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		if h.Token() <= 1 {
 			t.Errorf("token %d", h.Token())
 		}
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 	})
 }
 
@@ -288,7 +283,7 @@ func TestSession_BoundHoldNeverExpires(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 		l.Status.Holders = []v1alpha1.Hold{stored("job/a/1", 0)}
 		l.Status.FencingToken = 1
-		must(t, admin.Status().Update(t.Context(), l))
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		for range 2 {

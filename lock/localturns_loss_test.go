@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -17,7 +18,7 @@ func TestLocalTurns_NoTurnAfterLoss_Slow(t *testing.T) {
 	startController(t, ns)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger", forLong)
-	must(t, err)
+	fixture.Must(t, err)
 	all := lineUp(t, p, 2, forLong)
 	p.behave(unreachable)
 	next := acquire(t, q, "ledger", lock.Lease(6*time.Second)).hold(t)
@@ -27,14 +28,14 @@ func TestLocalTurns_NoTurnAfterLoss_Slow(t *testing.T) {
 	p.behave(nil)
 	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 	all[0].stillWaits(t)
-	must(t, next.Check(t.Context()))
-	must(t, next.Release(t.Context()))
+	fixture.Must(t, next.Check(t.Context()))
+	fixture.Must(t, next.Release(t.Context()))
 	for _, a := range all {
 		again := a.hold(t)
 		if again.Token() <= next.Token() {
 			t.Errorf("token %d after %d", again.Token(), next.Token())
 		}
-		must(t, again.Release(t.Context()))
+		fixture.Must(t, again.Release(t.Context()))
 	}
 	until(t, l, "free", free)
 	untilNoClaims(t, ns)
@@ -48,19 +49,19 @@ func TestLocalTurns_NoTurnAfterRevoke(t *testing.T) {
 	startController(t, ns)
 	p := newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger", forLong)
-	must(t, err)
+	fixture.Must(t, err)
 	waiting := lineUp(t, p, 1, forLong)[0]
 	revoke(t, l)
 	wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
 	<-h.Lost()
 	until(t, l, "queued", queued(1))
 	waiting.stillWaits(t) // until the first one has stopped
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	again := waiting.hold(t)
 	if again.Token() <= h.Token() {
 		t.Errorf("token %d after %d", again.Token(), h.Token())
 	}
-	must(t, again.Release(t.Context()))
+	fixture.Must(t, again.Release(t.Context()))
 	until(t, l, "free", free)
 }
 
@@ -72,15 +73,15 @@ func TestLocalTurns_TurnStartsWithHalfLease(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger", forLong)
-		must(t, err)
+		fixture.Must(t, err)
 		for _, a := range lineUp(t, p, 3, forLong) {
 			clock.Jump(30*time.Second, 30*time.Second)
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 			h = a.hold(t)
 			if h.Left() < 30*time.Second {
 				t.Errorf("it began with %s", h.Left())
 			}
 		}
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 	})
 }

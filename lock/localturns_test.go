@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -37,12 +38,12 @@ func TestLocalTurns_FIFOWithoutWrites(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger", forLong)
-		must(t, err)
+		fixture.Must(t, err)
 		all := lineUp(t, p, 10, forLong)
 		p.taken()
 		for i, a := range all {
 			a.stillWaits(t)
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 			next := a.hold(t)
 			if next.Token() != h.Token() || next.Owner() != h.Owner() || next.Context().Err() != nil || time.Until(next.ValidUntil()) <= 0 {
 				t.Errorf("turn %d: token %d after %d, %v", i, next.Token(), h.Token(), context.Cause(next.Context()))
@@ -54,8 +55,8 @@ func TestLocalTurns_FIFOWithoutWrites(t *testing.T) {
 		if asked := p.taken(); len(asked) > 0 {
 			t.Errorf("the API server was asked: %q", asked)
 		}
-		must(t, h.Check(t.Context()))
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Check(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		if !free(read(t, l)) {
 			t.Error("it is not free after the last turn")
 		}
@@ -74,17 +75,17 @@ func TestLocalTurns_SecondReleaseKeepsNextTurn(t *testing.T) {
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
 	first, err := p.Acquire(t.Context(), "ledger", forLong)
-	must(t, err)
+	fixture.Must(t, err)
 	all := lineUp(t, p, 2, forLong)
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	second := all[0].hold(t)
-	must(t, first.Release(t.Context()))
-	must(t, first.Complete(t.Context()))
-	must(t, second.Check(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Complete(t.Context()))
+	fixture.Must(t, second.Check(t.Context()))
 	all[1].stillWaits(t)
-	must(t, second.Release(t.Context()))
-	must(t, all[1].hold(t).Release(t.Context()))
-	must(t, second.Release(t.Context()))
+	fixture.Must(t, second.Release(t.Context()))
+	fixture.Must(t, all[1].hold(t).Release(t.Context()))
+	fixture.Must(t, second.Release(t.Context()))
 }
 
 // The time is over in the middle of a turn, which goes on. After it the other program has the
@@ -99,16 +100,16 @@ func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	aSecond := lock.LocalTurns(time.Second)
 	clock.Stop()
 	h, err := p.Acquire(t.Context(), "ledger", aSecond)
-	must(t, err)
+	fixture.Must(t, err)
 	mine := lineUp(t, p, 3, aSecond)
 	other := acquire(t, q, "ledger")
 	until(t, l, "queued", queued(1))
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	h = mine[0].hold(t)
 	clock.Jump(time.Second, time.Second)
-	must(t, h.Check(t.Context()))
+	fixture.Must(t, h.Check(t.Context()))
 	p.taken()
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	asked := p.taken()
 	claimed, released := slices.Index(asked, "POST lockclaims"), slices.Index(asked, "PUT distlocks/status")
 	if claimed < 0 || released < claimed {
@@ -117,13 +118,13 @@ func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	between := other.hold(t)
 	mine[1].stillWaits(t)
 	until(t, l, "queued", queued(1)) // one place for all
-	must(t, between.Release(t.Context()))
+	fixture.Must(t, between.Release(t.Context()))
 	again := mine[1].hold(t)
 	if again.Token() <= between.Token() || between.Token() <= h.Token() {
 		t.Errorf("tokens %d, %d, %d", h.Token(), between.Token(), again.Token())
 	}
-	must(t, again.Release(t.Context()))
-	must(t, mine[2].hold(t).Release(t.Context()))
+	fixture.Must(t, again.Release(t.Context()))
+	fixture.Must(t, mine[2].hold(t).Release(t.Context()))
 	until(t, l, "free", free)
 	untilNoClaims(t, ns)
 }
@@ -194,7 +195,7 @@ func TestLocalTurns_YieldsWithoutController_Slow(t *testing.T) {
 	for range 2 {
 		before := turns.Load()
 		eventually(t, "busy", func() bool { return turns.Load() > before })
-		must(t, acquire(t, q, "ledger").hold(t).Release(t.Context()))
+		fixture.Must(t, acquire(t, q, "ledger").hold(t).Release(t.Context()))
 	}
 }
 
@@ -213,7 +214,7 @@ func TestLocalTurns_UncontendedClientWritesLittle_Slow(t *testing.T) {
 		t.Errorf("%d writes for %d turns", writes, turns.Load())
 	}
 	t.Logf("%d turns and %d requests", turns.Load(), len(asked))
-	must(t, acquire(t, q, "ledger").hold(t).Release(t.Context()))
+	fixture.Must(t, acquire(t, q, "ledger").hold(t).Release(t.Context()))
 	stop()
 	untilNoClaims(t, ns)
 }
@@ -226,7 +227,7 @@ func TestLocalTurns_CanceledWaiterDoesNotAffectOthers(t *testing.T) {
 	startController(t, ns)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := q.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	all := lineUp(t, p, 4, forLong)
 	queue := until(t, l, "queued", queued(1)).Status.Queue
 	for _, i := range []int{0, 2} {
@@ -241,13 +242,13 @@ func TestLocalTurns_CanceledWaiterDoesNotAffectOthers(t *testing.T) {
 	if now := read(t, l).Status.Queue; len(now) != 1 || now[0].Owner != queue[0].Owner {
 		t.Errorf("the place in the queue was %+v, and is %+v", queue, now)
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	h = all[1].hold(t)
 	if h.Owner() != queue[0].Owner {
 		t.Errorf("%s has the lock, not %s", h.Owner(), queue[0].Owner)
 	}
-	must(t, h.Release(t.Context()))
-	must(t, all[3].hold(t).Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
+	fixture.Must(t, all[3].hold(t).Release(t.Context()))
 	until(t, l, "free", free)
 }
 
@@ -259,7 +260,7 @@ func TestLocalTurns_LastCanceledWaiterLeavesQueue(t *testing.T) {
 	startController(t, ns)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := q.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	all := lineUp(t, p, 2, forLong)
 	until(t, l, "queued", queued(1))
 	for _, a := range all {
@@ -267,8 +268,8 @@ func TestLocalTurns_LastCanceledWaiterLeavesQueue(t *testing.T) {
 		wantHeldBy(t, a.result(t).err, h)
 	}
 	until(t, l, "left", queued(0)) // a controller that has not seen it yet may store the place once more
-	must(t, h.Release(t.Context()))
-	must(t, acquire(t, p, "ledger", forLong).hold(t).Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
+	fixture.Must(t, acquire(t, p, "ledger", forLong).hold(t).Release(t.Context()))
 	until(t, l, "free", free)
 	untilNoClaims(t, ns)
 }
@@ -291,15 +292,15 @@ func TestLocalTurns_DependsOnLockSpec_Slow(t *testing.T) {
 			clock := &lock.Clock{}
 			p := newProgramWith(t, ns, clock)
 			h, err := p.Acquire(t.Context(), "ledger", forLong, lock.Lease(5*time.Minute))
-			must(t, err)
+			fixture.Must(t, err)
 			next := lineUp(t, p, 1, forLong, lock.Lease(5*time.Minute))[0]
 			clock.Jump(c.after, c.after)
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 			again := next.hold(t)
 			if again.Token() == h.Token() {
 				t.Error("the hold was passed on")
 			}
-			must(t, again.Release(t.Context()))
+			fixture.Must(t, again.Release(t.Context()))
 		})
 	}
 }
@@ -311,9 +312,9 @@ func TestLocalTurns_CloseEndsTurn(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger", forLong)
-	must(t, err)
+	fixture.Must(t, err)
 	all := lineUp(t, p, 2, forLong)
-	must(t, p.Close(t.Context()))
+	fixture.Must(t, p.Close(t.Context()))
 	for _, a := range all {
 		if got := a.result(t); got.err == nil {
 			t.Error("it got a turn")
@@ -321,7 +322,7 @@ func TestLocalTurns_CloseEndsTurn(t *testing.T) {
 	}
 	<-h.Context().Done()
 	wantIs(t, context.Cause(h.Context()), lock.ErrNotHeld)
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	if !free(read(t, l)) {
 		t.Error("it is not free")
 	}
@@ -358,9 +359,9 @@ func TestLocalTurns_ExclusiveOnly(t *testing.T) {
 		t.Errorf("several locks: got %v", err)
 	}
 	h, err := p.Acquire(t.Context(), "ledger", forLong)
-	must(t, err)
+	fixture.Must(t, err)
 	if mode := read(t, l).Status.Holders[0].Mode; mode != v1alpha1.Exclusive {
 		t.Errorf("the hold is %s", mode)
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 }

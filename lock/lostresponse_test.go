@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -30,7 +31,7 @@ func TestLostResponse_AcquireFindsOwnHold(t *testing.T) {
 	p := newProgram(t, ns)
 	p.once("PUT distlocks/status", cut(true))
 	h, err := p.TryAcquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	now := read(t, l)
 	if s := now.Status; len(s.Holders) != 1 || s.Holders[0].Owner != h.Owner() || s.FencingToken != h.Token() || s.Holders[0].FencingToken != h.Token() {
 		t.Errorf("held by %s with token %d, stored %+v", h.Owner(), h.Token(), s)
@@ -38,7 +39,7 @@ func TestLostResponse_AcquireFindsOwnHold(t *testing.T) {
 	if asked := p.taken(); count(asked, "PUT distlocks/status") != 1 {
 		t.Errorf("asked %q", asked)
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 }
 
 // Its lease counts from before the write whose answer was lost.
@@ -53,7 +54,7 @@ func TestLostResponse_LeaseCountsFromBeforeWrite(t *testing.T) {
 			return cut(true)(next, req)
 		})
 		h, err := p.TryAcquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		if left := h.Left(); left > 39*time.Second {
 			t.Errorf("it has %s left", left)
 		}
@@ -67,18 +68,18 @@ func TestLostResponse_ClaimIsFound(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	holder, p := newProgram(t, ns), newProgram(t, ns)
 	first, err := holder.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	p.once("POST lockclaims", cut(true))
 	waiting := acquire(t, p, "ledger")
 	p.awaitRequest(t, "WATCH distlocks")
 	var claims v1alpha1.LockClaimList
-	must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
 	if len(claims.Items) != 1 {
 		t.Fatalf("%d claims", len(claims.Items))
 	}
 	enqueue(t, l)
-	must(t, first.Release(t.Context()))
-	must(t, waiting.hold(t).Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
+	fixture.Must(t, waiting.hold(t).Release(t.Context()))
 	untilNoClaims(t, ns)
 }
 
@@ -89,9 +90,9 @@ func TestLostResponse_ReleaseSucceeds(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	p.once("PUT distlocks/status", cut(true))
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	until(t, l, "free", free)
 }
 
@@ -103,12 +104,12 @@ func TestLostResponse_ReleaseIsResent(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	p.once("PUT distlocks/status", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 		_, _ = cut(true)(next, req)
 		return answered(req, http.StatusGatewayTimeout, http.Header{"Retry-After": []string{"1"}}), nil
 	})
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	until(t, l, "free", free)
 }
 
@@ -119,9 +120,9 @@ func TestLostResponse_ReleaseOfLongLeaseIsResent(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		p.once("PUT distlocks/status", unreachable)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		until(t, l, "free", free)
 	})
 }
@@ -133,7 +134,7 @@ func TestLostResponse_ReleaseContinuesInBackground(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		p.behave(refuses)
 		began := time.Now()
 		if err := h.Release(t.Context()); err == nil || errors.Is(err, lock.ErrNotHeld) {
@@ -176,7 +177,7 @@ func TestLateRequest_ClaimAfterCancellation(t *testing.T) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 		holder, p := newProgram(t, ns), newProgram(t, ns)
 		_, err := holder.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		isLate, letGo, arrived := late(t)
 		p.once("POST lockclaims", isLate)
 		waiting := acquire(t, p, "ledger")
@@ -190,7 +191,7 @@ func TestLateRequest_ClaimAfterCancellation(t *testing.T) {
 		untilNoClaims(t, ns)
 		// Close does not wait for what may still arrive.
 		began := time.Now()
-		must(t, p.Close(t.Context()))
+		fixture.Must(t, p.Close(t.Context()))
 		if took := time.Since(began); took > 20*time.Second {
 			t.Errorf("Close took %s", took)
 		}
@@ -204,17 +205,17 @@ func TestLateRequest_DuplicateRelease(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}) // an answer is waited for 1.2 s
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		isLate, letGo, arrived := late(t)
 		p.once("PUT distlocks/status", isLate)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		next, err := q.TryAcquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		letGo()
 		if code := <-arrived; code != http.StatusConflict {
 			t.Errorf("it was answered with %d", code)
 		}
-		must(t, next.Check(t.Context()))
+		fixture.Must(t, next.Check(t.Context()))
 		if now := read(t, l); len(now.Status.Holders) != 1 {
 			t.Errorf("got %+v", now.Status)
 		}
@@ -229,12 +230,12 @@ func TestLostResponse_NoOpReleaseDidNotEndHold(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger", lock.Shared())
-		must(t, err)
+		fixture.Must(t, err)
 		_, err = p.Acquire(t.Context(), "ledger", lock.Shared()) // among several it reads first
-		must(t, err)
+		fixture.Must(t, err)
 		now := read(t, l)
 		now.Status.Holders = slices.DeleteFunc(now.Status.Holders, func(there v1alpha1.Hold) bool { return there.Owner == h.Owner() })
-		must(t, admin.Status().Update(t.Context(), now))
+		fixture.Must(t, admin.Status().Update(t.Context(), now))
 		p.once("GET distlocks", refuses)
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 	})

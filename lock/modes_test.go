@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -15,23 +16,23 @@ func TestMode_ReadersShareAndWriterExcludes(t *testing.T) {
 	l := lockIn(t, ns, "table", v1alpha1.DistLockSpec{})
 	a, b, c := newProgram(t, ns), newProgram(t, ns), newProgram(t, ns)
 	first, err := a.TryAcquire(t.Context(), "table", lock.Shared())
-	must(t, err)
+	fixture.Must(t, err)
 	second, err := b.TryAcquire(t.Context(), "table", lock.Shared())
-	must(t, err)
+	fixture.Must(t, err)
 	if first.Token() >= second.Token() {
 		t.Errorf("token %d after %d", second.Token(), first.Token())
 	}
 	_, err = c.TryAcquire(t.Context(), "table")
 	wantHeldBy(t, err, first)
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	_, err = c.TryAcquire(t.Context(), "table", lock.Exclusive())
 	wantHeldBy(t, err, second)
-	must(t, second.Release(t.Context()))
+	fixture.Must(t, second.Release(t.Context()))
 	alone, err := c.TryAcquire(t.Context(), "table")
-	must(t, err)
+	fixture.Must(t, err)
 	_, err = a.TryAcquire(t.Context(), "table", lock.Shared())
 	wantHeldBy(t, err, alone)
-	must(t, alone.Release(t.Context()))
+	fixture.Must(t, alone.Release(t.Context()))
 	until(t, l, "free", free)
 }
 
@@ -51,7 +52,7 @@ func TestQueue_NotOvertaken(t *testing.T) {
 	startController(t, ns)
 	reader, writer, late := newProgram(t, ns), newProgram(t, ns), newProgram(t, ns)
 	reading, err := reader.Acquire(t.Context(), "table", lock.Shared())
-	must(t, err)
+	fixture.Must(t, err)
 	writing := acquire(t, writer, "table")
 	until(t, l, "queued", queued(1))
 	_, err = late.TryAcquire(t.Context(), "table", lock.Shared()) // it would fit beside the first
@@ -61,15 +62,15 @@ func TestQueue_NotOvertaken(t *testing.T) {
 	}
 	behind := acquire(t, late, "table", lock.Shared())
 	until(t, l, "queued", queued(2))
-	must(t, reading.Release(t.Context()))
+	fixture.Must(t, reading.Release(t.Context()))
 	w := writing.hold(t)
 	behind.stillWaits(t)
-	must(t, w.Release(t.Context()))
+	fixture.Must(t, w.Release(t.Context()))
 	r := behind.hold(t)
 	if r.Token() <= w.Token() || w.Token() <= reading.Token() {
 		t.Errorf("tokens %d, %d, %d", reading.Token(), w.Token(), r.Token())
 	}
-	must(t, r.Release(t.Context()))
+	fixture.Must(t, r.Release(t.Context()))
 }
 
 // Where a lock is free although others wait, it is given to them, also by a client that is not
@@ -79,7 +80,7 @@ func TestQueue_FreeLockGoesToHead(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 		l.Status.Queue = []v1alpha1.Waiter{{Owner: "claim/first", Mode: v1alpha1.Exclusive, Permits: 1, LeaseDurationSeconds: new(int32(15))}}
-		must(t, admin.Status().Update(t.Context(), l))
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
 		p := newProgram(t, ns)
 		_, err := p.TryAcquire(t.Context(), "ledger")
 		if !errors.Is(err, lock.ErrHeld) {
@@ -100,19 +101,19 @@ func TestSemaphore_SharedByPermits(t *testing.T) {
 	startController(t, ns)
 	a, b, c := newProgram(t, ns), newProgram(t, ns), newProgram(t, ns)
 	two, err := a.Acquire(t.Context(), "pool", lock.Permits(2))
-	must(t, err)
+	fixture.Must(t, err)
 	one, err := b.Acquire(t.Context(), "pool") // with a capacity: Shared, one permit
-	must(t, err)
+	fixture.Must(t, err)
 	_, err = c.TryAcquire(t.Context(), "pool")
 	wantHeldBy(t, err, two)
 	waiting := acquire(t, c, "pool", lock.Permits(2))
 	until(t, l, "queued", queued(1))
 	behind := acquire(t, b, "pool")
 	until(t, l, "queued", queued(2))
-	must(t, one.Release(t.Context())) // one permit is free; the head wants two
+	fixture.Must(t, one.Release(t.Context())) // one permit is free; the head wants two
 	waiting.stillWaits(t)
 	behind.stillWaits(t)
-	must(t, two.Release(t.Context())) // both fit now, and are granted in that write
+	fixture.Must(t, two.Release(t.Context())) // both fit now, and are granted in that write
 	x, y := waiting.hold(t), behind.hold(t)
 	if x.Token() != y.Token() || x.Token() <= two.Token() {
 		t.Errorf("tokens %d and %d after %d", x.Token(), y.Token(), two.Token())
@@ -122,10 +123,10 @@ func TestSemaphore_SharedByPermits(t *testing.T) {
 	}
 	alone := acquire(t, a, "pool", lock.Exclusive())
 	until(t, l, "queued", queued(1))
-	must(t, x.Release(t.Context()))
+	fixture.Must(t, x.Release(t.Context()))
 	alone.stillWaits(t)
-	must(t, y.Release(t.Context()))
-	must(t, alone.hold(t).Release(t.Context()))
+	fixture.Must(t, y.Release(t.Context()))
+	fixture.Must(t, alone.hold(t).Release(t.Context()))
 	until(t, l, "free", free)
 	untilNoClaims(t, ns)
 }

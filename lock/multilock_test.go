@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -69,12 +70,12 @@ func TestMultiLock_LosingOneStopsHolder_Slow(t *testing.T) {
 	lockIn(t, ns, "a", v1alpha1.DistLockSpec{})
 	b := lockIn(t, ns, "b", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(1))})
 	h, err := newProgram(t, ns).AcquireAll(t.Context(), []string{"a", "b"}, lock.Lease(6*time.Second))
-	must(t, err)
+	fixture.Must(t, err)
 	<-h.Lost()
 	if cause := context.Cause(h.Context()); !errors.Is(cause, lock.ErrRevoked) {
 		t.Errorf("lost because %v", cause)
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	until(t, b, "free", free)
 }
 
@@ -100,7 +101,7 @@ func TestMultiLock_ErrorGivesReason(t *testing.T) {
 	b := lockIn(t, ns, "b", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
 	held, err := p.Acquire(t.Context(), "b")
-	must(t, err)
+	fixture.Must(t, err)
 	if _, err := p.AcquireAll(t.Context(), []string{"a", "b"}, lock.Wait(5*time.Second)); !errors.Is(err, lock.ErrHeld) {
 		t.Errorf("while b is held: %v", err)
 	}
@@ -115,6 +116,6 @@ func TestMultiLock_ErrorGivesReason(t *testing.T) {
 	if _, err := p.AcquireAll(t.Context(), []string{"a", "b"}, lock.Permits(1)); err == nil {
 		t.Error("permits are accepted")
 	}
-	must(t, held.Release(t.Context()))
+	fixture.Must(t, held.Release(t.Context()))
 	until(t, b, "free", free)
 }

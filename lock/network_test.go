@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"k8s.io/client-go/rest"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // network passes requests on as it is told to, and remembers them.
@@ -222,7 +224,7 @@ func only(what string, b behaviour) behaviour {
 func late(t *testing.T) (b behaviour, letGo func(), arrived <-chan int) {
 	t.Helper()
 	network, err := rest.TransportFor(adminConfig())
-	must(t, err)
+	fixture.Must(t, err)
 	gate, answers := make(chan struct{}), make(chan int, 1)
 	return func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 		body, err := io.ReadAll(req.Body)

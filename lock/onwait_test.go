@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -38,7 +39,7 @@ func TestOnWait_ReportsPositionAndHolder(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	startController(t, ns)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	stored := read(t, l).Status.Holders[0]
 	first, second := newProgram(t, ns), newProgram(t, ns)
 	tellFirst, toldFirst := toldOf()
@@ -52,11 +53,11 @@ func TestOnWait_ReportsPositionAndHolder(t *testing.T) {
 	if w := untilTold(t, toldSecond, 2); w.Waiting != 2 {
 		t.Errorf("told %+v", w)
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	h = waitsFirst.hold(t)
 	untilTold(t, toldSecond, 1)
-	must(t, h.Release(t.Context()))
-	must(t, waitsSecond.hold(t).Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
+	fixture.Must(t, waitsSecond.hold(t).Release(t.Context()))
 }
 
 // OnWait costs one additional read.
@@ -66,7 +67,7 @@ func TestOnWait_CostsOneRead(t *testing.T) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60}) // who waits reads after 15 seconds
 		p := newProgram(t, ns)
 		h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		tell, told := toldOf()
 		waits := acquire(t, p, "ledger", tell)
 		if w := untilTold(t, told, 0); w.HeldBy == "" { // there is no controller
@@ -75,8 +76,8 @@ func TestOnWait_CostsOneRead(t *testing.T) {
 		if n := count(p.taken(), "GET distlocks"); n != 3 {
 			t.Errorf("%d reads, and without OnWait it is 2", n)
 		}
-		must(t, h.Release(t.Context()))
-		must(t, waits.hold(t).Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
+		fixture.Must(t, waits.hold(t).Release(t.Context()))
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -74,7 +75,7 @@ func TestOptions_LeaseDuration(t *testing.T) {
 			time.Minute:      {lock.Lease(time.Minute)},
 		} {
 			h, err := p.Acquire(t.Context(), "ledger", options...)
-			must(t, err)
+			fixture.Must(t, err)
 			stored := read(t, l).Status.Holders[0]
 			if got := time.Duration(*stored.LeaseDurationSeconds) * time.Second; got != want || stored.Owner != h.Owner() || stored.FencingToken != h.Token() {
 				t.Errorf("stored %+v for a lease of %s by %s with token %d", stored, want, h.Owner(), h.Token())
@@ -86,7 +87,7 @@ func TestOptions_LeaseDuration(t *testing.T) {
 			if h.Name() != "ledger" || h.Context().Err() != nil {
 				t.Errorf("%s, %v", h.Name(), h.Context().Err())
 			}
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 		}
 	})
 }
@@ -115,14 +116,14 @@ func TestWait_LockDeleted(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
 		holder, waiter := newProgram(t, ns), newProgram(t, ns)
 		h, err := holder.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, waiter, "ledger")
 		waiter.awaitRequest(t, "WATCH distlocks")
 		// A held lock cannot be deleted, and a free one would be taken: both at once.
 		heldUp, letGo := held()
 		waiter.behave(heldUp)
-		must(t, h.Release(t.Context()))
-		must(t, admin.Delete(t.Context(), l))
+		fixture.Must(t, h.Release(t.Context()))
+		fixture.Must(t, admin.Delete(t.Context(), l))
 		letGo()
 		if got := waiting.result(t); !errors.Is(got.err, lock.ErrNoLock) {
 			t.Errorf("got %v", got.err)
@@ -145,7 +146,7 @@ func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	}
 	for _, options := range [][]lock.Option{{lock.Permits(2), lock.Shared()}, {lock.Shared(), lock.Permits(2)}} {
 		_, err := p.Acquire(t.Context(), "ledger", options...)
-		must(t, err)
+		fixture.Must(t, err)
 	}
 	for _, h := range read(t, l).Status.Holders {
 		if h.Mode != v1alpha1.Shared || h.Permits != 2 {
@@ -164,15 +165,15 @@ func TestSemaphore_PermitsExceedCapacity(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	h, err := p.Acquire(t.Context(), "pool", lock.Permits(3))
-	must(t, err)
+	fixture.Must(t, err)
 	waiting := acquire(t, q, "pool", lock.Permits(2))
 	q.awaitRequest(t, "WATCH distlocks")
 	l = read(t, l)
 	l.Spec.Capacity = new(int32(1))
-	must(t, admin.Patch(t.Context(), l, client.Merge))
+	fixture.Must(t, admin.Patch(t.Context(), l, client.Merge))
 	if got := waiting.result(t); got.err == nil || !strings.Contains(got.err.Error(), "pool has only 1") {
 		t.Errorf("while it waits: %v", got.err)
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	untilNoClaims(t, ns)
 }

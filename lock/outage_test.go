@@ -20,6 +20,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -36,7 +37,7 @@ func TestOutage_APIServerRestarts_Slow(t *testing.T) {
 			holder := asHolder(t, ns)
 			p, q := newProgramWith(t, ns, clock, holder), newProgram(t, ns, holder)
 			h, err := p.Acquire(t.Context(), "ledger")
-			must(t, err)
+			fixture.Must(t, err)
 			waiting := acquire(t, q, "ledger")
 			q.awaitRequests(t, "GET distlocks", 2)
 			enqueue(t, l)
@@ -44,19 +45,19 @@ func TestOutage_APIServerRestarts_Slow(t *testing.T) {
 
 			end(controlPlane.APIServer)
 			clock.Jump(41*time.Second, 41*time.Second) // a renewal is due, and meets nobody
-			must(t, controlPlane.APIServer.Start(t.Context()))
+			fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
 
 			until(t, l, "renewed", func(l *v1alpha1.DistLock) bool {
 				return len(l.Status.Holders) == 1 && l.Status.Holders[0].RenewTime.After(before.Status.Holders[0].RenewTime.Time)
 			})
-			must(t, h.Check(t.Context()))
+			fixture.Must(t, h.Check(t.Context()))
 			waiting.stillWaits(t)
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 			next := waiting.hold(t)
 			if next.Token() <= h.Token() {
 				t.Errorf("token %d after %d", next.Token(), h.Token())
 			}
-			must(t, next.Release(t.Context()))
+			fixture.Must(t, next.Release(t.Context()))
 			untilNoClaims(t, ns)
 		})
 	}
@@ -67,21 +68,21 @@ func TestOutage_APIServerRestarts_Slow(t *testing.T) {
 func asHolder(t *testing.T, ns string) func(*rest.Config) {
 	t.Helper()
 	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "holder"}}
-	must(t, admin.Create(t.Context(), account))
-	must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+	fixture.Must(t, admin.Create(t.Context(), account))
+	fixture.Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "holder"},
 		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-holder-role"},
 		Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: ns, Name: "holder"}},
 	}))
 	config, err := controlPlane.ServiceAccountConfig(t.Context(), ns, "holder")
-	must(t, err)
+	fixture.Must(t, err)
 	locks, err := lock.NewClient(config, lock.Namespace(ns))
-	must(t, err)
+	fixture.Must(t, err)
 	eventually(t, "in effect", func() bool {
 		_, err := locks.TryAcquire(t.Context(), "none")
 		return errors.Is(err, lock.ErrNoLock)
 	})
-	must(t, locks.Close(t.Context()))
+	fixture.Must(t, locks.Close(t.Context()))
 	return func(c *rest.Config) {
 		c.BearerToken, c.CertData, c.KeyData, c.CertFile, c.KeyFile = config.BearerToken, nil, nil, "", ""
 	}
@@ -108,13 +109,13 @@ func TestWatch_RestartedWhenExpired(t *testing.T) {
 				l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 				p, q := newProgram(t, ns), newProgram(t, ns)
 				h, err := p.Acquire(t.Context(), "ledger")
-				must(t, err)
+				fixture.Must(t, err)
 				q.once("WATCH distlocks", answer)
 				waiting := acquire(t, q, "ledger")
 				q.awaitRequests(t, "WATCH distlocks", 2)
 				enqueue(t, l)
-				must(t, h.Release(t.Context()))
-				must(t, waiting.hold(t).Release(t.Context()))
+				fixture.Must(t, h.Release(t.Context()))
+				fixture.Must(t, waiting.hold(t).Release(t.Context()))
 			})
 		})
 	}
@@ -127,13 +128,13 @@ func TestOutage_WaiterSurvives(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		q.behave(refusesFor(map[string][]int{"GET distlocks": {2, 3}, "WATCH distlocks": {2}}))
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "WATCH distlocks", 3)
 		enqueue(t, l)
-		must(t, h.Release(t.Context()))
-		must(t, waiting.hold(t).Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
+		fixture.Must(t, waiting.hold(t).Release(t.Context()))
 	})
 }
 
@@ -149,9 +150,9 @@ func TestOutage_ReleaseSurvives(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		p.once("PUT distlocks/status", forbids)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		until(t, l, "free", free)
 	})
 }
@@ -197,7 +198,7 @@ func depose(t *testing.T, l *v1alpha1.DistLock, h *lock.Hold, by *program) (rele
 	t.Helper()
 	takeAway(t, l)
 	other, err := by.TryAcquire(t.Context(), l.Name)
-	must(t, err)
+	fixture.Must(t, err)
 	wantIs(t, h.Check(t.Context()), lock.ErrLost)
 	return sync.OnceFunc(func() { _ = other.Release(t.Context()) })
 }
@@ -231,7 +232,7 @@ func TestWait_PermissionRemoved(t *testing.T) {
 		clock := &lock.Clock{}
 		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
 		_, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2)
 		q.behave(forbids)
@@ -252,13 +253,13 @@ func TestOutage_EtcdStalls_Slow(t *testing.T) {
 	clock := &lock.Clock{}
 	p := newProgramWith(t, ns, clock)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	stopped := make(chan time.Time, 1)
 	context.AfterFunc(h.Context(), func() { stopped <- time.Now() })
-	must(t, controlPlane.Etcd.Pause())
+	fixture.Must(t, controlPlane.Etcd.Pause())
 	paused := time.Now().Add(-52 * time.Second) // by the holder's clock
 	clock.Jump(52*time.Second, 52*time.Second)
-	resume := func() { must(t, controlPlane.Etcd.Resume()) }
+	resume := func() { fixture.Must(t, controlPlane.Etcd.Resume()) }
 	defer resume()
 	select {
 	case at := <-stopped:
@@ -275,11 +276,11 @@ func TestOutage_EtcdStalls_Slow(t *testing.T) {
 		wantIs(t, err, lock.ErrNotHeld) // nobody was there to expire it, but its own renewal may have come late
 	}
 	next, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	if next.Token() <= h.Token() {
 		t.Errorf("token %d after %d", next.Token(), h.Token())
 	}
-	must(t, next.Check(t.Context()))
+	fixture.Must(t, next.Check(t.Context()))
 }
 
 // The lock was written before the API server started, which remembers no watch from then.
@@ -287,10 +288,10 @@ func TestRequestCount_NoPollingDuringLongHold_Slow(t *testing.T) {
 	ns := controlPlane.Namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 12})
 	l.Status.Holders, l.Status.FencingToken = []v1alpha1.Hold{stored("job", 0)}, 1
-	must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
 	controlPlane.APIServer.Stop()
-	must(t, controlPlane.APIServer.Start(t.Context()))
+	fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
 	p := newProgram(t, ns)
 	waiting := acquire(t, p, "ledger")
 	p.awaitRequests(t, "GET distlocks", 7)                       // one to try, one after the watch began, then one in a quarter of the lease and more

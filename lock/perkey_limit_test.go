@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -24,7 +25,7 @@ func TestPerKey_LimitReached(t *testing.T) {
 	first := holdOn(t, p, "orders.1")
 	holdOn(t, p, "orders.2", lock.Shared())
 	lockIn(t, ns, "other", v1alpha1.DistLockSpec{})
-	must(t, holdOn(t, p, "orders,other").Release(t.Context())) // the controller has seen the keys by now
+	fixture.Must(t, holdOn(t, p, "orders,other").Release(t.Context())) // the controller has seen the keys by now
 	for _, names := range [][]string{{"orders.3"}, {"other", "orders.3"}} {
 		_, err := p.AcquireAll(t.Context(), names, lock.Wait(time.Minute))
 		if !errors.Is(err, lock.ErrTooManyKeys) || !strings.Contains(err.Error(), "--max-keys") {
@@ -32,7 +33,7 @@ func TestPerKey_LimitReached(t *testing.T) {
 		}
 	}
 	holdOn(t, p, "orders.2", lock.Shared())
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	eventually(t, "admitted", func() bool { return p.Do(t.Context(), "orders.3", nothing) == nil })
 }
 
@@ -44,7 +45,7 @@ func TestPerKey_Retention(t *testing.T) {
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	p := newProgram(t, ns).Client
 	first := holdOn(t, p, "orders.1")
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	eventually(t, "deleted", func() bool {
 		return apierrors.IsNotFound(admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: "orders.1"}, &v1alpha1.DistLock{}))
 	})

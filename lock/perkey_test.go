@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -27,29 +28,29 @@ func TestPerKey_CreatedOnFirstRequest(t *testing.T) {
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	p, other := newProgram(t, ns), newProgram(t, ns)
 	tried, err := p.TryAcquire(t.Context(), "orders.1")
-	must(t, err)
+	fixture.Must(t, err)
 	acquired, err := p.Acquire(t.Context(), "orders.2")
-	must(t, err)
+	fixture.Must(t, err)
 	parent, err := p.TryAcquire(t.Context(), "orders")
-	must(t, err)
-	must(t, p.Do(t.Context(), "orders.3", func(context.Context, *lock.Hold) error { return nil }))
-	must(t, p.Lead(t.Context(), "orders.4", func(context.Context, *lock.Hold) error { return nil }))
+	fixture.Must(t, err)
+	fixture.Must(t, p.Do(t.Context(), "orders.3", func(context.Context, *lock.Hold) error { return nil }))
+	fixture.Must(t, p.Lead(t.Context(), "orders.4", func(context.Context, *lock.Hold) error { return nil }))
 	for _, name := range []string{"orders.1", "orders.2", "orders"} {
 		if _, err := other.TryAcquire(t.Context(), name); !errors.Is(err, lock.ErrHeld) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 	for _, h := range []*lock.Hold{tried, acquired, parent} {
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 	}
 	// Somebody deletes a lock that this program remembers. That is no reason to fail.
-	must(t, admin.Delete(t.Context(), keyed(ns, "orders.1")))
+	fixture.Must(t, admin.Delete(t.Context(), keyed(ns, "orders.1")))
 	again, err := p.TryAcquire(t.Context(), "orders.1")
-	must(t, err)
+	fixture.Must(t, err)
 	if again.Token() <= tried.Token() {
 		t.Errorf("token %d after %d", again.Token(), tried.Token())
 	}
-	must(t, again.Release(t.Context()))
+	fixture.Must(t, again.Release(t.Context()))
 	untilNoClaims(t, ns)
 }
 
@@ -109,17 +110,17 @@ func TestPerKey_RecreatedForWaiter_Slow(t *testing.T) {
 	l := lockIn(t, ns, "orders.4711", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
 	holder, waiter := newProgram(t, ns), newProgram(t, ns)
 	h, err := holder.Acquire(t.Context(), l.Name)
-	must(t, err)
+	fixture.Must(t, err)
 	waiting := acquire(t, waiter, l.Name)
 	waiter.awaitRequest(t, "WATCH distlocks")
 	// A held lock cannot be deleted, and a free one would be taken: both at once.
 	heldUp, letGo := held()
 	waiter.behave(heldUp)
-	must(t, h.Release(t.Context()))
-	must(t, admin.Delete(t.Context(), l))
+	fixture.Must(t, h.Release(t.Context()))
+	fixture.Must(t, admin.Delete(t.Context(), l))
 	letGo()
 	startController(t, ns)
-	must(t, waiting.hold(t).Release(t.Context()))
+	fixture.Must(t, waiting.hold(t).Release(t.Context()))
 	untilNoClaims(t, ns)
 }
 
@@ -139,7 +140,7 @@ func TestPerKey_NewLockAcquiredImmediately(t *testing.T) {
 	}()
 	p.awaitRequest(t, "POST lockclaims")
 	lockIn(t, ns, "orders.4711", v1alpha1.DistLockSpec{})
-	must(t, <-tried)
+	fixture.Must(t, <-tried)
 	untilNoClaims(t, ns)
 }
 
@@ -162,7 +163,7 @@ func TestPerKey_NoController_Slow(t *testing.T) {
 	untilNoClaims(t, ns)
 	waiting := acquire(t, p, "orders.4711")
 	startController(t, ns)
-	must(t, waiting.hold(t).Release(t.Context()))
+	fixture.Must(t, waiting.hold(t).Release(t.Context()))
 }
 
 // A key with a misspelled parent is reported as a missing lock.

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -30,7 +31,7 @@ func TestLease_HolderKilled_Slow(t *testing.T) {
 	a.signal(syscall.SIGKILL)
 	killed := time.Now()
 	next := acquire(t, newProgram(t, ns), "ledger").result(t) // it has to see the hold for a lease
-	must(t, next.err)
+	fixture.Must(t, next.err)
 	t.Logf("killed with a lease of 3s, the next one was in after %s", next.at.Sub(killed))
 	if next.Token() <= token {
 		t.Errorf("token %d after %d", next.Token(), token)
@@ -53,8 +54,8 @@ func TestLease_HolderStoppedPastExpiry_Slow(t *testing.T) {
 	a.signal(syscall.SIGSTOP)
 	q := newProgram(t, ns)
 	next, err := q.Acquire(t.Context(), "ledger", lock.Lease(6*time.Second))
-	must(t, err)
-	must(t, resource.write(next.Token()))
+	fixture.Must(t, err)
+	fixture.Must(t, resource.write(next.Token()))
 	a.tell("write") // the step that it was about to take
 	a.signal(syscall.SIGCONT)
 	if said := a.says("2", "409", "stopped"); said != "stopped" && said != "409" {
@@ -68,7 +69,7 @@ func TestLease_HolderStoppedPastExpiry_Slow(t *testing.T) {
 	if len(resource.written) != 2 || resource.written[0] != token || resource.written[1] != next.Token() {
 		t.Errorf("written with %d, the holders had %d and %d", resource.written, token, next.Token())
 	}
-	must(t, next.Check(t.Context()))
+	fixture.Must(t, next.Check(t.Context()))
 }
 
 // A holder continues if the response to a renewal is lost.
@@ -120,19 +121,19 @@ func TestQueue_KilledWaiterGrantedOnce_Slow(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
 	startController(t, ns)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
-	must(t, err)
+	fixture.Must(t, err)
 	a := startProgram(t, ns, controlPlane.Kubeconfig(), &register{})
 	until(t, l, "queued", queued(1))
 	a.signal(syscall.SIGKILL)
 	<-a.Done()
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	granted := until(t, l, "granted", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted != h.Owner() })
 	now := until(t, l, "free", free)
 	if now.Status.FencingToken != granted.Status.FencingToken {
 		t.Errorf("granted again: %+v", now.Status)
 	}
 	var claims v1alpha1.LockClaimList
-	must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
 	if len(claims.Items) != 0 {
 		t.Errorf("left: %+v", claims.Items)
 	}
@@ -151,9 +152,9 @@ func startProxy(t *testing.T) *eatingProxy {
 	t.Helper()
 	config := controlPlane.Config()
 	target, err := url.Parse(config.Host)
-	must(t, err)
+	fixture.Must(t, err)
 	transport, err := rest.TransportFor(config)
-	must(t, err)
+	fixture.Must(t, err)
 	p := &eatingProxy{eaten: make(chan struct{}, 10)}
 	server := httptest.NewServer(&httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) },
@@ -197,6 +198,6 @@ func (p *eatingProxy) kubeconfig(t *testing.T) string {
 	k.Clusters["proxy"] = &clientcmdapi.Cluster{Server: p.url}
 	k.Contexts["proxy"] = &clientcmdapi.Context{Cluster: "proxy"}
 	k.CurrentContext = "proxy"
-	must(t, clientcmd.WriteToFile(*k, path))
+	fixture.Must(t, clientcmd.WriteToFile(*k, path))
 	return path
 }

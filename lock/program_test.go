@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -104,17 +105,17 @@ func startProgram(t *testing.T, ns, kubeconfig string, resource *register) *real
 	server := httptest.NewServer(resource)
 	t.Cleanup(server.Close)
 	inputEnd, stdin, err := os.Pipe()
-	must(t, err)
+	fixture.Must(t, err)
 	stdout, outputEnd, err := os.Pipe()
-	must(t, err)
+	fixture.Must(t, err)
 	exe, err := os.Executable()
-	must(t, err)
+	fixture.Must(t, err)
 	cmd := exec.Command(exe)
 	cmd.Env = append(os.Environ(), programVariable+"="+ns, "KUBECONFIG="+kubeconfig, "RESOURCE="+server.URL)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = inputEnd, outputEnd, os.Stderr
 	p := &realProgram{stdin: stdin, lines: make(chan string, 100), t: t}
 	p.Process, err = process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 	_, _ = inputEnd.Close(), outputEnd.Close()
 	go func() {
 		defer close(p.lines)
@@ -134,7 +135,7 @@ func startProgram(t *testing.T, ns, kubeconfig string, resource *register) *real
 func (p *realProgram) tell(line string) {
 	p.t.Helper()
 	_, err := fmt.Fprintln(p.stdin, line)
-	must(p.t, err)
+	fixture.Must(p.t, err)
 }
 
 // says returns the first line that the program says of what is wanted; the others
@@ -166,11 +167,11 @@ func (p *realProgram) says(prefixes ...string) string {
 func (p *realProgram) token() int64 {
 	p.t.Helper()
 	token, err := strconv.ParseInt(strings.TrimPrefix(p.says("token "), "token "), 10, 64)
-	must(p.t, err)
+	fixture.Must(p.t, err)
 	return token
 }
 
 func (p *realProgram) signal(sig syscall.Signal) {
 	p.t.Helper()
-	must(p.t, p.Signal(sig))
+	fixture.Must(p.t, p.Signal(sig))
 }

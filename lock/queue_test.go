@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -23,7 +24,7 @@ func inPod(t *testing.T, ns, name string) *corev1.Pod {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name},
 		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}}},
 	}
-	must(t, admin.Create(t.Context(), pod))
+	fixture.Must(t, admin.Create(t.Context(), pod))
 	t.Setenv("POD_NAMESPACE", ns)
 	t.Setenv("POD_NAME", name)
 	t.Setenv("POD_UID", string(pod.UID))
@@ -37,7 +38,7 @@ func TestQueue_WaiterPodDeleted_Slow(t *testing.T) {
 	startController(t, ns)
 	holder := newProgram(t, ns)
 	h, err := holder.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	behind := newProgram(t, ns)
 	pod := inPod(t, ns, "head")
 	head := newProgram(t, ns)
@@ -46,9 +47,9 @@ func TestQueue_WaiterPodDeleted_Slow(t *testing.T) {
 	waiting := acquire(t, behind, "ledger")
 	until(t, l, "queued", queued(2))
 	head.behave(unreachable)
-	must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
+	fixture.Must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
 	until(t, l, "passed over", queued(1))
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	next := waiting.hold(t)
 	if now := read(t, l); now.Status.Holders[0].Owner != next.Owner() {
 		t.Errorf("got %+v", now.Status)
@@ -65,13 +66,13 @@ func TestOwner_RecreatedPodIsDistinct(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	pod := inPod(t, ns, "worker-0")
 	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	stored := read(t, l).Status.Holders[0]
 	want := v1alpha1.ObjectRef{APIVersion: "v1", Kind: "Pod", Name: "worker-0", UID: pod.UID}
 	if !strings.HasPrefix(stored.Owner, "pod/worker-0/"+string(pod.UID)+"/") || stored.Ref == nil || *stored.Ref != want {
 		t.Errorf("held by %s, of %+v", stored.Owner, stored.Ref)
 	}
-	must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
+	fixture.Must(t, admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0)))
 	inPod(t, ns, "worker-0")
 	again := newProgram(t, ns)
 	_, err = again.TryAcquire(t.Context(), "ledger")
@@ -80,10 +81,10 @@ func TestOwner_RecreatedPodIsDistinct(t *testing.T) {
 	again.awaitRequest(t, "WATCH distlocks")
 	enqueue(t, l)
 	waiting.stillWaits(t)
-	must(t, first.Check(t.Context()))
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Check(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	next := waiting.result(t)
-	must(t, next.err)
+	fixture.Must(t, next.err)
 	if next.Token() <= first.Token() || next.Owner() == first.Owner() {
 		t.Errorf("%s with token %d after %s with token %d", next.Owner(), next.Token(), first.Owner(), first.Token())
 	}
@@ -148,17 +149,17 @@ func TestQueue_WaiterBeyondStoredQueue(t *testing.T) {
 				lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6})
 				p, q := newProgram(t, ns), newProgram(t, ns)
 				h, err := p.Acquire(t.Context(), "ledger")
-				must(t, err)
+				fixture.Must(t, err)
 				if watches != nil {
 					q.behave(only("WATCH distlocks", watches))
 				}
 				waiting := acquire(t, q, "ledger")
 				q.awaitRequests(t, "GET distlocks", 2) // one to try, and one after the watch began
 				eventually(t, "waiting", func() bool { return q.settled("GET distlocks") })
-				must(t, h.Release(t.Context()))
+				fixture.Must(t, h.Release(t.Context()))
 				freed := time.Now()
 				got := waiting.result(t)
-				must(t, got.err)
+				fixture.Must(t, got.err)
 				t.Logf("in after %s", got.at.Sub(freed))
 				most := 6 * time.Second
 				if watches != nil {
@@ -167,7 +168,7 @@ func TestQueue_WaiterBeyondStoredQueue(t *testing.T) {
 				if got.at.Sub(freed) > most {
 					t.Errorf("in after %s, with a lease of 6s", got.at.Sub(freed))
 				}
-				must(t, got.Release(t.Context()))
+				fixture.Must(t, got.Release(t.Context()))
 				untilNoClaims(t, ns)
 			})
 		})
@@ -182,19 +183,19 @@ func TestClaim_FinishedWhenHoldExpires(t *testing.T) {
 		clock := &lock.Clock{}
 		p, dead, q := newProgram(t, ns), newProgram(t, ns), newProgramWith(t, ns, clock)
 		first, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, dead, "ledger")
 		dead.awaitRequest(t, "WATCH distlocks")
 		enqueue(t, l)
-		must(t, first.Release(t.Context()))
+		fixture.Must(t, first.Release(t.Context()))
 		h := waiting.hold(t)
 		_, err = q.TryAcquire(t.Context(), "ledger")
 		wantHeldBy(t, err, h)
 		clock.Jump(66*time.Second, 0)
 		_, err = q.TryAcquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		var left v1alpha1.LockClaimList
-		must(t, admin.List(t.Context(), &left, client.InNamespace(ns)))
+		fixture.Must(t, admin.List(t.Context(), &left, client.InNamespace(ns)))
 		if len(left.Items) != 0 {
 			t.Errorf("%d claims are left, and would be granted again", len(left.Items))
 		}
@@ -215,31 +216,31 @@ func TestClaim_OrphanGrantedOnce_Slow(t *testing.T) {
 			}
 			p, dead, q := newProgram(t, ns), newProgram(t, ns), newProgram(t, ns)
 			h, err := p.Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
-			must(t, err)
+			fixture.Must(t, err)
 			gone := acquire(t, dead, "ledger")
 			dead.awaitRequest(t, "WATCH distlocks")
 			var claims v1alpha1.LockClaimList
-			must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
+			fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(ns)))
 			if away {
 				enqueue(t, l)
 			}
 			until(t, l, "queued", queued(1))
 			dead.behave(refuses) // it cannot leave
 			gone.cancel()
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 			until(t, l, "granted to it", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == "claim/"+string(claims.Items[0].UID) })
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			next, err := q.Acquire(ctx, "ledger")
-			must(t, err)
+			fixture.Must(t, err)
 			var left v1alpha1.LockClaimList
-			must(t, admin.List(t.Context(), &left, client.InNamespace(ns)))
+			fixture.Must(t, admin.List(t.Context(), &left, client.InNamespace(ns)))
 			for _, c := range left.Items {
 				if c.UID == claims.Items[0].UID {
 					t.Errorf("its claim is still there: %+v", c)
 				}
 			}
-			must(t, next.Release(t.Context()))
+			fixture.Must(t, next.Release(t.Context()))
 			if now := until(t, l, "free", free); now.Status.FencingToken != next.Token() {
 				t.Errorf("granted again, with token %d", now.Status.FencingToken)
 			}

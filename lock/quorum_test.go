@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -16,8 +17,8 @@ import (
 func clientAt(t *testing.T, host string) *lock.Client {
 	t.Helper()
 	c, err := lock.NewClient(&rest.Config{Host: host}, lock.Namespace("payments"))
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close(context.WithoutCancel(t.Context()))) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, c.Close(context.WithoutCancel(t.Context()))) })
 	return c
 }
 
@@ -36,7 +37,7 @@ func TestQuorum_ClusterCount(t *testing.T) {
 		}
 	}
 	q, err := lock.NewQuorum(a, b, c)
-	must(t, err)
+	fixture.Must(t, err)
 	for name, option := range map[string]lock.Option{
 		"Shared": lock.Shared(), "Exclusive": lock.Exclusive(), "Permits": lock.Permits(2), "Once": lock.Once("schema"),
 		"Ahead": lock.Ahead(time.Minute), "OnWait": lock.OnWait(func(lock.Waiting) {}), "LocalTurns": lock.LocalTurns(time.Second),

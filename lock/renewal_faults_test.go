@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -41,7 +42,7 @@ func TestLease_PartitionedHolderStopsFirst(t *testing.T) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		stopped := make(chan time.Time, 1)
 		context.AfterFunc(h.Context(), func() { stopped <- time.Now() })
 		waiting := acquire(t, q, "ledger", lock.Lease(6*time.Second))
@@ -49,7 +50,7 @@ func TestLease_PartitionedHolderStopsFirst(t *testing.T) {
 		p.behave(unreachable)
 		cut := time.Now()
 		next := waiting.result(t)
-		must(t, next.err)
+		fixture.Must(t, next.err)
 		select {
 		case at := <-stopped:
 			t.Logf("cut off, it stopped after %s; the next one was in after %s", at.Sub(cut), next.at.Sub(cut))
@@ -69,7 +70,7 @@ func TestLease_PartitionedHolderStopsFirst(t *testing.T) {
 		}
 		p.behave(nil)
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
-		must(t, next.Check(t.Context()))
+		fixture.Must(t, next.Check(t.Context()))
 	})
 }
 
@@ -81,11 +82,11 @@ func TestToken_RejectsCallbackThatIgnoresContext(t *testing.T) {
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		var resource register
 		err := p.Do(t.Context(), "ledger", func(ctx context.Context, h *lock.Hold) error {
-			must(t, resource.write(h.Token()))
+			fixture.Must(t, resource.write(h.Token()))
 			p.behave(unreachable)
 			next, err := q.Acquire(t.Context(), "ledger") //nolint:contextcheck // another program does
-			must(t, err)
-			must(t, resource.write(next.Token()))
+			fixture.Must(t, err)
+			fixture.Must(t, resource.write(next.Token()))
 			p.behave(nil)
 			if ctx.Err() == nil {
 				t.Error("the context goes on beside the next holder")
@@ -121,7 +122,7 @@ func renewsWhileAsking(t *testing.T, ask func(context.Context, *program, *lock.H
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 			if req.Method == http.MethodPut {
 				return next.RoundTrip(req)
@@ -152,18 +153,18 @@ func TestRelease_LateDoesNotAffectNextHolder(t *testing.T) {
 		clock := &lock.Clock{}
 		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		_, err = q.TryAcquire(t.Context(), "ledger")
 		wantHeldBy(t, err, h)
 		clock.Jump(66*time.Second, 0)
 		next, err := q.TryAcquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 		now := read(t, l)
 		if len(now.Status.Holders) != 1 || now.Status.Holders[0].Owner != next.Owner() || now.Status.Holders[0].FencingToken != next.Token() {
 			t.Errorf("got %+v", now.Status)
 		}
-		must(t, next.Check(t.Context()))
+		fixture.Must(t, next.Check(t.Context()))
 	})
 }
 
@@ -177,7 +178,7 @@ func TestRenewal_RacesExpiry(t *testing.T) {
 				holders, expirers := &lock.Clock{}, &lock.Clock{}
 				p, q := newProgramWith(t, ns, holders), newProgramWith(t, ns, expirers)
 				h, err := p.Acquire(t.Context(), wins)
-				must(t, err)
+				fixture.Must(t, err)
 				_, err = q.TryAcquire(t.Context(), wins)
 				wantHeldBy(t, err, h)
 				p.taken()
@@ -200,18 +201,18 @@ func TestRenewal_RacesExpiry(t *testing.T) {
 					letGo()
 					got := <-tried
 					wantHeldBy(t, got.err, h)
-					must(t, h.Check(t.Context()))
+					fixture.Must(t, h.Check(t.Context()))
 					return
 				}
 				p.awaitRequest(t, "PUT distlocks/status") // and held up
 				go try()
 				got := <-tried
-				must(t, got.err)
+				fixture.Must(t, got.err)
 				letGo()
 				<-h.Lost()
 				wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 				wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
-				must(t, got.Check(t.Context()))
+				fixture.Must(t, got.Check(t.Context()))
 			})
 		})
 	}
@@ -225,7 +226,7 @@ func TestRenewal_SingleError(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		for name, fails := range map[string]behaviour{
 			"429": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 				return answered(req, http.StatusTooManyRequests, http.Header{"Retry-After": []string{"1"}}), nil
@@ -268,7 +269,7 @@ func TestRenewal_SingleError(t *testing.T) {
 				t.Fatalf("%s: %v", name, context.Cause(h.Context()))
 			}
 		}
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 	})
 }
 
@@ -280,7 +281,7 @@ func TestRenewal_AlwaysChangesHold(t *testing.T) {
 		clock, other := &lock.Clock{}, &lock.Clock{}
 		p, q := newProgramWith(t, ns, clock), newProgramWith(t, ns, other)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		first := read(t, l)
 		_, err = q.TryAcquire(t.Context(), "ledger")
 		wantHeldBy(t, err, h)
@@ -317,7 +318,7 @@ func TestRenewal_SlowAPIServer(t *testing.T) {
 					last = lockIn(t, ns, fmt.Sprintf("ledger-%d", i), v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
 					var err error
 					holds[i], err = p.Acquire(t.Context(), last.Name)
-					must(t, err)
+					fixture.Must(t, err)
 				}
 				p.behave(slow(when.before, when.after))
 				for i := range 5 {
@@ -327,7 +328,7 @@ func TestRenewal_SlowAPIServer(t *testing.T) {
 					})
 				}
 				for _, h := range holds {
-					must(t, context.Cause(h.Context()))
+					fixture.Must(t, context.Cause(h.Context()))
 				}
 				_ = holds[9].Release(t.Context()) // it may take longer than it waits for
 				until(t, last, "free", free)
@@ -343,7 +344,7 @@ func TestRenewal_ErrorsWhileAwaitingResponse(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
 		p := newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		before := read(t, l).Status.Holders[0].RenewTime
 		var tries atomic.Int32
 		p.behave(only("PUT distlocks/status", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
@@ -358,6 +359,6 @@ func TestRenewal_ErrorsWhileAwaitingResponse(t *testing.T) {
 		until(t, l, "renewed", func(l *v1alpha1.DistLock) bool {
 			return h.Context().Err() != nil || l.Status.Holders[0].RenewTime.After(before.Time)
 		})
-		must(t, context.Cause(h.Context()))
+		fixture.Must(t, context.Cause(h.Context()))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -19,7 +20,7 @@ func TestRenewal_BacksOffOnConflict(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		p.taken()
 		p.behave(only("PUT distlocks/status", func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 			return answered(req, http.StatusConflict, nil), nil
@@ -49,12 +50,12 @@ func TestLease_LongerWithManySharedHolds(t *testing.T) {
 			h.Mode = v1alpha1.Shared
 			l.Status.Holders = append(l.Status.Holders, h)
 		}
-		must(t, admin.Status().Update(t.Context(), l))
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
 		h, err := newProgram(t, ns).Acquire(t.Context(), "ledger", lock.Shared())
-		must(t, err)
+		fixture.Must(t, err)
 		if got := read(t, l).Status.Holders[60]; got.Owner != h.Owner() || *got.LeaseDurationSeconds != 90 {
 			t.Errorf("%s has %d seconds, want 90 for %s", got.Owner, *got.LeaseDurationSeconds, h.Owner())
 		}
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 	})
 }

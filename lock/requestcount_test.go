@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -29,7 +30,7 @@ func TestRequestCount_Waiting(t *testing.T) {
 		clock := &lock.Clock{}
 		p, q := newProgram(t, ns), newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		began := time.Now()
 		waiting := acquire(t, q, "ledger")
 		q.awaitRequest(t, "WATCH distlocks")
@@ -38,7 +39,7 @@ func TestRequestCount_Waiting(t *testing.T) {
 		waited := time.Since(began)
 		eventually(t, "read", func() bool { return q.settled("GET distlocks") }) // if this read shows the hold, a renewal is due at once
 		clock.Stop()                                                             // and else none before the requests are counted
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		next := waiting.hold(t)
 		asked := q.taken()
 		reads := count(asked, "GET distlocks")
@@ -49,7 +50,7 @@ func TestRequestCount_Waiting(t *testing.T) {
 			t.Errorf("%d reads in %s, with a lease of %d s", reads, waited, lease)
 		}
 		t.Logf("%d reads in %s, with a lease of %d s", reads, waited, lease)
-		must(t, next.Release(t.Context()))
+		fixture.Must(t, next.Release(t.Context()))
 		untilNoClaims(t, ns)
 		released := q.taken()
 		tries := count(released, "PUT distlocks/status") // a try whose answer takes long is repeated, after a read
@@ -67,7 +68,7 @@ func TestRequestCount_WaitersShareWatchAndRead_Slow(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	const n = 30
 	all := make([]*acquiring, n)
 	for i := range all {
@@ -98,9 +99,9 @@ func TestRequestCount_WaitersShareWatchAndRead_Slow(t *testing.T) {
 	}
 	// A waiter that leaves shortens the stored queue, which is refilled only with another write. Force one.
 	until(t, l, "left by the canceled waiters", func(l *v1alpha1.DistLock) bool { return int(l.Status.Waiting) == len(left) })
-	must(t, admin.Status().Patch(t.Context(), l.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"status": {"waiting": 99}}`))))
+	fixture.Must(t, admin.Status().Patch(t.Context(), l.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"status": {"waiting": 99}}`))))
 	until(t, l, "waited for by the others", queued(len(left))) // if the stored queue ran empty, the watch would pause
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	eachHolds(t, left)
 	if watches += count(q.taken(), "WATCH distlocks"); watches != 1 {
 		t.Errorf("%d watches", watches)
@@ -146,7 +147,7 @@ func eventsOfADrain(t *testing.T, programs, each int) [][]string {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	var mu sync.Mutex
 	events := make([][]string, programs)
 	waiting := make([]*program, programs)
@@ -171,7 +172,7 @@ func eventsOfADrain(t *testing.T, programs, each int) [][]string {
 		eventually(t, "waiting", func() bool { return p.settled("POST lockclaims") && p.settled("GET distlocks") })
 	}
 	enqueue(t, l)
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	eachHolds(t, all)
 	mu.Lock()
 	defer mu.Unlock()
@@ -226,7 +227,7 @@ func TestRequestCount_TwoConnectionsForManyLocks_Slow(t *testing.T) {
 	for i := range all {
 		until(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: fmt.Sprintf("theirs-%d", i)}}, "queued", queued(1))
 	}
-	must(t, q.Close(t.Context()))
+	fixture.Must(t, q.Close(t.Context()))
 	for i, a := range all {
 		if h := a.hold(t); h.Name() != fmt.Sprintf("theirs-%d", i) {
 			t.Errorf("got %s", h.Name())

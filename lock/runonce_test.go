@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -54,7 +55,7 @@ func TestRunOnce_ManyReplicas(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	for _, work := range []string{"schema-2", "schema-3"} {
-		must(t, migrate(p, work))
+		fixture.Must(t, migrate(p, work))
 	}
 	if done := read(t, l).Status.Done; !slices.Equal(done, []string{"schema-2", "schema-3"}) {
 		t.Errorf("the lock remembers %q", done)
@@ -85,18 +86,18 @@ func TestRunOnce_JobSkipsWorkDoneByApplication(t *testing.T) {
 	l := lockIn(t, ns, "migrations", v1alpha1.DistLockSpec{Remember: 2})
 	startController(t, ns)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "migrations", lock.Once("x"))
-	must(t, err)
+	fixture.Must(t, err)
 	j := &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "j", Annotations: map[string]string{v1alpha1.LockAnnotation: "migrations", v1alpha1.OnceAnnotation: "x"}},
 		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}},
 		}}},
 	}
-	must(t, admin.Create(t.Context(), j))
+	fixture.Must(t, admin.Create(t.Context(), j))
 	until(t, l, "with the Job in its queue", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	must(t, h.Complete(t.Context()))
+	fixture.Must(t, h.Complete(t.Context()))
 	for {
-		must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))
+		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))
 		if !*j.Spec.Suspend {
 			t.Fatalf("the Job was started, and the lock remembers %q", read(t, l).Status.Done)
 		}
@@ -113,11 +114,11 @@ func TestRunOnce_CompleteFailsIfNotRecorded(t *testing.T) {
 	l := lockIn(t, ns, "migrations", v1alpha1.DistLockSpec{Remember: 2})
 	p := newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "migrations", lock.Once("x"))
-	must(t, err)
+	fixture.Must(t, err)
 	p.once("PUT distlocks/status", func(http.RoundTripper, *http.Request) (*http.Response, error) {
 		now := read(t, l)
 		now.Status.Holders = nil // as whoever expires it does
-		must(t, admin.Status().Update(t.Context(), now))
+		fixture.Must(t, admin.Status().Update(t.Context(), now))
 		return nil, io.ErrUnexpectedEOF
 	})
 	err = h.Complete(t.Context())

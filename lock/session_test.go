@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -57,7 +58,7 @@ func TestSession_ReleaseRetriedAfterRejection_Slow(t *testing.T) {
 	l := lockIn(t, ns, "ledger", short)
 	p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions")})
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	bound(t, l)
 	var refusals atomic.Int32
 	p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
@@ -95,11 +96,11 @@ func TestSession_RenewsOnlySessionLock_Slow(t *testing.T) {
 	for i := range 20 {
 		locks = append(locks, lockIn(t, ns, fmt.Sprint("ledger-", i), short))
 		h, err := p.Acquire(t.Context(), locks[i].Name)
-		must(t, err)
+		fixture.Must(t, err)
 		holds = append(holds, h)
 	}
 	shared, err := p.Acquire(t.Context(), lockIn(t, ns, "shared", short).Name, lock.Shared())
-	must(t, err)
+	fixture.Must(t, err)
 	var session *v1alpha1.DistLock
 	for _, l := range locks {
 		session = bound(t, l)
@@ -117,12 +118,12 @@ func TestSession_RenewsOnlySessionLock_Slow(t *testing.T) {
 			t.Errorf("%s: %s left, %v", l.Name, left, context.Cause(holds[i].Context()))
 		}
 	}
-	must(t, holds[0].Check(t.Context()))
-	must(t, holds[0].Release(t.Context()))
+	fixture.Must(t, holds[0].Check(t.Context()))
+	fixture.Must(t, holds[0].Release(t.Context()))
 	again, err := p.Acquire(t.Context(), locks[0].Name)
-	must(t, err)
-	must(t, errors.Join(again.Release(t.Context()), shared.Release(t.Context())))
-	must(t, p.Close(t.Context()))
+	fixture.Must(t, err)
+	fixture.Must(t, errors.Join(again.Release(t.Context()), shared.Release(t.Context())))
+	fixture.Must(t, p.Close(t.Context()))
 	for _, l := range append(locks, session) {
 		if now := read(t, l); !free(now) {
 			t.Errorf("%s is held after Close: %+v", l.Name, now.Status)
@@ -140,7 +141,7 @@ func TestSession_HoldsEndWithDeadProcess_Slow(t *testing.T) {
 	for _, name := range []string{"waited-for", "ledger"} {
 		l := lockIn(t, ns, name, short)
 		h, err := other.Acquire(t.Context(), name) // so that p has to wait, and has a LockClaim
-		must(t, err)
+		fixture.Must(t, err)
 		acquired := make(chan *lock.Hold)
 		go func() {
 			h, err := p.Acquire(t.Context(), name)
@@ -150,18 +151,18 @@ func TestSession_HoldsEndWithDeadProcess_Slow(t *testing.T) {
 			acquired <- h
 		}()
 		until(t, l, "waited for", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		holds = append(holds, <-acquired)
 		bound(t, l)
 	}
 	p.behave(unreachable)
 	for i, name := range []string{"waited-for", "ledger"} {
 		h, err := other.Acquire(t.Context(), name)
-		must(t, err)
+		fixture.Must(t, err)
 		if !errors.Is(context.Cause(holds[i].Context()), lock.ErrLost) {
 			t.Errorf("%s: somebody else has it, and the holder is told %v", name, context.Cause(holds[i].Context()))
 		}
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 	}
 	p.behave(nil)
 	for _, h := range holds {
@@ -171,10 +172,10 @@ func TestSession_HoldsEndWithDeadProcess_Slow(t *testing.T) {
 	}
 	// It gets another session.
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	bound(t, read(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
-	must(t, h.Release(t.Context()))
-	must(t, p.Close(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
+	fixture.Must(t, p.Close(t.Context()))
 	untilNoClaims(t, ns)
 }
 
@@ -185,17 +186,17 @@ func TestSession_RevokeReachesHolder_Slow(t *testing.T) {
 	p := newSessionProgram(t, ns)
 	l, other := lockIn(t, ns, "ledger", short), lockIn(t, ns, "other", short)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	kept, err := p.Acquire(t.Context(), "other")
-	must(t, err)
+	fixture.Must(t, err)
 	bound(t, other)
 	session := bound(t, l)
 	revoke(t, l)
 	<-h.Lost()
 	wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	beats(t, session, 2)
-	must(t, errors.Join(kept.Check(t.Context()), kept.Release(t.Context())))
+	fixture.Must(t, errors.Join(kept.Check(t.Context()), kept.Release(t.Context())))
 }
 
 // A program whose watch is silent goes on with its heartbeats, and can't hear of a revocation. So
@@ -217,17 +218,17 @@ func TestSession_StalledWatchStopsHolder_Slow(t *testing.T) {
 	})
 	l := lockIn(t, ns, "ledger", short)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	session := bound(t, l)
 	close(silent)
 	beats(t, session, 1)
 	revoke(t, l)
 	taken, err := other.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	if h.Context().Err() == nil {
 		t.Errorf("somebody else has the lock, and the holder goes on for %s", h.Left())
 	}
-	must(t, taken.Release(t.Context()))
+	fixture.Must(t, taken.Release(t.Context()))
 	p.behave(nil)
 	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 }
@@ -259,12 +260,12 @@ func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 	l, clock := lockIn(t, ns, "ledger", short), &lock.Clock{}
 	p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions"), lock.WithClock(clock)})
 	h, err := p.Acquire(t.Context(), "ledger", forLong)
-	must(t, err)
+	fixture.Must(t, err)
 	bound(t, l)
 	waiting := lineUp(t, p, 1, forLong)[0]
 	eventually(t, "renewed a moment ago", func() bool { return h.Left() > 5*time.Second })
 	clock.Jump(2500*time.Millisecond, 2500*time.Millisecond)
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	next := waiting.hold(t)
 	if next.Token() != h.Token() {
 		t.Errorf("token %d after %d: it was not passed on", next.Token(), h.Token())
@@ -272,7 +273,7 @@ func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 	if left := next.Left(); left > 6*time.Second {
 		t.Errorf("it would go on for %s without its session", left)
 	}
-	must(t, next.Release(t.Context()))
+	fixture.Must(t, next.Release(t.Context()))
 }
 
 // An API server may refuse to bind a hold, as the policy distlock-guard-holds does.
@@ -295,12 +296,12 @@ func TestSession_IneligibleHoldRenewsItself_Slow(t *testing.T) {
 	}))
 	l := lockIn(t, ns, "ledger", short)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	<-refused
 	until(t, l, "renewed for longer than a lease, or lost", func(l *v1alpha1.DistLock) bool {
 		return free(l) || l.Status.Holders[0].RenewTime.Sub(l.Status.Holders[0].AcquireTime.Time) > 7*time.Second
 	})
-	must(t, errors.Join(h.Check(t.Context()), h.Release(t.Context())))
+	fixture.Must(t, errors.Join(h.Check(t.Context()), h.Release(t.Context())))
 }
 
 // Holds renew individually if sessions are unavailable.
@@ -311,13 +312,13 @@ func TestSession_FallbackWithoutParent(t *testing.T) {
 		clock := &lock.Clock{}
 		p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions"), lock.WithClock(clock)}) // there is no such lock
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		for range 4 {
 			renews(t, h, clock)
 		}
-		must(t, errors.Join(h.Context().Err(), h.Release(t.Context())))
+		fixture.Must(t, errors.Join(h.Context().Err(), h.Release(t.Context())))
 		var locks v1alpha1.DistLockList
-		must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
+		fixture.Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
 		if len(locks.Items) != 1 {
 			t.Errorf("there are %d locks", len(locks.Items))
 		}
@@ -341,7 +342,7 @@ func TestSession_OneWriteAndSharedLoss(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
 			l := lockIn(t, ns, name, v1alpha1.DistLockSpec{})
 			h, err := p.Acquire(t.Context(), name)
-			must(t, err)
+			fixture.Must(t, err)
 			bound(t, l)
 			holds = append(holds, h)
 		}
@@ -352,7 +353,7 @@ func TestSession_OneWriteAndSharedLoss(t *testing.T) {
 			t.Errorf("%d writes in a minute, want one every five seconds", writes)
 		}
 		for _, h := range holds {
-			must(t, context.Cause(h.Context()))
+			fixture.Must(t, context.Cause(h.Context()))
 		}
 		p.behave(unreachable)
 		<-time.After(14 * time.Second)

@@ -23,6 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
@@ -74,17 +75,10 @@ func adminConfig() *rest.Config {
 	return account
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func lockIn(t *testing.T, ns, name string, spec v1alpha1.DistLockSpec) *v1alpha1.DistLock {
 	t.Helper()
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: spec}
-	must(t, admin.Create(t.Context(), l))
+	fixture.Must(t, admin.Create(t.Context(), l))
 	return l
 }
 
@@ -93,7 +87,7 @@ func lockIn(t *testing.T, ns, name string, spec v1alpha1.DistLockSpec) *v1alpha1
 func startController(t *testing.T, ns string, configure ...func(*controllers.Reconciler)) {
 	t.Helper()
 	account, err := controlPlane.ControllerConfig(t.Context())
-	must(t, err)
+	fixture.Must(t, err)
 	r := controllers.New(clock.RealClock{})
 	for _, f := range configure {
 		f(r)
@@ -105,9 +99,9 @@ func startController(t *testing.T, ns string, configure ...func(*controllers.Rec
 		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
 		Controller: config.Controller{SkipNameValidation: new(true)},
 	})
-	must(t, err)
+	fixture.Must(t, err)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	must(t, r.SetupWithManager(ctx, m))
+	fixture.Must(t, r.SetupWithManager(ctx, m))
 	ended := make(chan error, 1)
 	go func() { ended <- m.Start(ctx) }()
 	t.Cleanup(func() {
@@ -152,7 +146,7 @@ func newProgramOf(t *testing.T, ns string, options []lock.ClientOption, change .
 		f(account)
 	}
 	c, err := lock.NewClient(account, append(options, lock.Namespace(ns))...)
-	must(t, err)
+	fixture.Must(t, err)
 	p.Client = c
 	t.Cleanup(func() {
 		p.behave(nil)
@@ -171,7 +165,7 @@ func until(t *testing.T, l *v1alpha1.DistLock, what string, wanted func(*v1alpha
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w, err := admin.Watch(ctx, &v1alpha1.DistLockList{}, client.InNamespace(l.Namespace), client.MatchingFields{"metadata.name": l.Name})
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	for e := range w.ResultChan() {
 		if now, ok := e.Object.(*v1alpha1.DistLock); ok && e.Type != watch.Deleted {
@@ -189,14 +183,14 @@ func free(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 && len(
 func read(t *testing.T, l *v1alpha1.DistLock) *v1alpha1.DistLock {
 	t.Helper()
 	now := &v1alpha1.DistLock{}
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), now))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), now))
 	return now
 }
 
 // edit changes the status of a lock, also if a renewal comes between.
 func edit(t *testing.T, l *v1alpha1.DistLock, change func(*v1alpha1.DistLockStatus)) {
 	t.Helper()
-	must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+	fixture.Must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		now := read(t, l)
 		change(&now.Status)
 		return admin.Status().Update(t.Context(), now)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -75,7 +76,7 @@ func eachHolds(t *testing.T, all []*acquiring) {
 		}()
 	}
 	for range all {
-		must(t, <-released)
+		fixture.Must(t, <-released)
 	}
 }
 
@@ -100,7 +101,7 @@ func TestWait_TimeoutLeavesQueue(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	startController(t, ns)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	p := newProgram(t, ns)
 	_, err = p.Acquire(t.Context(), "ledger", lock.Wait(5*time.Second))
 	wantHeldBy(t, err, h)
@@ -121,7 +122,7 @@ func TestWait_CancellationLeavesQueue(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	startController(t, ns)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	waiting := acquire(t, newProgram(t, ns), "ledger")
 	behind := acquire(t, newProgram(t, ns), "ledger")
 	until(t, l, "queued", queued(2))
@@ -132,8 +133,8 @@ func TestWait_CancellationLeavesQueue(t *testing.T) {
 		t.Errorf("got %v", got.err)
 	}
 	until(t, l, "left by one", queued(1))
-	must(t, h.Release(t.Context()))
-	must(t, behind.hold(t).Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
+	fixture.Must(t, behind.hold(t).Release(t.Context()))
 	until(t, l, "free", free)
 	untilNoClaims(t, ns)
 }
@@ -148,9 +149,9 @@ func TestWait_CanceledAtAnyStep(t *testing.T) {
 	for _, when := range []string{"GET distlocks", "POST lockclaims", "WATCH distlocks", "PUT distlocks/status"} {
 		for _, stored := range []bool{false, true} {
 			h, err := holder.Acquire(t.Context(), "ledger")
-			must(t, err)
+			fixture.Must(t, err)
 			if when == "PUT distlocks/status" { // of a lock that is free
-				must(t, h.Release(t.Context()))
+				fixture.Must(t, h.Release(t.Context()))
 			}
 			p.taken()
 			p.behave(lost(when, stored))
@@ -161,7 +162,7 @@ func TestWait_CanceledAtAnyStep(t *testing.T) {
 			if got := waiting.result(t); got.Hold != nil || !errors.Is(got.err, context.Canceled) {
 				t.Errorf("%s: got %v, %v", when, got.Hold, got.err)
 			}
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 			until(t, l, "free after "+when, free)
 			untilNoClaims(t, ns)
 		}
@@ -193,8 +194,8 @@ func TestWait_HeldErrorWithoutHolder(t *testing.T) {
 	lockIn(t, ns, "closed", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "closed")
-	must(t, err)
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, err)
+	fixture.Must(t, h.Release(t.Context()))
 	_, err = q.TryAcquire(t.Context(), "closed")
 	var held *lock.HeldError
 	if !errors.As(err, &held) || held.Holder != "" || held.Error() != "DistLock closed: the lock is in cooldown; 0 waiting" {
@@ -206,7 +207,7 @@ func TestWait_HeldErrorWithoutHolder(t *testing.T) {
 	l.Status.FencingToken = 1
 	l.Status.Queue = []v1alpha1.Waiter{{Owner: "writer", Mode: v1alpha1.Exclusive, Permits: 1}}
 	l.Status.Waiting = 7
-	must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	_, err = q.TryAcquire(t.Context(), "wanted")
 	if !errors.As(err, &held) || held.Waiting != 7 || held.Holder != "reader" {
 		t.Errorf("got %v", err)
@@ -218,7 +219,7 @@ func TestWait_HeldErrorWithoutHolder(t *testing.T) {
 func enqueue(t *testing.T, l *v1alpha1.DistLock) {
 	t.Helper()
 	var claims v1alpha1.LockClaimList
-	must(t, admin.List(t.Context(), &claims, client.InNamespace(l.Namespace)))
+	fixture.Must(t, admin.List(t.Context(), &claims, client.InNamespace(l.Namespace)))
 	slices.SortFunc(claims.Items, func(a, b v1alpha1.LockClaim) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
 	var waiters []v1alpha1.Waiter
 	for _, c := range claims.Items {
@@ -237,19 +238,19 @@ func TestWait_NotStarvedByOtherClients(t *testing.T) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		h, err := q.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		waiting := acquire(t, p, "ledger")
 		p.awaitRequests(t, "GET distlocks", 2)
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		eventually(t, "granted to the one that waits", func() bool {
 			if count(p.taken(), "GET distlocks") > 0 { // it has looked
 				if h, err := q.TryAcquire(t.Context(), "ledger"); err == nil {
-					must(t, h.Release(t.Context()))
+					fixture.Must(t, h.Release(t.Context()))
 				}
 			}
 			return len(waiting.done) > 0
 		})
-		must(t, waiting.hold(t).Release(t.Context()))
+		fixture.Must(t, waiting.hold(t).Release(t.Context()))
 	})
 }
 
@@ -284,7 +285,7 @@ func TestWait_PollsClaimAfterWatchEnds_Slow(t *testing.T) {
 	startController(t, ns)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	_, err := p.Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
-	must(t, err)
+	fixture.Must(t, err)
 	var mu sync.Mutex
 	var watched io.Closer
 	q.behave(only("WATCH distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
@@ -305,7 +306,7 @@ func TestWait_PollsClaimAfterWatchEnds_Slow(t *testing.T) {
 	eventually(t, "watching", func() bool { return q.settled("WATCH distlocks") })
 	q.taken()
 	mu.Lock()
-	must(t, watched.Close())
+	fixture.Must(t, watched.Close())
 	mu.Unlock()
 	q.awaitRequest(t, "GET lockclaims")
 	if reads := count(q.taken(), "GET distlocks"); reads > 17 { // some for the next watch, and then each has looked four times
@@ -322,17 +323,17 @@ func TestWait_WokenDespiteUnansweredRelease(t *testing.T) {
 	startController(t, ns)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	between := acquire(t, q, "ledger")
 	until(t, l, "queued", queued(1))
 	next := acquire(t, p, "ledger")
 	until(t, l, "queued", queued(2))
 	p.awaitRequest(t, "WATCH distlocks")
-	must(t, h.Check(t.Context())) // its release starts from the last version
+	fixture.Must(t, h.Check(t.Context())) // its release starts from the last version
 	p.behave(lost("PUT distlocks/status", true))
 	released := make(chan error, 1)
 	go func() { released <- h.Release(t.Context()) }()
-	must(t, between.hold(t).Release(t.Context()))
+	fixture.Must(t, between.hold(t).Release(t.Context()))
 	hold := next.hold(t)
 	select {
 	case err := <-released:
@@ -340,5 +341,5 @@ func TestWait_WokenDespiteUnansweredRelease(t *testing.T) {
 	default:
 	}
 	p.behave(nil)
-	must(t, hold.Release(t.Context()))
+	fixture.Must(t, hold.Release(t.Context()))
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -27,7 +28,7 @@ func TestWithdrawal_GrantedWhileLeaving(t *testing.T) {
 	startController(t, ns)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := p.Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	leaving := acquire(t, q, "ledger")
 	until(t, l, "queued", queued(1))
 	heldUp, letGo := held()
@@ -35,7 +36,7 @@ func TestWithdrawal_GrantedWhileLeaving(t *testing.T) {
 	leaving.cancel()
 	q.awaitRequest(t, "DELETE lockclaims")
 	until(t, l, "queued", queued(1)) // also if it was taken out: its claim is there
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	until(t, l, "granted", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Owner != h.Owner()
 	})
@@ -55,7 +56,7 @@ func TestWithdrawal_GrantedAfterLeaving(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		leaving := acquire(t, q, "ledger")
 		q.awaitRequests(t, "GET distlocks", 2)
 		eventually(t, "following", func() bool { return q.settled("GET distlocks") })
@@ -63,8 +64,8 @@ func TestWithdrawal_GrantedAfterLeaving(t *testing.T) {
 		late := read(t, l).Status.Queue[0]
 		now := read(t, l)
 		now.Status.Queue = nil
-		must(t, admin.Status().Update(t.Context(), now))
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, admin.Status().Update(t.Context(), now))
+		fixture.Must(t, h.Release(t.Context()))
 		q.once("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 			answer, err := next.RoundTrip(req)
 			grant(t, l, late)
@@ -84,11 +85,11 @@ func grant(t *testing.T, l *v1alpha1.DistLock, w v1alpha1.Waiter) {
 	t.Helper()
 	now := read(t, l)
 	s, err := protocol.StateOf(now)
-	must(t, err)
+	fixture.Must(t, err)
 	s, err = s.Grant(w, time.Now())
-	must(t, err)
+	fixture.Must(t, err)
 	now.Status = s.Status
-	must(t, admin.Status().Update(t.Context(), now))
+	fixture.Must(t, admin.Status().Update(t.Context(), now))
 }
 
 // The answer to the creation of its claim was lost, and the lock was granted to that claim.
@@ -98,7 +99,7 @@ func TestWithdrawal_UnobservedGrant(t *testing.T) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
-		must(t, err)
+		fixture.Must(t, err)
 		q.behave(lost("POST lockclaims", true))
 		leaving := acquire(t, q, "ledger")
 		q.awaitRequest(t, "POST lockclaims")
@@ -106,7 +107,7 @@ func TestWithdrawal_UnobservedGrant(t *testing.T) {
 			enqueue(t, l)
 			return len(read(t, l).Status.Queue) == 1
 		})
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		q.behave(nil)
 		leaving.cancel()
 		if got := leaving.result(t); got.err == nil {
@@ -166,7 +167,7 @@ func TestWatch_StallDoesNotBlockOthers_Slow(t *testing.T) {
 		name := fmt.Sprintf("ledger-%d", i)
 		lockIn(t, ns, name, v1alpha1.DistLockSpec{})
 		_, err := p.Acquire(t.Context(), name, lock.Lease(time.Hour))
-		must(t, err)
+		fixture.Must(t, err)
 		if i == 48 {
 			eventually(t, "settled", func() bool { return q.settled("GET distlocks") })
 			q.behave(only("WATCH distlocks", unreachable))
@@ -207,7 +208,7 @@ func TestWatch_SharedMissesNothing_Slow(t *testing.T) {
 		name := fmt.Sprintf("ledger-%d", i)
 		last = lockIn(t, ns, name, v1alpha1.DistLockSpec{})
 		h, err := p.Acquire(t.Context(), name, lease)
-		must(t, err)
+		fixture.Must(t, err)
 		holds = append(holds, h)
 		q.taken()
 		if i == n-1 {
@@ -233,7 +234,7 @@ func TestWatch_SharedMissesNothing_Slow(t *testing.T) {
 		t.Errorf("the last one began %d watches", watches)
 	}
 	enqueue(t, last)
-	must(t, holds[n-1].Release(t.Context()))
+	fixture.Must(t, holds[n-1].Release(t.Context()))
 	q.behave(nil)
 	letGo()
 	all[n-1].hold(t)
@@ -244,8 +245,8 @@ func TestWatch_SharedMissesNothing_Slow(t *testing.T) {
 	for _, a := range all[:n-1] {
 		a.result(t)
 	}
-	must(t, p.Close(t.Context()))
-	must(t, q.Close(t.Context()))
+	fixture.Must(t, p.Close(t.Context()))
+	fixture.Must(t, q.Close(t.Context()))
 	untilNoGoroutines(t)
 }
 
@@ -266,7 +267,7 @@ func TestWatch_PerLockIfSharedIsForbidden_Slow(t *testing.T) {
 		locks[i] = lockIn(t, ns, fmt.Sprintf("ledger-%d", i), v1alpha1.DistLockSpec{})
 		var err error
 		holds[i], err = p.Acquire(t.Context(), locks[i].Name, lock.Lease(time.Hour))
-		must(t, err)
+		fixture.Must(t, err)
 		all[i] = acquire(t, q, locks[i].Name, lock.Lease(time.Hour)) // it will not look again for long
 	}
 	q.awaitRequests(t, "WATCH distlocks", n+1)
@@ -274,7 +275,7 @@ func TestWatch_PerLockIfSharedIsForbidden_Slow(t *testing.T) {
 	eventually(t, "settled", func() bool { return q.settled("GET distlocks") && q.settled("POST lockclaims") })
 	for i := range all {
 		enqueue(t, locks[i])
-		must(t, holds[i].Release(t.Context()))
-		must(t, all[i].hold(t).Release(t.Context()))
+		fixture.Must(t, holds[i].Release(t.Context()))
+		fixture.Must(t, all[i].hold(t).Release(t.Context()))
 	}
 }

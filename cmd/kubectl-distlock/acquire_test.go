@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The acquire subcommand prints variables that a shell can evaluate.
@@ -30,7 +31,7 @@ func TestAcquire_ShellOutput(t *testing.T) {
 	out := distlock(t, ns, "acquire", "ledger").ok(t).out
 	script := out + `echo "$DISTLOCK_CLAIM $DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN"; sh -c 'echo "$DISTLOCK_NAME"'`
 	printed, err := exec.CommandContext(t.Context(), "sh", "-euc", script).CombinedOutput()
-	Must(t, err)
+	fixture.Must(t, err)
 	held := untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	h := held.Status.Holders[0]
 	want := ns + "/" + h.Ref.Name + "/" + string(h.Ref.UID) + " ledger " + acquisition.TokenText(h) + "\nledger\n"
@@ -47,7 +48,7 @@ func TestAcquire_OutputFormats(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "builders", withCapacity(4))
 	claim := &v1alpha1.LockClaim{}
-	Must(t, json.Unmarshal([]byte(distlock(t, ns, "acquire", "builders", "--permits", "3", "--claim", "mine", "-o", "json").ok(t).out), claim))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "acquire", "builders", "--permits", "3", "--claim", "mine", "-o", "json").ok(t).out), claim))
 	if claim.Kind != "LockClaim" || claim.Name != "mine" || claim.Status.FencingToken == 0 || *claim.Spec.Permits != 3 || *claim.Spec.Mode != v1alpha1.Shared {
 		t.Errorf("prints %+v", claim)
 	}
@@ -74,7 +75,7 @@ func TestAcquire_NoWait(t *testing.T) {
 	if err := evaluated.Run(); !errors.As(err, &exit) || exit.ExitCode() != cli.ExitHeld {
 		t.Errorf("evaluated, %q ends with %v, want exit code %d", r.out, err, cli.ExitHeld)
 	}
-	Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
+	fixture.Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
 	untilLock(t, ns, "ledger", "free", isFree)
 	noClaims(t, ns)
 }
@@ -88,7 +89,7 @@ func TestAcquire_Timeout(t *testing.T) {
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
 	distlock(t, ns, "acquire", "ledger", "--wait", "-2s").ends(t, cli.ExitUsage, "--wait")
 	distlock(t, ns, "acquire", "ledger", "--wait", "5s").ends(t, cli.ExitTimedOut, "within 5s: held by LockClaim/first for ")
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "free", isFree)
 	noClaims(t, ns)
 }
@@ -105,10 +106,10 @@ func TestAcquire_Interrupted(t *testing.T) {
 			cmd := process(t, ns, "acquire", "ledger")
 			var out bytes.Buffer
 			cmd.Stdout = &out
-			Must(t, cmd.Start())
+			fixture.Must(t, cmd.Start())
 			untilLock(t, ns, "ledger", "waited for", waiting(1))
 			began := time.Now()
-			Must(t, cmd.Process.Signal(signal))
+			fixture.Must(t, cmd.Process.Signal(signal))
 			for time.Since(began) < 20*time.Millisecond { // timeout(1) and run each send duplicates
 				_ = cmd.Process.Signal(signal)
 			}
@@ -120,7 +121,7 @@ func TestAcquire_Interrupted(t *testing.T) {
 			if want := "(exit " + strconv.Itoa(cli.ExitSignal+int(signal)) + ")\n"; out.String() != want {
 				t.Errorf("prints %q, want %q", out.String(), want)
 			}
-			Must(t, admin.Delete(t.Context(), first))
+			fixture.Must(t, admin.Delete(t.Context(), first))
 			noClaims(t, ns) // at once
 			untilLock(t, ns, "ledger", "free", isFree)
 		})
@@ -145,8 +146,8 @@ func TestAcquire_OutputClosed(t *testing.T) {
 func toNobody(t *testing.T) *os.File {
 	t.Helper()
 	r, w, err := os.Pipe()
-	Must(t, err)
-	Must(t, r.Close())
+	fixture.Must(t, err)
+	fixture.Must(t, r.Close())
 	t.Cleanup(func() { _ = w.Close() })
 	return w
 }
@@ -161,7 +162,7 @@ func TestAcquire_WaitsForGrant(t *testing.T) {
 	done := make(chan result, 1)
 	go func() { done <- distlock(t, ns, "acquire", "ledger", "--claim", "second", "-o", "name") }()
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	(<-done).ends(t, 0, "lockclaim.distlock.dev/second")
 	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
 }
@@ -194,21 +195,21 @@ func TestAcquire_CreateResponseLost(t *testing.T) {
 				return nil, errors.New("lost on its way there")
 			}
 			if response, err := next.RoundTrip(r); err == nil {
-				Must(t, response.Body.Close())
+				fixture.Must(t, response.Body.Close())
 			}
 			return nil, errors.New("lost on its way back")
 		})
 	})
 	c, err := client.NewWithWatch(config, client.Options{Scheme: cli.Scheme})
-	Must(t, err)
+	fixture.Must(t, err)
 	o := &acquireOptions{claim: "mine"}
 	in := &cli.Cluster{WithWatch: c, Namespace: ns}
 	claim, err := acquisition.CreateClaim(t.Context(), in, o.newClaim(in, "ledger"))
-	Must(t, err)
+	fixture.Must(t, err)
 	if claim.UID == "" || lost != 2 {
 		t.Errorf("after %d lost replies the claim is %+v", lost, claim)
 	}
-	Must(t, acquisition.DeleteClaim(t.Context(), in, claim))
+	fixture.Must(t, acquisition.DeleteClaim(t.Context(), in, claim))
 	noClaims(t, ns)
 }
 
@@ -226,7 +227,7 @@ func TestAcquire_ClaimDeletedWhileWaiting(t *testing.T) {
 	done := make(chan result, 1)
 	go func() { done <- distlock(t, ns, "acquire", "ledger", "--claim", "second") }()
 	untilClaim(t, ns, "second", v1alpha1.ReasonWaiting)
-	Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "second")}))
+	fixture.Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "second")}))
 	(<-done).ends(t, cli.ExitLost, "deleted while waiting")
 }
 

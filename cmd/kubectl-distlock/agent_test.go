@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/agent"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const agentSecret = "a secret of the tests"
@@ -53,7 +54,7 @@ func (a *agentProcess) ask(t *testing.T, method, path, body string) *answer {
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+a.address+path, strings.NewReader(body))
-	Must(t, err)
+	fixture.Must(t, err)
 	request.Header.Set("Authorization", "Bearer "+agentSecret)
 	response, err := http.DefaultClient.Do(request) //nolint:bodyclose // the end of its context closes the connection
 	if err != nil {
@@ -88,14 +89,14 @@ type heldLine struct {
 
 func (r *answer) hold(t *testing.T) (h heldLine) {
 	t.Helper()
-	Must(t, json.Unmarshal([]byte(r.wants(t, http.StatusOK, `"id"`)), &h))
+	fixture.Must(t, json.Unmarshal([]byte(r.wants(t, http.StatusOK, `"id"`)), &h))
 	return h
 }
 
 // leavesNothing ends the agent, and fails unless nothing of it is left.
 func (a *agentProcess) leavesNothing(t *testing.T, ns string) {
 	t.Helper()
-	Must(t, a.Process.Signal(syscall.SIGTERM))
+	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
 	a.exits(t, 0)
 	freeAgain(t, ns)
 }
@@ -136,7 +137,7 @@ func TestAgent_WaiterDies(t *testing.T) {
 	holder.hold(t)
 	ctx, die := context.WithCancel(t.Context())
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.address+"/v1/locks/ledger", http.NoBody)
-	Must(t, err)
+	fixture.Must(t, err)
 	request.Header.Set("Authorization", "Bearer "+agentSecret)
 	gone := make(chan error)
 	go func() {
@@ -160,9 +161,9 @@ func TestAgent_WaiterDies(t *testing.T) {
 func (a *agentProcess) sendTo(t *testing.T, body, more string) *net.TCPConn {
 	t.Helper()
 	program, err := net.Dial("tcp", a.address)
-	Must(t, err)
+	fixture.Must(t, err)
 	_, err = fmt.Fprintf(program, "POST /v1/locks/ledger HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n%s%s", agentSecret, len(body), body, more)
-	Must(t, err)
+	fixture.Must(t, err)
 	return program.(*net.TCPConn)
 }
 
@@ -173,7 +174,7 @@ func TestAgent_HolderDiesAfterExtraBytes(t *testing.T) {
 	a := startAgent(t, ns)
 	program := a.sendTo(t, `{"leaseSeconds": 3600}`, "\r\n")
 	untilHeld(t, ns)
-	Must(t, program.Close())
+	fixture.Must(t, program.Close())
 	untilLock(t, ns, "ledger", "free", isFree)
 	a.leavesNothing(t, ns)
 }
@@ -187,7 +188,7 @@ func TestAgent_HalfClosedConnection(t *testing.T) {
 	holder.hold(t)
 	program := a.sendTo(t, "", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	Must(t, program.CloseWrite())
+	fixture.Must(t, program.CloseWrite())
 	if said, err := io.ReadAll(program); err != nil || !strings.Contains(string(said), "has closed its side of the connection") {
 		t.Errorf("says %s, error %v", said, err)
 	}
@@ -326,7 +327,7 @@ func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 	works := a.ask(t, http.MethodPost, "/v1/locks/schema", `{"once": "schema-42"}`).hold(t)
 	waits := a.askLater(t, http.MethodPost, "/v1/locks/ledger", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	Must(t, a.Process.Signal(syscall.SIGTERM))
+	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
 	(<-waits).wants(t, http.StatusServiceUnavailable, "the agent is shutting down")
 	held.until(t, `{"validForSeconds":14,"lost":"the agent is shutting down"}`)
 	if status := a.ask(t, http.MethodDelete, "/v1/holds/"+works.ID+"?done=true", "").status; status != http.StatusNoContent {
@@ -350,7 +351,7 @@ func TestAgent_UnixSocket(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	folder, err := os.MkdirTemp("/tmp", "distlock") //nolint:usetesting // the path of t.TempDir may be too long for a socket
-	Must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(folder) })
 	socket := filepath.Join(folder, "agent")
 	cmd := process(t, ns, "agent", "--socket", socket)
@@ -358,7 +359,7 @@ func TestAgent_UnixSocket(t *testing.T) {
 	a.until(t, socket)
 	distlock(t, ns, "agent", "--socket", socket, "--check").ok(t)
 	distlock(t, ns, "agent", "--socket", socket).ends(t, cli.ExitFailed, "another agent is listening")
-	Must(t, a.Process.Signal(syscall.SIGTERM))
+	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
 	a.exits(t, 0)
 	distlock(t, ns, "agent", "--socket", socket, "--check").ends(t, cli.ExitFailed, "no agent is responding")
 	if _, err := os.Lstat(socket); !os.IsNotExist(err) {
@@ -403,7 +404,7 @@ func TestAgent_ReleaseOfLostHold(t *testing.T) {
 	h := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
 	l := untilHeld(t, ns)
 	l.Status.Holders = nil
-	Must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	a.ask(t, http.MethodDelete, "/v1/holds/"+h.ID, "").wants(t, http.StatusGone, "had expired or was removed")
 	a.leavesNothing(t, ns)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The create subcommand creates a lock with the given name.
@@ -25,12 +26,12 @@ func TestCreate_ByName(t *testing.T) {
 		t.Errorf("-o name prints %q", r.out)
 	}
 	l := &v1alpha1.DistLock{}
-	Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "builders"}, l))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "builders"}, l))
 	if l.Spec.Capacity == nil || *l.Spec.Capacity != 4 {
 		t.Errorf("is created with %+v", l.Spec)
 	}
 	distlock(t, ns, "create", "phones", "--slots", "pixel,nexus").ok(t)
-	Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "phones"}, l))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "phones"}, l))
 	if !slices.Equal(l.Spec.Slots, []string{"pixel", "nexus"}) {
 		t.Errorf("is created with %+v", l.Spec)
 	}
@@ -48,7 +49,7 @@ func TestCreate_DryRun(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	for _, dryRun := range []string{"--dry-run", "--dry-run=client", "--dry-run=server"} {
 		l := &v1alpha1.DistLock{}
-		Must(t, yaml.UnmarshalStrict([]byte(distlock(t, ns, "create", "ledger", dryRun, "-o", "yaml").ok(t).out), l))
+		fixture.Must(t, yaml.UnmarshalStrict([]byte(distlock(t, ns, "create", "ledger", dryRun, "-o", "yaml").ok(t).out), l))
 		if l.Kind != "DistLock" || l.Name != "ledger" || l.Namespace != ns {
 			t.Errorf("%s prints %+v", dryRun, l)
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The description includes the holders, the queue and events.
@@ -69,7 +70,7 @@ func TestDescribe_RevokedLeasedHold(t *testing.T) {
 		Owner: "somebody", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1 << 40, AcquireTime: now, RenewTime: now, RevokeTime: &now,
 		LeaseDurationSeconds: new(int32(3600)), ExpiryTime: new(metav1.NewMicroTime(now.Add(time.Hour))),
 	}}}
-	Must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	out := distlock(t, ns, "describe", "ledger").ok(t).out
 	for _, want := range []string{"somebody Exclusive 1099511627776", "in 59m", "s ago", "Queue: <none>", "Events: <none>"} {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
@@ -90,7 +91,7 @@ func TestDescribe_NoController(t *testing.T) {
 	for age, want := range map[time.Duration]bool{time.Hour: true, time.Second: false} {
 		waits.CreationTimestamp = metav1.NewTime(time.Now().Add(-age))
 		out.Reset()
-		Must(t, (&describeOptions{}).describe(t.Context(), c, &diagnosis.Usage{Key: client.ObjectKeyFromObject(l), Lock: l, Jobs: []*batchv1.Job{waits}}))
+		fixture.Must(t, (&describeOptions{}).describe(t.Context(), c, &diagnosis.Usage{Key: client.ObjectKeyFromObject(l), Lock: l, Jobs: []*batchv1.Job{waits}}))
 		if strings.Contains(out.String(), "not serving DistLock billing/ledger: Job/nightly-1 has not been queued") != want {
 			t.Errorf("with a Job that waits for %s, it says\n%s", age, &out)
 		}
@@ -128,7 +129,7 @@ func TestDescribe_MinimalPermissions(t *testing.T) {
 func asHolder(t *testing.T, ns string) string {
 	t.Helper()
 	user := "holder-in-" + ns
-	Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+	fixture.Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metaName(ns, "holder"),
 		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-holder-role"},
 		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}},
@@ -140,7 +141,7 @@ func asHolder(t *testing.T, ns string) string {
 // untilMayRead waits until a user may read the lock ledger: a role takes effect a moment after it is bound.
 func untilMayRead(t *testing.T, ns, user string) {
 	t.Helper()
-	Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		return distlock(t, ns, "list", "ledger", "--as", user).code == 0, nil //nolint:contextcheck // it has the test's
 	}))
 }
@@ -157,7 +158,7 @@ func TestDescribe_ObjectOutputHasFullQueue(t *testing.T) {
 	}
 	untilLock(t, ns, "ledger", "waited for by many", waiting(v1alpha1.MaxQueue))
 	l := &v1alpha1.DistLock{}
-	Must(t, json.Unmarshal([]byte(distlock(t, ns, "describe", "ledger", "-o", "json").ok(t).out), l))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "describe", "ledger", "-o", "json").ok(t).out), l))
 	if l.Kind != "DistLock" || l.Name != "ledger" || !heldBy("first")(l) || len(l.Status.Queue) != many {
 		t.Errorf("-o json prints %+v", l)
 	}
@@ -173,10 +174,10 @@ func TestDescribe_BlockingReason(t *testing.T) {
 	first := jobOn(t, ns, "first", "ledger", forever, 3600)
 	untilRuns(t, ns, "first")
 	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to finish; pods: first-")
-	Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	untilDescribed(t, ns, "Job/first: the Job was deleted, but its pod first-")
 	distlock(t, ns, "revoke", "ledger").ends(t, 0, "Job/first was deleted and does not queue again")
-	Must(t, admin.DeleteAllOf(t.Context(), &corev1.Pod{}, client.InNamespace(ns), client.GracePeriodSeconds(1)))
+	fixture.Must(t, admin.DeleteAllOf(t.Context(), &corev1.Pod{}, client.InNamespace(ns), client.GracePeriodSeconds(1)))
 	untilLock(t, ns, "ledger", "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 
 	jobOn(t, ns, "second", "ledger", "true", 0, func(j *batchv1.Job) { j.Spec.Template.Spec.PriorityClassName = "none-such" })
@@ -202,7 +203,7 @@ func TestDescribe_EscapesControlCharacters(t *testing.T) {
 	l.Status.FencingToken = 1_000_000_000
 	now := metav1.NowMicro()
 	l.Status.Holders = []v1alpha1.Hold{{Owner: "anna\x1b[31m@laptop", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: l.Status.FencingToken, AcquireTime: now, RenewTime: now, LeaseDurationSeconds: new(int32(3600))}}
-	Must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	if out := distlock(t, ns, "describe", "ledger").ends(t, 0, `anna\u001b[31m@laptop`).out; strings.Contains(out, "\x1b") {
 		t.Errorf("prints %q", out)
 	}

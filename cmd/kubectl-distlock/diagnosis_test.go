@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // untilEvent waits for an event about the named object whose message contains a text.
@@ -25,7 +26,7 @@ func untilEvent(t *testing.T, ns, object, reason, text string) (e *corev1.Event)
 	t.Helper()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), patience, fmt.Errorf("no %s event about %s contains %q", reason, object, text))
 	defer cancel()
-	Must(t, (&cli.Cluster{WithWatch: admin}).Follow(ctx, &corev1.EventList{}, func(found runtime.Object) bool {
+	fixture.Must(t, (&cli.Cluster{WithWatch: admin}).Follow(ctx, &corev1.EventList{}, func(found runtime.Object) bool {
 		e, _ = found.(*corev1.Event)
 		return e != nil && strings.Contains(e.Message, text)
 	}, client.InNamespace(ns), client.MatchingFields{"involvedObject.name": object, "reason": reason}))
@@ -36,7 +37,7 @@ func cronJobOn(t *testing.T, ns, name, lock string) *batchv1.CronJob {
 	t.Helper()
 	cron := &batchv1.CronJob{ObjectMeta: metaName(ns, name), Spec: batchv1.CronJobSpec{Schedule: "0 3 * * *", Suspend: new(true)}}
 	cron.Annotations, cron.Spec.JobTemplate.Spec = map[string]string{v1alpha1.LockAnnotation: lock}, gated(ns, name).Spec
-	Must(t, admin.Create(t.Context(), cron))
+	fixture.Must(t, admin.Create(t.Context(), cron))
 	return cron
 }
 
@@ -132,9 +133,9 @@ func TestPlugin_EscapesClusterText(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	l := lockIn(t, ns, "ledger")
 	held, err := protocol.State{Version: 1}.Grant(protocol.NewWaiter(l.Spec, "a\x1b[2J\u202e\u009b\nforged", nil, nil, new(int32(3600)), nil), time.Now())
-	Must(t, err)
+	fixture.Must(t, err)
 	l.Status = held.Status
-	Must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	jobOn(t, ns, "next", "ledger", "true", 0)
 	for _, command := range []string{"list -o wide", "describe ledger", "waiting", "timeline ledger", "acquire ledger --no-wait", "revoke ledger"} {
 		r := distlock(t, ns, strings.Fields(command)...)

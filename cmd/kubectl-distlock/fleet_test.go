@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A subcommand that is used on a member's lock reports that the hub stores the lock.
@@ -32,7 +33,7 @@ func TestHub_NoAdviceToDeleteMemberClaim(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	Must(t, admin.Create(t.Context(), &v1alpha1.LockClaim{
+	fixture.Must(t, admin.Create(t.Context(), &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "first-1", Annotations: map[string]string{v1alpha1.ForAnnotation: "Job/payments/first"}},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "ledger"},
 	}))
@@ -58,15 +59,15 @@ func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 		t.Errorf("the second time it prints another kubeconfig:\n%s\nfirst:\n%s", again, first)
 	}
 	kubeconfig, err := clientcmd.NewClientConfigFromBytes([]byte(first))
-	Must(t, err)
+	fixture.Must(t, err)
 	config, err := kubeconfig.ClientConfig()
-	Must(t, err)
+	fixture.Must(t, err)
 	if own, _, err := kubeconfig.Namespace(); own != "east" || err != nil {
 		t.Errorf("it is for namespace %q (%v)", own, err)
 	}
 	member, err := client.New(config, client.Options{Scheme: cli.Scheme})
-	Must(t, err)
-	Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, err)
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		return member.List(ctx, &v1alpha1.LockClaimList{}, client.InNamespace("east")) == nil, nil // its role takes effect a moment after it is bound
 	}))
 	claim := func(in string) *v1alpha1.LockClaim {
@@ -75,7 +76,7 @@ func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 			Spec:       v1alpha1.LockClaimSpec{LockName: ns + "/ledger"},
 		}
 	}
-	Must(t, member.Create(t.Context(), claim("east")))
+	fixture.Must(t, member.Create(t.Context(), claim("east")))
 	for what, err := range map[string]error{
 		"a claim elsewhere":     member.Create(t.Context(), claim(ns)),
 		"the locks of others":   member.List(t.Context(), &v1alpha1.DistLockList{}, client.InNamespace(ns)),
@@ -89,7 +90,7 @@ func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 	}
 	untilClaim(t, "east", "first", v1alpha1.ReasonGranted)
 	distlock(t, ns, "fleet").ends(t, 0, "east", "never", ns+"/ledger (Job/payments/first)")
-	Must(t, admin.Create(t.Context(), &coordinationv1.Lease{
+	fixture.Must(t, admin.Create(t.Context(), &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "east", Name: v1alpha1.MemberLease, Labels: map[string]string{v1alpha1.MemberLabel: "true"}},
 		Spec:       coordinationv1.LeaseSpec{RenewTime: &metav1.MicroTime{Time: time.Now().Add(-15*time.Minute - time.Second)}, LeaseDurationSeconds: new(int32(60))},
 	}))

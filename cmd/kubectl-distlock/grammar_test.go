@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/grammar"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // spelling is a value as a user types it. Its canonical form is empty if it is invalid.
@@ -127,7 +128,7 @@ func (s spelling) checkAgent(t *testing.T, a *agentProcess) {
 		return
 	}
 	body, err := json.Marshal(fields)
-	Must(t, err)
+	fixture.Must(t, err)
 	response, want := a.ask(t, http.MethodPost, "/v1/locks/"+url.PathEscape(name), string(body)), http.StatusOK
 	if s.canonical == "" {
 		want = http.StatusBadRequest

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Each holder is shown with a readable name.
@@ -17,9 +18,9 @@ func TestHolderName_Readable(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", withCapacity(2))
 	self, err := user.Current()
-	Must(t, err)
+	fixture.Must(t, err)
 	host, err := os.Hostname()
-	Must(t, err)
+	fixture.Must(t, err)
 	name := self.Username + "@" + host
 	one, two := startRun(t, ns, printGroup+"read go"), startRun(t, ns, printGroup+"read go")
 	one.group(t)
@@ -31,7 +32,7 @@ func TestHolderName_Readable(t *testing.T) {
 	for _, arguments := range [][]string{{"revoke", "ledger"}, {"revoke", "ledger", name}} {
 		distlock(t, ns, arguments...).ends(t, cli.ExitUsage, "OWNER", l.Status.Holders[0].Owner, l.Status.Holders[1].Owner)
 	}
-	Must(t, one.namespaceOption.Close())
+	fixture.Must(t, one.namespaceOption.Close())
 	one.exits(t, 1)
 	untilHeld(t, ns)
 	distlock(t, ns, "revoke", "ledger", name).ends(t, 0, "revoked the hold of "+name)

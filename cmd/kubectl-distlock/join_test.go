@@ -5,14 +5,16 @@ import (
 
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/cert"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A member that bypasses an access proxy trusts the API server's own CA.
 func TestHub_JoinBypassingAccessProxy(t *testing.T) {
 	server, _, err := cert.GenerateSelfSignedCertKey("server", nil, nil)
-	Must(t, err)
+	fixture.Must(t, err)
 	proxy, _, err := cert.GenerateSelfSignedCertKey("proxy", nil, nil)
-	Must(t, err)
+	fixture.Must(t, err)
 	direct := hubEndpoint{address: "https://hub.example.com"}
 	for name, c := range map[string]struct {
 		hub          hubEndpoint

@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Nothing is asked here: without a kubeconfig there is nobody to ask.
 func TestKubeconfig_Missing(t *testing.T) {
 	missing, empty := filepath.Join(t.TempDir(), "missing"), filepath.Join(t.TempDir(), "empty")
-	Must(t, os.WriteFile(empty, nil, 0o600))
+	fixture.Must(t, os.WriteFile(empty, nil, 0o600))
 	for name, c := range map[string]struct {
 		environment, flag string
 		said              []string

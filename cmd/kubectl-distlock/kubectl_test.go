@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const reference = "docs/reference/kubectl.md"
@@ -17,10 +18,10 @@ const reference = "docs/reference/kubectl.md"
 func asKubectlPlugin(t *testing.T, ns, script string) string {
 	t.Helper()
 	self, err := os.Executable()
-	Must(t, err)
+	fixture.Must(t, err)
 	dir := t.TempDir()
 	plugin := "#!/bin/sh\n" + asPluginEnv + "=1 exec " + self + ` "$@"` + "\n"
-	Must(t, os.WriteFile(filepath.Join(dir, "kubectl-distlock"), []byte(plugin), 0o755))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "kubectl-distlock"), []byte(plugin), 0o755))
 	script = strings.ReplaceAll(script, "/usr/local/bin", dir)
 	return testEnv.Shell(t, dir, ns, `export PATH="`+dir+`:$PATH"`+"\n"+script)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The list shows each lock's holders and its number of waiters.
@@ -49,7 +50,7 @@ func TestList_HoldersAndWaiterCount(t *testing.T) {
 		t.Errorf("-o name prints %q", names)
 	}
 	var list v1alpha1.DistLockList
-	Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "-o", "json").ok(t).out), &list))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "-o", "json").ok(t).out), &list))
 	if len(list.Items) != 2 || list.Kind != "DistLockList" || list.Items[0].Kind != "DistLock" ||
 		list.Items[0].Status.FencingToken != held.Status.FencingToken {
 		t.Errorf("-o json prints %+v", list)
@@ -88,7 +89,7 @@ func TestList_ByName(t *testing.T) {
 	}
 	distlock(t, ns, "list", "none-such").ends(t, cli.ExitNoLock, `DistLock "none-such" does not exist`, "create the lock")
 	l := &v1alpha1.DistLock{}
-	Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "ledger", "-o", "json").ok(t).out), l))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "ledger", "-o", "json").ok(t).out), l))
 	if l.Kind != "DistLock" || l.Name != "ledger" { // as kubectl get
 		t.Errorf("-o json prints %+v", l)
 	}

@@ -30,6 +30,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // asPluginEnv makes the test's own binary the plugin, for tests that need it as a
@@ -131,18 +132,11 @@ func (r result) ends(t *testing.T, code int, said ...string) result {
 func process(t *testing.T, ns string, args ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
-	Must(t, err)
+	fixture.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), self, append([]string{"--kubeconfig", testEnv.Kubeconfig(), "-n", ns}, args...)...)
 	cmd.Env = append(os.Environ(), asPluginEnv+"=1")
 	cmd.Stderr = &bytes.Buffer{}
 	return cmd
-}
-
-func Must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func lockIn(t *testing.T, ns, name string, change ...func(*v1alpha1.DistLock)) *v1alpha1.DistLock {
@@ -151,7 +145,7 @@ func lockIn(t *testing.T, ns, name string, change ...func(*v1alpha1.DistLock)) *
 	for _, f := range change {
 		f(l)
 	}
-	Must(t, admin.Create(t.Context(), l))
+	fixture.Must(t, admin.Create(t.Context(), l))
 	return l
 }
 
@@ -165,7 +159,7 @@ func claimOn(t *testing.T, ns, name, lock string, change ...func(*v1alpha1.LockC
 	for _, f := range change {
 		f(c)
 	}
-	Must(t, admin.Create(t.Context(), c))
+	fixture.Must(t, admin.Create(t.Context(), c))
 	return c
 }
 
@@ -182,7 +176,7 @@ func jobOn(t *testing.T, ns, name, lock, script string, grace int64, change ...f
 	for _, f := range change {
 		f(j)
 	}
-	Must(t, admin.Create(t.Context(), j))
+	fixture.Must(t, admin.Create(t.Context(), j))
 	return j
 }
 
@@ -252,7 +246,7 @@ func isFree(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 && le
 func noClaims(t *testing.T, ns string) {
 	t.Helper()
 	list := &v1alpha1.LockClaimList{}
-	Must(t, admin.List(t.Context(), list, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), list, client.InNamespace(ns)))
 	if len(list.Items) > 0 {
 		t.Fatalf("left behind: LockClaim %s", list.Items[0].Name)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Several locks are acquired together or not at all.
@@ -59,7 +60,7 @@ func TestMultiLock_ReservationDescribed(t *testing.T) {
 	untilClaim(t, ns, "other", v1alpha1.ReasonGranted)
 	jobOn(t, ns, "second", "ledger,network", "true", 0, func(j *batchv1.Job) { j.Annotations[v1alpha1.AheadAnnotation] = "1h" })
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "kept", heldBy("second"))
 	untilDescribed(t, ns, "Job/second: it has reserved this lock and is waiting for its other locks")
 }

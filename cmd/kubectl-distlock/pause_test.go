@@ -7,6 +7,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // During a pause, current holders finish and nothing new starts.
@@ -21,7 +22,7 @@ func TestPause_HoldersFinishAndNothingStarts(t *testing.T) {
 	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, cli.ExitHeld, `"upgrade"`)
 	jobOn(t, ns, "next", "ledger", "true", 0)
 	untilEvent(t, ns, "next", "LockPaused", `"upgrade"`)
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "held by the pause", func(l *v1alpha1.DistLock) bool {
 		return strings.Contains(acquisition.Holder(l), "-pause-") && waiting(1)(l)
 	})

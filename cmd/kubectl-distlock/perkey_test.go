@@ -10,6 +10,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The plugin acquires a per-key lock like any other lock.
@@ -32,7 +33,7 @@ func TestPerKey_AcquiredLikeAnyLock(t *testing.T) {
 	distlock(t, ns, "acquire", "order.7").ends(t, cli.ExitNoLock, `"order.7"`)
 	distlock(t, ns, "describe", "orders.7").ends(t, cli.ExitNoLock, `"orders.7"`) // to look at a lock makes none
 	var locks v1alpha1.DistLockList
-	Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
 	if len(locks.Items) != 7 {
 		t.Errorf("there are %d locks", len(locks.Items))
 	}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // wiped begins what is written where a line that changes was, or is.
@@ -29,7 +30,7 @@ func TestProgress_SingleLineOnTerminal(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
 	screen.until(t, wiped+"distlock: waiting for ledger: position 1 of 1, held for ", " by LockClaim/first")
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	if line := screen.until(t, "ran"); line != wiped+"ran" {
 		t.Errorf("the command's output is on the line %q", line)
 	}
@@ -44,7 +45,7 @@ func TestProgress_TerminalResized(t *testing.T) {
 	t.Parallel()
 	_, keyboard, screen, _ := waitingOnTerminal(t, `$plugin acquire ledger`)
 	for _, columns := range []uint16{50, 30, 70} {
-		Must(t, unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
+		fixture.Must(t, unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
 		fits := false
 		for tries := 0; tries < 10 && !fits; tries++ { // some lines were written before
 			fits = len(strings.TrimPrefix(screen.until(t, wiped+"distlock: waiting for"), wiped)) == int(columns)-1
@@ -60,7 +61,7 @@ func TestProgress_PlainWithoutCursorControl(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran`, "TERM=dumb")
 	screen.until(t, "distlock: waiting for ledger: ", " by LockClaim/first")
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	screen.until(t, "ran")
 	if seen := strings.Join(screen.seen, "\n"); strings.Contains(seen, "\x1b") {
 		t.Errorf("writes %q", seen)
@@ -92,7 +93,7 @@ func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 		}
 	}
 	screen.until(t, "by LockClaim/first")
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	screen.until(t, "ready")
 	typed(t, keyboard, "\x1a")
 	screen.until(t, "stopped for the third time 148")
@@ -106,7 +107,7 @@ func TestProgress_PlainInBackground(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran & wait; echo "code $?"`)
 	screen.until(t, "distlock: waiting for ledger: ", " by LockClaim/first")
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	screen.until(t, "code 0")
 	if seen := strings.Join(screen.seen, "\n"); strings.Contains(seen, "\x1b") {
 		t.Errorf("writes %q", seen)

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // heldLedger is a namespace with the lock ledger, which the claim first holds.
@@ -79,8 +80,8 @@ func TestProgress_OnlyGetPermission(t *testing.T) {
 		{APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"distlocks"}, ResourceNames: []string{"ledger"}, Verbs: []string{"get"}},
 		{APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"lockclaims"}, Verbs: []string{"create", "get", "list", "watch", "delete"}},
 	}}
-	Must(t, admin.Create(t.Context(), role))
-	Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+	fixture.Must(t, admin.Create(t.Context(), role))
+	fixture.Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metaName(ns, "gets"), RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: "gets"},
 		Subjects: []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: ns}},
 	}))
@@ -97,7 +98,7 @@ func TestProgress_EscapesNames(t *testing.T) {
 	l.Status = v1alpha1.DistLockStatus{FencingToken: 1, Holders: []v1alpha1.Hold{{
 		Owner: "\x1b[2J\u009b2Jred\r\n\u202e", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1, AcquireTime: now, RenewTime: now, LeaseDurationSeconds: new(int32(3600)),
 	}}}
-	Must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	const text = `\u001b[2J\u009b2Jred\u000d\u000a\u202e`
 	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, cli.ExitTimedOut, "by "+text, "held by "+text)
 	if strings.ContainsAny(r.err, "\x1b\u009b\r\u202e") {
@@ -148,8 +149,8 @@ func TestProgress_RevokeNow(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("says nothing")
 	}
-	Must(t, admin.Delete(t.Context(), job))
-	Must(t, <-ended)
+	fixture.Must(t, admin.Delete(t.Context(), job))
+	fixture.Must(t, <-ended)
 }
 
 type writerFunc func([]byte) (int, error)

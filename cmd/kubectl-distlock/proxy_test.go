@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"sync"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // proxy is the way to the API server, which can be cut: from then on nothing gets
@@ -28,9 +30,9 @@ func newProxy(t *testing.T, server string) *proxy {
 func newProxyAt(t *testing.T, server, address string) *proxy {
 	t.Helper()
 	to, err := url.Parse(server)
-	Must(t, err)
+	fixture.Must(t, err)
 	l, err := net.Listen("tcp", address)
-	Must(t, err)
+	fixture.Must(t, err)
 	p := &proxy{url: "https://" + l.Addr().String(), l: l}
 	t.Cleanup(p.close)
 	go func() {

@@ -9,12 +9,13 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func tokenOf(t *testing.T, ns, lock string) int64 {
 	t.Helper()
 	l := &v1alpha1.DistLock{}
-	Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: lock}, l))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: lock}, l))
 	return l.Status.FencingToken
 }
 
@@ -64,8 +65,8 @@ func highLock(t *testing.T, ns, name string, token int64) {
 	t.Helper()
 	l := lockIn(t, ns, name)
 	l.Status.FencingToken = token
-	Must(t, admin.Status().Update(t.Context(), l))
-	t.Cleanup(func() { Must(t, admin.Delete(context.WithoutCancel(t.Context()), l)) })
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
+	t.Cleanup(func() { fixture.Must(t, admin.Delete(context.WithoutCancel(t.Context()), l)) })
 }
 
 // It raises those of other tests, too, so none may run beside it.

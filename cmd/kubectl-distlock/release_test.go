@@ -9,6 +9,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func metaName(ns, name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: ns, Name: name} }
@@ -67,7 +68,7 @@ func TestRelease_HoldAlreadyLost(t *testing.T) {
 	acquire(t, ns, "ledger", "mine")
 	l := untilLock(t, ns, "ledger", "held", heldBy("mine"))
 	l.Status.Holders = nil
-	Must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	untilClaim(t, ns, "mine", v1alpha1.ReasonLost)
 	distlock(t, ns, "release", "mine").ends(t, cli.ExitLost, "had already lost")
 	noClaims(t, ns)
@@ -79,7 +80,7 @@ func TestRelease_BriefOutage(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	claim := acquire(t, ns, "ledger", "mine")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	Must(t, err)
+	fixture.Must(t, err)
 	address := l.Addr().String()
 	refused := make(chan struct{})
 	go func() { // the first is sent away, and the next ones find nobody

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A revoked Job hands the lock over to the next waiter.
@@ -46,7 +47,7 @@ func TestRevoke_NowShortensGracePeriod(t *testing.T) {
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0) // when it ends, the first gets the lock again
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	w, err := admin.Watch(t.Context(), &corev1.PodList{}, client.InNamespace(ns), client.MatchingLabels{batchv1.JobNameLabel: "first"})
-	Must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 
 	distlock(t, ns, "revoke", "ledger", "job/first", "--now").ends(t, 0, "grace period reduced to 1 s")
@@ -140,7 +141,7 @@ func TestRevoke_LaterHoldUnaffected(t *testing.T) {
 	first := claimOn(t, ns, "first", "ledger")
 	claimOn(t, ns, "second", "ledger")
 	chosen := untilLock(t, ns, "ledger", "held", heldBy("first"))
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
 	done := !errors.Is(inspect.Client{Client: admin}.Revoke(t.Context(), chosen, chosen.Status.Holders[0], false), inspect.ErrHoldEnded)
 	if l := untilLock(t, ns, "ledger", "held", heldBy("second")); done || l.Status.Holders[0].RevokeTime != nil {
@@ -155,9 +156,9 @@ func TestRevoke_NowWithOrphanedPod(t *testing.T) {
 	job := jobOn(t, ns, "first", "ledger", forever, 3600)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
-	Must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
+	fixture.Must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
 	hold := untilLock(t, ns, "ledger", "held", heldBy("first")).Status.Holders[0]
-	Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		holder, err := inspect.Client{Client: admin}.Observe(ctx, ns, hold)
 		return holder.Job == nil && len(holder.Pods[0].OwnerReferences) == 0, err
 	}))

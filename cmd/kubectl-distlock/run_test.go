@@ -20,6 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/supervisor"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // running is a run that was started as a process.
@@ -34,15 +35,15 @@ func start(t *testing.T, cmd *exec.Cmd) *running {
 	t.Helper()
 	// A pipe of its own: Wait would close the one of the Cmd while it is still read.
 	r, w, err := os.Pipe()
-	Must(t, err)
+	fixture.Must(t, err)
 	cmd.Stdout = w
 	in, err := cmd.StdinPipe()
-	Must(t, err)
+	fixture.Must(t, err)
 	errs, _ := cmd.Stderr.(*bytes.Buffer)
 	run := &running{Cmd: cmd, lineReader: newLineReader(r), errs: errs, namespaceOption: in}
 	cmd.WaitDelay = patience
-	Must(t, cmd.Start())
-	Must(t, w.Close())
+	fixture.Must(t, cmd.Start())
+	fixture.Must(t, w.Close())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = r.Close()
@@ -82,7 +83,7 @@ func (r *running) exits(t *testing.T, code int) string {
 func (r *running) group(t *testing.T) int {
 	t.Helper()
 	n, err := strconv.Atoi(strings.TrimPrefix(r.until(t, "group "), "group "))
-	Must(t, err)
+	fixture.Must(t, err)
 	return n
 }
 
@@ -106,7 +107,7 @@ func TestRun_TokenAndExitCode(t *testing.T) {
 	t.Setenv("DISTLOCK_FENCING_TOKEN", "stale")
 	r := startRun(t, ns, `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN"; read go; exit 7`)
 	h := untilHeld(t, ns).Status.Holders[0]
-	Must(t, r.namespaceOption.Close())
+	fixture.Must(t, r.namespaceOption.Close())
 	if out := r.exits(t, 7); out != "ledger "+acquisition.TokenText(h) {
 		t.Errorf("the command finds %q, want ledger %d", out, h.FencingToken)
 	}
@@ -129,7 +130,7 @@ func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	script := t.TempDir() + "/script"
-	Must(t, os.WriteFile(script, []byte("#!/no/such/shell\n"), 0o755))
+	fixture.Must(t, os.WriteFile(script, []byte("#!/no/such/shell\n"), 0o755))
 	for line, want := range map[string]int{
 		"run none-such -- true":                         cli.ExitNoLock,
 		"run ledger -- no-such-command-anywhere":        cli.ExitNotFound,
@@ -159,7 +160,7 @@ func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 	if strings.Contains(r.err, "deadline") || strings.Contains(r.err, "claim/") {
 		t.Errorf("says %q", r.err)
 	}
-	Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
+	fixture.Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
 	freeAgain(t, ns)
 }
 
@@ -176,7 +177,7 @@ func TestRun_MutualExclusion(t *testing.T) {
 		t.Fatalf("beside the first the second printed %q", line)
 	default:
 	}
-	Must(t, first.Process.Signal(syscall.SIGTERM))
+	fixture.Must(t, first.Process.Signal(syscall.SIGTERM))
 	first.exits(t, cli.ExitSignal+int(syscall.SIGTERM))
 	second.exits(t, 0)
 	freeAgain(t, ns)
@@ -191,14 +192,14 @@ func TestRun_InterruptedWhileWaiting(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		r := startRun(t, ns, "echo runs")
 		untilLock(t, ns, "ledger", "waited for", waiting(1))
-		Must(t, r.Process.Signal(syscall.SIGUSR1)) // means nothing yet
-		Must(t, r.Process.Signal(sig))
+		fixture.Must(t, r.Process.Signal(syscall.SIGUSR1)) // means nothing yet
+		fixture.Must(t, r.Process.Signal(sig))
 		if out := r.exits(t, cli.ExitSignal+int(sig)); out != "" {
 			t.Errorf("after %s it printed %q", sig, out)
 		}
 		untilLock(t, ns, "ledger", "no more waited for", waiting(0))
 	}
-	Must(t, admin.Delete(t.Context(), first))
+	fixture.Must(t, admin.Delete(t.Context(), first))
 	freeAgain(t, ns)
 }
 
@@ -218,10 +219,10 @@ func TestRun_ForwardsSignalsOnce(t *testing.T) {
 	r := startRun(t, ns, script.String())
 	group := r.group(t)
 	for name, sig := range names {
-		Must(t, r.Process.Signal(sig))
+		fixture.Must(t, r.Process.Signal(sig))
 		r.until(t, "got "+name)
 	}
-	Must(t, syscall.Kill(group, syscall.SIGALRM))
+	fixture.Must(t, syscall.Kill(group, syscall.SIGALRM))
 	out := r.exits(t, 9)
 	for name := range names {
 		if n := strings.Count(out, "got "+name); n != 1 {
@@ -240,8 +241,8 @@ func TestRun_IgnoredSignalsStayIgnored(t *testing.T) {
 	cmd.Path = "/bin/sh"
 	r := start(t, cmd)
 	r.group(t)
-	Must(t, r.Process.Signal(syscall.SIGHUP))
-	Must(t, r.namespaceOption.Close())
+	fixture.Must(t, r.Process.Signal(syscall.SIGHUP))
+	fixture.Must(t, r.namespaceOption.Close())
 	if out := r.exits(t, 3); !strings.Contains(out, "still here") {
 		t.Errorf("printed %q", out)
 	}
@@ -341,9 +342,9 @@ func TestRun_FrozenPastLease_Slow(t *testing.T) {
 	ns := ledger(t)
 	r := startRun(t, ns, stubborn, "--lease", "3s")
 	group := r.group(t)
-	Must(t, r.Process.Signal(syscall.SIGSTOP))
+	fixture.Must(t, r.Process.Signal(syscall.SIGSTOP))
 	untilLock(t, ns, "ledger", "no more held", unheld)
-	Must(t, r.Process.Signal(syscall.SIGCONT))
+	fixture.Must(t, r.Process.Signal(syscall.SIGCONT))
 	r.exits(t, cli.ExitLost)
 	wantNothingRuns(t, group, "after run")
 	freeAgain(t, ns)
@@ -371,7 +372,7 @@ func TestRun_CommandDiesWithRun_Slow(t *testing.T) {
 	ns := ledger(t)
 	r := startRun(t, ns, printGroup+`exec sleep 3600`, "--lease", "3s")
 	group := r.group(t)
-	Must(t, r.Process.Kill())
+	fixture.Must(t, r.Process.Kill())
 	untilLock(t, ns, "ledger", "no more held", unheld)
 	wantNothingRuns(t, group, "after run was killed")
 	_ = r.Wait()
@@ -388,7 +389,7 @@ func TestRun_SharedMode(t *testing.T) {
 	distlock(t, ns, "run", "ledger", "--no-wait", "--permits", "2", "--", "true").ends(t, cli.ExitHeld)
 	distlock(t, ns, "run", "ledger", "--no-wait", "--exclusive", "--", "true").ends(t, cli.ExitHeld)
 	distlock(t, ns, "run", "ledger", "--no-wait", "--shared", "--", "true").ok(t)
-	Must(t, one.namespaceOption.Close())
+	fixture.Must(t, one.namespaceOption.Close())
 	one.exits(t, 1)
 	freeAgain(t, ns)
 }

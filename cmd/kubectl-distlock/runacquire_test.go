@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // With --wait, run reports an outage at its start and outlasts it, also in the checks for --once.
@@ -15,11 +17,11 @@ func TestRun_WaitDuringOutage(t *testing.T) {
 	down.close()
 	cmd := process(t, rememberingLedger(t), "run", "ledger", "--server", down.url, "--wait", "10m", "--once", "work", "--", "true")
 	messages, w, err := os.Pipe()
-	Must(t, err)
+	fixture.Must(t, err)
 	defer func() { _ = messages.Close() }()
 	cmd.Stderr = w
 	r := start(t, cmd)
-	Must(t, w.Close())
+	fixture.Must(t, w.Close())
 	newLineReader(messages).until(t, "waiting for ledger", "unavailable")
 	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(down.url, "https://"))
 	r.exits(t, 0)

@@ -11,13 +11,14 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Work that has succeeded does not run again.
 func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
-	Must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{
+	fixture.Must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5},
 	}))
 	startRun(t, ns, "exit 3", "--once", "schema-42").exits(t, 3)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // asProcessOne makes a command process 1 of a PID namespace with a /proc of its
@@ -36,9 +38,9 @@ func processOne(t *testing.T, cmd *exec.Cmd) int {
 	t.Helper()
 	pid := strconv.Itoa(cmd.Process.Pid)
 	children, err := os.ReadFile("/proc/" + pid + "/task/" + pid + "/children")
-	Must(t, err)
+	fixture.Must(t, err)
 	one, err := strconv.Atoi(strings.TrimSpace(string(children)))
-	Must(t, err)
+	fixture.Must(t, err)
 	return one
 }
 
@@ -64,7 +66,7 @@ func TestRun_PID1ForwardsSignals(t *testing.T) {
 	r := start(t, asProcessOne(t, process(t, ns, "run", "ledger", "--", "sh", "-c",
 		`trap 'echo got TERM; exit 4' TERM; echo ready; while :; do sleep 0.1; done`)))
 	r.until(t, "ready")
-	Must(t, syscall.Kill(processOne(t, r.Cmd), syscall.SIGTERM))
+	fixture.Must(t, syscall.Kill(processOne(t, r.Cmd), syscall.SIGTERM))
 	if out := r.exits(t, 4); strings.Count(out, "got TERM") != 1 {
 		t.Errorf("printed %q", out)
 	}

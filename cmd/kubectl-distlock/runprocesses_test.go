@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/supervisor"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // timeout(1) makes a process group of its own, which no signal to the command's reaches.
@@ -23,7 +24,7 @@ func TestRun_StopsOtherProcessGroups(t *testing.T) {
 	ns := ledger(t)
 	r := startRun(t, ns, `timeout 1000 sh -c 'trap "" TERM; echo "inner $$"; while :; do sleep 0.1; done'; echo ended`, "--grace", "1s")
 	group := groupOf(t, strings.TrimPrefix(r.until(t, "inner "), "inner "))
-	Must(t, r.Process.Signal(syscall.SIGTERM))
+	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
 	untilLock(t, ns, "ledger", "no more held", unheld)
 	if supervisor.GroupRuns(group) {
 		t.Errorf("the lock is free, and what the command ran runs on, in the group %d", group)
@@ -40,13 +41,13 @@ func TestRun_IgnoresDaemons(t *testing.T) {
 	r := startRun(t, ns, `setsid sh -c 'echo "daemon $$"; exec sleep 60' >&1 &
 		read go; exit 4`)
 	daemon := strings.TrimPrefix(r.until(t, "daemon "), "daemon ")
-	Must(t, r.namespaceOption.Close()) // it has its session by now
+	fixture.Must(t, r.namespaceOption.Close()) // it has its session by now
 	freeAgain(t, ns)
 	group := groupOf(t, daemon)
 	if !supervisor.GroupRuns(group) {
 		t.Errorf("the daemon was stopped")
 	}
-	Must(t, syscall.Kill(-group, syscall.SIGKILL))
+	fixture.Must(t, syscall.Kill(-group, syscall.SIGKILL))
 	r.exits(t, 4)
 }
 
@@ -73,12 +74,12 @@ func TestRun_StopsCommandWhenOutputIsBlocked_Slow(t *testing.T) {
 func toAFullPipe(t *testing.T) *os.File {
 	t.Helper()
 	r, w, err := os.Pipe()
-	Must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { _, _ = r.Close(), w.Close() })
 	size, err := unix.FcntlInt(w.Fd(), unix.F_SETPIPE_SZ, os.Getpagesize())
-	Must(t, err)
+	fixture.Must(t, err)
 	_, err = w.Write(make([]byte, size))
-	Must(t, err)
+	fixture.Must(t, err)
 	return w
 }
 
@@ -92,7 +93,7 @@ func TestRun_ExitsPromptlyDuringOutage_Slow(t *testing.T) {
 	r.group(t)
 	p.cut()
 	began := time.Now()
-	Must(t, r.namespaceOption.Close())
+	fixture.Must(t, r.namespaceOption.Close())
 	r.exits(t, 5)
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("it ended after %s", took)
@@ -102,8 +103,8 @@ func TestRun_ExitsPromptlyDuringOutage_Slow(t *testing.T) {
 func groupOf(t *testing.T, process string) int {
 	t.Helper()
 	pid, err := strconv.Atoi(process)
-	Must(t, err)
+	fixture.Must(t, err)
 	group, err := syscall.Getpgid(pid)
-	Must(t, err)
+	fixture.Must(t, err)
 	return group
 }

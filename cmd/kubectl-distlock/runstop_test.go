@@ -9,6 +9,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A command that ignores a forwarded SIGTERM is killed after --grace.
@@ -17,7 +18,7 @@ func TestRun_GraceAfterForwardedSIGTERM(t *testing.T) {
 	ns := ledger(t)
 	r := startRun(t, ns, stubborn, "--grace", "100ms")
 	group := r.group(t)
-	Must(t, r.Process.Signal(syscall.SIGTERM))
+	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
 	untilLock(t, ns, "ledger", "released", unheld)
 	wantNothingRuns(t, group, "after the release")
 	r.exits(t, cli.ExitSignal+int(syscall.SIGKILL))
@@ -51,7 +52,7 @@ func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 			distlock(t, ns, "revoke", "ledger").ok(t)
 			code = cli.ExitLost
 		} else {
-			Must(t, r.Process.Signal(sig))
+			fixture.Must(t, r.Process.Signal(sig))
 		}
 		r.exits(t, code)
 		if !strings.Contains(r.errs.String(), "was not recorded") {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // onTerminal starts a shell script as the session leader of a terminal of its own,
@@ -23,15 +24,15 @@ func onTerminal(t *testing.T, cmd *exec.Cmd) (keyboard *os.File, screen *lineRea
 	if err != nil {
 		t.Skipf("no terminal to be had: %v", err)
 	}
-	Must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	fixture.Must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	n, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	Must(t, err)
+	fixture.Must(t, err)
 	tty, err := os.OpenFile("/dev/pts/"+strconv.Itoa(n), os.O_RDWR|unix.O_NOCTTY, 0)
-	Must(t, err)
+	fixture.Must(t, err)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	Must(t, cmd.Start())
-	Must(t, tty.Close())
+	fixture.Must(t, cmd.Start())
+	fixture.Must(t, tty.Close())
 	screen = newLineReader(keyboard)
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
@@ -58,7 +59,7 @@ func scripted(t *testing.T, ns, script string, flags ...string) *exec.Cmd {
 func typed(t *testing.T, keyboard *os.File, s string) {
 	t.Helper()
 	_, err := keyboard.WriteString(s)
-	Must(t, err)
+	fixture.Must(t, err)
 }
 
 // The command can read from the terminal.

@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
@@ -33,7 +34,7 @@ func TestTimeline_ExplainsLateStart(t *testing.T) {
 	untilLock(t, ns, "ledger", "held", heldBy("export-29381180"))
 	jobOn(t, ns, "invoices-29381180", "ledger", "true", 0)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	Must(t, os.WriteFile(waitedFor, nil, 0o600))
+	fixture.Must(t, os.WriteFile(waitedFor, nil, 0o600))
 	untilJob(t, ns, "invoices-29381180", "completed", jobHasEnded)
 	untilLock(t, ns, "ledger", "free", isFree)
 
@@ -45,14 +46,14 @@ func TestTimeline_ExplainsLateStart(t *testing.T) {
 		t.Logf("%s:\n%s%s", while, r.err, r.out)
 	}
 	answered("while the Jobs are there")
-	Must(t, admin.DeleteAllOf(t.Context(), &batchv1.Job{}, client.InNamespace(ns), client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(t, admin.DeleteAllOf(t.Context(), &batchv1.Job{}, client.InNamespace(ns), client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "with both turns", func(h *v1alpha1.LockHistory) bool {
 		return len(h.Turns) == 2 && h.Turns[1].State == v1alpha1.TurnReleased
 	})
 	answered("when they are gone")
 
 	var all timeline.Timeline
-	Must(t, json.Unmarshal([]byte(distlock(t, ns, "timeline", "ledger", "-o", "json").ok(t).out), &all))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "timeline", "ledger", "-o", "json").ok(t).out), &all))
 	if all.Lock != "ledger" || len(all.Entries) != 2 || all.Entries[0].State != timeline.Released {
 		t.Errorf("-o json prints %+v", all)
 	}
@@ -69,7 +70,7 @@ func TestTimeline_EscapesHolderNames(t *testing.T) {
 	const odd = "<script>alert(1)</script>\x1b[31m\u202e"
 	l := lockIn(t, ns, "ledger")
 	h := &v1alpha1.LockHistory{}
-	Must(t, wait.PollUntilContextTimeout(t.Context(), 4*time.Second, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 4*time.Second, patience, true, func(ctx context.Context) (bool, error) {
 		if admin.Get(ctx, client.ObjectKeyFromObject(l), h) == nil {
 			return true, nil
 		}
@@ -130,10 +131,10 @@ func TestTimeline_WithoutHistoryCRD(t *testing.T) {
 	older.Add(batchv1.SchemeGroupVersion.WithKind("Job"), meta.RESTScopeNamespace)
 	older.Add(corev1.SchemeGroupVersion.WithKind("Event"), meta.RESTScopeNamespace)
 	c, err := client.NewWithWatch(testEnv.Config(), client.Options{Scheme: cli.Scheme, Mapper: older})
-	Must(t, err)
+	fixture.Must(t, err)
 	var said bytes.Buffer
 	all, _, err := (&cli.Cluster{Plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, Namespace: ns}).Inspector().Timeline(t.Context(), diagnosis.Usages{}.Of(held), time.Hour)
-	Must(t, err)
+	fixture.Must(t, err)
 	if n := len(all.Entries); n == 0 || all.Entries[n-1].Holder != "Job/first" || all.Entries[n-1].State != timeline.Holding || !strings.Contains(said.String(), "apply the CRDs") {
 		t.Errorf("says %s, shows %+v", said.String(), all.Entries)
 	}

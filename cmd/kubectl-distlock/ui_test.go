@@ -22,6 +22,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/browser"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // openUI starts kubectl distlock ui, and opens its page. The tests that do so are not parallel: beside
@@ -77,7 +78,7 @@ func TestUI_KeyboardOnly_Slow(t *testing.T) {
 	tabTo(t, p, "Close")
 	p.Press(t, input.Enter)
 	p.Until(t, "document.activeElement.innerText === 'Job/second'") // where it was before
-	Must(t, u.Process.Signal(syscall.SIGINT))
+	fixture.Must(t, u.Process.Signal(syscall.SIGINT))
 	u.exits(t, 0)
 	p.Shows(t, "Not up to date", "kubectl distlock ui is not responding")
 }
@@ -108,7 +109,7 @@ func TestUI_WaitTimeOfFinishedJob_Slow(t *testing.T) {
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "true", 1)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	Must(t, os.WriteFile(waitedFor, nil, 0o600))
+	fixture.Must(t, os.WriteFile(waitedFor, nil, 0o600))
 	jobOn(t, ns, "third", "nowhere", "true", 1)
 	untilJob(t, ns, "second", "complete", jobHasEnded)
 	p.Eval(t, "location.hash = 'search=job/'")
@@ -142,13 +143,13 @@ func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 	folder := t.TempDir()
 	opened := filepath.Join(folder, "opened")
 	script := fmt.Sprintf("#!/bin/sh\n{ echo \"arguments: $*\"; stat -c 'mode: %%a' \"$1\"; cat \"$1\"; } >%[1]s.new && mv %[1]s.new %[1]s\n", opened)
-	Must(t, os.WriteFile(filepath.Join(folder, "xdg-open"), []byte(script), 0o700))
+	fixture.Must(t, os.WriteFile(filepath.Join(folder, "xdg-open"), []byte(script), 0o700))
 	cmd := process(t, testEnv.Namespace(t), "ui")
 	cmd.Env = append(cmd.Env, "DISPLAY=:0", "SSH_CONNECTION=", "PATH="+folder+":"+os.Getenv("PATH"))
 	u := start(t, cmd)
 	_, secret, _ := strings.Cut(u.until(t, "http://127.0.0.1:"), "#secret=")
 	var said string
-	Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		text, err := os.ReadFile(opened)
 		said = string(text)
 		return err == nil, nil
@@ -157,7 +158,7 @@ func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 	if strings.Contains(arguments, secret) || !strings.Contains(page, "mode: 600") || !strings.Contains(page, "#secret="+secret) {
 		t.Errorf("the browser got:\n%s", said)
 	}
-	Must(t, u.Process.Signal(syscall.SIGTERM))
+	fixture.Must(t, u.Process.Signal(syscall.SIGTERM))
 	u.exits(t, 0)
 	if _, err := os.Stat(strings.TrimPrefix(arguments, "arguments: ")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the file is still there: %v", err)
@@ -168,11 +169,11 @@ func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 func TestUI_RevokeForbidden_Slow(t *testing.T) {
 	ns := ledger(t)
 	viewer := "viewer-of-" + ns
-	Must(t, admin.Create(t.Context(), &rbacv1.Role{
+	fixture.Must(t, admin.Create(t.Context(), &rbacv1.Role{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
 		Rules:      []rbacv1.PolicyRule{{APIGroups: []string{"distlock.dev"}, Resources: []string{"distlocks"}, Verbs: []string{"get", "list", "watch"}}},
 	}))
-	Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+	fixture.Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
 		Subjects:   []rbacv1.Subject{{Kind: "User", Name: viewer}}, RoleRef: rbacv1.RoleRef{Kind: "Role", Name: "viewer"},
 	}))
@@ -216,7 +217,7 @@ func TestUI_EscapesNames_Slow(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	claim := claimOn(t, ns, "patient", "ledger", func(c *v1alpha1.LockClaim) { c.Spec.Client = odd[:40] })
 	l := untilLock(t, ns, "ledger", "held", heldBy(claim.Name))
-	Must(t, admin.Create(t.Context(), &corev1.Event{
+	fixture.Must(t, admin.Create(t.Context(), &corev1.Event{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "odd-"}, Reason: "Odd" + odd[:8], Message: odd, Type: corev1.EventTypeWarning,
 		InvolvedObject: corev1.ObjectReference{Kind: "DistLock", Namespace: ns, Name: l.Name, UID: l.UID},
 		Source:         corev1.EventSource{Component: v1alpha1.ControllerServiceAccount}, LastTimestamp: metav1.Now(),

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/ui/backend"
 )
@@ -53,7 +54,7 @@ func TestUI_BackendReportsLatestJobState(t *testing.T) {
 	untilAnswer(t, b, first, "Job/first is waiting at position 1 of 1; the lock is held by Job/second")
 	distlock(t, ns, "revoke", "ledger").ok(t)
 	untilAnswer(t, b, first, "has held the lock since")
-	Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	untilAnswer(t, b, first, "was deleted or no longer requests this lock. Job/first")
 }
 
@@ -75,7 +76,7 @@ func TestUI_BackendRevokeResponseLost(t *testing.T) {
 		})
 	})
 	c, err := client.NewWithWatch(config, client.Options{Scheme: cli.Scheme})
-	Must(t, err)
+	fixture.Must(t, err)
 	b := backend.New(t.Context(), c, "", ns)
 	asked := ui.HoldRef{Namespace: ns, Lock: "ledger", Owner: h.Owner, Token: acquisition.TokenText(h)}
 	if said, err := b.Revoke(t.Context(), asked); err != nil || !strings.Contains(said, "may have been revoked") {

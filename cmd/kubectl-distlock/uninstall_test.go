@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // On a control plane of its own, from which DistLock is taken away piece by piece:
@@ -27,11 +28,11 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	t.Parallel()
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	e, err := env.Start(t.Context())
-	Must(t, err)
-	t.Cleanup(func() { Must(t, e.Stop()) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
 	c, ns := e.Client(), e.Namespace(t)
 	for _, name := range []string{"one", "two", "three", "four"} {
-		Must(t, c.Create(t.Context(), gated(ns, name)))
+		fixture.Must(t, c.Create(t.Context(), gated(ns, name)))
 	}
 	plugin := func(args ...string) result {
 		var out, errOut bytes.Buffer
@@ -52,14 +53,14 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "policy distlock-guard-jobs exists")
 	kubectl("delete", "-k", root+"/config/policy", "--ignore-not-found")
 	controller := deployment()
-	Must(t, c.Create(t.Context(), controller))
+	fixture.Must(t, c.Create(t.Context(), controller))
 	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "controller default/distlock-controller-manager exists")
-	Must(t, c.Delete(t.Context(), controller))
+	fixture.Must(t, c.Delete(t.Context(), controller))
 	// The CRDs may stay, as after `helm uninstall`.
 	resumed(t, func() result { return plugin("waiting", "--resume", "four") })
 
 	kubectl("delete", "-k", root+"/config/crd")
-	Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		return strings.Contains(plugin("list").err, "not installed"), nil // the API server forgets the kinds a moment later
 	}))
 	plugin("list").ends(t, cli.ExitFailed, "not installed")
@@ -94,7 +95,7 @@ func wantSuspended(t *testing.T, c client.Client, ns string, want map[string]boo
 	t.Helper()
 	for name, suspended := range want {
 		j := &batchv1.Job{}
-		Must(t, c.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
+		fixture.Must(t, c.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
 		if ptr.Deref(j.Spec.Suspend, false) != suspended {
 			t.Errorf("Job %s is suspended: %t", name, !suspended)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Waiting Jobs are listed across all locks.
@@ -37,7 +38,7 @@ func TestWaiting_AcrossLocks(t *testing.T) {
 		t.Errorf("-o name prints %q", names)
 	}
 	list := &batchv1.JobList{}
-	Must(t, yaml.Unmarshal([]byte(distlock(t, "default", "waiting", "-A", "-o", "yaml").ok(t).out), list))
+	fixture.Must(t, yaml.Unmarshal([]byte(distlock(t, "default", "waiting", "-A", "-o", "yaml").ok(t).out), list))
 	if len(list.Items) < 2 {
 		t.Errorf("-A -o yaml prints %d Jobs", len(list.Items))
 	}
@@ -86,7 +87,7 @@ func TestWaiting_SortedByLockAndPosition(t *testing.T) {
 func TestWaiting_ResumeRejectedWhileInstalled(t *testing.T) {
 	t.Parallel()
 	byWebhook, err := testEnv.NeedsWebhook()
-	Must(t, err)
+	fixture.Must(t, err)
 	gate := "policy distlock-gate-jobs"
 	if byWebhook {
 		gate = "webhook distlock-gate"

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // work has a child that ignores job control and one in its own process group. It writes the IDs of
@@ -91,7 +93,7 @@ func TestJobControl_StopAndContinue(t *testing.T) {
 				if c.signal == 0 {
 					s.types("\x1a")
 				} else {
-					must(t, syscall.Kill(-readProcess(pids[0]).group, c.signal))
+					fixture.Must(t, syscall.Kill(-readProcess(pids[0]).group, c.signal))
 				}
 				s.wantSuspended(pids)
 				s.types("wait; " + c.resume + "\n") // wait returns once the shell has seen the job stop

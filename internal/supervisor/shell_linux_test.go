@@ -22,6 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // asSupervisorEnv makes the test binary supervise its arguments.
@@ -87,27 +88,20 @@ type shell struct {
 	screen strings.Builder
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newShell(t *testing.T, scripts map[string]string) *shell {
 	t.Helper()
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skipf("no interactive shell: %v", err)
 	}
 	dir, err := os.MkdirTemp("", "shell") //nolint:usetesting // the name of a test can be too long for a socket
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	for name, script := range scripts {
-		must(t, os.WriteFile(filepath.Join(dir, name), []byte(script+"\n"), 0o600))
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(script+"\n"), 0o600))
 	}
 	s := &shell{t: t, dir: dir}
 	s.checks, err = net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(dir, "checks")})
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = s.checks.Close() })
 	s.start()
 	return s
@@ -116,13 +110,13 @@ func newShell(t *testing.T, scripts map[string]string) *shell {
 func (s *shell) start() {
 	t, tty := s.t, s.openTerminal()
 	self, err := os.Executable()
-	must(t, err)
+	fixture.Must(t, err)
 	cmd := exec.Command("bash", "--norc", "--noprofile", "--noediting", "-i")
 	cmd.Env = append(os.Environ(), asSupervisorEnv+"=1", "run="+self, "HISTFILE=/dev/null", "PS1=prompt>\n", "GORACE=atexit_sleep_ms=0")
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = s.dir, tty, tty, tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	must(t, cmd.Start())
-	must(t, tty.Close())
+	fixture.Must(t, cmd.Start())
+	fixture.Must(t, tty.Close())
 	s.pid = cmd.Process.Pid
 	go func() {
 		for lines := bufio.NewScanner(s.keyboard); lines.Scan(); {
@@ -150,11 +144,11 @@ func (s *shell) openTerminal() *os.File {
 	if s.keyboard, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0); err != nil {
 		s.t.Skipf("no pseudo-terminal: %v", err)
 	}
-	must(s.t, unix.IoctlSetPointerInt(int(s.keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	fixture.Must(s.t, unix.IoctlSetPointerInt(int(s.keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	n, err := unix.IoctlGetInt(int(s.keyboard.Fd()), unix.TIOCGPTN)
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	tty, err := os.OpenFile("/dev/pts/"+strconv.Itoa(n), os.O_RDWR|unix.O_NOCTTY, 0)
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	return tty
 }
 
@@ -167,7 +161,7 @@ func (s *shell) text() string {
 func (s *shell) types(keys string) {
 	s.t.Helper()
 	_, err := s.keyboard.WriteString(keys)
-	must(s.t, err)
+	fixture.Must(s.t, err)
 }
 
 func (s *shell) until(what string, done func() bool) {
@@ -209,7 +203,7 @@ func (s *shell) untilPrompt() {
 // nextCheck waits until a supervisor checks its hold. The result answers "held", "lost" or "unavailable".
 func (s *shell) nextCheck() (answer func(string)) {
 	s.t.Helper()
-	must(s.t, s.checks.SetDeadline(time.Now().Add(timeout)))
+	fixture.Must(s.t, s.checks.SetDeadline(time.Now().Add(timeout)))
 	conn, err := s.checks.Accept()
 	if err != nil {
 		s.t.Fatalf("the hold is not checked: %v", err)
@@ -222,7 +216,7 @@ func (s *shell) nextCheck() (answer func(string)) {
 
 // confirmAll confirms every check from now on.
 func (s *shell) confirmAll() {
-	must(s.t, s.checks.SetDeadline(time.Time{}))
+	fixture.Must(s.t, s.checks.SetDeadline(time.Time{}))
 	go func() {
 		for conn, err := s.checks.Accept(); err == nil; conn, err = s.checks.Accept() {
 			_, _ = io.WriteString(conn, "held")

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/rest"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -47,12 +48,12 @@ var registerSignIn = sync.OnceValue(func() error {
 
 // Every call returns at its deadline while a credential plugin is blocking, and names the plugin.
 func TestCredentials_PluginBlocks(t *testing.T) {
-	must(t, registerSignIn())
+	fixture.Must(t, registerSignIn())
 	simulate(t, "provider", func(t *testing.T, s *locktest.Server) {
 		plugin, config := &signIn{done: make(chan struct{})}, s.Config()
 		config.AuthProvider, config.AuthConfigPersister = &clientcmdapi.AuthProviderConfig{Name: "sign-in"}, plugin
 		c, err := lock.NewClient(config, lock.Namespace("default"))
-		must(t, err)
+		fixture.Must(t, err)
 		h := acquireEach(t, c, []string{"a"})[0]
 		plugin.slow.Store(true)
 		time.AfterFunc(time.Minute, func() { close(plugin.done) })
@@ -84,12 +85,12 @@ func TestCredentials_ExecPluginBlocks(t *testing.T) {
 			echo '{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{"token":"x"}}'`, signedIn},
 	}
 	c, err := lock.NewClient(config, lock.Namespace("default"))
-	must(t, err)
+	fixture.Must(t, err)
 	for err == nil || !strings.Contains(err.Error(), `credential plugin "sh"`) { // a call can time out before it starts the plugin
 		if err = c.Do(within(t, 200*time.Millisecond), "a", nothing); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("got %v", err)
 		}
 	}
-	must(t, os.WriteFile(signedIn, nil, 0o600))
-	must(t, errors.Join(c.Do(t.Context(), "a", nothing), c.Close(t.Context())))
+	fixture.Must(t, os.WriteFile(signedIn, nil, 0o600))
+	fixture.Must(t, errors.Join(c.Do(t.Context(), "a", nothing), c.Close(t.Context())))
 }

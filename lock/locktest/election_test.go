@@ -10,6 +10,7 @@ import (
 	"github.com/go-logr/logr"
 	"k8s.io/client-go/tools/leaderelection"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -17,7 +18,7 @@ import (
 // campaign runs an elector with client-go's usual timing, and delivers the context of its term.
 func campaign(t *testing.T, c *lock.Client) <-chan context.Context {
 	candidate, err := c.ElectionLock("a", "candidate") //nolint:staticcheck // the deprecated type must keep working
-	must(t, err)
+	fixture.Must(t, err)
 	terms := make(chan context.Context, 1)
 	go leaderelection.RunOrDie(logr.NewContext(t.Context(), logr.Discard()), leaderelection.LeaderElectionConfig{
 		Lock: candidate, LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second,

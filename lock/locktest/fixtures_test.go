@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -30,13 +31,6 @@ func simulate(t *testing.T, name string, test func(*testing.T, *locktest.Server)
 func advance(d time.Duration) { <-time.After(d) }
 
 func nothing(context.Context, *lock.Hold) error { return nil }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func wantIs(t *testing.T, err error, targets ...error) {
 	t.Helper()
@@ -64,7 +58,7 @@ func wantNoGoroutines(t *testing.T, of string) {
 	t.Helper()
 	synctest.Wait()
 	var dump strings.Builder
-	must(t, pprof.Lookup("goroutine").WriteTo(&dump, 2))
+	fixture.Must(t, pprof.Lookup("goroutine").WriteTo(&dump, 2))
 	stacks := strings.Split(dump.String(), "\n\n") // the caller's is first
 	bubble := regexp.MustCompile(`synctest bubble \d+\b`).FindString(stacks[0])
 	if bubble == "" {
@@ -88,7 +82,7 @@ func faultyClient(t *testing.T, s *locktest.Server, intercept func(http.RoundTri
 		return network(func(req *http.Request) (*http.Response, error) { return intercept(next, req) })
 	})
 	c, err := lock.NewClient(config, append(opts, lock.Namespace("default"))...)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = c.Close(t.Context()) })
 	return c
 }
@@ -121,7 +115,7 @@ func newHolder(t *testing.T, kind string, s *locktest.Server, connect func(*lock
 		h.clients = append(h.clients, connect(locktest.New(t, "a")), connect(locktest.New(t, "a")))
 		var err error
 		h.quorum, err = lock.NewQuorum(h.clients...)
-		must(t, err)
+		fixture.Must(t, err)
 	}
 	return h
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -35,7 +36,7 @@ func TestHolderName_EachKindOfHold(t *testing.T) {
 					opts = append(opts, lock.Sessions("sessions"))
 				}
 				h, err := s.Client(opts...).AcquireAll(t.Context(), names)
-				must(t, err)
+				fixture.Must(t, err)
 				advance(20 * time.Second)
 				var logged bytes.Buffer
 				c := s.Client(lock.Logger(slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug}))))
@@ -100,13 +101,13 @@ func TestObserve_LeaderChanges(t *testing.T) {
 			want(first)
 			advance(time.Minute) // renewals are not changes
 			restore := s.Partition(c)
-			must(t, first.Release(t.Context()))
+			fixture.Must(t, first.Release(t.Context()))
 			second := s.Hold(name)
 			advance(time.Minute)
 			restore()
 			advance(5 * time.Second)
 			want(second)
-			must(t, c.Close(t.Context()))
+			fixture.Must(t, c.Close(t.Context()))
 			wantIs(t, <-ended, lock.ErrClosed)
 		})
 	}
@@ -117,7 +118,7 @@ func TestObserve_Ends(t *testing.T) {
 	simulate(t, "ends", func(t *testing.T, s *locktest.Server) {
 		c := s.Client()
 		for _, err := range c.Observe(t.Context(), "a") {
-			must(t, err)
+			fixture.Must(t, err)
 			break
 		}
 		for name, want := range map[string]error{"missing": lock.ErrNoLock, "a": context.DeadlineExceeded} {

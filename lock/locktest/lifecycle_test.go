@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -41,7 +42,7 @@ func TestClose_WaitsForCallback(t *testing.T) {
 		if !s.Held("a") || len(closed) > 0 {
 			t.Error("Close did not wait for the callback")
 		}
-		must(t, <-closed)
+		fixture.Must(t, <-closed)
 		if err := <-did; !errors.Is(err, lock.ErrClosed) || errors.Is(err, lock.ErrLost) || s.Held("a") {
 			t.Errorf("Do returned %v; status %+v", err, s.Status("a"))
 		}
@@ -53,7 +54,7 @@ func TestClose_CallbackOutlastsContext(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		did := slowToStop(t, h)
 		_, err := h.clients[0].Acquire(t.Context(), "b.unrelated")
-		must(t, err)
+		fixture.Must(t, err)
 		wantIs(t, h.clients[0].Close(within(t, time.Second)), context.DeadlineExceeded)
 		advance(5 * time.Second)
 		if !s.Held("a") || s.Held("b.unrelated") {
@@ -71,7 +72,7 @@ func TestClose_CallbackOutlastsContext(t *testing.T) {
 func TestRevoke_StopsAllRenewals(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, holder holder) {
 		h, err := holder.acquire(t.Context())
-		must(t, err)
+		fixture.Must(t, err)
 		advance(21 * time.Second)
 		if bound := protocol.InSession(s.Status("a").Holders[0]); bound != (holder.kind == "session") {
 			t.Errorf("in a session: %v", bound)
@@ -96,8 +97,8 @@ func TestSession_ParentWithMaxHold(t *testing.T) {
 		s.Apply("sessions", v1alpha1.DistLockSpec{PerKey: true, MaxHoldSeconds: new(int32(30))})
 		var logged bytes.Buffer
 		c := s.Client(lock.Sessions("sessions"), lock.Logger(slog.New(slog.NewTextHandler(&logged, nil))))
-		must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { advance(5 * time.Minute); return nil }))
-		must(t, c.Close(t.Context()))
+		fixture.Must(t, c.Do(t.Context(), "a", func(context.Context, *lock.Hold) error { advance(5 * time.Minute); return nil }))
+		fixture.Must(t, c.Close(t.Context()))
 		if !strings.Contains(logged.String(), "spec.maxHoldSeconds") {
 			t.Errorf("logged %q", &logged)
 		}
@@ -118,7 +119,7 @@ func TestHooks_WaitsFailuresAndLosses(t *testing.T) {
 			<-ctx.Done()
 			return nil
 		}), lock.ErrLost)
-		must(t, c.Close(t.Context()))
+		fixture.Must(t, c.Close(t.Context()))
 		close(events)
 		var got []string
 		for e := range events {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -29,7 +30,7 @@ func createLocks(s *locktest.Server, prefix string, n int) (names []string) {
 func acquireEach(t *testing.T, c *lock.Client, names []string) (holds []*lock.Hold) {
 	for _, name := range names {
 		h, err := c.Acquire(t.Context(), name)
-		must(t, err)
+		fixture.Must(t, err)
 		holds = append(holds, h)
 	}
 	return holds
@@ -85,7 +86,7 @@ func TestSession_ClaimDeletionThrottled(t *testing.T) {
 		})
 		h := acquireEach(t, c, []string{"a.throttled"})[0]
 		advance(time.Minute)
-		must(t, causeOf(h))
+		fixture.Must(t, causeOf(h))
 		w.fail(nil)
 		advance(10 * time.Second)
 		acquireEach(t, c, []string{"a.prompt"})
@@ -108,7 +109,7 @@ func TestRelease_Burst(t *testing.T) {
 		w.delay(2500 * time.Millisecond)
 		errs := concurrently(holds[1:], func(h *lock.Hold) error { return h.Release(t.Context()) })
 		advance(time.Minute)
-		must(t, causeOf(holds[0]))
+		fixture.Must(t, causeOf(holds[0]))
 		wantBusy(t, errs)
 		for _, name := range names[1:] {
 			if s.Held(name) {
@@ -147,7 +148,7 @@ func TestAcquire_Burst(t *testing.T) {
 	})
 	simulate(t, "outage", func(t *testing.T, s *locktest.Server) {
 		c, w := wiredClient(t, s)
-		must(t, c.Do(t.Context(), "a", nothing))
+		fixture.Must(t, c.Do(t.Context(), "a", nothing))
 		w.fail(outages["silent"])
 		began := time.Now()
 		errs := concurrently(createLocks(s, "l", 500), func(name string) error { return c.Do(t.Context(), name, nothing) })
@@ -188,7 +189,7 @@ func TestRenewal_Backoff(t *testing.T) {
 				t.Errorf("%d requests, want at most %d", failed.Load(), c.most)
 			}
 			advance(time.Minute)
-			must(t, causeOf(h))
+			fixture.Must(t, causeOf(h))
 		})
 	}
 }
@@ -206,7 +207,7 @@ func TestLoad_HoldsAndWaiters_Slow(t *testing.T) {
 		contended, other := createLocks(s, "contended", n), s.Client()
 		for _, name := range contended {
 			_, err := other.Acquire(t.Context(), name, lock.Lease(time.Hour))
-			must(t, err)
+			fixture.Must(t, err)
 		}
 		w.delay(300 * time.Millisecond)
 		waited := make(chan []error)
@@ -215,10 +216,10 @@ func TestLoad_HoldsAndWaiters_Slow(t *testing.T) {
 		}()
 		wantNoErrors(t, concurrently(createLocks(s, "held", n), func(name string) error { _, err := c.Acquire(t.Context(), name); return err }))
 		advance(30 * time.Second)
-		must(t, other.Close(t.Context()))
+		fixture.Must(t, other.Close(t.Context()))
 		released := time.Now()
 		wantNoErrors(t, <-waited)
 		t.Logf("served %d waiters in %s; %d requests and %d failures in total", n, time.Since(released), w.requests.Load(), failures.Load())
-		must(t, c.Close(t.Context()))
+		fixture.Must(t, c.Close(t.Context()))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -16,21 +17,21 @@ import (
 func TestNested_FailsOrReenters(t *testing.T) {
 	eachKind(t, func(t *testing.T, s *locktest.Server, h holder) {
 		outer, err := h.acquire(t.Context())
-		must(t, err)
+		fixture.Must(t, err)
 		_, err = h.acquire(outer.Context(), lock.Wait(time.Hour))
 		wantIs(t, err, lock.ErrNested, lock.ErrHeld)
 		wantIs(t, s.Client().Do(outer.Context(), "a", nothing, lock.Wait(time.Hour)), lock.ErrNested)
 		inner, err := h.acquire(outer.Context(), lock.Reentrant())
-		must(t, err)
-		must(t, inner.Release(t.Context()))
+		fixture.Must(t, err)
+		fixture.Must(t, inner.Release(t.Context()))
 		if inner.Token() != outer.Token() || outer.Check(t.Context()) != nil {
 			t.Errorf("tokens %d and %d; outer hold: %v", inner.Token(), outer.Token(), outer.Check(t.Context()))
 		}
 		inner, err = h.acquire(outer.Context(), lock.Reentrant())
-		must(t, err)
-		must(t, outer.Release(t.Context()))
+		fixture.Must(t, err)
+		fixture.Must(t, outer.Release(t.Context()))
 		wantIs(t, context.Cause(inner.Context()), lock.ErrLost)
-		must(t, h.cycle(context.WithoutCancel(outer.Context()))) // an ended hold encloses nothing
+		fixture.Must(t, h.cycle(context.WithoutCancel(outer.Context()))) // an ended hold encloses nothing
 	})
 }
 
@@ -40,7 +41,7 @@ func TestNested_WaitsIfGrantable(t *testing.T) {
 		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(2))})
 		c, ctx, other := s.Client(), s.Hold("a").Context(), s.Hold("a")
 		time.AfterFunc(time.Minute, func() { _ = other.Release(t.Context()) })
-		must(t, c.Do(ctx, "a", nothing))
+		fixture.Must(t, c.Do(ctx, "a", nothing))
 		for _, stronger := range []lock.Option{lock.Permits(2), lock.Exclusive()} {
 			wantIs(t, c.Do(ctx, "a", nothing, stronger, lock.Reentrant(), lock.Wait(time.Hour)), lock.ErrNested)
 		}
@@ -50,7 +51,7 @@ func TestNested_WaitsIfGrantable(t *testing.T) {
 		background(func() error { return c.Do(t.Context(), "a", nothing) })
 		synctest.Wait()
 		wantIs(t, c.Do(ctx, "a", nothing, lock.Shared(), lock.Wait(time.Hour)), lock.ErrNested)
-		must(t, c.Do(ctx, "a", nothing, lock.Shared(), lock.Reentrant()))
+		fixture.Must(t, c.Do(ctx, "a", nothing, lock.Shared(), lock.Reentrant()))
 	})
 }
 
@@ -63,12 +64,12 @@ func TestNested_EnvironmentOnlyWhileHeld(t *testing.T) {
 		job, c := s.Hold("a"), s.Client()
 		wantIs(t, c.Do(t.Context(), "a", nothing, lock.Wait(time.Hour)), lock.ErrNested)
 		h, err := c.Acquire(t.Context(), "a", lock.Reentrant())
-		must(t, err)
+		fixture.Must(t, err)
 		advance(time.Minute)
 		if h.Token() != job.Token() || h.Context().Err() != nil {
 			t.Errorf("token %d: %v", h.Token(), context.Cause(h.Context()))
 		}
-		must(t, job.Release(t.Context()))
+		fixture.Must(t, job.Release(t.Context()))
 		s.Hold("a")
 		advance(5 * time.Second)
 		wantIs(t, context.Cause(h.Context()), lock.ErrLost)

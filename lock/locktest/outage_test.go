@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/lockerr"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -74,11 +75,11 @@ func TestOutage_ReportedAtDeadline(t *testing.T) {
 			board.down.Store(true)
 			wantUnavailable(t, time.Second, h.cycle)
 			board.down.Store(false)
-			must(t, h.cycle(t.Context()))
+			fixture.Must(t, h.cycle(t.Context()))
 			advance(time.Minute)
 		}
 		held, err := h.acquire(t.Context())
-		must(t, err)
+		fixture.Must(t, err)
 		board.down.Store(true)
 		wantUnavailable(t, time.Second, held.Check)
 		wantUnavailable(t, time.Second, held.Release)
@@ -91,7 +92,7 @@ func TestOutage_ReportedAtDeadline(t *testing.T) {
 func TestOutage_OutlastsObservation(t *testing.T) {
 	eachOutage(t, func(t *testing.T, s *locktest.Server, h holder, board *switchboard) {
 		_, err := h.acquire(t.Context())
-		must(t, err)
+		fixture.Must(t, err)
 		if _, ok := errors.AsType[*lock.HeldError](h.cycle(within(t, time.Second))); !ok {
 			t.Error("a held lock is not reported")
 		}
@@ -109,7 +110,7 @@ func TestOutage_OutlastsObservation(t *testing.T) {
 // A call with a canceled context sends no request.
 func TestAcquire_CanceledContext(t *testing.T) {
 	eachOutage(t, func(t *testing.T, _ *locktest.Server, h holder, board *switchboard) {
-		must(t, h.cycle(t.Context()))
+		fixture.Must(t, h.cycle(t.Context()))
 		advance(time.Minute)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()

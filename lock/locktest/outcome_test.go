@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -72,7 +73,7 @@ func TestRelease_OwnContext(t *testing.T) {
 		simulate(t, name, func(t *testing.T, s *locktest.Server) {
 			s.Apply("a", v1alpha1.DistLockSpec{Remember: 1})
 			c, w := wiredClient(t, s, lock.Sessions("sessions"))
-			must(t, complete(t, c, func() {
+			fixture.Must(t, complete(t, c, func() {
 				advance(20 * time.Second) // long enough to join the session
 				w.fail(respond(http.StatusTooManyRequests, 1))
 				time.AfterFunc(1500*time.Millisecond, func() { w.fail(nil) })
@@ -83,7 +84,7 @@ func TestRelease_OwnContext(t *testing.T) {
 	simulate(t, "with a deadline", func(t *testing.T, s *locktest.Server) {
 		c, w := wiredClient(t, s)
 		h, err := c.Acquire(t.Context(), "a")
-		must(t, err)
+		fixture.Must(t, err)
 		w.fail(outages["silent"])
 		ctx, cancel := context.WithTimeout(h.Context(), 2*time.Second)
 		defer cancel()
@@ -100,8 +101,8 @@ func TestCalls_ContextCauseLooksLikeAResult(t *testing.T) {
 		simulate(t, cause.Error(), func(t *testing.T, s *locktest.Server) {
 			c, w := wiredClient(t, s)
 			h, err := c.Acquire(t.Context(), "a")
-			must(t, err)
-			must(t, c.Do(t.Context(), "b", nothing))
+			fixture.Must(t, err)
+			fixture.Must(t, c.Do(t.Context(), "b", nothing))
 			w.delay(2 * time.Second)
 			for _, call := range []func(context.Context) error{h.Check, func(ctx context.Context) error { return c.Do(ctx, "b", nothing) }, h.Release} {
 				ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, cause)
@@ -122,7 +123,7 @@ func TestCalls_ContextCauseLooksLikeAResult(t *testing.T) {
 func TestRelease_LostButStillStored(t *testing.T) {
 	eachOutage(t, func(t *testing.T, s *locktest.Server, holder holder, board *switchboard) {
 		h, err := holder.acquire(t.Context())
-		must(t, err)
+		fixture.Must(t, err)
 		board.down.Store(true)
 		<-h.Context().Done()
 		board.down.Store(false)
@@ -148,7 +149,7 @@ func TestAcquire_OneErrorResponse(t *testing.T) {
 						w.failIf(func(*http.Request) network { return map[int64]network{failing + 1: respond(code, 0)}[seen.Add(1)] })
 						return c
 					})
-					must(t, h.cycle(t.Context()))
+					fixture.Must(t, h.cycle(t.Context()))
 					advance(time.Minute)
 				}
 			})
@@ -168,7 +169,7 @@ func TestAcquire_WaitDuringOutage(t *testing.T) {
 		}
 		time.AfterFunc(time.Minute, func() { board.down.Store(false) })
 		_, err = h.acquire(t.Context(), lock.Wait(10*time.Minute))
-		must(t, err)
+		fixture.Must(t, err)
 	})
 }
 
@@ -176,7 +177,7 @@ func TestAcquire_WaitDuringOutage(t *testing.T) {
 func TestLead_StandbyDuringOutage(t *testing.T) {
 	simulate(t, "outage", func(t *testing.T, s *locktest.Server) {
 		time.AfterFunc(time.Minute, s.Outage())
-		must(t, s.Client().Lead(t.Context(), "a", nothing))
+		fixture.Must(t, s.Client().Lead(t.Context(), "a", nothing))
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -170,8 +171,8 @@ func (w *workload) run(t *testing.T, s *locktest.Server, crowdCalls int) {
 	}
 	for i, c := range clients {
 		h, err := w.acquire(within(t, time.Minute), c, fmt.Sprint("last-", i))
-		must(t, err)
-		must(t, errors.Join(h.Complete(t.Context()), c.Close(t.Context())))
+		fixture.Must(t, err)
+		fixture.Must(t, errors.Join(h.Complete(t.Context()), c.Close(t.Context())))
 	}
 	wantNoGoroutines(t, "closed clients")
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
@@ -24,14 +25,14 @@ func TestPause_HolderAndWaiter(t *testing.T) {
 		waiter := background(func() error { return s.Client().Do(t.Context(), "a", nothing) })
 		advance(2 * time.Second)
 		resume := s.Pause("a")
-		must(t, h.Check(t.Context()))
-		must(t, h.Release(t.Context()))
+		fixture.Must(t, h.Check(t.Context()))
+		fixture.Must(t, h.Release(t.Context()))
 		advance(5 * time.Minute)
 		if _, err := s.Client().TryAcquire(t.Context(), "a"); len(waiter) > 0 || err == nil || !strings.Contains(err.Error(), "is paused") {
 			t.Errorf("%d waiters were served; TryAcquire: %v", len(waiter), err)
 		}
 		resume()
-		must(t, <-waiter)
+		fixture.Must(t, <-waiter)
 	})
 }
 
@@ -51,7 +52,7 @@ func TestNew_OnceWithoutRemember(t *testing.T) {
 		s := locktest.New(recorder, "implicit", "applied", "unused")
 		s.Apply("applied", v1alpha1.DistLockSpec{Remember: 1})
 		for _, name := range []string{"implicit", "implicit.key", "applied"} {
-			must(t, s.Client().Do(t.Context(), name, nothing, lock.Once("work")))
+			fixture.Must(t, s.Client().Do(t.Context(), name, nothing, lock.Once("work")))
 		}
 		s.Close()
 		if len(recorder.logged) != 1 || !strings.Contains(recorder.logged[0], `"implicit"`) {
@@ -78,9 +79,9 @@ func TestServer_ManyWaiters(t *testing.T) {
 			if waiting := s.Status("a").Waiting; int(waiting) != n {
 				t.Errorf("%d are waiting, want %d", waiting, n)
 			}
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 			for _, result := range results {
-				must(t, <-result)
+				fixture.Must(t, <-result)
 			}
 			runtime.ReadMemStats(&after)
 			if !slices.IsSorted(served) {

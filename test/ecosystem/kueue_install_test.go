@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -44,46 +45,46 @@ func startKueue(t *testing.T, frameworks string, managesAllJobs bool) {
 	program, dir := env.Tool(t, "kueue"), t.TempDir()
 	certificates := filepath.Join(dir, "etc", "kueue", "metrics", "certs")
 	certificate, key, err := cert.GenerateSelfSignedCertKey("127.0.0.1", nil, nil)
-	must(t, err)
+	fixture.Must(t, err)
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
+	fixture.Must(t, err)
 	address, configuration := listener.Addr().(*net.TCPAddr), filepath.Join(dir, "config.yaml")
-	must(t, errors.Join(listener.Close(), os.MkdirAll(certificates, 0o700),
+	fixture.Must(t, errors.Join(listener.Close(), os.MkdirAll(certificates, 0o700),
 		os.WriteFile(filepath.Join(certificates, "tls.crt"), certificate, 0o600), os.WriteFile(filepath.Join(certificates, "tls.key"), key, 0o600),
 		os.WriteFile(configuration, fmt.Appendf(nil, kueueConfiguration, address.Port, certificates, frameworks, managesAllJobs), 0o600)))
 	installKueue(t, address.String(), certificate)
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), "kueue-system", "kueue-controller-manager")
-	must(t, err)
+	fixture.Must(t, err)
 
 	// Kueue reads its metrics certificate from a fixed path, so it gets a private /etc.
 	cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--mount", "sh", "-c", `mount --bind "$0/etc" /etc && exec "$@"`, dir,
 		program, "--config", configuration, "--feature-gates=VisibilityOnDemand=false", "--zap-log-level=error")
 	cmd.Env, cmd.Stderr = append(os.Environ(), "KUBECONFIG="+kubeconfig), t.Output()
 	kueue, err := process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { kueue.ExitCode() })
 }
 
 func installKueue(t *testing.T, address string, certificate []byte) {
 	t.Helper()
 	source, err := exec.CommandContext(t.Context(), "go", "list", "-C", filepath.Join(env.Root(t), "hack", "tools", "kueue"), "-m", "-f", "{{.Dir}}", "sigs.k8s.io/kueue").Output()
-	must(t, err)
+	fixture.Must(t, err)
 	manifests, err := testEnv.Kubectl(t.Context(), "kustomize", filepath.Join(strings.TrimSpace(string(source)), "config", "default"))
-	must(t, err)
+	fixture.Must(t, err)
 	for document := range strings.SplitSeq(string(manifests), "\n---\n") {
 		o := &unstructured.Unstructured{}
-		must(t, yaml.Unmarshal([]byte(document), o))
+		fixture.Must(t, yaml.Unmarshal([]byte(document), o))
 		if slices.Contains([]string{"Deployment", "Service", "APIService"}, o.GetKind()) {
 			continue
 		}
 		redirect(o.Object, address, certificate)
-		must(t, testEnv.Client().Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("test"), client.ForceOwnership))
+		fixture.Must(t, testEnv.Client().Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("test"), client.ForceOwnership))
 		if strings.HasSuffix(o.GetKind(), "WebhookConfiguration") {
-			t.Cleanup(func() { must(t, testEnv.Client().Delete(context.WithoutCancel(t.Context()), o)) })
+			t.Cleanup(func() { fixture.Must(t, testEnv.Client().Delete(context.WithoutCancel(t.Context()), o)) })
 		}
 	}
 	_, err = testEnv.Kubectl(t.Context(), "wait", "--for=condition=Established", "--timeout=3m", "crd", "--all")
-	must(t, err)
+	fixture.Must(t, err)
 }
 
 // redirect points every webhook in a manifest at an address.

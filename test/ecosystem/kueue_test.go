@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // queues takes a namespace and the name of its LocalQueue. The quota admits one Job of this test.
@@ -38,7 +39,7 @@ func newTenant(t *testing.T, queue string) tenant {
 	n := tenant{t, testEnv.Namespace(t), t.TempDir()}
 	createLock(t, n.namespace, "ledger")
 	file := filepath.Join(n.dir, "queues.yaml")
-	must(t, os.WriteFile(file, fmt.Appendf([]byte("---"), queues, n.namespace, queue), 0o600))
+	fixture.Must(t, os.WriteFile(file, fmt.Appendf([]byte("---"), queues, n.namespace, queue), 0o600))
 	eventually(t, "Kueue has activated the queue", func() bool {
 		if _, err := testEnv.Kubectl(t.Context(), "apply", "--filename", file); err != nil {
 			return false
@@ -66,9 +67,11 @@ func (n tenant) job(name, queue string, locked bool) *batchv1.Job {
 	return job
 }
 
-func (n tenant) create(o client.Object) { must(n.T, testEnv.Client().Create(n.Context(), o)) }
+func (n tenant) create(o client.Object) { fixture.Must(n.T, testEnv.Client().Create(n.Context(), o)) }
 
-func (n tenant) finish(name string) { must(n.T, os.WriteFile(filepath.Join(n.dir, name), nil, 0o600)) }
+func (n tenant) finish(name string) {
+	fixture.Must(n.T, os.WriteFile(filepath.Join(n.dir, name), nil, 0o600))
+}
 
 func (n tenant) awaitRuns(want ...string) {
 	eventually(n.T, fmt.Sprint("the runs are ", want), func() bool { return slices.Equal(wordsIn(filepath.Join(n.dir, "runs")), want) })
@@ -77,7 +80,7 @@ func (n tenant) awaitRuns(want ...string) {
 func (n tenant) awaitEvent(reason, text string) {
 	eventually(n.T, "there is an event "+reason, func() bool {
 		var events corev1.EventList
-		must(n.T, testEnv.Client().List(n.Context(), &events, client.InNamespace(n.namespace), client.MatchingFields{"reason": reason}))
+		fixture.Must(n.T, testEnv.Client().List(n.Context(), &events, client.InNamespace(n.namespace), client.MatchingFields{"reason": reason}))
 		return slices.ContainsFunc(events.Items, func(e corev1.Event) bool { return strings.Contains(e.Message, text) })
 	})
 }
@@ -98,7 +101,7 @@ func TestKueue_JobNeedsBothItsLockAndQuota(t *testing.T) {
 			}}
 			n.create(cron)
 			_, err := testEnv.Kubectl(t.Context(), "create", "job", "second", "--from=cronjob/second", "--namespace", n.namespace)
-			must(t, err)
+			fixture.Must(t, err)
 			n.awaitEvent("WaitingForLock", "first")
 			n.awaitRuns("plain")
 			n.finish("plain")

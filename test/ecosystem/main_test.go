@@ -9,10 +9,10 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const patience = 3 * time.Minute
@@ -30,30 +30,18 @@ func TestMain(m *testing.M) {
 func startController(t *testing.T) {
 	t.Helper()
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 }
 
 func createLock(t *testing.T, namespace, name string) {
 	t.Helper()
-	must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}))
+	fixture.Must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}))
 }
 
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	if wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, patience, true, func(context.Context) (bool, error) { return done(), nil }) != nil {
-		t.Fatal("timed out waiting until " + what)
-	}
-}
+var eventually = fixture.Poller{Interval: 200 * time.Millisecond, Timeout: patience}.Until
 
 // wordsIn returns the words that pods have appended to a file.
 func wordsIn(file string) []string {
 	text, _ := os.ReadFile(file) // there is none before the first pod
 	return strings.Fields(string(text))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
@@ -43,16 +44,16 @@ func newTerraform(t *testing.T, dir, namespace string) func(args ...string) stri
 func configure(t *testing.T, dir string, settings map[string]string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", "main.tf"))
-	must(t, err)
+	fixture.Must(t, err)
 	text = regexp.MustCompile(`# kubernetes_\w+`).ReplaceAllFunc(text, func(marker []byte) []byte { return []byte(settings[string(marker[2:])]) })
-	must(t, os.WriteFile(filepath.Join(dir, "main.tf"), text, 0o600))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "main.tf"), text, 0o600))
 }
 
 // documentedSettings returns the settings for each resource type in the integrations page.
 func documentedSettings(t *testing.T) map[string]string {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "integrations.md"))
-	must(t, err)
+	fixture.Must(t, err)
 	settings := map[string]string{}
 	for _, block := range regexp.MustCompile(`(?s)\nresource "(\w+)" "\w+" \{\n {2}# \.{3}\n(.*?\n)\}`).FindAllStringSubmatch(string(page), -1) {
 		settings[block[1]] = block[2]

@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/ui"
 )
 
@@ -29,13 +30,6 @@ func gated(ns, name string) *batchv1.Job {
 	return &batchv1.Job{ObjectMeta: metav1.ObjectMeta{
 		Namespace: ns, Name: name, Labels: map[string]string{v1alpha1.GatedLabel: "true"}, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"},
 	}}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // A Job that waits because no controller runs has no other reason that a user could find.
@@ -90,8 +84,8 @@ func TestBackend_NoController(t *testing.T) {
 			if _, is := c.object.(*v1alpha1.LockClaim); is {
 				into = b.claims
 			}
-			must(t, into.Replace([]any{c.object}, ""))
-			must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Status: c.status}}, ""))
+			fixture.Must(t, into.Replace([]any{c.object}, ""))
+			fixture.Must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Status: c.status}}, ""))
 			said := strings.Join(b.View(ui.Query{}).Missing, "\n")
 			if c.want == "" && strings.Contains(said, "controller") || !strings.Contains(said, c.want) {
 				t.Errorf("says %q, want %q", said, c.want)
@@ -107,7 +101,7 @@ func TestBackend_PerKeyWaiterGetsNoCreateHint(t *testing.T) {
 	j := gated("billing", "nightly")
 	j.UID, j.Spec.Suspend, j.Annotations[v1alpha1.LockAnnotation] = "x", new(true), "orders.4711"
 	orders := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "orders", ResourceVersion: "7"}, Spec: v1alpha1.DistLockSpec{PerKey: true}}
-	must(t, errors.Join(b.jobs.Replace([]any{j}, ""), b.locks.Replace([]any{orders}, "")))
+	fixture.Must(t, errors.Join(b.jobs.Replace([]any{j}, ""), b.locks.Replace([]any{orders}, "")))
 	if found := b.View(ui.Query{Search: "nightly"}).Requests; len(found) != 1 || !strings.Contains(found[0].State, "for the controller to create this per-key lock") {
 		t.Errorf("found %+v", found)
 	}
@@ -117,8 +111,8 @@ func TestBackend_PerKeyWaiterGetsNoCreateHint(t *testing.T) {
 func TestBackend_MissingLockAndRunningWithoutLock(t *testing.T) {
 	b, typo, rogue := storedBoard(), gated("billing", "typo"), gated("billing", "rogue")
 	typo.Spec.Suspend, typo.Annotations[v1alpha1.LockAnnotation], rogue.Labels = new(true), "ledgr", nil
-	must(t, b.jobs.Replace([]any{typo, rogue}, ""))
-	must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, ""))
+	fixture.Must(t, b.jobs.Replace([]any{typo, rogue}, ""))
+	fixture.Must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, ""))
 	shown := strings.Join(b.View(ui.Query{}).Missing, "\n")
 	for _, want := range []string{"Job/typo. Did you mean ledger?", "without holding DistLock billing/ledger: Job/rogue"} {
 		if !strings.Contains(shown, want) {
@@ -132,7 +126,7 @@ func TestBackend_PerKeySearch(t *testing.T) {
 	t.Parallel()
 	b, hashed := storedBoard(), strings.Repeat("Long:", 30)
 	for _, key := range []string{"pi_3MtwBw", "user:42", hashed} {
-		must(t, b.locks.Add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: protocol.KeyName("orders", key)}}))
+		fixture.Must(t, b.locks.Add(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: protocol.KeyName("orders", key)}}))
 	}
 	for search, key := range map[string]string{"user:42": "user:42", "3mtw": "pi_3MtwBw", hashed: hashed} {
 		if found := b.View(ui.Query{Search: search}).Locks; len(found) != 1 || found[0].Name != protocol.KeyName("orders", key) {

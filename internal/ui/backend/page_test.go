@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/loopback"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/browser"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/ui"
 )
 
@@ -48,7 +49,7 @@ func storedLocks(n int) (locks, jobs []any) {
 func openBoard(t *testing.T, in *browser.Browser, of ui.Source) *browser.Page {
 	t.Helper()
 	listener, err := loopback.Listen(t.Context(), 0)
-	must(t, err)
+	fixture.Must(t, err)
 	go func() { _ = (&ui.Server{Source: of, Secret: "test"}).Serve(t.Context(), listener) }()
 	return in.Open(t, "http://"+listener.Addr().String()+"/#secret=test")
 }
@@ -58,7 +59,7 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 	b := storedBoard()
 	waits := gated("billing", "nightly-1")
 	waits.UID, waits.Spec.Suspend, waits.CreationTimestamp = "x", new(true), metav1.NewTime(time.Now().Add(-time.Hour))
-	must(t, errors.Join(b.jobs.Replace([]any{waits}, ""), b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, "")))
+	fixture.Must(t, errors.Join(b.jobs.Replace([]any{waits}, ""), b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, "")))
 	chromium := browser.Start(t)
 	p := openBoard(t, chromium, b)
 	p.Shows(t, "The controller is not serving DistLock billing/ledger", "kubectl get pods")
@@ -71,7 +72,7 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 	p.Capture(t, "nothing-found")
 	all := storedBoard()
 	all.namespace = ""
-	must(t, all.locks.Replace(nil, ""))
+	fixture.Must(t, all.locks.Replace(nil, ""))
 	p = openBoard(t, chromium, all)
 	p.Shows(t, "There are no locks in any namespace")
 	p.Until(t, "!document.body.innerText.includes('ui -A')")
@@ -84,7 +85,7 @@ func TestPage_FiveThousandChangingLocks_Slow(t *testing.T) {
 	p.Shows(t, "Loading locks")
 	for _, n := range []int{0, 10, 5000} {
 		locks, jobs := storedLocks(n)
-		must(t, errors.Join(b.jobs.Replace(jobs, ""), b.locks.Replace(locks, "")))
+		fixture.Must(t, errors.Join(b.jobs.Replace(jobs, ""), b.locks.Replace(locks, "")))
 		p.Until(t, fmt.Sprintf("document.querySelector('#all').textContent.replace(',', '') === '%d'", n))
 		p.Capture(t, fmt.Sprint(n))
 	}

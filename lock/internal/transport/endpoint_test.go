@@ -11,25 +11,20 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/cert"
-)
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
 
 // withCertificateFiles returns an Endpoint for which client-go starts goroutines with each transport.
 // Nothing is sent to it.
 func withCertificateFiles(t *testing.T) *Endpoint {
 	certificate, key, err := cert.GenerateSelfSignedCertKey("localhost", nil, nil)
-	must(t, err)
+	fixture.Must(t, err)
 	files := rest.TLSClientConfig{CertFile: filepath.Join(t.TempDir(), "crt"), KeyFile: filepath.Join(t.TempDir(), "key")}
-	must(t, os.WriteFile(files.CertFile, certificate, 0o600))
-	must(t, os.WriteFile(files.KeyFile, key, 0o600))
+	fixture.Must(t, os.WriteFile(files.CertFile, certificate, 0o600))
+	fixture.Must(t, os.WriteFile(files.KeyFile, key, 0o600))
 	e, err := NewEndpoint(&rest.Config{Host: "https://unused.invalid", TLSClientConfig: files}, "default")
-	must(t, err)
+	fixture.Must(t, err)
 	return e
 }
 
@@ -40,13 +35,13 @@ func TestConn_ClosedOrReplaced(t *testing.T) {
 	e, before := withCertificateFiles(t), runtime.NumGoroutine()
 	lifetime, end := context.WithCancel(t.Context())
 	r, err := NewRotating(lifetime, e)
-	must(t, err)
+	fixture.Must(t, err)
 	for range connections {
 		slow, done := r.Reserve()
 		r.Replace(slow)
 		done()
 		closed, err := e.Connect(nil)
-		must(t, err)
+		fixture.Must(t, err)
 		closed.Close()
 	}
 	end() // instead of waiting for the replaced connections' requests to time out

@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 )
 
@@ -18,15 +19,15 @@ import (
 func TestHub_TwoNamesForOneHub(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
-	must(t, east.AddHub("second", east.Hub(fleet.HubName)))
-	t.Cleanup(func() { must(t, os.Remove(east.Hub("second"))) })
+	fixture.Must(t, east.AddHub("second", east.Hub(fleet.HubName)))
+	t.Cleanup(func() { fixture.Must(t, os.Remove(east.Hub("second"))) })
 	other := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "journal"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{east.Name}}}
-	must(t, all.Hub.Client.Create(t.Context(), other.DeepCopy()))
+	fixture.Must(t, all.Hub.Client.Create(t.Context(), other.DeepCopy()))
 	other.Spec = v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "second"}}
-	must(t, east.Client.Create(t.Context(), other))
+	fixture.Must(t, east.Client.Create(t.Context(), other))
 	j := newJob(ns, "by-the-second-name", []string{"true"})
 	j.Annotations[v1alpha1.LockAnnotation] = other.Name
-	must(t, east.Client.Create(t.Context(), j))
+	fixture.Must(t, east.Client.Create(t.Context(), j))
 	untilJob(t, east, ns, j.Name, hasEnded)
 
 	jobIn(t, west, ns, "first", work(dir, "first"))

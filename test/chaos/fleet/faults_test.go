@@ -22,6 +22,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 )
 
@@ -92,10 +93,10 @@ func clusters() []*fleet.Cluster { return []*fleet.Cluster{all.Hub, east, west} 
 func createWork(t *testing.T, c *fleet.Cluster, ns, name, dir string) {
 	t.Helper()
 	self, err := os.Executable()
-	must(t, err)
+	fixture.Must(t, err)
 	j := newJob(ns, name, []string{self})
 	j.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: workEnv, Value: dir}}
-	must(t, c.Client.Create(t.Context(), j))
+	fixture.Must(t, c.Client.Create(t.Context(), j))
 }
 
 // makeTrouble returns what it has done.
@@ -144,7 +145,7 @@ func revoke(ctx context.Context, c *fleet.Cluster, ns string) bool {
 func judge(t *testing.T, log string) int {
 	t.Helper()
 	content, err := os.ReadFile(log)
-	must(t, err)
+	fixture.Must(t, err)
 	last, turns := int64(0), 0
 	for line := range strings.Lines(string(content)) {
 		what, text, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -24,6 +24,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 )
 
@@ -35,8 +36,8 @@ func shared(t *testing.T, atHub, here v1alpha1.DistLockSpec) string {
 	atHub.AllowedNamespaces = []string{east.Name, west.Name}
 	here.Hub = &v1alpha1.Hub{Name: fleet.HubName}
 	for c, spec := range map[*fleet.Cluster]v1alpha1.DistLockSpec{all.Hub: atHub, east: here, west: here} {
-		must(t, c.Client.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
-		must(t, c.Client.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: spec}))
+		fixture.Must(t, c.Client.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
+		fixture.Must(t, c.Client.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: spec}))
 	}
 	return ns
 }
@@ -49,7 +50,7 @@ func work(dir, name string) []string {
 
 func finish(t *testing.T, dir, name string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 }
 
 func jobIn(t *testing.T, c *fleet.Cluster, ns, name string, command []string, annotations ...string) *batchv1.Job {
@@ -58,7 +59,7 @@ func jobIn(t *testing.T, c *fleet.Cluster, ns, name string, command []string, an
 	for i := 0; i < len(annotations); i += 2 {
 		j.Annotations[annotations[i]] = annotations[i+1]
 	}
-	must(t, c.Client.Create(t.Context(), j))
+	fixture.Must(t, c.Client.Create(t.Context(), j))
 	return j
 }
 
@@ -78,15 +79,15 @@ func shell(t *testing.T, script string) {
 	config := clientcmdapi.NewConfig()
 	for name, c := range map[string]*fleet.Cluster{fleet.HubName: all.Hub, east.Name: east, west.Name: west} {
 		one, err := clientcmd.LoadFromFile(c.Kubeconfig())
-		must(t, err)
+		fixture.Must(t, err)
 		in := one.Contexts[one.CurrentContext]
 		config.Clusters[name], config.AuthInfos[name] = one.Clusters[in.Cluster], one.AuthInfos[in.AuthInfo]
 		config.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: name}
 	}
 	kubeconfig := filepath.Join(t.TempDir(), "config")
-	must(t, clientcmd.WriteToFile(*config, kubeconfig))
+	fixture.Must(t, clientcmd.WriteToFile(*config, kubeconfig))
 	programs, err := assets.Find(t.Context())
-	must(t, err)
+	fixture.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
 	cmd.Env = append(os.Environ(), "PATH="+programs+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+kubeconfig)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -113,7 +114,7 @@ func hasEnded(j *batchv1.Job) bool {
 func tokenOf(t *testing.T, j *batchv1.Job) int64 {
 	t.Helper()
 	token, err := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-	must(t, err)
+	fixture.Must(t, err)
 	return token
 }
 
@@ -161,12 +162,5 @@ func until[T client.Object](t *testing.T, c *fleet.Cluster, ns string, list clie
 			last.SetManagedFields(nil)
 			t.Fatalf("%s: %v; last seen: %+v", c.Name, errors.Join(errors.New("never as wanted"), ctx.Err()), last)
 		}
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

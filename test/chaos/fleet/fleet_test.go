@@ -20,6 +20,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -98,7 +99,7 @@ func TestHub_PromptHandover(t *testing.T) {
 		untilNothingIsLeft(t, ns)
 	}
 	var told eventsv1.EventList
-	must(t, east.Client.List(t.Context(), &told, client.InNamespace(ns)))
+	fixture.Must(t, east.Client.List(t.Context(), &told, client.InNamespace(ns)))
 	for _, e := range told.Items {
 		if e.Reason == "JobUpdateRefused" {
 			t.Errorf("nobody has refused anything, and %s is told: %s", e.Regarding.Name, e.Note)
@@ -122,7 +123,7 @@ func TestHub_OutageKeepsHoldersAndBlocksWaiters(t *testing.T) {
 	untilTold(t, west, ns, "Waiting for DistLock ledger")
 	for c, name := range map[*fleet.Cluster]string{east: "second", west: "third"} {
 		j := &batchv1.Job{}
-		must(t, c.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
+		fixture.Must(t, c.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
 		if !ptr.Deref(j.Spec.Suspend, false) {
 			t.Errorf("%s has started while the hub could not be reached", name)
 		}
@@ -143,7 +144,7 @@ func TestHub_RevokeStopsMemberJob(t *testing.T) {
 	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
+	fixture.Must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
 	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
 	untilToldWhy(t, east, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held")
@@ -162,10 +163,10 @@ func TestHub_NewKubeconfigCatchesUp(t *testing.T) {
 	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
 	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
 	east.Link.Cut(true)
-	must(t, all.Hub.Client.Delete(t.Context(), claim))
+	fixture.Must(t, all.Hub.Client.Delete(t.Context(), claim))
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	untilJob(t, west, ns, "second", runs)
-	must(t, all.Connect(t.Context(), east))
+	fixture.Must(t, all.Connect(t.Context(), east))
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) })
 	finish(t, dir, "second")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) > one })
@@ -176,9 +177,9 @@ func TestHub_LongPartitionStopsJobs(t *testing.T) {
 	// not parallel: it cuts off a cluster
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	l := &v1alpha1.DistLock{}
-	must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
+	fixture.Must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
 	l.Spec.Hub.LostAfterSeconds = ptr.To[int32](300)
-	must(t, east.Client.Update(t.Context(), l))
+	fixture.Must(t, east.Client.Update(t.Context(), l))
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
 	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
 	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
@@ -188,7 +189,7 @@ func TestHub_LongPartitionStopsJobs(t *testing.T) {
 	east.Link.Cut(true)
 	t.Cleanup(func() { east.Link.Cut(false) })
 	l = until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-	must(t, east.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil, // as if it was cut off then
+	fixture.Must(t, east.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil, // as if it was cut off then
 		`[{"op": "add", "path": "/status/holders/0/renewTime", "value": %q}]`, time.Now().Add(-301*time.Second).UTC().Format(metav1.RFC3339Micro)))))
 	untilTold(t, east, ns, "because this cluster has not reached hub main for 5m0s")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 0 })
@@ -205,7 +206,7 @@ func TestHub_MemberClaim(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "by-hand"}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
-	must(t, east.Client.Create(t.Context(), claim))
+	fixture.Must(t, east.Client.Create(t.Context(), claim))
 	reason := func(reason string) func(*v1alpha1.LockClaim) bool {
 		return func(c *v1alpha1.LockClaim) bool {
 			return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Reason == reason
@@ -218,7 +219,7 @@ func TestHub_MemberClaim(t *testing.T) {
 	})
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	untilTold(t, west, ns, "Waiting for DistLock ledger")
-	must(t, east.Client.Delete(t.Context(), claim))
+	fixture.Must(t, east.Client.Delete(t.Context(), claim))
 	untilJob(t, west, ns, "second", runs)
 	finish(t, dir, "second")
 }
@@ -228,10 +229,10 @@ func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 	// not parallel: it stops the hub's controller
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	c, err := lock.NewClient(all.Hub.Config(), lock.Namespace(ns))
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = c.Close(context.WithoutCancel(t.Context())) })
 	h, err := c.Acquire(t.Context(), "ledger", lock.Lease(time.Minute))
-	must(t, err)
+	fixture.Must(t, err)
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool {
 		return c.Spec.LockName == ns+"/ledger" && len(c.Status.Conditions) > 0
@@ -239,11 +240,11 @@ func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	goOn := all.Hub.Controller.Halt()
 	t.Cleanup(goOn)
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].LeaseDurationSeconds == nil
 	})
-	must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
+	fixture.Must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
 	goOn()
 	finish(t, dir, "first")
@@ -269,9 +270,9 @@ func TestHub_JobThatCannotGiveUpKeepsPosition(t *testing.T) {
 	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: ns}, Spec: admissionregistrationv1.ValidatingAdmissionPolicyBindingSpec{
 		PolicyName: ns, ValidationActions: []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny},
 	}}
-	must(t, east.Client.Create(t.Context(), policy))
-	must(t, east.Client.Create(t.Context(), binding))
-	must(t, east.AwaitPolicies(t.Context()))
+	fixture.Must(t, east.Client.Create(t.Context(), policy))
+	fixture.Must(t, east.Client.Create(t.Context(), binding))
+	fixture.Must(t, east.AwaitPolicies(t.Context()))
 	jobIn(t, east, ns, "gives-up", work(dir, "gives-up"), v1alpha1.WaitTimeoutAnnotation, "5s")
 	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
 	untilTold(t, east, ns, "Cannot be started or suspended")
@@ -279,7 +280,7 @@ func TestHub_JobThatCannotGiveUpKeepsPosition(t *testing.T) {
 	if err := all.Hub.Client.Get(t.Context(), client.ObjectKeyFromObject(claim), now); err != nil || now.UID != claim.UID {
 		t.Errorf("its claim at the hub is gone (%v), and the Job could still be started", err)
 	}
-	must(t, east.Client.Delete(t.Context(), binding))
+	fixture.Must(t, east.Client.Delete(t.Context(), binding))
 	untilJob(t, east, ns, "gives-up", func(j *batchv1.Job) bool {
 		return len(j.Status.Conditions) > 0 && j.Status.Conditions[len(j.Status.Conditions)-1].Type == batchv1.JobFailed
 	})
@@ -296,7 +297,7 @@ func TestHub_DeletedNamespaceReleasesClaims(t *testing.T) {
 	jobIn(t, east, ns, "waits", work(dir, "waits"))
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	jobIn(t, west, ns, "second", []string{"true"})
-	must(t, east.Client.Delete(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
+	fixture.Must(t, east.Client.Delete(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
 	untilJob(t, west, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 }
 
@@ -304,9 +305,9 @@ func TestHub_DeletedNamespaceReleasesClaims(t *testing.T) {
 func TestHub_MembersDoNotShareClaim(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
-	must(t, west.AddHub("copied", east.Hub(fleet.HubName)))
+	fixture.Must(t, west.AddHub("copied", east.Hub(fleet.HubName)))
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "copied"}}}
-	must(t, west.Client.Create(t.Context(), l))
+	fixture.Must(t, west.Client.Create(t.Context(), l))
 	jobIn(t, west, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
 	untilTold(t, west, ns, "hub copied: another cluster uses namespace east at the hub")
 }
@@ -328,7 +329,7 @@ func TestHub_NotConnected(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "nowhere"}}}
-	must(t, east.Client.Create(t.Context(), l))
+	fixture.Must(t, east.Client.Create(t.Context(), l))
 	jobIn(t, east, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
 	untilTold(t, east, ns, "hub nowhere has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs")
 }

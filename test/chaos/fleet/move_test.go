@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Tokens keep increasing when a lock moves to a hub.
@@ -18,18 +19,18 @@ func TestHub_TokensIncreaseAfterMove(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	l := &v1alpha1.DistLock{}
-	must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
+	fixture.Must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
 	l.Status.FencingToken, l.Status.Rules = 1_000_000, v1alpha1.StatusRules // it has lived here before
-	must(t, east.Client.Status().Update(t.Context(), l))
+	fixture.Must(t, east.Client.Status().Update(t.Context(), l))
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	untilTold(t, east, ns, "kubectl distlock raise --to 1000000")
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	untilJob(t, west, ns, "second", runs) // the lock is not held up
 	finish(t, dir, "second")
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
-	must(t, all.Hub.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
+	fixture.Must(t, all.Hub.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
 	l.Status.FencingToken = 1_000_000
-	must(t, all.Hub.Client.Status().Update(t.Context(), l))
+	fixture.Must(t, all.Hub.Client.Status().Update(t.Context(), l))
 	if token := tokenOf(t, untilJob(t, east, ns, "first", runs)); token <= 1_000_000 {
 		t.Errorf("token %d", token)
 	}
@@ -42,9 +43,9 @@ func TestHub_MoveAndMoveBack(t *testing.T) {
 	ns := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{})
 	move := strings.ReplaceAll(env.Commands(t, "docs/tasks/multi-cluster.md", "move"), "payments", ns)
 	l := &v1alpha1.DistLock{}
-	must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
+	fixture.Must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
 	l.Status.FencingToken, l.Status.Done, l.Status.Rules = 1_000_000, []string{"schema-41"}, v1alpha1.StatusRules // it has lived here before
-	must(t, east.Client.Status().Update(t.Context(), l))
+	fixture.Must(t, east.Client.Status().Update(t.Context(), l))
 	shell(t, move)
 	for _, work := range []string{"schema-41", "schema-42"} {
 		jobIn(t, west, ns, work, []string{"true"}, v1alpha1.OnceAnnotation, work)
@@ -55,7 +56,7 @@ func TestHub_MoveAndMoveBack(t *testing.T) {
 	one := tokenOf(t, untilJob(t, west, ns, "schema-42", hasEnded))
 	untilNothingIsLeft(t, ns)
 	shell(t, strings.Replace(move, "from=east to=main", "from=main to=east", 1))
-	must(t, east.Client.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"hub": null, "remember": 5}}`))))
+	fixture.Must(t, east.Client.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"hub": null, "remember": 5}}`))))
 	jobIn(t, east, ns, "again", []string{"true"}, v1alpha1.OnceAnnotation, "schema-42")
 	jobIn(t, east, ns, "next", []string{"true"})
 	if j := untilJob(t, east, ns, "again", hasEnded); j.Status.Succeeded > 0 {
@@ -105,16 +106,16 @@ func TestHub_RunOnceWithoutHubController(t *testing.T) {
 func TestHub_RunOnceClaimDeletedDuringOutage(t *testing.T) {
 	// not parallel: it cuts off a cluster
 	ns := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{})
-	must(t, east.Client.Create(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "first"}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger", Once: "pay-42"}}))
+	fixture.Must(t, east.Client.Create(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "first"}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger", Once: "pay-42"}}))
 	first := until(t, east, ns, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Status.FencingToken > 0 })
 	jobIn(t, west, ns, "second", []string{"false"}, v1alpha1.OnceAnnotation, "pay-42")
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	east.Link.Cut(true)
 	t.Cleanup(func() { east.Link.Cut(false) })
 	first.Annotations = map[string]string{v1alpha1.DoneAnnotation: "true"}
-	must(t, east.Client.Update(t.Context(), first))
+	fixture.Must(t, east.Client.Update(t.Context(), first))
 	until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Done) == 1 })
-	must(t, east.Client.Delete(t.Context(), first))
+	fixture.Must(t, east.Client.Delete(t.Context(), first))
 	east.Controller.Kill()
 	until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 	east.Link.Cut(false)

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // members is the number of etcd's members.
@@ -25,13 +26,13 @@ const members = 3
 func (s *stage) startControlPlane(t *testing.T) {
 	t.Helper()
 	dir := filepath.Join(t.ArtifactDir(), "cluster")
-	must(t, os.MkdirAll(filepath.Join(dir, "logs"), 0o700))
+	fixture.Must(t, os.MkdirAll(filepath.Join(dir, "logs"), 0o700))
 	var err error
 	s.disk, err = smallDisk(filepath.Join(dir, "etcd"))
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = syscall.Unmount(s.disk, syscall.MNT_DETACH) })
 	s.peers, err = newPeers(t.Context(), members)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(s.peers.close)
 	var starting sync.WaitGroup // together, because none is ready alone
 	errs := make([]error, members)
@@ -39,7 +40,7 @@ func (s *stage) startControlPlane(t *testing.T) {
 	t.Cleanup(s.killMembers)
 	for i := 1; i < members; i++ {
 		s.etcds[i], err = s.peers.member(t.Context(), i, dir)
-		must(t, err)
+		fixture.Must(t, err)
 		starting.Go(func() { errs[i] = s.etcds[i].Start(t.Context()) })
 	}
 	s.Env, errs[0] = env.Start(t.Context(), env.Pods, func(o *cluster.Options) {
@@ -47,13 +48,13 @@ func (s *stage) startControlPlane(t *testing.T) {
 		o.APIServerArgs = []string{"--etcd-compaction-interval=0"} // everything that was stored is read in the end
 	})
 	starting.Wait()
-	must(t, errors.Join(errs...))
-	t.Cleanup(func() { must(t, s.Stop()) })
+	fixture.Must(t, errors.Join(errs...))
+	t.Cleanup(func() { fixture.Must(t, s.Stop()) })
 	s.etcds[0] = s.Etcd
 	second, config, err := s.AnotherAPIServer(t.Context(), "kube-apiserver-2", s.peers.members[members-1].clients)
-	must(t, err)
+	fixture.Must(t, err)
 	s.second, s.servers = second, []*rest.Config{s.Config(), config}
-	must(t, second.Start(t.Context()))
+	fixture.Must(t, second.Start(t.Context()))
 }
 
 func (s *stage) killMembers() {

@@ -11,6 +11,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
@@ -26,11 +27,11 @@ const tooBusy = 2 * time.Second
 func (s *stage) judge(t *testing.T, injected []injected, found findings) findings {
 	t.Helper()
 	turns, err := history.Read(s.histories)
-	must(t, err)
+	fixture.Must(t, err)
 	registers, err := s.kept(t)
-	must(t, err)
+	fixture.Must(t, err)
 	versions, err := stored(t.Context(), s.EtcdURL(), s.namespace)
-	must(t, err)
+	fixture.Must(t, err)
 	each := atEachLock(turns, slots)
 	checked, unordered, undecided := s.order(t, withSlots(each))
 	found.incomplete = undecided
@@ -93,7 +94,7 @@ func (s *stage) order(t *testing.T, turns []*history.Turn) (checked int, broken,
 		picture := filepath.Join(t.ArtifactDir(), object+".html")
 		broken = append(broken, fmt.Sprintf("%s: no order explains what the processes saw: %s; see %s", object, result, picture))
 		_, info := porcupine.CheckOperationsVerbose(model, all, thinking) // this takes much longer
-		must(t, porcupine.VisualizePath(model, info, picture))
+		fixture.Must(t, porcupine.VisualizePath(model, info, picture))
 	}
 	return checked, broken, undecided
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
@@ -98,7 +99,7 @@ func run(t *testing.T, sc scenario) findings {
 	t.Helper()
 	s, into := newStage(t, sc), &record{}
 	s.keepReplicas(t)
-	must(t, s.play(t.Context(), sc, into))
+	fixture.Must(t, s.play(t.Context(), sc, into))
 	var found findings
 	if err := s.awaitNothingLeft(t.Context(), sc.patience); err != nil {
 		found.progress = []string{err.Error()}

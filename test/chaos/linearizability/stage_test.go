@@ -27,6 +27,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
@@ -86,11 +87,11 @@ type ground struct {
 func prepare(t *testing.T, name string, patches []patch) ground {
 	t.Helper()
 	dir := filepath.Join(cmp.Or(*built, t.TempDir()), name)
-	must(t, os.MkdirAll(dir, 0o700))
+	fixture.Must(t, os.MkdirAll(dir, 0o700))
 	flag, err := overlay(env.Root(t), dir, slices.Concat(always, patches))
-	must(t, err)
+	fixture.Must(t, err)
 	_, err = faults.BuildController(t.Context(), dir, flag)
-	must(t, err)
+	fixture.Must(t, err)
 	for program, source := range map[string]string{"worker": "test/chaos/linearizability/worker", "kubectl-distlock": "cmd/kubectl-distlock"} {
 		build := exec.CommandContext(t.Context(), "go", "build", flag, "-o", filepath.Join(dir, program), ".")
 		build.Dir = filepath.Join(env.Root(t), source)
@@ -108,22 +109,15 @@ func newStage(t *testing.T, sc scenario) *stage {
 	s := &stage{
 		ground: sc.ground, tree: env.Root(t), seed: sc.seed, histories: t.ArtifactDir(), namespace: "shared",
 	}
-	must(t, s.createTables(t.Context()))
+	fixture.Must(t, s.createTables(t.Context()))
 	s.startControlPlane(t)
 	s.admin = &faults.Admin{Client: s.Client(), Namespace: s.namespace, Dice: faults.NewDice(s.seed, 1000)}
-	must(t, s.createObjects(t.Context()))
-	must(t, s.addProxies())
-	must(t, s.addReplicas(t.Context()))
-	must(t, s.addWorkers(t.Context()))
+	fixture.Must(t, s.createObjects(t.Context()))
+	fixture.Must(t, s.addProxies())
+	fixture.Must(t, s.addReplicas(t.Context()))
+	fixture.Must(t, s.addWorkers(t.Context()))
 	t.Cleanup(s.disconnect)
 	return s
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func (s *stage) createTables(ctx context.Context) error {

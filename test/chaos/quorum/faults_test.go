@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 var (
@@ -85,7 +86,7 @@ func makeTrouble(t *testing.T, programs []*program, dice *faults.Dice) string {
 			}
 		case 3:
 			freezes++
-			must(t, p.Signal(syscall.SIGSTOP))
+			fixture.Must(t, p.Signal(syscall.SIGSTOP))
 			frozen := p.Process
 			later(func() { _ = frozen.Signal(syscall.SIGCONT) }) // it may have been killed
 		case 4:
@@ -95,12 +96,12 @@ func makeTrouble(t *testing.T, programs []*program, dice *faults.Dice) string {
 		case 5:
 			restarts++
 			members[i].APIServer.Kill()
-			must(t, members[i].APIServer.Start(t.Context()))
+			fixture.Must(t, members[i].APIServer.Start(t.Context()))
 		case 6:
 			silences++
-			must(t, members[i].APIServer.Pause()) // it takes connections, and does not answer
+			fixture.Must(t, members[i].APIServer.Pause()) // it takes connections, and does not answer
 			faults.Pause(ctx, dice.Duration(2*lease))
-			must(t, members[i].APIServer.Resume())
+			fixture.Must(t, members[i].APIServer.Resume())
 		}
 	}
 	healing.Wait()

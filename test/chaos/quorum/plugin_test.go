@@ -12,6 +12,7 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The plugin runs a command under a quorum lock.
@@ -21,15 +22,15 @@ func TestQuorum_PluginRun(t *testing.T) {
 	all := clientcmdapi.NewConfig()
 	for i, cluster := range []string{"east", "west", "north"} {
 		config, err := clientcmd.LoadFromFile(s.kubeconfigs[i])
-		must(t, err)
+		fixture.Must(t, err)
 		in := config.Contexts[config.CurrentContext]
 		all.Clusters[cluster], all.AuthInfos[cluster] = config.Clusters[in.Cluster], config.AuthInfos[in.AuthInfo]
 		all.Contexts[cluster] = &clientcmdapi.Context{Cluster: cluster, AuthInfo: cluster}
 	}
 	kubeconfig, plugin := filepath.Join(dir, "kubeconfig"), filepath.Join(dir, "kubectl-distlock")
-	must(t, clientcmd.WriteToFile(*all, kubeconfig))
+	fixture.Must(t, clientcmd.WriteToFile(*all, kubeconfig))
 	tree, err := assets.Root()
-	must(t, err)
+	fixture.Must(t, err)
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", plugin, "./cmd/kubectl-distlock")
 	build.Dir = tree
 	if out, err := build.CombinedOutput(); err != nil {
@@ -58,18 +59,18 @@ func TestQuorum_PluginRun(t *testing.T) {
 		cmd, says := command("--contexts", "east,west,north", "--", "sh", "-c", "echo runs; read end"), &strings.Builder{}
 		cmd.Stderr = says
 		in, err := cmd.StdinPipe()
-		must(t, err)
+		fixture.Must(t, err)
 		out, err := cmd.StdoutPipe()
-		must(t, err)
-		must(t, cmd.Start())
+		fixture.Must(t, err)
+		fixture.Must(t, cmd.Start())
 		_, err = out.Read(make([]byte, len("runs")))
-		must(t, err)
+		fixture.Must(t, err)
 		s.links[0].Slow(time.Hour) // it stands still
 		defer s.links[0].Slow(0)
 		ends := time.Now()
 		_, err = in.Write([]byte("\n"))
-		must(t, err)
-		must(t, cmd.Wait())
+		fixture.Must(t, err)
+		fixture.Must(t, cmd.Wait())
 		if late := time.Since(ends); late > 5*time.Second || !strings.Contains(says.String(), "in east, ") || strings.Contains(says.String(), "in west, ") || strings.Contains(says.String(), "in north, ") {
 			t.Errorf("ends %v late, and says %s", late, says)
 		}
@@ -87,5 +88,5 @@ func TestQuorum_PluginRun(t *testing.T) {
 			t.Errorf("%v ends with %d: %s", args, code, out)
 		}
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 }

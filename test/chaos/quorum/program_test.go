@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -123,11 +124,11 @@ func newProgram(t *testing.T, dir, name string, number int) *program {
 func (p *program) start(t *testing.T) {
 	t.Helper()
 	self, err := os.Executable()
-	must(t, err)
+	fixture.Must(t, err)
 	cmd := exec.Command(self, p.arguments...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), programVariable+"="+p.dir), os.Stderr
 	p.Process, err = process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 }
 
 // notes returns what the program has noted.
@@ -137,7 +138,7 @@ func (p *program) notes(t *testing.T) string {
 	if os.IsNotExist(err) {
 		return ""
 	}
-	must(t, err)
+	fixture.Must(t, err)
 	return string(content)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -17,7 +18,7 @@ func acquire(t *testing.T, q *lock.Quorum, name string, opts ...lock.Option) *lo
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	h, err := q.Acquire(ctx, name, opts...)
-	must(t, err)
+	fixture.Must(t, err)
 	return h
 }
 
@@ -35,7 +36,7 @@ func TestQuorum_NextHolderHasGreaterToken(t *testing.T) {
 	t.Parallel()
 	name, q, other := newLock(t), newSite(t).quorum(t), newSite(t).quorum(t)
 	first := acquire(t, q, name)
-	must(t, first.Check(t.Context()))
+	fixture.Must(t, first.Check(t.Context()))
 	if _, err := other.Acquire(t.Context(), name, lock.Wait(2*time.Second)); !errors.Is(err, lock.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("beside a holder: %v", err)
 	}
@@ -49,9 +50,9 @@ func TestQuorum_NextHolderHasGreaterToken(t *testing.T) {
 		})
 	}()
 	until(t, "queued", func() bool { return members[0].waits(t, name) })
-	must(t, first.Release(t.Context()))
-	must(t, first.Release(t.Context()))
-	must(t, <-next)
+	fixture.Must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
+	fixture.Must(t, <-next)
 	until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
 	if err := first.Check(t.Context()); !errors.Is(err, lock.ErrNotHeld) {
 		t.Errorf("after its release: %v", err)
@@ -75,7 +76,7 @@ func TestQuorum_MinorityLostAndReacquired(t *testing.T) {
 			until(t, "taken back", func() bool { return holders(t, name) == 3 })
 			s.links[(away+1)%3].Cut(true)
 			until(t, "without the next one", func() bool { return h.Context().Err() != nil || heldAlone(t, h, name, away) })
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 		})
 	}
 }
@@ -95,7 +96,7 @@ func TestQuorum_TokensIncreaseAcrossMajorities(t *testing.T) {
 				t.Errorf("token %d after %d", h.Token(), last)
 			}
 			last = h.Token()
-			must(t, h.Release(t.Context()))
+			fixture.Must(t, h.Release(t.Context()))
 		}
 	}
 }
@@ -132,8 +133,8 @@ func TestQuorum_MajorityLost(t *testing.T) {
 	if err := h.Release(t.Context()); !errors.Is(err, lock.ErrNotHeld) {
 		t.Errorf("released: %v", err)
 	}
-	must(t, next.Check(t.Context()))
-	must(t, next.Release(t.Context()))
+	fixture.Must(t, next.Check(t.Context()))
+	fixture.Must(t, next.Release(t.Context()))
 }
 
 // A revocation in one cluster revokes the whole hold.
@@ -172,16 +173,16 @@ func TestQuorum_MinorityHolderDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	name, q, other := newLock(t), newSite(t).quorum(t), newSite(t).quorum(t)
 	alone, err := lock.NewClient(members[0].Config(), lock.Namespace("default"))
-	must(t, err)
-	defer func() { must(t, alone.Close(context.WithoutCancel(t.Context()))) }()
+	fixture.Must(t, err)
+	defer func() { fixture.Must(t, alone.Close(context.WithoutCancel(t.Context()))) }()
 	_, err = alone.Acquire(t.Context(), name)
-	must(t, err)
+	fixture.Must(t, err)
 	first := acquire(t, q, name)
 	got := make(chan *lock.QuorumHold)
 	go func() { got <- acquire(t, other, name, lock.Lease(5*time.Second)) }()
 	until(t, "queued", func() bool { return members[0].waits(t, name) })
-	must(t, first.Release(t.Context()))
-	must(t, (<-got).Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
+	fixture.Must(t, (<-got).Release(t.Context()))
 }
 
 // A request that cannot succeed is rejected immediately.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -17,8 +18,8 @@ func (c *member) backUp(t *testing.T) string {
 	t.Helper()
 	backup := filepath.Join(t.TempDir(), "etcd")
 	c.Etcd.Stop()
-	must(t, os.CopyFS(backup, os.DirFS(c.data())))
-	must(t, c.Etcd.Start(t.Context()))
+	fixture.Must(t, os.CopyFS(backup, os.DirFS(c.data())))
+	fixture.Must(t, c.Etcd.Start(t.Context()))
 	return backup
 }
 
@@ -27,10 +28,10 @@ func (c *member) restore(t *testing.T, backup string) {
 	t.Helper()
 	c.APIServer.Kill()
 	c.Etcd.Kill()
-	must(t, os.RemoveAll(c.data()))
-	must(t, os.CopyFS(c.data(), os.DirFS(backup)))
-	must(t, c.Etcd.Start(t.Context()))
-	must(t, c.APIServer.Start(t.Context()))
+	fixture.Must(t, os.RemoveAll(c.data()))
+	fixture.Must(t, os.CopyFS(c.data(), os.DirFS(backup)))
+	fixture.Must(t, c.Etcd.Start(t.Context()))
+	fixture.Must(t, c.APIServer.Start(t.Context()))
 }
 
 func (c *member) data() string { return filepath.Join(c.Dir(), "etcd") }
@@ -51,7 +52,7 @@ func TestQuorum_RestoreWithoutProcedure(t *testing.T) {
 		t.Errorf("the holders did not overlap: the first one is valid until %s, the second one until %s", first.ValidUntil(), second.ValidUntil())
 	}
 	t.Logf("two holders at a time, with the tokens %d and %d", first.Token(), second.Token())
-	must(t, second.Release(t.Context()))
+	fixture.Must(t, second.Release(t.Context()))
 	_ = first.Release(t.Context()) // the restored cluster does not know it
 }
 
@@ -84,11 +85,11 @@ func TestQuorum_RestoreWithProcedure(t *testing.T) {
 	if _, err := q.Acquire(t.Context(), name, lock.Wait(lease/2)); !errors.Is(err, lock.ErrHeld) {
 		t.Errorf("beside the first holder: %v", err)
 	}
-	must(t, first.Check(t.Context()))
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Check(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	second := acquire(t, q, name)
 	if second.Token() <= first.Token() {
 		t.Errorf("token %d after %d", second.Token(), first.Token())
 	}
-	must(t, second.Release(t.Context()))
+	fixture.Must(t, second.Release(t.Context()))
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/go-logr/logr"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/tools/clientcmd"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -26,6 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -126,9 +126,9 @@ func newLock(t *testing.T) string {
 	name := strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name()))
 	for i, c := range members {
 		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}}
-		must(t, c.client.Create(t.Context(), l))
+		fixture.Must(t, c.client.Create(t.Context(), l))
 		l.Status.FencingToken = int64(3-i) * 1_000_000
-		must(t, c.client.Status().Update(t.Context(), l))
+		fixture.Must(t, c.client.Status().Update(t.Context(), l))
 	}
 	return name
 }
@@ -136,25 +136,12 @@ func newLock(t *testing.T) string {
 func (c *member) read(t *testing.T, name string) *v1alpha1.DistLock {
 	t.Helper()
 	l := &v1alpha1.DistLock{}
-	must(t, c.client.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: name}, l))
+	fixture.Must(t, c.client.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: name}, l))
 	return l
 }
 
 // until waits until something is so.
-func until(t *testing.T, what string, isSo func() bool) {
-	t.Helper()
-	err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) { return isSo(), nil })
-	if err != nil {
-		t.Fatalf("never %s: %v", what, err)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var until = fixture.Poller{Interval: 50 * time.Millisecond, Timeout: patience}.Until
 
 // site is a place where programs run, with a link to each cluster.
 type site struct {
@@ -167,15 +154,15 @@ func newSite(t *testing.T) *site {
 	s, dir := &site{}, t.TempDir()
 	for i, c := range members {
 		config, err := clientcmd.LoadFromFile(c.Kubeconfig())
-		must(t, err)
+		fixture.Must(t, err)
 		for _, at := range config.Clusters {
 			s.links[i], err = fleet.NewLink(t.Context(), at.Server)
-			must(t, err)
+			fixture.Must(t, err)
 			at.Server = s.links[i].URL()
 		}
 		t.Cleanup(s.links[i].Close)
 		s.kubeconfigs[i] = filepath.Join(dir, fmt.Sprint(i))
-		must(t, clientcmd.WriteToFile(*config, s.kubeconfigs[i]))
+		fixture.Must(t, clientcmd.WriteToFile(*config, s.kubeconfigs[i]))
 	}
 	return s
 }
@@ -184,7 +171,7 @@ func newSite(t *testing.T) *site {
 func (s *site) quorum(t *testing.T) *lock.Quorum {
 	t.Helper()
 	q, stop, err := connect(s.kubeconfigs[:])
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() {
 		for _, l := range s.links {
 			l.Cut(false)
@@ -226,6 +213,6 @@ func connect(kubeconfigs []string) (q *lock.Quorum, stop func(context.Context) e
 func (c *member) waits(t *testing.T, name string) bool {
 	t.Helper()
 	claims := &v1alpha1.LockClaimList{}
-	must(t, c.client.List(t.Context(), claims))
+	fixture.Must(t, c.client.List(t.Context(), claims))
 	return slices.ContainsFunc(claims.Items, func(c v1alpha1.LockClaim) bool { return c.Spec.LockName == name })
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const (
@@ -73,8 +74,8 @@ func TestOutage_APIServerRestarts(t *testing.T) {
 			}
 
 			// This happens before all watches are back.
-			must(t, controlPlane.Client().Delete(t.Context(), claims[0]))
-			must(t, setPhase(t.Context(), pod, corev1.PodSucceeded))
+			fixture.Must(t, controlPlane.Client().Delete(t.Context(), claims[0]))
+			fixture.Must(t, setPhase(t.Context(), pod, corev1.PodSucceeded))
 			untilLock(t, ns, "claim", func(l *v1alpha1.DistLock) bool {
 				return len(l.Status.Holders) == 1 && l.Status.Holders[0].Owner == "claim/"+string(claims[1].UID)
 			})
@@ -83,7 +84,7 @@ func TestOutage_APIServerRestarts(t *testing.T) {
 			if (protocol.State{Status: after.Status}).Differs(protocol.State{Status: before.Status}) {
 				t.Errorf("before the restart %+v, after it %+v", before.Status, after.Status)
 			}
-			must(t, controlPlane.Client().Delete(t.Context(), claims[2]))
+			fixture.Must(t, controlPlane.Client().Delete(t.Context(), claims[2]))
 			untilLock(t, ns, "program", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 0 && len(l.Status.Holders) == 1 })
 		})
 	}
@@ -92,34 +93,27 @@ func TestOutage_APIServerRestarts(t *testing.T) {
 func startController(t *testing.T) {
 	t.Helper()
 	cfg, err := controlPlane.ControllerConfig(t.Context())
-	must(t, err)
+	fixture.Must(t, err)
 	r := controllers.New(clock.RealClock{})
 	mgr, err := ctrl.NewManager(cfg, ctrl.Options{
 		Scheme: env.Scheme(), Cache: r.CacheOptions(), Client: controllers.ClientOptions(),
 		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
 		Controller: config.Controller{SkipNameValidation: new(true)},
 	})
-	must(t, err)
+	fixture.Must(t, err)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	must(t, r.SetupWithManager(ctx, mgr))
+	fixture.Must(t, r.SetupWithManager(ctx, mgr))
 	done := make(chan error)
 	go func() { done <- mgr.Start(ctx) }()
 	t.Cleanup(func() {
 		stop()
-		must(t, <-done)
+		fixture.Must(t, <-done)
 	})
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func create(t *testing.T, o client.Object) {
 	t.Helper()
-	must(t, controlPlane.Client().Create(t.Context(), o))
+	fixture.Must(t, controlPlane.Client().Create(t.Context(), o))
 }
 
 func claimOn(t *testing.T, ns, name, lock string) *v1alpha1.LockClaim {
@@ -145,11 +139,11 @@ func takeLeased(t *testing.T, ns, name string) {
 	t.Helper()
 	l := untilLock(t, ns, name, func(*v1alpha1.DistLock) bool { return true })
 	s, err := protocol.StateOf(l)
-	must(t, err)
+	fixture.Must(t, err)
 	s, err = s.Grant(protocol.NewWaiter(s.Spec, "program", nil, nil, new(int32(lease)), nil), time.Now())
-	must(t, err)
+	fixture.Must(t, err)
 	l.Status = s.Status
-	must(t, controlPlane.Client().Status().Update(t.Context(), l))
+	fixture.Must(t, controlPlane.Client().Status().Update(t.Context(), l))
 }
 
 // untilLock reads a lock again and again until it is as wanted. A watch would end with the
@@ -173,8 +167,8 @@ func runningPod(t *testing.T, ns, job string) *corev1.Pod {
 		return len(pods.Items) == 1, err
 	}, func() any { return job + " has no pod" })
 	p := &pods.Items[0]
-	must(t, controlPlane.Client().SubResource("binding").Create(t.Context(), p.DeepCopy(), &corev1.Binding{Target: corev1.ObjectReference{Kind: "Node", Name: node}}))
-	must(t, setPhase(t.Context(), p, corev1.PodRunning))
+	fixture.Must(t, controlPlane.Client().SubResource("binding").Create(t.Context(), p.DeepCopy(), &corev1.Binding{Target: corev1.ObjectReference{Kind: "Node", Name: node}}))
+	fixture.Must(t, setPhase(t.Context(), p, corev1.PodRunning))
 	return p
 }
 

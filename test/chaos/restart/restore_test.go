@@ -11,6 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The same backup is restored twice. The second time, it doesn't have the tokens that were
@@ -19,14 +20,14 @@ func TestRestore_RaisedTokensExceedEarlierOnes(t *testing.T) {
 	ns, backup := controlPlane.Namespace(t), filepath.Join(t.TempDir(), "etcd")
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})
 	last := turn(t, ns, "ledger")
-	whileStopped(t, func(data string) { must(t, os.CopyFS(backup, os.DirFS(data))) })
+	whileStopped(t, func(data string) { fixture.Must(t, os.CopyFS(backup, os.DirFS(data))) })
 	for _, restore := range []string{"first", "second"} {
 		for range 10 {
 			last = turn(t, ns, "ledger")
 		}
 		whileStopped(t, func(data string) {
-			must(t, os.RemoveAll(data))
-			must(t, os.CopyFS(data, os.DirFS(backup)))
+			fixture.Must(t, os.RemoveAll(data))
+			fixture.Must(t, os.CopyFS(data, os.DirFS(backup)))
 		})
 		controlPlane.Shell(t, t.TempDir(), ns, env.Commands(t, "docs/operations/backup.md", "raise"))
 		next := turn(t, ns, "ledger")
@@ -44,9 +45,9 @@ func whileStopped(t *testing.T, do func(data string)) {
 	controlPlane.APIServer.Stop()
 	controlPlane.Etcd.Stop()
 	do(filepath.Join(controlPlane.Dir(), "etcd"))
-	must(t, controlPlane.Etcd.Start(t.Context()))
-	must(t, controlPlane.APIServer.Start(t.Context()))
-	must(t, controlPlane.ControllerManager.Start(t.Context()))
+	fixture.Must(t, controlPlane.Etcd.Start(t.Context()))
+	fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
+	fixture.Must(t, controlPlane.ControllerManager.Start(t.Context()))
 }
 
 // turn takes a lock and releases it. It returns the token.
@@ -55,11 +56,11 @@ func turn(t *testing.T, ns, name string) int64 {
 	takeLeased(t, ns, name)
 	l := untilLock(t, ns, name, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	s, err := protocol.StateOf(l)
-	must(t, err)
+	fixture.Must(t, err)
 	h := l.Status.Holders[0]
 	s, err = s.Release(h.Owner, h.FencingToken, 0, time.Now())
-	must(t, err)
+	fixture.Must(t, err)
 	l.Status = s.Status
-	must(t, controlPlane.Client().Status().Update(t.Context(), l))
+	fixture.Must(t, controlPlane.Client().Status().Update(t.Context(), l))
 	return h.FencingToken
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -26,32 +27,32 @@ import (
 func TestShutdown_BeforeCacheSync(t *testing.T) {
 	binary := env.BuildController(t)
 	kubeconfig, err := controlPlane.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
+	fixture.Must(t, err)
 	binding := &rbacv1.ClusterRoleBinding{ObjectMeta: metav1.ObjectMeta{Name: "distlock-manager-rolebinding"}}
-	must(t, controlPlane.Client().Get(t.Context(), types.NamespacedName{Name: binding.Name}, binding))
-	must(t, controlPlane.Client().Delete(t.Context(), binding))
+	fixture.Must(t, controlPlane.Client().Get(t.Context(), types.NamespacedName{Name: binding.Name}, binding))
+	fixture.Must(t, controlPlane.Client().Delete(t.Context(), binding))
 	t.Cleanup(func() {
 		binding.ResourceVersion, binding.UID = "", ""
-		must(t, controlPlane.Client().Create(context.WithoutCancel(t.Context()), binding))
+		fixture.Must(t, controlPlane.Client().Create(context.WithoutCancel(t.Context()), binding))
 	})
 	config, err := controlPlane.ControllerConfig(t.Context())
-	must(t, err)
+	fixture.Must(t, err)
 	account, err := client.New(config, client.Options{Scheme: env.Scheme()})
-	must(t, err)
+	fixture.Must(t, err)
 	eventually(t, func(ctx context.Context) (bool, error) { // its rights are gone a moment later
 		return apierrors.IsForbidden(account.List(ctx, &v1alpha1.DistLockList{})), nil
 	}, func() any { return "it may still list locks" })
 	log := filepath.Join(t.TempDir(), "log")
 	out, err := os.Create(log)
-	must(t, err)
+	fixture.Must(t, err)
 	defer func() { _ = out.Close() }()
 	cmd := exec.CommandContext(t.Context(), binary, "--leader-elect", "--health-probe-bind-address=0")
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	cmd.Stdout, cmd.Stderr = out, out
 	controller, err := process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(controller.Kill)
-	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		text, err := os.ReadFile(log)
 		return bytes.Contains(text, []byte("forbidden")), err
 	}))

@@ -21,6 +21,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Missing policies are reported, and the Jobs that the gate missed are adopted when they return.
@@ -187,7 +188,7 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: v1alpha1.ControllerNamespace, Name: "distlock-controller-manager.distlock.dev"}}
 	lease.Spec = coordinationv1.LeaseSpec{HolderIdentity: new("somebody else"), LeaseDurationSeconds: new(int32(3600)), RenewTime: &metav1.MicroTime{Time: time.Now()}}
 	leave := func() {
-		must(t, client.IgnoreNotFound(s.Client().Delete(context.WithoutCancel(t.Context()), lease.DeepCopy())))
+		fixture.Must(t, client.IgnoreNotFound(s.Client().Delete(context.WithoutCancel(t.Context()), lease.DeepCopy())))
 	}
 	leave()
 	s.create(lease)
@@ -204,7 +205,7 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	}
 	leave()
 	s.job("ungated", "taken in", takenIn)
-	must(t, os.WriteFile(end, nil, 0o600))
+	fixture.Must(t, os.WriteFile(end, nil, 0o600))
 	s.heldBy("ledger", gated)
 }
 
@@ -240,7 +241,7 @@ func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 	s.untilEvent(s.ns, "CronJob", "a", "NotTakenIn", "retrying")
 	s.untilEvent(s.ns, "Job", "gated", "WaitingForLock", "ungated")
 
-	must(t, s.Client().Delete(t.Context(), webhook))
+	fixture.Must(t, s.Client().Delete(t.Context(), webhook))
 	s.job("ungated", "taken in", takenIn)
 	until(s, cron, "handed down", handedDown)
 	s.heldBy("ledger", gated)
@@ -325,7 +326,7 @@ func TestPolicyWatch_EditedPolicy(t *testing.T) {
 	s := newStage(t, shared)
 	m := s.startManager()
 	m.untilReady()
-	t.Cleanup(func() { must(t, s.restore(context.WithoutCancel(t.Context()))) })
+	t.Cleanup(func() { fixture.Must(t, s.restore(context.WithoutCancel(t.Context()))) })
 	for _, r := range []struct{ name, kind, object, patch, want string }{
 		{"to be ignored when it fails", "mutatingadmissionpolicy", "distlock-gate-jobs",
 			`[{"op": "replace", "path": "/spec/failurePolicy", "value": "Ignore"}]`, "spec.failurePolicy"},

@@ -31,6 +31,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
@@ -111,7 +112,7 @@ func (s stage) cron(name, lock string, change ...func(*batchv1.CronJob)) *batchv
 
 func (s stage) create(o client.Object) {
 	s.t.Helper()
-	must(s.t, s.Client().Create(s.t.Context(), o))
+	fixture.Must(s.t, s.Client().Create(s.t.Context(), o))
 }
 
 // until reads an object again and again until it is as wanted.
@@ -168,7 +169,7 @@ func complete(j *batchv1.Job) bool {
 func (s stage) end(j *batchv1.Job) {
 	s.t.Helper()
 	s.job(j.Name, "running", running)
-	must(s.t, s.Client().Delete(s.t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationForeground)))
+	fixture.Must(s.t, s.Client().Delete(s.t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationForeground)))
 }
 
 // webhookThatIsDown returns a webhook that never answers. So the API server refuses each
@@ -233,13 +234,13 @@ func (s stage) deletePolicies() {
 		}
 	})
 	s.kubectl("delete", "-k", policyFolder(s.t), "--ignore-not-found")
-	must(s.t, s.AwaitPolicies(s.t.Context()))
+	fixture.Must(s.t, s.AwaitPolicies(s.t.Context()))
 }
 
 // restorePolicies creates the policies again, and returns when Jobs are gated.
 func (s stage) restorePolicies() {
 	s.t.Helper()
-	must(s.t, s.restore(s.t.Context()))
+	fixture.Must(s.t, s.restore(s.t.Context()))
 }
 
 func (s stage) restore(ctx context.Context) error {
@@ -257,7 +258,7 @@ func policyFolder(t *testing.T) string {
 func (s stage) kubectl(args ...string) string {
 	s.t.Helper()
 	out, err := s.Kubectl(s.t.Context(), args...)
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	return string(out)
 }
 
@@ -273,16 +274,16 @@ func (s stage) startManager() manager {
 	t.Helper()
 	dir := t.TempDir()
 	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
+	fixture.Must(t, err)
 	m := manager{t: t, log: filepath.Join(dir, "log"), probe: freeAddress(t)}
 	log, err := os.Create(m.log)
-	must(t, err)
+	fixture.Must(t, err)
 	defer func() { _ = log.Close() }() // the process has its own copy
 	cmd := exec.Command(env.BuildController(t), "--leader-elect", "--health-probe-bind-address="+m.probe)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	cmd.Stdout, cmd.Stderr = log, log
 	p, err := process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() {
 		p.Stop(10 * time.Second)
 		if t.Failed() {
@@ -295,7 +296,7 @@ func (s stage) startManager() manager {
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
+	fixture.Must(t, err)
 	defer func() { _ = l.Close() }()
 	return l.Addr().String()
 }
@@ -357,13 +358,6 @@ func (m manager) untilLogged(parts ...string) {
 func root(t *testing.T) string {
 	t.Helper()
 	dir, err := assets.Root()
-	must(t, err)
+	fixture.Must(t, err)
 	return dir
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -15,14 +15,15 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // If users delete dist/install.yaml, this deletes the CRDs, and so the locks, while the
 // controller still runs.
 func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	e, err := env.Start(t.Context(), env.Pods)
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Stop()) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
 	s := stage{e, t, e.Namespace(t)}
 	s.lock("ledger")
 	seen := s.startInProcess()
@@ -106,7 +107,7 @@ func (s stage) startInProcess() *requests {
 func (s stage) startWith(network func(http.RoundTripper) http.RoundTripper, change ...func(*ctrl.Options)) {
 	s.t.Helper()
 	cfg, err := s.ControllerConfig(s.t.Context())
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	cfg.Wrap(network)
 	controller := controllers.New(clock.RealClock{})
 	o := ctrl.Options{
@@ -118,13 +119,13 @@ func (s stage) startWith(network func(http.RoundTripper) http.RoundTripper, chan
 		f(&o)
 	}
 	mgr, err := ctrl.NewManager(cfg, o)
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(s.t.Context()))
-	must(s.t, controller.SetupWithManager(ctx, mgr))
+	fixture.Must(s.t, controller.SetupWithManager(ctx, mgr))
 	_, err = controller.WatchPolicies(ctx, mgr, &corev1.ObjectReference{
 		APIVersion: "v1", Kind: "ServiceAccount", Namespace: v1alpha1.ControllerNamespace, Name: v1alpha1.ControllerServiceAccount,
 	})
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	done := make(chan error, 1)
 	go func() { done <- mgr.Start(ctx) }()
 	s.t.Cleanup(func() {

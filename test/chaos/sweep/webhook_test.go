@@ -12,26 +12,27 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A webhook replica stays ready on managed clusters and during upgrades.
 func TestWebhook_StaysReady(t *testing.T) {
 	e, err := env.Start(t.Context())
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Stop()) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
 	e.StopGate()
 	s := stage{Env: e, t: t, ns: metav1.NamespaceDefault}
 	older, err := e.NeedsWebhook()
-	must(t, err)
+	fixture.Must(t, err)
 	if !older {
 		s.kubectl("delete", "mutatingadmissionpolicybindings", "--all")
-		must(t, e.InstallFrom(t.Context(), filepath.Join(root(t), "config", "older")))
+		fixture.Must(t, e.InstallFrom(t.Context(), filepath.Join(root(t), "config", "older")))
 	}
 	s.kubectl("patch", "mutatingwebhookconfiguration", "distlock-gate", `-p={"webhooks": [{"name": "gate-jobs.distlock.dev", "namespaceSelector":
 		{"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["kube-system"]}]}}]}`)
 	m := s.startManager()
 	m.untilReadyz("policies", http.StatusOK, "")
-	must(t, e.AwaitGate(t.Context()))
+	fixture.Must(t, e.AwaitGate(t.Context()))
 	if log := m.logged(); strings.Contains(log, "may start without their lock") {
 		t.Errorf("the selector is reported as a fault:\n%s", log)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // withEachHelm runs a test with `helm template` of Helm 3 and Helm 4.
@@ -33,7 +34,7 @@ func TestChart_DefaultKubeVersionDoesNotSelectGate(t *testing.T) {
 			if strings.Contains(out, "Kubernetes v1.20.0") { // built from source: pass the default of a Helm 3.22 release
 				out, err = render(append(strings.Fields(flags), env.Chart(t), "--kube-version=v1.37.0")...)
 			}
-			must(t, err)
+			fixture.Must(t, err)
 			if strings.Contains(out, "kind: MutatingWebhookConfiguration") != webhook || strings.Contains(out, "kind: MutatingAdmissionPolicy") == webhook {
 				t.Errorf("%q renders the wrong gate; want the webhook: %t", flags, webhook)
 			}
@@ -45,8 +46,8 @@ func TestChart_DefaultKubeVersionDoesNotSelectGate(t *testing.T) {
 func TestChart_Subchart(t *testing.T) {
 	withEachHelm(t, func(t *testing.T, render func(...string) (string, error)) {
 		parent := t.TempDir()
-		must(t, os.CopyFS(filepath.Join(parent, "charts", "distlock"), os.DirFS(env.Chart(t))))
-		must(t, os.WriteFile(filepath.Join(parent, "Chart.yaml"),
+		fixture.Must(t, os.CopyFS(filepath.Join(parent, "charts", "distlock"), os.DirFS(env.Chart(t))))
+		fixture.Must(t, os.WriteFile(filepath.Join(parent, "Chart.yaml"),
 			[]byte("apiVersion: v2\nname: platform\nversion: 1.0.0\ndependencies: [{name: distlock, version: 0.0.0, condition: distlock.enabled}]\n"), 0o600))
 		for _, c := range []struct{ values, want, unwanted string }{
 			{"enabled: true", "kind: Deployment", "Error:"},
@@ -57,7 +58,7 @@ func TestChart_Subchart(t *testing.T) {
 			{"serviceMonitor: {enabled: true}", "bearerTokenFile", "distlock-metrics-scraper"},
 			{"serviceMonitor: {enabled: true, tokenSecret: true}", "credentials: {name: distlock-metrics-scraper", "bearerTokenFile"},
 		} {
-			must(t, os.WriteFile(filepath.Join(parent, "values.yaml"), []byte("distlock: {"+c.values+"}\n"), 0o600))
+			fixture.Must(t, os.WriteFile(filepath.Join(parent, "values.yaml"), []byte("distlock: {"+c.values+"}\n"), 0o600))
 			if out, err := render(parent); !strings.Contains(out, c.want) || strings.Contains(out, c.unwanted) {
 				t.Errorf("%s: want %q without %q, got %.200s (%v)", c.values, c.want, c.unwanted, out, err)
 			}
@@ -74,7 +75,7 @@ func TestChart_Helm4AdoptsKubectlInstallation(t *testing.T) {
 	env.RequireMutatingPolicies(t, s.Cluster)
 	s.try = env.Helm4(t, s.Cluster)
 	_, err := s.Kubectl(t.Context(), "apply", "--server-side", "-f", filepath.Join(env.Root(t), "dist", "install.yaml"))
-	must(t, err)
+	fixture.Must(t, err)
 	s.helm("install", "distlock", env.Chart(t), "-n", "distlock-system", "--set=image.tag=1", "--take-ownership", "--force-conflicts")
 	s.helm("upgrade", "distlock", env.Chart(t), "-n", "distlock-system", "--set=image.tag=2,replicas=3", "--force-conflicts")
 	out, err := s.Kubectl(t.Context(), "get", "deployments", "-n", "distlock-system", "-o", "jsonpath={..image}")

@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -45,10 +46,10 @@ func newStage(t *testing.T) stage {
 	ctrl.SetLogger(logr.Discard())
 	env.Helm(t, nil) // or the test ends here
 	c, err := cluster.Start(t.Context(), cluster.Options{})
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Stop()) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, c.Stop()) })
 	admin, err := client.New(c.Config(), client.Options{Scheme: env.Scheme()})
-	must(t, err)
+	fixture.Must(t, err)
 	s := stage{Cluster: c, t: t, admin: admin, try: env.Helm(t, c)}
 	s.create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "work"}})
 	return s
@@ -57,20 +58,20 @@ func newStage(t *testing.T) stage {
 func (s stage) helm(args ...string) string {
 	s.t.Helper()
 	out, err := s.try(s.t.Context(), args...)
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	return out
 }
 
 func (s stage) create(o client.Object) {
 	s.t.Helper()
-	must(s.t, s.admin.Create(s.t.Context(), o))
+	fixture.Must(s.t, s.admin.Create(s.t.Context(), o))
 }
 
 // gates returns which gates are installed.
 func (s stage) gates() string {
 	s.t.Helper()
 	out, err := s.Kubectl(s.t.Context(), "get", "mutatingadmissionpolicybindings,mutatingwebhookconfigurations", "-o", "name")
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	var gates []string
 	if strings.Contains(string(out), "policybinding") {
 		gates = append(gates, "policy")
@@ -85,7 +86,7 @@ func (s stage) gates() string {
 func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 	s := newStage(t)
 	s.helm("install", "one", env.Chart(t), "--namespace=locks", "--create-namespace")
-	must(t, s.AwaitPolicies(t.Context()))
+	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	stop := s.startController("locks")
 	s.create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "work", Name: "ledger"}})
 	end := filepath.Join(t.TempDir(), "end")
@@ -123,10 +124,10 @@ func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 		t.Errorf("the CRDs of another release were changed: %s", out)
 	}
 	s.helm("install", "two", env.Chart(t), "--namespace=other", "--create-namespace", "--take-ownership")
-	must(t, s.AwaitPolicies(t.Context()))
+	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	defer s.startController("other")()
 	asBefore("another installation")
-	must(t, os.WriteFile(end, nil, 0o600))
+	fixture.Must(t, os.WriteFile(end, nil, 0o600))
 	second = s.until("second", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
 	if one, two := token(first), token(second); one == 0 || two <= one {
 		t.Errorf("the tokens are %d and %d", one, two)
@@ -151,11 +152,11 @@ func TestChart_GateSwitchWithoutGap(t *testing.T) {
 	upgrade("webhook", "policy webhook") // nobody serves it yet
 	_, err := s.Kubectl(t.Context(), "patch", "mutatingwebhookconfiguration", "distlock-gate", "--type=json",
 		`-p=[{"op": "add", "path": "/webhooks/0/clientConfig/caBundle", "value": "`+"LS0tLS1CRUdJTg=="+`"}]`)
-	must(t, err)
+	fixture.Must(t, err)
 	upgrade("webhook", "policy webhook") // the controller's pods are not ready
 	_, err = s.Kubectl(t.Context(), "patch", "deployment", "distlock-controller-manager", "--namespace=locks", "--subresource=status", "--type=merge",
 		`-p={"status": {"replicas": 1, "readyReplicas": 1}}`)
-	must(t, err)
+	fixture.Must(t, err)
 	upgrade("webhook", "webhook")
 	upgrade("auto", "policy webhook")
 	upgrade("auto", "policy")
@@ -165,15 +166,15 @@ func TestChart_GateSwitchWithoutGap(t *testing.T) {
 func (s stage) startController(namespace string) (stop func()) {
 	s.t.Helper()
 	kubeconfig, err := s.ServiceAccountKubeconfig(s.t.Context(), namespace, v1alpha1.ControllerServiceAccount)
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	log, err := os.Create(filepath.Join(s.t.TempDir(), "log"))
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	defer func() { _ = log.Close() }() // the process has its own copy
 	cmd := exec.Command(env.BuildController(s.t), "--leader-elect", "--health-probe-bind-address=0")
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	cmd.Stdout, cmd.Stderr = log, log
 	p, err := process.Start(cmd)
-	must(s.t, err)
+	fixture.Must(s.t, err)
 	s.t.Cleanup(func() {
 		p.Kill()
 		if text, err := os.ReadFile(log.Name()); s.t.Failed() {

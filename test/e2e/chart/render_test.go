@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Some templates are made by hand. With the default values, they must say the same as config/.
@@ -22,11 +23,11 @@ func TestChart_MatchesManifests(t *testing.T) {
 	helm := env.Helm(t, nil)
 	for version, file := range map[string]string{"v1.36.1": "install.yaml", "v1.35.9-gke.1": "install-older.yaml"} {
 		text, err := os.ReadFile(filepath.Join(env.Root(t), "dist", file))
-		must(t, err)
+		fixture.Must(t, err)
 		want := objects(t, string(text))
 		delete(want, "Namespace/distlock-system") // the user creates it
 		rendered, err := helm(t.Context(), "template", "any", env.Chart(t), "--namespace=distlock-system", "--kube-version="+version)
-		must(t, err)
+		fixture.Must(t, err)
 		got := objects(t, rendered)
 		for name, w := range want {
 			if g := got[name]; !reflect.DeepEqual(g, w) {
@@ -46,7 +47,7 @@ func objects(t *testing.T, text string) map[string]map[string]any {
 	all := map[string]map[string]any{}
 	for document := range strings.SplitSeq(text, "\n---\n") {
 		var o unstructured.Unstructured
-		must(t, yaml.Unmarshal([]byte(document), &o.Object))
+		fixture.Must(t, yaml.Unmarshal([]byte(document), &o.Object))
 		if o.Object == nil {
 			continue
 		}
@@ -80,7 +81,7 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 	rendered := func(args ...string) string {
 		t.Helper()
 		out, err := helm(t.Context(), append([]string{"template", "any", env.Chart(t), "--kube-version=v1.37.1"}, args...)...)
-		must(t, err)
+		fixture.Must(t, err)
 		return out
 	}
 	plain := rendered()
@@ -159,28 +160,21 @@ func TestChart_InvalidValue(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // The chart and the Kustomize component must put the scope on the same objects.
 func TestChart_ScopeMatchesKustomize(t *testing.T) {
 	helm, dir := env.Helm(t, nil), t.TempDir()
 	programs, err := assets.Find(t.Context())
-	must(t, errors.Join(err, os.CopyFS(filepath.Join(dir, "config"), os.DirFS(filepath.Join(env.Root(t), "config")))))
+	fixture.Must(t, errors.Join(err, os.CopyFS(filepath.Join(dir, "config"), os.DirFS(filepath.Join(env.Root(t), "config")))))
 	script, _, _ := strings.Cut(env.Commands(t, "docs/operations/shared-clusters.md", "scope"), "kubectl apply")
 	for version, base := range map[string]string{"v1.36.1": "config/default", "v1.35.9": "config/older"} {
 		build := exec.CommandContext(t.Context(), "sh", "-euc", strings.ReplaceAll(script, "config/default", base)+`"$0"/kubectl kustomize scoped`, programs)
 		build.Dir = dir
 		text, err := build.Output()
-		must(t, err)
+		fixture.Must(t, err)
 		want := objects(t, string(text))
 		delete(want, "Namespace/distlock-system")
 		rendered, err := helm(t.Context(), "template", "any", env.Chart(t), "--namespace=distlock-system", "--kube-version="+version, "--set=namespaceSelector.matchLabels.locks=enabled")
-		must(t, err)
+		fixture.Must(t, err)
 		if !reflect.DeepEqual(objects(t, rendered), want) || strings.Count(string(text), "locks: enabled") < 9 {
 			t.Errorf("%s: the chart and the kustomization differ, or lack the scope", version)
 		}
@@ -189,7 +183,7 @@ func TestChart_ScopeMatchesKustomize(t *testing.T) {
 
 func TestChart_AlertThresholds(t *testing.T) {
 	rendered, err := env.Helm(t, nil)(t.Context(), "template", "any", env.Chart(t), "--set=alerts.enabled=true,alerts.heldLongSeconds=2592000")
-	must(t, err)
+	fixture.Must(t, err)
 	for _, want := range []string{"held_since_timestamp_seconds > 2592000 unless", "waiting_since_timestamp_seconds > 21600 unless"} {
 		if !strings.Contains(rendered, want) {
 			t.Errorf("the alerts lack %q", want)

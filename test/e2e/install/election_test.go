@@ -14,14 +14,15 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Each answer of the API server says in which queue the request has waited.
 func TestElection_NotDelayedByOtherRequests(t *testing.T) {
 	schema := &flowcontrolv1.FlowSchema{}
-	must(t, testEnv.Client().Get(t.Context(), client.ObjectKey{Name: "distlock-leader-election"}, schema))
+	fixture.Must(t, testEnv.Client().Get(t.Context(), client.ObjectKey{Name: "distlock-leader-election"}, schema))
 	config, err := testEnv.ControllerConfig(t.Context())
-	must(t, err)
+	fixture.Must(t, err)
 	line := ""
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper {
 		return roundTripper(func(req *http.Request) (*http.Response, error) {
@@ -33,7 +34,7 @@ func TestElection_NotDelayedByOtherRequests(t *testing.T) {
 		})
 	})
 	c, err := kubernetes.NewForConfig(rest.CopyConfig(config))
-	must(t, err)
+	fixture.Must(t, err)
 	err = wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		_, _ = c.CoordinationV1().Leases(v1alpha1.ControllerNamespace).Get(ctx, "distlock-controller-manager.distlock.dev", metav1.GetOptions{})
 		return line == string(schema.UID), nil

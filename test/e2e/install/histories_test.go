@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The controller may be upgraded before the CRDs.
@@ -18,7 +19,7 @@ func TestHistory_CRDMissing(t *testing.T) {
 	const said = "can't write LockHistories"
 	ns := testEnv.Namespace(t)
 	testEnv.Shell(t, env.Root(t), ns, "kubectl delete crd lockhistories.distlock.dev")
-	t.Cleanup(func() { must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
+	t.Cleanup(func() { fixture.Must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
 	controller, log := startController(t, v1alpha1.ControllerNamespace)
 	for _, lock := range []string{"ledger", "backup"} {
 		create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lock}})

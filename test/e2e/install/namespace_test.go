@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -24,11 +25,11 @@ func TestInstall_OtherNamespace(t *testing.T) {
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	const elsewhere = "locks" // as the page says
 	tree := t.TempDir()
-	must(t, os.CopyFS(filepath.Join(tree, "config"), os.DirFS(filepath.Join(env.Root(t), "config"))))
+	fixture.Must(t, os.CopyFS(filepath.Join(tree, "config"), os.DirFS(filepath.Join(env.Root(t), "config"))))
 	create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: elsewhere}})
 	testEnv.Shell(t, tree, elsewhere, env.Commands(t, "docs/getting-started/install.md", "namespace"))
-	must(t, testEnv.AwaitPolicies(t.Context()))
-	t.Cleanup(func() { must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
+	fixture.Must(t, testEnv.AwaitPolicies(t.Context()))
+	t.Cleanup(func() { fixture.Must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
 
 	untilRights(t, v1alpha1.ControllerNamespace, false)
 	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "installed in another namespace") {
@@ -56,10 +57,10 @@ func TestInstall_OtherNamespace(t *testing.T) {
 func untilRights(t *testing.T, namespace string, want bool) {
 	t.Helper()
 	config, err := testEnv.ServiceAccountConfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
+	fixture.Must(t, err)
 	account, err := client.New(config, client.Options{Scheme: env.Scheme()})
-	must(t, err)
-	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, err)
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		err := account.List(ctx, &v1alpha1.DistLockList{})
 		return (err == nil) == want, nil
 	}))
@@ -70,22 +71,22 @@ func untilRights(t *testing.T, namespace string, want bool) {
 func startController(t *testing.T, namespace string) (controller *process.Process, log func() string) {
 	t.Helper()
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
+	fixture.Must(t, err)
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	must(t, err)
+	fixture.Must(t, err)
 	cmd := exec.Command(env.BuildController(t), "--leader-elect", "--health-probe-bind-address=0")
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	cmd.Stdout, cmd.Stderr = file, file
 	controller, err = process.Start(cmd)
-	must(t, err)
-	must(t, file.Close())
+	fixture.Must(t, err)
+	fixture.Must(t, file.Close())
 	t.Cleanup(controller.Kill)
 	log = func() string {
 		text, err := os.ReadFile(file.Name())
-		must(t, err)
+		fixture.Must(t, err)
 		return string(text)
 	}
-	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		return controller.Exited() || strings.Contains(log(), "uccessfully acquired lease"), nil
 	}))
 	return controller, log

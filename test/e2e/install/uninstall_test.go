@@ -3,7 +3,6 @@ package install
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const patience = time.Minute
@@ -38,7 +38,7 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 		create(t, job(ns, name, lock))
 	}
 	paused := get(t, ns, "paused", func(*batchv1.Job) bool { return true })
-	must(t, testEnv.Client().Patch(t.Context(), paused, client.RawPatch("application/merge-patch+json", []byte(`{"spec":{"suspend":true}}`))))
+	fixture.Must(t, testEnv.Client().Patch(t.Context(), paused, client.RawPatch("application/merge-patch+json", []byte(`{"spec":{"suspend":true}}`))))
 	ordinary := get(t, ns, "ordinary", running)
 	holder := get(t, ns, "holder", running)
 	create(t, job(ns, "waiter", "ledger"))
@@ -47,7 +47,7 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	cron, run := lockedCronJob(t, ns)
 
 	t.Log(testEnv.Shell(t, env.Root(t), ns, env.Commands(t, "docs/getting-started/install.md", "uninstall")))
-	must(t, testEnv.AwaitPolicies(t.Context())) // they are gone a moment after their deletion
+	fixture.Must(t, testEnv.AwaitPolicies(t.Context())) // they are gone a moment after their deletion
 
 	for _, was := range []*batchv1.Job{ordinary, holder, waiter} {
 		now := get(t, ns, was.Name, func(*batchv1.Job) bool { return true })
@@ -70,7 +70,7 @@ func TestUninstall_LeavesJobsUnchanged(t *testing.T) {
 	get(t, ns, "later", running) // the annotation has no meaning now
 
 	testEnv.Shell(t, dir, ns, env.Commands(t, "docs/getting-started/install.md", "cleanup"))
-	must(t, testEnv.Client().Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
+	fixture.Must(t, testEnv.Client().Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
 	run = get(t, ns, run.Name, func(*batchv1.Job) bool { return true })
 	if copies := cron.Spec.JobTemplate.Spec.Template.Annotations; len(copies) > 0 || len(cron.Annotations) != 2 {
 		t.Errorf("the CronJob has %v, and its pod template %v", cron.Annotations, copies)
@@ -108,7 +108,7 @@ func job(ns, name, lock string) *batchv1.Job {
 
 func create(t *testing.T, o client.Object) {
 	t.Helper()
-	must(t, testEnv.Client().Create(t.Context(), o))
+	fixture.Must(t, testEnv.Client().Create(t.Context(), o))
 }
 
 // get waits until a Job is as wanted.
@@ -133,15 +133,8 @@ func running(j *batchv1.Job) bool { return !suspended(j) && ptr.Deref(j.Status.R
 func noFinalizers(t *testing.T, ns string) {
 	t.Helper()
 	out, err := testEnv.Kubectl(t.Context(), "get", "jobs,cronjobs,pods", "-n", ns, "-o", "jsonpath={range .items[*]}{.kind} {.metadata.name} {.metadata.finalizers}{\"\\n\"}{end}")
-	must(t, err)
+	fixture.Must(t, err)
 	if strings.Contains(string(out), "distlock") {
 		t.Errorf("finalizers: %s", out)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(fmt.Errorf("%w", err))
 	}
 }

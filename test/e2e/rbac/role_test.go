@@ -28,6 +28,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -44,7 +45,7 @@ const auditPolicy = `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitSt
 func TestControllerRole_LeastPrivilege(t *testing.T) {
 	dir := t.TempDir()
 	policy, log := filepath.Join(dir, "policy"), filepath.Join(dir, "log")
-	must(t, os.WriteFile(policy, []byte(auditPolicy), 0o600))
+	fixture.Must(t, os.WriteFile(policy, []byte(auditPolicy), 0o600))
 	e, err := env.Start(t.Context(), env.Pods, func(o *cluster.Options) {
 		// Without these features, a Job that has run is started again in the same way as
 		// before Kubernetes 1.36.
@@ -52,14 +53,14 @@ func TestControllerRole_LeastPrivilege(t *testing.T) {
 		o.APIServerArgs = []string{"--audit-policy-file=" + policy, "--audit-log-path=" + log, gates}
 		o.ControllerManagerArgs = []string{gates}
 	})
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Stop()) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
 	ns := e.Namespace(t)
 	run := func(script string) { t.Helper(); e.Shell(t, env.Root(t), ns, script) }
 
 	t.Log("what was annotated before the policies were there is taken in")
 	run("kubectl delete -k config/policy")
-	must(t, e.AwaitPolicies(t.Context()))
+	fixture.Must(t, e.AwaitPolicies(t.Context()))
 	run(apply(lock, cronJob, job("early", "ledger", "sleep 1000")))
 	metrics := startController(t, e)
 	until(t, log, func(used map[string]bool) bool { return used["distlock-manager-role: create events.k8s.io/events"] }) // it has created an event
@@ -151,19 +152,19 @@ func apply(objects ...string) string {
 func startController(t *testing.T, e *env.Env) string {
 	t.Helper()
 	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
+	fixture.Must(t, err)
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, listener.Close())
+	fixture.Must(t, err)
+	fixture.Must(t, listener.Close())
 	address := listener.Addr().String()
 	cmd := exec.Command(env.BuildController(t), "--leader-elect", "--health-probe-bind-address=0", "--metrics-bind-address="+address)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	must(t, err)
+	fixture.Must(t, err)
 	defer func() { _ = log.Close() }() // the process has its own copy
 	cmd.Stdout, cmd.Stderr = log, log
 	p, err := process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() {
 		p.Stop(10 * time.Second)
 		if text, err := os.ReadFile(log.Name()); t.Failed() {
@@ -178,14 +179,14 @@ func startController(t *testing.T, e *env.Env) string {
 func scrape(t *testing.T, e *env.Env, ns, address string) {
 	t.Helper()
 	config, err := e.ServiceAccountConfig(t.Context(), ns, "default")
-	must(t, err)
+	fixture.Must(t, err)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address+"/metrics", http.NoBody)
-	must(t, err)
+	fixture.Must(t, err)
 	req.Header.Set("Authorization", "Bearer "+config.BearerToken)
 	c := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // the controller has signed its certificate itself
 	resp, err := c.Do(req)
-	must(t, err)
-	must(t, resp.Body.Close())
+	fixture.Must(t, err)
+	fixture.Must(t, resp.Body.Close())
 	if resp.StatusCode != http.StatusForbidden {
 		t.Errorf("somebody who may not read metrics gets %s", resp.Status)
 	}
@@ -200,9 +201,9 @@ func rights(t *testing.T, e *env.Env) []string {
 		clusterBindings rbacv1.ClusterRoleBindingList
 		all             []string
 	)
-	must(t, errors.Join(e.Client().List(t.Context(), &bindings), e.Client().List(t.Context(), &clusterBindings)))
+	fixture.Must(t, errors.Join(e.Client().List(t.Context(), &bindings), e.Client().List(t.Context(), &clusterBindings)))
 	add := func(role client.Object, rules *[]rbacv1.PolicyRule) {
-		must(t, e.Client().Get(t.Context(), client.ObjectKeyFromObject(role), role))
+		fixture.Must(t, e.Client().Get(t.Context(), client.ObjectKeyFromObject(role), role))
 		for _, rule := range *rules {
 			for _, group := range rule.APIGroups {
 				for _, resource := range rule.Resources {
@@ -250,7 +251,7 @@ var allowedBy = regexp.MustCompile(`of (?:Cluster)?Role "([^"]*)"`)
 func usedRights(t *testing.T, log string) map[string]bool {
 	t.Helper()
 	text, err := os.ReadFile(log)
-	must(t, err)
+	fixture.Must(t, err)
 	used := map[string]bool{}
 	for line := range bytes.Lines(text) {
 		var e auditEvent
@@ -277,11 +278,4 @@ func usedRights(t *testing.T, log string) map[string]bool {
 // TestPerKey_IdleLockIsDeleted in controllers needs that right.
 func needed(used map[string]bool, right string) bool {
 	return used[right] || used[strings.Replace(right, ": list ", ": watch ", 1)] || right == "distlock-manager-role: delete distlock.dev/distlocks"
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // layouts are the ways in which a manifest can request the lock "jobs" in Shared mode.
@@ -40,7 +41,7 @@ func (s *stage) cronJob(t *testing.T, name string, own, jobs annotations) *batch
 // tryRun returns the request of a run that is created now, or why it is rejected.
 func (s *stage) tryRun(t *testing.T, cron *batchv1.CronJob) string {
 	t.Helper()
-	must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
+	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
 	template := cron.Spec.JobTemplate.DeepCopy()
 	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	job.Namespace, job.Name = cron.Namespace, "run"
@@ -65,11 +66,11 @@ func TestCronJobs_UpgradeAndRollback(t *testing.T) {
 			}
 		}
 	}
-	must(t, s.Install(t.Context(), env.Root(t)))
-	must(t, s.AwaitPolicies(t.Context()))
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
+	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	checkRuns("before the new controller")
 	moved.Annotations, moved.ResourceVersion = nil, "" // the request moves to the jobTemplate, which already has the old copies
-	must(t, s.admin.Update(t.Context(), moved))
+	fixture.Must(t, s.admin.Update(t.Context(), moved))
 	crons["moved"] = moved
 
 	stop := s.startController(t, "new", env.BuildController(t))
@@ -79,8 +80,8 @@ func TestCronJobs_UpgradeAndRollback(t *testing.T) {
 	checkRuns("after the conversion")
 	stop()
 
-	must(t, s.Install(t.Context(), s.tree))
-	must(t, s.AwaitPolicies(t.Context()))
+	fixture.Must(t, s.Install(t.Context(), s.tree))
+	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	checkRuns("before the old controller")
 	defer s.startController(t, "old", s.manager)()
 	s.until(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
@@ -102,10 +103,10 @@ func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	s := newStage(t, thirdRelease)
 	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}})
 	stored := s.checksItsToken(t, "stored")
-	must(t, s.Install(t.Context(), env.Root(t)))
-	must(t, s.AwaitPolicies(t.Context()))
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
+	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	stored.ResourceVersion, stored.Spec.Template.Spec.Containers[0].Env = "", []corev1.EnvVar{{Name: "A", Value: "a"}}
-	must(t, s.admin.Update(t.Context(), stored)) // an operator writes its containers back
+	fixture.Must(t, s.admin.Update(t.Context(), stored)) // an operator writes its containers back
 	skewed := s.checksItsToken(t, "skewed")
 	stop := s.startController(t, "old", s.manager)
 	for _, job := range []*batchv1.Job{stored, skewed} {
@@ -117,12 +118,12 @@ func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	stop()
 
 	s.checksItsToken(t, "rolled-back")
-	must(t, s.Install(t.Context(), s.tree))
+	fixture.Must(t, s.Install(t.Context(), s.tree))
 	pruned := &admissionregistrationv1.MutatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "distlock-gate-pods"}}
-	must(t, s.admin.Delete(t.Context(), pruned)) // as helm rollback does
-	must(t, s.AwaitPolicies(t.Context()))
+	fixture.Must(t, s.admin.Delete(t.Context(), pruned)) // as helm rollback does
+	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	defer s.startController(t, "rolled-back", s.manager)()
-	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		var events corev1.EventList
 		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "FailedCreate", "involvedObject.name": "rolled-back"})
 		return len(events.Items) > 0 && strings.Contains(events.Items[0].Message, "After a rollback of DistLock, recreate the Job"), err

@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 var lockSpecs = map[string]v1alpha1.DistLockSpec{
@@ -89,7 +90,7 @@ func upgradeEveryLockType(t *testing.T, s, hub *stage) {
 	before := s.stored(t)
 
 	for _, c := range []*stage{hub, s} {
-		must(t, c.Install(t.Context(), env.Root(t)))
+		fixture.Must(t, c.Install(t.Context(), env.Root(t)))
 	}
 	defer hub.startController(t, "new-hub", env.BuildController(t))()
 	defer s.startController(t, "new", env.BuildController(t), hubs)()
@@ -123,9 +124,9 @@ func (s *stage) join(t *testing.T, member string) string {
 	cmd := exec.CommandContext(t.Context(), s.plugin, "fleet", "join", member, "--kubeconfig", s.Kubeconfig())
 	cmd.Stderr = t.Output()
 	kubeconfig, err := cmd.Output()
-	must(t, err)
+	fixture.Must(t, err)
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "main"), kubeconfig, 0o600))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "main"), kubeconfig, 0o600))
 	return "--hubs=" + dir
 }
 
@@ -133,7 +134,7 @@ func (s *stage) join(t *testing.T, member string) string {
 func (s *stage) awaitLeader(t *testing.T) {
 	t.Helper()
 	s.jobOn(t, "without-a-lock")
-	must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		var events corev1.EventList
 		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "LockNotFound"})
 		return len(events.Items) > 0, err
@@ -167,7 +168,7 @@ func (s *stage) createJobs(t *testing.T, phase string) map[string]*batchv1.Job {
 func (s *stage) handOver(t *testing.T, phase string, holders, waiters map[string]*batchv1.Job) {
 	t.Helper()
 	for _, j := range waiters {
-		must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))
+		fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))
 		if tokenOf(j) != 0 {
 			t.Errorf("%s started while its lock was held", j.Name)
 		}
@@ -201,7 +202,7 @@ func (s *stage) runsOnce(t *testing.T, work string) bool {
 		"-n", s.namespace, "--kubeconfig", s.Kubeconfig(), "--", "echo", "ran")
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
-	must(t, err)
+	fixture.Must(t, err)
 	return strings.TrimSpace(string(out)) == "ran"
 }
 
@@ -209,7 +210,7 @@ func (s *stage) runsOnce(t *testing.T, work string) bool {
 func (s *stage) stored(t *testing.T) map[string][]any {
 	t.Helper()
 	var locks v1alpha1.DistLockList
-	must(t, s.admin.List(t.Context(), &locks, client.InNamespace(s.namespace)))
+	fixture.Must(t, s.admin.List(t.Context(), &locks, client.InNamespace(s.namespace)))
 	stored := map[string][]any{}
 	for _, l := range locks.Items {
 		stored[l.Name] = []any{l.Spec, l.Status.Holders, l.Status.FencingToken, l.Status.Slots, l.Status.Done}

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Every lock type has a holder and waiters while the documented rollback runs. The Jobs that the check reports are deleted first.
@@ -36,7 +37,7 @@ func TestRollback_EveryFeature(t *testing.T) {
 	waitingSinceBefore := s.createJobs(t, "mixed")
 	shipped := s.policies(t)
 
-	must(t, s.Install(t.Context(), env.Root(t)))
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	stop := s.startController(t, "new", env.BuildController(t), hubs)
 	s.awaitStart(t, old, nil)
 	shell := s.documentedShell(t)
@@ -53,11 +54,11 @@ func TestRollback_EveryFeature(t *testing.T) {
 	before := s.stored(t)
 
 	stop()
-	must(t, s.Install(t.Context(), s.tree))
+	fixture.Must(t, s.Install(t.Context(), s.tree))
 	defer s.startController(t, "old", s.manager, hubs)()
 	s.until(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
 	mustRun(t, shell, env.Commands(t, "docs/operations/upgrade.md", "prune"))
-	must(t, s.AwaitPolicies(t.Context()))
+	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	if left := s.policies(t); left != shipped {
 		t.Errorf("installed policies:\n%s\nwant:\n%s", left, shipped)
 	}
@@ -95,7 +96,7 @@ func (s *stage) useNewFeatures(t *testing.T, shell func(string) (string, error))
 func (s *stage) policies(t *testing.T) string {
 	t.Helper()
 	out, err := s.Kubectl(t.Context(), "get", "-o", "name", "validatingadmissionpolicies,validatingadmissionpolicybindings,mutatingadmissionpolicies,mutatingadmissionpolicybindings")
-	must(t, err)
+	fixture.Must(t, err)
 	return string(out)
 }
 
@@ -104,7 +105,7 @@ func (s *stage) documentedShell(t *testing.T) func(script string) (string, error
 	t.Helper()
 	programs, err := assets.Find(t.Context())
 	plugins := t.TempDir()
-	must(t, errors.Join(err, run(t.Context(), env.Root(t), "go", "build", "-ldflags=-s -w", "-o", plugins, "./cmd/kubectl-distlock")))
+	fixture.Must(t, errors.Join(err, run(t.Context(), env.Root(t), "go", "build", "-ldflags=-s -w", "-o", plugins, "./cmd/kubectl-distlock")))
 	return func(script string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
 		cmd.Dir, cmd.Env = s.tree, append(os.Environ(), "KUBECONFIG="+s.Kubeconfig(), "PATH="+programs+":"+plugins+":"+os.Getenv("PATH"))

@@ -11,13 +11,14 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A replica that ignores supersede groups keeps their order and starts no superseded Job.
 func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
 	s := newStage(t, secondRelease)
 	defer s.startController(t, "old", s.manager)()
-	must(t, s.Install(t.Context(), env.Root(t)))
+	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	stopNew := s.startController(t, "new", env.BuildController(t))
 	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "site"}})
 	create := func(name string, request annotations) *batchv1.Job {
@@ -39,7 +40,7 @@ func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
 	s.handOver(t, "holder", map[string]*batchv1.Job{"site": holder}, map[string]*batchv1.Job{"site": newest})
 	s.handOver(t, "newest", map[string]*batchv1.Job{"site": newest}, map[string]*batchv1.Job{"site": backup})
 	s.letGo(t, "backup")
-	must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(old), old))
+	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(old), old))
 	if tokenOf(old) != 0 {
 		t.Errorf("the superseded Job was started with token %d", tokenOf(old))
 	}

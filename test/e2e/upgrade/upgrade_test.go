@@ -26,6 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/compat"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
@@ -59,7 +60,7 @@ func released(t *testing.T, version string) *release {
 	if errors.Is(err, errNoHistory) {
 		suite.MissingTool(t, "version "+version, "run `git fetch --unshallow`")
 	}
-	must(t, err)
+	fixture.Must(t, err)
 	return old
 }
 
@@ -93,7 +94,7 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 	oldHolder := s.oldProgram(t, "old-holder")
 	one := s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }).Status.FencingToken
 
-	must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
+	fixture.Must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
 	stopNew := s.startController(t, "new", env.BuildController(t))
 	defer stopNew()
 	now := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
@@ -102,9 +103,9 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 	}
 	// The first release put no DISTLOCK_SLOT into its Jobs. They can still be applied with an empty env.
 	var waits batchv1.Job
-	must(t, s.admin.Get(t.Context(), client.ObjectKey{Namespace: s.namespace, Name: "second"}, &waits))
+	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKey{Namespace: s.namespace, Name: "second"}, &waits))
 	waits.Spec.Template.Spec.Containers[0].Env = nil
-	must(t, s.admin.Update(t.Context(), &waits))
+	fixture.Must(t, s.admin.Update(t.Context(), &waits))
 	s.letGo(t, "first") // either the old controller or the new one leads now; the next Job has the lock
 	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "second"
@@ -143,23 +144,23 @@ func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	s := newStage(t, firstRelease)
 	stopOld := s.startController(t, "old", s.manager)
-	must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
-	must(t, s.AwaitGate(t.Context()))
+	fixture.Must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
+	fixture.Must(t, s.AwaitGate(t.Context()))
 	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}})
 	both := s.job("both")
 	both.Annotations[v1alpha1.LockAnnotation] = "jobs,other"
 	s.create(t, both)
 	l := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
 	state, err := protocol.StateOf(l)
-	must(t, err)
+	fixture.Must(t, err)
 	waiter := protocol.JobRequest(l.Spec, both).Waiter
 	state, err = state.Acquire(waiter, time.Now()) // as this release does first
-	must(t, err)
+	fixture.Must(t, err)
 	l.Status = state.Status
-	must(t, s.admin.Status().Update(t.Context(), l))
+	fixture.Must(t, s.admin.Status().Update(t.Context(), l))
 	s.jobOn(t, "next")
 	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 }) // the old controller has looked
-	must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(both), both))
+	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(both), both))
 	if !*both.Spec.Suspend {
 		t.Error("it runs")
 	}
@@ -188,7 +189,7 @@ func TestUpgrade_HelmAdoptsFirstVersion(t *testing.T) {
 	before := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 
 	_, err := helm(t.Context(), "install", "locks", env.Chart(t), "--namespace="+v1alpha1.ControllerNamespace, "--take-ownership")
-	must(t, err)
+	fixture.Must(t, err)
 	defer s.startController(t, "new", env.BuildController(t))()
 	now := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
 	if !reflect.DeepEqual(now.Status.Holders, before.Status.Holders) || !reflect.DeepEqual(now.Status.Queue, before.Status.Queue) {
@@ -205,13 +206,13 @@ func newStage(t *testing.T, version string) *stage {
 	t.Helper()
 	old := released(t, version)
 	c, err := cluster.Start(t.Context(), cluster.Options{})
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Stop()) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, c.Stop()) })
 	env.RequireMutatingPolicies(t, c)
-	must(t, c.InstallFrom(t.Context(), filepath.Join(old.tree, "config", "default")))
-	must(t, c.AwaitGate(t.Context()))
+	fixture.Must(t, c.InstallFrom(t.Context(), filepath.Join(old.tree, "config", "default")))
+	fixture.Must(t, c.AwaitGate(t.Context()))
 	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
-	must(t, err)
+	fixture.Must(t, err)
 	s := &stage{Cluster: c, release: old, admin: admin, namespace: "work", dir: t.TempDir()}
 	s.create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}})
 	return s
@@ -220,10 +221,10 @@ func newStage(t *testing.T, version string) *stage {
 func (s *stage) startController(t *testing.T, name, program string, flags ...string) (stop func()) {
 	t.Helper()
 	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
+	fixture.Must(t, err)
 	log := filepath.Join(t.TempDir(), name+".log")
 	r, err := faults.NewReplica(t.Context(), program, kubeconfig, name, log)
-	must(t, err)
+	fixture.Must(t, err)
 	r.Args = append(r.Args, flags...)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error, 1)
@@ -233,7 +234,7 @@ func (s *stage) startController(t *testing.T, name, program string, flags ...str
 			t.Logf("the log of the %s controller (error %v):\n%s", name, err, text)
 		}
 	})
-	return func() { cancel(); must(t, <-ended) }
+	return func() { cancel(); fixture.Must(t, <-ended) }
 }
 
 func (s *stage) create(t *testing.T, o client.Object) {
@@ -241,7 +242,7 @@ func (s *stage) create(t *testing.T, o client.Object) {
 	if _, ok := o.(*corev1.Namespace); !ok && o.GetNamespace() == "" {
 		o.SetNamespace(s.namespace)
 	}
-	must(t, s.admin.Create(t.Context(), o))
+	fixture.Must(t, s.admin.Create(t.Context(), o))
 }
 
 // untilLetGo returns a command that runs until letGo is called with its name.
@@ -251,7 +252,7 @@ func (s *stage) untilLetGo(name string) []string {
 
 func (s *stage) letGo(t *testing.T, name string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(s.dir, name), nil, 0o600))
+	fixture.Must(t, os.WriteFile(filepath.Join(s.dir, name), nil, 0o600))
 }
 
 func (s *stage) jobOn(t *testing.T, name string) {
@@ -277,7 +278,7 @@ func (s *stage) oldProgram(t *testing.T, name string) *process.Process {
 	cmd := exec.Command(s.plugin, args...)
 	cmd.Stderr = os.Stderr
 	p, err := process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 	return p
 }
 
@@ -305,7 +306,7 @@ func (s *stage) untilLock(t *testing.T, name string, wanted func(*v1alpha1.DistL
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w, err := s.admin.Watch(ctx, &v1alpha1.DistLockList{}, client.InNamespace(s.namespace), client.MatchingFields{"metadata.name": name})
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	var last *v1alpha1.DistLock
 	for e := range w.ResultChan() {
@@ -317,11 +318,4 @@ func (s *stage) untilLock(t *testing.T, name string, wanted func(*v1alpha1.DistL
 	}
 	t.Fatalf("%s was never as wanted; last seen: %+v", name, last)
 	return nil
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 var (
@@ -26,11 +27,11 @@ var (
 func TestDockerfiles_SourcesInBuildContext(t *testing.T) {
 	tree := os.DirFS(env.Root(t))
 	dockerfiles, err := fs.Glob(tree, "*/*/Dockerfile")
-	must(t, err)
+	fixture.Must(t, err)
 	for _, name := range append(dockerfiles, "Dockerfile") {
 		t.Run(name, func(t *testing.T) {
 			text, err := fs.ReadFile(tree, name)
-			must(t, err)
+			fixture.Must(t, err)
 			stage := t.TempDir()
 			for _, instruction := range copyFromContext.FindAllStringSubmatch(string(text), -1) {
 				for source := range strings.FieldsSeq(instruction[1]) {
@@ -53,28 +54,21 @@ func TestDockerfiles_SourcesInBuildContext(t *testing.T) {
 func copyUnignored(t *testing.T, tree fs.FS, source, stage string) (files int) {
 	t.Helper()
 	text, err := fs.ReadFile(tree, ".dockerignore")
-	must(t, err)
+	fixture.Must(t, err)
 	patterns, err := ignorefile.ReadAll(bytes.NewReader(text))
-	must(t, err)
+	fixture.Must(t, err)
 	matcher, err := patternmatcher.New(patterns)
-	must(t, err)
-	must(t, fs.WalkDir(tree, source, func(path string, entry fs.DirEntry, err error) error {
-		must(t, err)
+	fixture.Must(t, err)
+	fixture.Must(t, fs.WalkDir(tree, source, func(path string, entry fs.DirEntry, err error) error {
+		fixture.Must(t, err)
 		if ignored, err := matcher.MatchesOrParentMatches(path); ignored || err != nil || entry.IsDir() {
 			return err
 		}
 		content, err := fs.ReadFile(tree, path)
-		must(t, err)
-		must(t, os.MkdirAll(filepath.Dir(filepath.Join(stage, path)), 0o700))
+		fixture.Must(t, err)
+		fixture.Must(t, os.MkdirAll(filepath.Dir(filepath.Join(stage, path)), 0o700))
 		files++
 		return os.WriteFile(filepath.Join(stage, path), content, 0o600)
 	}))
 	return files
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

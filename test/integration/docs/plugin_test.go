@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
@@ -16,7 +17,7 @@ import (
 func buildPlugin(t *testing.T) string {
 	t.Helper()
 	plugin, err := builtPlugin()
-	must(t, err)
+	fixture.Must(t, err)
 	return plugin
 }
 

@@ -11,17 +11,18 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func TestPolicyReference_ListsEachPolicy(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "reference", "policies.md"))
-	must(t, err)
+	fixture.Must(t, err)
 	listed := map[string]string{}
 	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|.*\\| (\\w+) \\|$").FindAllStringSubmatch(string(page), -1) {
 		listed["distlock-"+row[1]] = row[2]
 	}
 	shipped, err := policy.All(v1alpha1.ControllerNamespace)
-	must(t, err)
+	fixture.Must(t, err)
 	for _, o := range shipped {
 		var name string
 		var onFailure *admissionregistrationv1.FailurePolicyType

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const (
@@ -36,7 +37,7 @@ func TestQuickstart_Output(t *testing.T) {
 
 	shell(t, ns, withPlugin(t, create+env.Commands(t, quickstart, "start")))
 	wantSamples(t, ns, waiting)
-	must(t, os.WriteFile(finish, nil, 0o600))
+	fixture.Must(t, os.WriteFile(finish, nil, 0o600))
 	shell(t, ns, env.Commands(t, quickstart, "wait"))
 	wantSamples(t, ns, finished)
 	until(t, ns, `kubectl get distlock database -o jsonpath='{.status.holders}'`, "")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // withoutGate runs create while DistLock's policies and webhooks are not in effect.
@@ -18,15 +19,15 @@ func withoutGate(t *testing.T, create func()) {
 	t.Helper()
 	kinds := "mutatingwebhookconfigurations,validatingadmissionpolicybindings"
 	byWebhook, err := testEnv.NeedsWebhook()
-	must(t, err)
+	fixture.Must(t, err)
 	if !byWebhook {
 		kinds += ",mutatingadmissionpolicybindings"
 	}
 	kubectl(t, "delete", kinds, "--all")
-	must(t, testEnv.AwaitPolicies(t.Context()))
+	fixture.Must(t, testEnv.AwaitPolicies(t.Context()))
 	create()
-	must(t, testEnv.Install(t.Context(), env.Root(t)))
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.Install(t.Context(), env.Root(t)))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 }
 
 // The evicted pod of an adopted Job is retried although it exits with code 0, and its work is not recorded.
@@ -41,7 +42,7 @@ func TestAdoption_InterruptedWorkIsRetried_Slow(t *testing.T) {
 			if j.Annotations[v1alpha1.LockAnnotation] = "ledger." + name; name == "run-once" {
 				j.Annotations[v1alpha1.OnceAnnotation] = "schema-42"
 			}
-			must(t, admin.Create(t.Context(), j))
+			fixture.Must(t, admin.Create(t.Context(), j))
 		}
 	})
 	for _, name := range names {
@@ -49,7 +50,7 @@ func TestAdoption_InterruptedWorkIsRetried_Slow(t *testing.T) {
 			return p.Labels[batchv1.JobNameLabel] == name && p.Annotations[v1alpha1.TokenAnnotation] != "" && p.Status.Phase == corev1.PodRunning
 		})
 		testEnv.Shell(t, dir, ns, "until [ -e "+pod.Name+" ]; do sleep 0.05; done")
-		must(t, admin.SubResource("eviction").Create(t.Context(), pod, &policyv1.Eviction{}))
+		fixture.Must(t, admin.SubResource("eviction").Create(t.Context(), pod, &policyv1.Eviction{}))
 		if j := untilJob(t, ns, name, func(j *batchv1.Job) bool { return settled(j) || j.Status.Failed == 1 }); settled(j) {
 			t.Errorf("the interrupted Job %s has finished: %+v", name, j.Status)
 		}
@@ -88,7 +89,7 @@ func TestAdoption_InvalidRequestIsNotStarted_Slow(t *testing.T) {
 func TestAdoption_RunOfACronJob_Slow(t *testing.T) {
 	ns := withLedger(t)
 	job := newJob(ns, "nightly", "sh", "-c", `[ -n "$DISTLOCK_FENCING_TOKEN" ] || sleep 1000`)
-	must(t, admin.Create(t.Context(), &batchv1.CronJob{ObjectMeta: job.ObjectMeta, Spec: batchv1.CronJobSpec{
+	fixture.Must(t, admin.Create(t.Context(), &batchv1.CronJob{ObjectMeta: job.ObjectMeta, Spec: batchv1.CronJobSpec{
 		Schedule: "0 0 1 1 *", Suspend: new(true), JobTemplate: batchv1.JobTemplateSpec{Spec: job.Spec},
 	}}))
 	withoutGate(t, func() {

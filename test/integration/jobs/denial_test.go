@@ -16,6 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A denial without a status code, as Kyverno sends it, reaches the controller as HTTP 400.
@@ -39,9 +41,9 @@ func TestJobUpdateRefused_WebhookWithoutAStatusCode(t *testing.T) {
 	}}}
 	release := hold(t, ns, "ledger")
 	job := jobOn(t, ns, "work", "true")
-	must(t, admin.Create(t.Context(), denier))
-	defer func() { must(t, admin.Delete(t.Context(), denier)) }()
-	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, admin.Create(t.Context(), denier))
+	defer func() { fixture.Must(t, admin.Delete(t.Context(), denier)) }()
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
 		return admin.Patch(ctx, job, client.MergeFrom(job), client.DryRunAll) != nil, nil
 	}))
 	release()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // health returns the results of hack/tools/gitops: Argo CD with and without the shipped health
@@ -26,7 +27,7 @@ func health(t *testing.T, kind string, o client.Object) string {
 	t.Helper()
 	o.GetObjectKind().SetGroupVersionKind(batchv1.SchemeGroupVersion.WithKind(kind))
 	manifest, err := json.Marshal(o)
-	must(t, err)
+	fixture.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), env.Tool(t, "gitops"), filepath.Join(env.Root(t), "config"))
 	cmd.Stdin = bytes.NewReader(manifest)
 	out, err := cmd.CombinedOutput()
@@ -53,12 +54,12 @@ func TestGitOps_ArgoCDAndFluxHealth_Slow(t *testing.T) {
 	expect("waiting", queued, "Progressing Suspended InProgress Current")
 	expect("timed out", untilJob(t, ns, "late", settled), "Degraded Degraded Failed Failed")
 	versions, err := admin.Watch(t.Context(), &batchv1.JobList{}, client.InNamespace(ns), client.MatchingFields{"metadata.name": "hook"})
-	must(t, err)
+	fixture.Must(t, err)
 	defer versions.Stop()
 	release()
 	running := untilJob(t, ns, "hook", runs)
 	expect("running", running, "Progressing Progressing InProgress InProgress")
-	must(t, os.WriteFile(end, nil, 0o600))
+	fixture.Must(t, os.WriteFile(end, nil, 0o600))
 	expect("complete", untilJob(t, ns, "hook", settled), succeeded)
 	for e := range versions.ResultChan() {
 		j := e.Object.(*batchv1.Job)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // withEachHelm runs a test with `helm upgrade --install` of Helm 3 and Helm 4.
@@ -35,8 +36,8 @@ func TestHelm_ExampleChartMigratesOnce_Slow(t *testing.T) {
 			return deploy(append(flags, filepath.Join(env.Root(t), "examples", "helm-migration"),
 				fmt.Sprintf("--set=migration.schemaVersion=%d,migration.command={sh,-c,printf %[1]d >>%s}", version, log))...)
 		}
-		must(t, migrate(1))
-		must(t, migrate(1))
+		fixture.Must(t, migrate(1))
+		fixture.Must(t, migrate(1))
 		for _, timeout := range []string{"--timeout=2s", "--set=migration.waitTimeout=1s"} {
 			release := hold(t, ns, "database")
 			if migrate(2, timeout) == nil {
@@ -45,7 +46,7 @@ func TestHelm_ExampleChartMigratesOnce_Slow(t *testing.T) {
 			release()
 			hold(t, ns, "database")() // a leftover hook would run first
 		}
-		must(t, migrate(3))
+		fixture.Must(t, migrate(3))
 		if got, err := os.ReadFile(log); string(got) != "13" {
 			t.Errorf("the migrations %q ran, want 1 and 3 (%v)", got, err)
 		}
@@ -58,12 +59,12 @@ func TestHelm_AlreadyDoneJob_Slow(t *testing.T) {
 		chart, job := t.TempDir(), newJob(ns, "migration-{{.Release.Revision}}", "true")
 		job.APIVersion, job.Kind, job.Annotations[v1alpha1.OnceAnnotation] = "batch/v1", "Job", "schema-42"
 		manifest, err := yaml.Marshal(job)
-		must(t, err)
-		must(t, os.Mkdir(filepath.Join(chart, "templates"), 0o700))
-		must(t, os.WriteFile(filepath.Join(chart, "templates", "job.yaml"), manifest, 0o600))
-		must(t, os.WriteFile(filepath.Join(chart, "Chart.yaml"), []byte("apiVersion: v2\nname: app\nversion: 1.0.0\n"), 0o600))
+		fixture.Must(t, err)
+		fixture.Must(t, os.Mkdir(filepath.Join(chart, "templates"), 0o700))
+		fixture.Must(t, os.WriteFile(filepath.Join(chart, "templates", "job.yaml"), manifest, 0o600))
+		fixture.Must(t, os.WriteFile(filepath.Join(chart, "Chart.yaml"), []byte("apiVersion: v2\nname: app\nversion: 1.0.0\n"), 0o600))
 		for range 2 {
-			must(t, deploy(chart, "--wait", "--wait-for-jobs"))
+			fixture.Must(t, deploy(chart, "--wait", "--wait-for-jobs"))
 		}
 	})
 }

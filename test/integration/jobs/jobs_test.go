@@ -25,6 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -46,10 +47,10 @@ func TestMain(m *testing.M) {
 // Jobs run one at a time, and a revoked Job runs again.
 func TestJobs_MutualExclusionAndRevoke(t *testing.T) {
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
 	invariants.Enforce(t, admin, ns)
-	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
+	fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
 	if first := jobOn(t, ns, "first", "sleep", "1000"); !ptr.Deref(first.Spec.Suspend, false) {
 		t.Error("a Job with a lock was created, and is not suspended")
 	}
@@ -57,7 +58,7 @@ func TestJobs_MutualExclusionAndRevoke(t *testing.T) {
 	jobOn(t, ns, "second", "true")
 	l := until(t, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 
-	must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
+	fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
 	two := tokenOf(t, untilJob(t, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 }))
 	three := tokenOf(t, untilJob(t, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) != one }))
@@ -69,10 +70,10 @@ func TestJobs_MutualExclusionAndRevoke(t *testing.T) {
 // A Job that gives up waiting fails without a pod.
 func TestTimeout_JobFailsWithoutPod(t *testing.T) {
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
 	invariants.Enforce(t, admin, ns)
-	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
+	fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
 	jobOn(t, ns, "holder", "sleep", "1000")
 	untilJob(t, ns, "holder", runs)
 	for reason, asks := range map[string][2]string{
@@ -81,7 +82,7 @@ func TestTimeout_JobFailsWithoutPod(t *testing.T) {
 	} {
 		j := newJob(ns, strings.ToLower(reason), "true")
 		j.Annotations[asks[0]] = asks[1]
-		must(t, admin.Create(t.Context(), j))
+		fixture.Must(t, admin.Create(t.Context(), j))
 		failed := untilJob(t, ns, j.Name, func(j *batchv1.Job) bool {
 			return settled(j) && slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed && c.Reason == reason })
 		})
@@ -94,16 +95,16 @@ func TestTimeout_JobFailsWithoutPod(t *testing.T) {
 // A Job whose work is already done succeeds without a pod.
 func TestRunOnce_AlreadyDoneJobHasNoPod(t *testing.T) {
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
-	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5}}))
+	fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5}}))
 	for _, name := range []string{"first", "second", "indexed"} {
 		j := newJob(ns, name, "true")
 		j.Annotations[v1alpha1.OnceAnnotation] = "v1.2.3+abc"
 		if name == "indexed" {
 			j.Spec.CompletionMode, j.Spec.Completions = new(batchv1.IndexedCompletion), new(int32(3))
 		}
-		must(t, admin.Create(t.Context(), j))
+		fixture.Must(t, admin.Create(t.Context(), j))
 		ended := untilJob(t, ns, name, settled)
 		if !hasCondition(ended, batchv1.JobComplete) || hasCondition(ended, batchv1.JobSuspended) || ended.Status.Succeeded != *ended.Spec.Completions {
 			t.Errorf("%s does not look like a completed Job: %+v", name, ended.Status)
@@ -120,21 +121,21 @@ func TestRunOnce_AlreadyDoneJobHasNoPod(t *testing.T) {
 // A Job's pods learn what they were granted, for each lock type.
 func TestJobs_VariablesForEachLockType(t *testing.T) {
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns, shared := testEnv.Namespace(t), testEnv.Namespace(t)
 	for in, specs := range map[string]map[string]v1alpha1.DistLockSpec{
 		ns:     {"phones": {Slots: []string{"pixel"}}, "disk": {}, "network": {}, "orders": {PerKey: true}},
 		shared: {"ledger": {AllowedNamespaces: []string{ns}}},
 	} {
 		for name, spec := range specs {
-			must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: in, Name: name}, Spec: spec}))
+			fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: in, Name: name}, Spec: spec}))
 		}
 	}
 	for lock, slot := range map[string]string{"phones": "pixel", "disk,network": "", "orders.4711": "", shared + "/ledger": ""} {
 		j := newJob(ns, "job-"+strings.NewReplacer(",", "-", "/", "-").Replace(lock), "sh", "-c",
 			fmt.Sprintf(`[ "$DISTLOCK_NAME $DISTLOCK_SLOT" = "%s %s" ] && [ "$DISTLOCK_FENCING_TOKEN" -gt 0 ]`, lock, slot))
 		j.Annotations[v1alpha1.LockAnnotation], j.Spec.BackoffLimit = lock, ptr.To[int32](0)
-		must(t, admin.Create(t.Context(), j))
+		fixture.Must(t, admin.Create(t.Context(), j))
 		ended := untilJob(t, ns, j.Name, func(j *batchv1.Job) bool { return j.Status.Succeeded+j.Status.Failed > 0 })
 		if ended.Status.Succeeded != 1 {
 			t.Errorf("%s: the pod did not find what it got: %+v", lock, ended.Status)
@@ -145,22 +146,22 @@ func TestJobs_VariablesForEachLockType(t *testing.T) {
 // Somebody has applied config/default to an older Kubernetes, which refuses a part of it.
 func TestInstall_WrongGateReported_Slow(t *testing.T) {
 	older, err := testEnv.NeedsWebhook()
-	must(t, err)
+	fixture.Must(t, err)
 	if !older {
 		t.Skip("needs Kubernetes 1.35 or earlier, where config/default does not work")
 	}
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	_, err = testEnv.Kubectl(t.Context(), "delete", "mutatingwebhookconfiguration", policy.WebhookName)
-	must(t, err)
+	fixture.Must(t, err)
 	until(t, v1alpha1.ControllerNamespace, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
 		return strings.Contains(e.Note, "apply config/older instead of config/default")
 	})
-	must(t, testEnv.Install(t.Context(), env.Root(t)))
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.Install(t.Context(), env.Root(t)))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	// After the folder is applied again, the gate still works, because the manifests don't
 	// say which certificates to trust.
-	must(t, testEnv.Install(t.Context(), env.Root(t)))
+	fixture.Must(t, testEnv.Install(t.Context(), env.Root(t)))
 	jobOn(t, testEnv.Namespace(t), "job", "true")
 }
 
@@ -168,9 +169,9 @@ func TestInstall_WrongGateReported_Slow(t *testing.T) {
 func TestController_LogsReadiness(t *testing.T) {
 	testEnv.RunController(t)
 	byWebhook, err := testEnv.NeedsWebhook()
-	must(t, err)
+	fixture.Must(t, err)
 	pod := until(t, v1alpha1.ControllerNamespace, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
-	must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		log, err := os.ReadFile(testEnv.Pods.LogFile(pod, pod.Spec.Containers[0].Name))
 		return strings.Contains(string(log), "Starting workers") && strings.Contains(string(log), "Serving the webhook") == byWebhook, err
 	}))
@@ -180,16 +181,16 @@ func TestController_LogsReadiness(t *testing.T) {
 // If there is trouble with the controller, people want to pause their CronJobs.
 func TestCronJobs_SuspendWithoutController(t *testing.T) {
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
 	cron := &batchv1.CronJob{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "cron", Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
 		Spec:       batchv1.CronJobSpec{Schedule: "0 0 1 1 *", JobTemplate: batchv1.JobTemplateSpec{Spec: newJob(ns, "job", "true").Spec}},
 	}
-	must(t, admin.Create(t.Context(), cron))
+	fixture.Must(t, admin.Create(t.Context(), cron))
 	_, err := testEnv.Kubectl(t.Context(), "delete", "pods", "--all", "-n", v1alpha1.ControllerNamespace)
-	must(t, err)
-	must(t, admin.Patch(t.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"suspend": true}}`))))
+	fixture.Must(t, err)
+	fixture.Must(t, admin.Patch(t.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"suspend": true}}`))))
 }
 
 func runs(j *batchv1.Job) bool { return !ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 1 }
@@ -197,14 +198,14 @@ func runs(j *batchv1.Job) bool { return !ptr.Deref(j.Spec.Suspend, false) && j.S
 func tokenOf(t *testing.T, j *batchv1.Job) int64 {
 	t.Helper()
 	token, err := strconv.ParseInt(j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], 10, 64)
-	must(t, err)
+	fixture.Must(t, err)
 	return token
 }
 
 func jobOn(t *testing.T, ns, name string, command ...string) *batchv1.Job {
 	t.Helper()
 	j := newJob(ns, name, command...)
-	must(t, admin.Create(t.Context(), j))
+	fixture.Must(t, admin.Create(t.Context(), j))
 	return j
 }
 
@@ -229,7 +230,7 @@ func until[T client.Object](t *testing.T, ns string, list client.ObjectList, wan
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w, err := admin.Watch(ctx, list, client.InNamespace(ns))
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	var last T
 	for e := range w.ResultChan() {
@@ -241,11 +242,4 @@ func until[T client.Object](t *testing.T, ns string, list client.ObjectList, wan
 	}
 	t.Fatalf("none was ever as wanted; last seen: %+v", last)
 	return last
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -25,11 +26,11 @@ func endedAs(reason string) func(*batchv1.Job) bool {
 // The documented example runs only the backup and the fifth deploy.
 func TestSupersede_DocumentedExample(t *testing.T) {
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
 	invariants.Enforce(t, admin, ns)
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "supersede.md"))
-	must(t, err)
+	fixture.Must(t, err)
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	testEnv.Shell(t, t.TempDir(), ns, blocks[0][1])
 	for i := 1; i < 5; i++ {
@@ -48,15 +49,15 @@ func TestSupersede_DocumentedExample(t *testing.T) {
 // A successor starts after the canceled Job's pods have terminated.
 func TestSupersede_SuccessorWaitsForPods(t *testing.T) {
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns, busy := testEnv.Namespace(t), filepath.Join(t.TempDir(), "busy")
 	invariants.Enforce(t, admin, ns)
-	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}}))
+	fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}}))
 	create := func(name, script string) {
 		j := newJob(ns, name, "sh", "-c", script, busy)
 		j.Annotations[v1alpha1.SupersedeAnnotation], j.Annotations[v1alpha1.SupersedeRunningAnnotation] = "deploy", "true"
 		j.Spec.BackoffLimit, j.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int32(0)), new(int64(60))
-		must(t, admin.Create(t.Context(), j))
+		fixture.Must(t, admin.Create(t.Context(), j))
 	}
 	create("old", `trap 'sleep 2; rmdir "$0"; exit 0' TERM; mkdir "$0"; while :; do sleep 0.1; done`)
 	until(t, ns, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })

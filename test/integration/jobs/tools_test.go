@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
@@ -24,16 +25,16 @@ import (
 func withLedger(t *testing.T) string {
 	t.Helper()
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	ns := testEnv.Namespace(t)
-	must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5, PerKey: true}}))
+	fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, Spec: v1alpha1.DistLockSpec{Remember: 5, PerKey: true}}))
 	return ns
 }
 
 func kubectl(t *testing.T, args ...string) {
 	t.Helper()
 	_, err := testEnv.Kubectl(t.Context(), args...)
-	must(t, err)
+	fixture.Must(t, err)
 }
 
 // hasCondition reports whether the Job has a condition of this type, with any status.
@@ -51,7 +52,7 @@ func waiting(j *batchv1.Job) bool { return hasCondition(j, batchv1.JobSuspended)
 func podsIn(t *testing.T, ns string) []corev1.Pod {
 	t.Helper()
 	var pods corev1.PodList
-	must(t, admin.List(t.Context(), &pods, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), &pods, client.InNamespace(ns)))
 	return pods.Items
 }
 
@@ -60,16 +61,16 @@ func annotatedJob(t *testing.T, ns, name, key, value string, command ...string) 
 	t.Helper()
 	j := newJob(ns, name, command...)
 	j.Annotations[key] = value
-	must(t, admin.Create(t.Context(), j))
+	fixture.Must(t, admin.Create(t.Context(), j))
 }
 
 // hold acquires a lock until release is called.
 func hold(t *testing.T, ns, lock string) (release func()) {
 	t.Helper()
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "holder-"}, Spec: v1alpha1.LockClaimSpec{LockName: lock}}
-	must(t, admin.Create(t.Context(), claim))
+	fixture.Must(t, admin.Create(t.Context(), claim))
 	until(t, ns, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.UID == claim.UID && c.Status.FencingToken > 0 })
-	return func() { must(t, admin.Delete(t.Context(), claim)) }
+	return func() { fixture.Must(t, admin.Delete(t.Context(), claim)) }
 }
 
 // A resumed Job has no Suspended condition.
@@ -96,7 +97,7 @@ func TestRunOnce_EvictedPodExitsWithZero_Slow(t *testing.T) {
 			if outage {
 				kubectl(t, "delete", "pods", "--all", "-n", v1alpha1.ControllerNamespace)
 			}
-			must(t, admin.SubResource("eviction").Create(t.Context(), first, &policyv1.Eviction{}))
+			fixture.Must(t, admin.SubResource("eviction").Create(t.Context(), first, &policyv1.Eviction{}))
 			if err := admin.Status().Patch(t.Context(), first, client.RawPatch(types.MergePatchType, []byte(`{"status": {"phase": "Succeeded"}}`)), client.DryRunAll); err == nil && first.Status.Phase == corev1.PodSucceeded {
 				t.Error("the evicted pod can succeed")
 			}
@@ -134,7 +135,7 @@ func TestRestore_KeepsTokensAndRunOnceRecords_Slow(t *testing.T) {
 	delete(holder.Spec.Template.Labels, batchv1.ControllerUidLabel)
 	annotatedJob(t, target, "migration", v1alpha1.OnceAnnotation, "schema-42", "true")
 	untilJob(t, target, "migration", settled)
-	must(t, admin.Create(t.Context(), holder))
+	fixture.Must(t, admin.Create(t.Context(), holder))
 	if after := tokenOf(t, untilJob(t, target, "holder", runs)); before <= raised || after <= before {
 		t.Errorf("the token went from %d to %d", before, after)
 	}
@@ -153,17 +154,17 @@ func TestAdoption_WorkloadsFromBeforeTheGate_Slow(t *testing.T) {
 	hold(t, ns, "ledger")
 	withoutGate(t, func() {
 		typed := newJob(ns, "typed", "true")
-		must(t, admin.Create(t.Context(), &batchv1.CronJob{
+		fixture.Must(t, admin.Create(t.Context(), &batchv1.CronJob{
 			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "old"},
 			Spec:       batchv1.CronJobSpec{Schedule: "0 0 1 1 *", JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: typed.Annotations}, Spec: typed.Spec}},
 		}))
 		typed = newJob(ns, "typed", "true")
 		typed.Annotations[v1alpha1.IfHeldAnnotation], typed.Spec.Suspend = "skip", new(true)
-		must(t, admin.Create(t.Context(), typed))
+		fixture.Must(t, admin.Create(t.Context(), typed))
 	})
 
 	cron := until(t, ns, &batchv1.CronJobList{}, func(c *batchv1.CronJob) bool { return c.Generation > 1 })
-	must(t, admin.Create(t.Context(), &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "triggered"}, Spec: cron.Spec.JobTemplate.Spec}))
+	fixture.Must(t, admin.Create(t.Context(), &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "triggered"}, Spec: cron.Spec.JobTemplate.Spec}))
 	until(t, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 1 && l.Status.Queue[0].Ref.Name == "triggered"
 	})
@@ -174,7 +175,7 @@ func TestBackupRecipe_LimitsJobsAcrossNamespaces(t *testing.T) {
 	const job = `{"apiVersion": "batch/v1", "kind": "Job", "metadata": {"generateName": "backup-", "annotations": {"distlock.dev/lock": "locks/backups"}},
 		"spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "x", "command": ["sleep", "600"]}]}}}}`
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	out := testEnv.Shell(t, t.TempDir(), testEnv.Namespace(t), `kubectl create namespace team-a; kubectl create namespace team-b
 `+env.Commands(t, "docs/tasks/integrations.md", "backups")+`
 		for namespace in team-a team-b team-b; do echo '`+job+`' | kubectl create -n $namespace -f -; done

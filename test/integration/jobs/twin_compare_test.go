@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // inertAnnotation stands in for the lock annotation in the twin without a lock.
@@ -25,7 +26,7 @@ type allowlist map[string][]*regexp.Regexp
 func documentedDifferences(t *testing.T) allowlist {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "reference", "footprint.md"))
-	must(t, err)
+	fixture.Must(t, err)
 	allowed := allowlist{}
 	for _, row := range regexp.MustCompile(`(?m)^\| (Job|Run|CronJob|Pod) \| ([^|]+) \|`).FindAllStringSubmatch(string(page), -1) {
 		for _, field := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[2], -1) {
@@ -53,10 +54,10 @@ var generated = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|ku
 func (a allowlist) fieldsOf(t *testing.T, kind, namespace string, object any) []string {
 	t.Helper()
 	raw, err := json.Marshal(object)
-	must(t, err)
+	fixture.Must(t, err)
 	text := strings.NewReplacer(namespace, "NAMESPACE", inertAnnotation, v1alpha1.LockAnnotation).Replace(generated.ReplaceAllString(string(raw), "GENERATED"))
 	var tree any
-	must(t, json.Unmarshal([]byte(text), &tree))
+	fixture.Must(t, json.Unmarshal([]byte(text), &tree))
 	var lines []string
 	flatten("", tree, func(path string, value any) {
 		if !incidental.MatchString(path) && !slices.ContainsFunc(a[kind], func(r *regexp.Regexp) bool { return r.MatchString(path) }) {

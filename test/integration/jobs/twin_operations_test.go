@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // apply performs an operation on one twin, and returns the response.
@@ -36,9 +37,9 @@ func (p *twins) apply(operation string, s side, seed uint64) string {
 		return p.kubectl(s, "delete", p.kind, "work")
 	}
 	manifest, err := json.Marshal(p.manifest(s))
-	must(p.T, err)
+	fixture.Must(p.T, err)
 	file := filepath.Join(p.dir, "manifest.json")
-	must(p.T, os.WriteFile(file, manifest, 0o600))
+	fixture.Must(p.T, os.WriteFile(file, manifest, 0o600))
 	return p.kubectl(s, append(strings.Fields(operation), "--filename", file)...)
 }
 
@@ -85,8 +86,8 @@ func (p *twins) readModifyWrite(s side) error {
 func (p *twins) trigger(s side) string {
 	response, cron, job := p.kubectl(s, "create", "job", "work", "--from=cronjob/work"), &batchv1.CronJob{}, &batchv1.Job{}
 	key := client.ObjectKey{Namespace: s.namespace, Name: "work"}
-	must(p.T, admin.Get(p.Context(), key, cron))
-	must(p.T, admin.Get(p.Context(), key, job))
+	fixture.Must(p.T, admin.Get(p.Context(), key, cron))
+	fixture.Must(p.T, admin.Get(p.Context(), key, job))
 	wanted := cron.Annotations[v1alpha1.LockAnnotation]+cron.Spec.JobTemplate.Annotations[v1alpha1.LockAnnotation] != ""
 	if gated := job.Labels[v1alpha1.GatedLabel] != ""; gated != wanted {
 		p.Errorf("the CronJob requests a lock: %t, but its run is gated: %t", wanted, gated)

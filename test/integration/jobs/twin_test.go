@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 var (
@@ -44,7 +45,7 @@ type twins struct {
 // TestGate_Twins applies the same random operations to both twins. They may differ only as documented.
 func TestGate_Twins(t *testing.T) {
 	testEnv.RunController(t)
-	must(t, testEnv.AwaitGate(t.Context()))
+	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	allowed := documentedDifferences(t)
 	for seed := *firstTwinSeed; seed < *firstTwinSeed+*twinSeeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -54,7 +55,7 @@ func TestGate_Twins(t *testing.T) {
 				locked: side{testEnv.Namespace(t), v1alpha1.LockAnnotation}, plain: side{testEnv.Namespace(t), inertAnnotation},
 			}
 			p.template, p.metadata = randomTemplate(p.random, filepath.Join(p.dir, "end")), true
-			must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: p.locked.namespace, Name: "ledger"}}))
+			fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: p.locked.namespace, Name: "ledger"}}))
 			p.run()
 		})
 	}
@@ -76,7 +77,7 @@ func (p *twins) run() {
 		}
 		p.do(oneOf(p.random, "evict", "delete a pod", "label"))
 	}
-	must(p.T, os.WriteFile(filepath.Join(p.dir, "end"), nil, 0o600))
+	fixture.Must(p.T, os.WriteFile(filepath.Join(p.dir, "end"), nil, 0o600))
 	p.compare("the work has ended", func(j *batchv1.Job, running int) bool { return settled(j) && running == 0 })
 	p.do(oneOf(p.random, writes...))
 	p.do("delete")
@@ -123,9 +124,9 @@ func (p *twins) compare(after string, atRest func(job *batchv1.Job, running int)
 func (p *twins) observe(s side, atRest func(*batchv1.Job, int) bool) (lines []string, ready bool) {
 	var crons batchv1.CronJobList
 	var jobs, selected batchv1.JobList
-	must(p.T, admin.List(p.Context(), &crons, client.InNamespace(s.namespace)))
-	must(p.T, admin.List(p.Context(), &jobs, client.InNamespace(s.namespace)))
-	must(p.T, admin.List(p.Context(), &selected, client.InNamespace(s.namespace), client.MatchingLabels{"app": "a"}))
+	fixture.Must(p.T, admin.List(p.Context(), &crons, client.InNamespace(s.namespace)))
+	fixture.Must(p.T, admin.List(p.Context(), &jobs, client.InNamespace(s.namespace)))
+	fixture.Must(p.T, admin.List(p.Context(), &selected, client.InNamespace(s.namespace), client.MatchingLabels{"app": "a"}))
 	lines = []string{fmt.Sprint("app=a selects ", len(selected.Items))}
 	for _, cron := range crons.Items {
 		lines = append(lines, p.allowed.fieldsOf(p.T, "CronJob", s.namespace, cron)...)

@@ -10,6 +10,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
@@ -30,7 +31,7 @@ type rulesFile struct {
 func rules(t *testing.T) rulesFile {
 	t.Helper()
 	var r rulesFile
-	must(t, yaml.Unmarshal(read(t, "config", "prometheus", "rules.yaml"), &r))
+	fixture.Must(t, yaml.Unmarshal(read(t, "config", "prometheus", "rules.yaml"), &r))
 	if len(r.Spec.Groups) == 0 || len(r.Spec.Groups[0].Rules) == 0 {
 		t.Fatal("no alerts in config/prometheus/rules.yaml")
 	}
@@ -43,12 +44,12 @@ func TestAlerts_FireOnlyWhenExpected_Slow(t *testing.T) {
 	var whole struct {
 		Spec any `json:"spec"`
 	}
-	must(t, yaml.Unmarshal(read(t, "config", "prometheus", "rules.yaml"), &whole))
+	fixture.Must(t, yaml.Unmarshal(read(t, "config", "prometheus", "rules.yaml"), &whole))
 	plain, err := yaml.Marshal(whole.Spec)
-	must(t, err)
+	fixture.Must(t, err)
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "rules.yaml"), plain, 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), read(t, "test", "integration", "monitoring", "testdata", "alerts.yaml"), 0o600))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "rules.yaml"), plain, 0o600))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), read(t, "test", "integration", "monitoring", "testdata", "alerts.yaml"), 0o600))
 	for _, args := range [][]string{{"check", "rules", "--lint=all", "--lint-fatal", "rules.yaml"}, {"test", "rules", "alerts.yaml"}} {
 		cmd := exec.Command(promtool, args...)
 		cmd.Dir = dir
@@ -83,7 +84,7 @@ func TestAlerts_TestedAndDocumented(t *testing.T) {
 			} `json:"alert_rule_test"`
 		} `json:"tests"`
 	}
-	must(t, yaml.Unmarshal(read(t, "test", "integration", "monitoring", "testdata", "alerts.yaml"), &tests))
+	fixture.Must(t, yaml.Unmarshal(read(t, "test", "integration", "monitoring", "testdata", "alerts.yaml"), &tests))
 	fires, silent := map[string]bool{}, map[string]bool{}
 	for _, test := range tests.Tests {
 		for _, c := range test.Cases {

@@ -27,6 +27,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
@@ -37,8 +38,8 @@ const patience = 2 * time.Minute
 func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	e, err := env.Start(t.Context())
-	must(t, err)
-	t.Cleanup(func() { must(t, e.Stop()) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
 	ns := e.Namespace(t)
 	reader, stranger := account(t, e, ns, "reader", "distlock-metrics-reader"), account(t, e, ns, "stranger", "")
 	program := env.BuildController(t)
@@ -55,7 +56,7 @@ func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 		"one with the role":    {reader, http.StatusOK},
 	} {
 		code, body, err := leader.get(t.Context(), c.token)
-		must(t, err)
+		fixture.Must(t, err)
 		if code != c.want {
 			t.Errorf("%s gets %d, want %d", name, code, c.want)
 		}
@@ -64,8 +65,8 @@ func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 		}
 	}
 
-	must(t, e.Client().Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
-	must(t, e.Client().Create(t.Context(), &v1alpha1.LockClaim{
+	fixture.Must(t, e.Client().Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}}))
+	fixture.Must(t, e.Client().Create(t.Context(), &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "claim"}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"},
 	}))
 	held := func(s scrape) bool { return s.value("distlock_holds") == 1 }
@@ -104,17 +105,17 @@ func (s scrape) value(name string) float64 {
 // returns its token.
 func account(t *testing.T, e *env.Env, ns, name, role string) string {
 	t.Helper()
-	must(t, e.Client().Create(t.Context(), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}))
+	fixture.Must(t, e.Client().Create(t.Context(), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}}))
 	if role != "" {
 		binding := &rbacv1.ClusterRoleBinding{
 			ObjectMeta: metav1.ObjectMeta{Name: ns + "-" + name},
 			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role},
 			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: ns, Name: name}},
 		}
-		must(t, e.Client().Create(t.Context(), binding))
+		fixture.Must(t, e.Client().Create(t.Context(), binding))
 	}
 	config, err := e.ServiceAccountConfig(t.Context(), ns, name)
-	must(t, err)
+	fixture.Must(t, err)
 	return config.BearerToken
 }
 
@@ -127,17 +128,17 @@ type manager struct {
 func start(t *testing.T, e *env.Env, program string) *manager {
 	t.Helper()
 	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
+	fixture.Must(t, err)
 	address := freeAddress(t)
 	m := &manager{url: "https://" + address + "/metrics", log: filepath.Join(t.TempDir(), "log")}
 	log, err := os.Create(m.log)
-	must(t, err)
+	fixture.Must(t, err)
 	defer func() { _ = log.Close() }() // the process has its own copy
 	cmd := exec.Command(program, "--leader-elect", "--health-probe-bind-address=0", "--webhook-bind-address=0", "--metrics-bind-address="+address)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	cmd.Stdout, cmd.Stderr = log, log
 	m.Process, err = process.Start(cmd)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { m.Stop(10 * time.Second) })
 	return m
 }
@@ -145,8 +146,8 @@ func start(t *testing.T, e *env.Env, program string) *manager {
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, l.Close())
+	fixture.Must(t, err)
+	fixture.Must(t, l.Close())
 	return l.Addr().String()
 }
 

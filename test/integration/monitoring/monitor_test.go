@@ -9,12 +9,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The ServiceMonitor selects the metrics Service.
 func TestServiceMonitor_SelectsService(t *testing.T) {
 	var service corev1.Service
-	must(t, yaml.UnmarshalStrict(read(t, "config", "manager", "metrics_service.yaml"), &service))
+	fixture.Must(t, yaml.UnmarshalStrict(read(t, "config", "manager", "metrics_service.yaml"), &service))
 	var monitor struct {
 		Metadata metav1.ObjectMeta `json:"metadata"`
 		Spec     struct {
@@ -27,7 +29,7 @@ func TestServiceMonitor_SelectsService(t *testing.T) {
 			} `json:"endpoints"`
 		} `json:"spec"`
 	}
-	must(t, yaml.Unmarshal(read(t, "config", "prometheus", "monitor.yaml"), &monitor))
+	fixture.Must(t, yaml.Unmarshal(read(t, "config", "prometheus", "monitor.yaml"), &monitor))
 	if monitor.Metadata.Namespace != service.Namespace {
 		t.Errorf("it looks in namespace %s, the service is in %s", monitor.Metadata.Namespace, service.Namespace)
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 var (
@@ -68,7 +70,7 @@ func exprsOfDashboard(t *testing.T) []string {
 			} `json:"list"`
 		} `json:"templating"`
 	}
-	must(t, json.Unmarshal(read(t, "config", "grafana", "distlock.json"), &dashboard))
+	fixture.Must(t, json.Unmarshal(read(t, "config", "grafana", "distlock.json"), &dashboard))
 	var exprs []string
 	for _, p := range dashboard.Panels {
 		if p.Type != "row" && len(p.Targets) == 0 {

@@ -8,26 +8,20 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // read reads a file of the source tree.
 func read(t *testing.T, path ...string) []byte {
 	t.Helper()
 	content, err := os.ReadFile(inTree(t, path...))
-	must(t, err)
+	fixture.Must(t, err)
 	return content
 }
 
 func inTree(t *testing.T, path ...string) string {
 	t.Helper()
 	tree, err := assets.Root()
-	must(t, err)
+	fixture.Must(t, err)
 	return filepath.Join(append([]string{tree}, path...)...)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 type annotations = map[string]string
@@ -32,7 +33,7 @@ func runOf(t *testing.T, cron *batchv1.CronJob, edits ...edit) annotations {
 	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	job.Namespace, job.Name = cron.Namespace, "run"
 	adopted := requestIn(jobspec.WithInheritedRequest(job).Annotations)
-	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if !maps.Equal(adopted, requestIn(job.Annotations)) {
 		t.Errorf("the gate derives %v, and adoption %v", requestIn(job.Annotations), adopted)
 	}
@@ -74,11 +75,11 @@ func TestGateCronJobs_RunsFollowTheManifest(t *testing.T) {
 	for _, first := range layouts {
 		stored := newCronJob(ns)
 		stored.Annotations, stored.Spec.JobTemplate.Annotations = prefixed(first.own), prefixed(first.jobs)
-		must(t, author.Create(t.Context(), stored))
+		fixture.Must(t, author.Create(t.Context(), stored))
 		for _, next := range layouts {
 			cron := stored.DeepCopy()
 			cron.Annotations, cron.Spec.JobTemplate.Annotations = prefixed(next.own), prefixed(next.jobs)
-			must(t, author.Update(t.Context(), cron, client.DryRunAll))
+			fixture.Must(t, author.Update(t.Context(), cron, client.DryRunAll))
 			if got := requestIn(cron.Spec.JobTemplate.Annotations); !maps.Equal(got, next.jobs) {
 				t.Errorf("%v, then %v: the jobTemplate has %v", first, next, got)
 			}
@@ -92,7 +93,7 @@ func TestGateCronJobs_RunsFollowTheManifest(t *testing.T) {
 func TestGateJobs_EditedManualRunKeepsItsValues(t *testing.T) {
 	cron := newCronJob(newNamespace(t), lock("b"), annotate("distlock.dev/wait-timeout", "1h"))
 	cron.Annotations = prefixed(annotations{"lock": "a"})
-	must(t, author.Create(t.Context(), cron))
+	fixture.Must(t, author.Create(t.Context(), cron))
 	got := runOf(t, cron, lock("c"), func(j *batchv1.JobTemplateSpec) { delete(j.Annotations, "distlock.dev/wait-timeout") })
 	if !maps.Equal(got, annotations{"lock": "c"}) {
 		t.Errorf("the run requests %v", got)
@@ -101,10 +102,10 @@ func TestGateJobs_EditedManualRunKeepsItsValues(t *testing.T) {
 
 func TestGateJobs_ManualRunFromTheWholeTemplateHasNoWork(t *testing.T) {
 	cron := newCronJob(newNamespace(t), locked, annotate("distlock.dev/once", "report"))
-	must(t, author.Create(t.Context(), cron))
+	fixture.Must(t, author.Create(t.Context(), cron))
 	job := &batchv1.Job{ObjectMeta: cron.Spec.JobTemplate.ObjectMeta, Spec: cron.Spec.JobTemplate.Spec}
 	job.Namespace, job.Name = cron.Namespace, "monday"
-	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if work := request.FromJob(job).Work; work != "" {
 		t.Errorf("the run would be recorded as %q", work)
 	}
@@ -139,7 +140,7 @@ func TestReapply_CronJob(t *testing.T) {
 func TestWarnCronJobs_RequestInBothPlaces(t *testing.T) {
 	cron := newCronJob(newNamespace(t), lock("a"))
 	cron.Annotations = prefixed(annotations{"lock": "a"})
-	must(t, author.Create(t.Context(), cron))
+	fixture.Must(t, author.Create(t.Context(), cron))
 	for want, own := range map[string]annotations{
 		"": {"lock": "a", "mode": "Shared"},
 		"spec.jobTemplate.metadata.annotations[distlock.dev/lock]: is ignored": {"lock": "b"},
@@ -147,10 +148,10 @@ func TestWarnCronJobs_RequestInBothPlaces(t *testing.T) {
 	} {
 		var said warnings
 		warned, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, &said)
-		must(t, err)
+		fixture.Must(t, err)
 		next := cron.DeepCopy()
 		next.Annotations = prefixed(own)
-		must(t, warned.Update(t.Context(), next, client.DryRunAll))
+		fixture.Must(t, warned.Update(t.Context(), next, client.DryRunAll))
 		if got := strings.Join(said.all(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("with %v: got the warnings %q, want %q", own, got, want)
 		}
@@ -266,13 +267,13 @@ func TestGuardCronJobs_StatusWrite(t *testing.T) {
 func TestGateJobs_RunThatAlreadyNamesALock(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	cron.Annotations = prefixed(annotations{"lock": "a", "once": "bill"})
-	must(t, author.Create(t.Context(), cron))
+	fixture.Must(t, author.Create(t.Context(), cron))
 	if got := runOf(t, cron, func(j *batchv1.JobTemplateSpec) { j.Annotations = prefixed(annotations{"lock": "a"}) }); !maps.Equal(got, requestIn(cron.Annotations)) {
 		t.Errorf("a manual run with the same lock requests %v", got)
 	}
 	scheduled := newJob(cron.Namespace, lock("default"), annotate(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T00:00:00Z"))
 	scheduled.Spec, scheduled.OwnerReferences = cron.Spec.JobTemplate.Spec, []metav1.OwnerReference{*metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
-	must(t, author.Create(t.Context(), scheduled, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), scheduled, client.DryRunAll))
 	if got := requestIn(scheduled.Annotations); !maps.Equal(got, requestIn(cron.Annotations)) {
 		t.Errorf("a scheduled run with a default lock requests %v", got)
 	}
@@ -281,14 +282,14 @@ func TestGateJobs_RunThatAlreadyNamesALock(t *testing.T) {
 func TestKeepJobs_RunOfASplitCronJobIsWrittenBack(t *testing.T) {
 	cron := newCronJob(newNamespace(t), lock("b"))
 	cron.Annotations = prefixed(annotations{"lock": "a", "wait-timeout": "1h"})
-	must(t, author.Create(t.Context(), cron))
+	fixture.Must(t, author.Create(t.Context(), cron))
 	template := cron.Spec.JobTemplate.DeepCopy()
 	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	job.Namespace, job.Name = cron.Namespace, "run"
-	must(t, author.Create(t.Context(), job))
+	fixture.Must(t, author.Create(t.Context(), job))
 	again := job.DeepCopy()
 	again.ResourceVersion, again.Annotations, again.Spec.Template.Annotations = "", cron.Spec.JobTemplate.Annotations, cron.Spec.JobTemplate.Spec.Template.Annotations
-	must(t, author.Update(t.Context(), again))
+	fixture.Must(t, author.Update(t.Context(), again))
 	if !maps.Equal(again.Annotations, job.Annotations) || !maps.Equal(again.Spec.Template.Annotations, job.Spec.Template.Annotations) {
 		t.Errorf("got %v and %v, want %v and %v", again.Annotations, again.Spec.Template.Annotations, job.Annotations, job.Spec.Template.Annotations)
 	}

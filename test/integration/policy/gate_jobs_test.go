@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // gateMissing returns which of the gate's marks a Job lacks, for the lock "nightly".
@@ -163,7 +165,7 @@ func TestGateJobs_KueueLabelsMoveToThePods(t *testing.T) {
 			check("on creation")
 			job.ResourceVersion, job.Labels = "", map[string]string{queue: cmp.Or(newTemplate(edits...).Labels[queue], "q"), priority: "high"}
 			delete(job.Spec.Template.Labels, queue)
-			must(t, author.Update(t.Context(), job))
+			fixture.Must(t, author.Update(t.Context(), job))
 			check("after the manifest was written back")
 
 			pod := podOf(job)
@@ -183,7 +185,7 @@ func TestKeepJobs_RestoresEachKey(t *testing.T) {
 	desired.Spec.Template.Annotations = map[string]string{"example.com/a": "b"}
 	desired.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "A", Value: "a"}}
 	delete(desired.Spec.Template.Labels, "distlock.dev/gated")
-	must(t, author.Update(t.Context(), desired))
+	fixture.Must(t, author.Update(t.Context(), desired))
 	if !equality.Semantic.DeepEqual(exported(desired), exported(job)) {
 		t.Errorf("got\n%+v\nwant\n%+v", exported(desired), exported(job))
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/gate"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // This is what happens when a cluster is upgraded: at first there is the webhook, then
@@ -26,11 +27,11 @@ func TestGate_MigrationWithoutGap(t *testing.T) {
 	env.RequireMutatingPolicies(t, controlPlane)
 	want := gatedJob(t)
 	config := filepath.Join(env.Root(t), "config")
-	must(t, controlPlane.InstallFrom(t.Context(), filepath.Join(config, "older")))
+	fixture.Must(t, controlPlane.InstallFrom(t.Context(), filepath.Join(config, "older")))
 	stopServing, err := env.ServeGate(t.Context(), controlPlane, func(s *gate.Server) {
 		s.Terms = gate.Terms{Valid: 14 * time.Second, Renew: 11 * time.Second, Trusted: 5 * time.Second}
 	})
-	must(t, err)
+	fixture.Must(t, err)
 	defer stopServing()
 	wantSameJob(t, "by both", gatedJob(t), want)
 	ctx, stop := context.WithCancel(t.Context())
@@ -42,18 +43,18 @@ func TestGate_MigrationWithoutGap(t *testing.T) {
 	}()
 
 	policies, err := policy.Mutating(v1alpha1.ControllerNamespace)
-	must(t, err)
+	fixture.Must(t, err)
 	for _, p := range policies {
-		must(t, admin.Delete(t.Context(), p))
+		fixture.Must(t, admin.Delete(t.Context(), p))
 	}
-	must(t, controlPlane.AwaitPolicies(t.Context()))
+	fixture.Must(t, controlPlane.AwaitPolicies(t.Context()))
 	wantSameJob(t, "by the webhook", gatedJob(t), want)
 	untilRenewed(t, 3)
 
-	must(t, controlPlane.InstallFrom(t.Context(), filepath.Join(config, "default")))
+	fixture.Must(t, controlPlane.InstallFrom(t.Context(), filepath.Join(config, "default")))
 	configuration, err := policy.Webhooks(v1alpha1.ControllerNamespace)
-	must(t, err)
-	must(t, admin.Delete(t.Context(), configuration))
+	fixture.Must(t, err)
+	fixture.Must(t, admin.Delete(t.Context(), configuration))
 	wantSameJob(t, "by the policies again", gatedJob(t), want)
 }
 
@@ -62,7 +63,7 @@ func untilRenewed(t *testing.T, times int) {
 	t.Helper()
 	configurations := &admissionregistrationv1.MutatingWebhookConfigurationList{}
 	var last []byte
-	must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
 		if err := admin.List(ctx, configurations, client.MatchingFields{"metadata.name": policy.WebhookName}); err != nil {
 			return err
 		}
@@ -98,7 +99,7 @@ func createAllTheTime(ctx context.Context, t *testing.T) (n int) {
 func gatedJob(t *testing.T) *batchv1.Job {
 	t.Helper()
 	job := newJob("default", locked, initContainer(), variables(fieldEnv("NODE", "spec.nodeName")))
-	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	return job
 }
 

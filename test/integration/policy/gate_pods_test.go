@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const (
@@ -62,7 +63,7 @@ func TestGatePods_EveryContainerGetsTheVariablesFirst(t *testing.T) {
 func TestGatePods_InjectedSidecar(t *testing.T) {
 	startWebhook(t)
 	pod := podOf(waitingJob(t, newNamespace(t), labelPods(sabotageLabel, "injects")))
-	must(t, createAsJobController(t, pod))
+	fixture.Must(t, createAsJobController(t, pod))
 	if got, want := environments(pod.Spec), "main: "+gatedEnv+"; proxy: "+gatedEnv; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}

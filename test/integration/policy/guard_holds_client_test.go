@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	locks "github.com/distlock-dev/distlock/lock"
 )
 
@@ -28,7 +29,7 @@ func (c *caller) program(t *testing.T) *locks.Client {
 	t.Setenv("POD_NAME", c.pod.Name)
 	t.Setenv("POD_UID", string(c.pod.UID))
 	p, err := locks.NewClient(c.config)
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() {
 		if err := p.Close(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
@@ -50,9 +51,9 @@ func startController(t *testing.T, namespace string) {
 		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
 		Controller: config.Controller{SkipNameValidation: new(true)},
 	})
-	must(t, err)
+	fixture.Must(t, err)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	must(t, r.SetupWithManager(ctx, m))
+	fixture.Must(t, r.SetupWithManager(ctx, m))
 	ended := make(chan error, 1)
 	go func() { ended <- m.Start(ctx) }()
 	t.Cleanup(func() {
@@ -86,12 +87,12 @@ func releaseNext(t *testing.T, got <-chan *locks.Hold) {
 	if h == nil {
 		t.FailNow() // asked has said why
 	}
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 }
 
 func awaitQueue(t *testing.T, l *v1alpha1.DistLock, waiting int) {
 	t.Helper()
-	must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
 		if err := admin.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil || len(l.Status.Queue) == waiting {
 			return err
 		}
@@ -106,11 +107,11 @@ func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
 	a, b := newCaller(t, ns, "a", holder).program(t), newCaller(t, ns, "b", holder).program(t)
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6, Remember: 3}, nil, nil)
 	first, err := a.Acquire(t.Context(), l.Name, locks.Once("first"))
-	must(t, err)
+	fixture.Must(t, err)
 	second := asked(t, b, l.Name)
 	awaitQueue(t, l, 1)
 	renewed := l.Status.Holders[0].RenewTime
-	must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
 		if err := admin.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil || l.Status.Holders[0].RenewTime.After(renewed.Time) {
 			return err
 		}
@@ -118,16 +119,16 @@ func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
 	}))
 	third := asked(t, a, l.Name)
 	awaitQueue(t, l, 2)
-	must(t, first.Complete(t.Context()))
+	fixture.Must(t, first.Complete(t.Context()))
 	releaseNext(t, second)
 	releaseNext(t, third)
 
 	one, err := a.Acquire(t.Context(), l.Name, locks.Shared())
-	must(t, err)
+	fixture.Must(t, err)
 	another, err := b.Acquire(t.Context(), l.Name, locks.Shared())
-	must(t, err)
-	must(t, one.Release(t.Context()))
-	must(t, another.Release(t.Context()))
+	fixture.Must(t, err)
+	fixture.Must(t, one.Release(t.Context()))
+	fixture.Must(t, another.Release(t.Context()))
 }
 
 // refusals returns a channel that gets something when a write of a lock is refused to the
@@ -173,8 +174,8 @@ func TestGuardHolds_ControllerExpiresDeadHolders_Slow(t *testing.T) {
 		t.Errorf("a lock without room, whose holder is dead: %v", err)
 	}
 	h, err := p.TryAcquire(t.Context(), room.Name)
-	must(t, err)
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, err)
+	fixture.Must(t, h.Release(t.Context()))
 
 	startController(t, ns)
 	releaseNext(t, waiting)
@@ -188,7 +189,7 @@ func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 	refused, p := me.refusals(), me.program(t)
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 3}, []v1alpha1.Waiter{other.request(v1alpha1.Exclusive)}, nil)
 	waiting := asked(t, p, l.Name)
-	must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
 		var claims v1alpha1.LockClaimList
 		if err := admin.List(ctx, &claims, client.InNamespace(ns)); err != nil || len(claims.Items) == 1 {
 			return err
@@ -196,7 +197,7 @@ func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 		return errors.New("no claim yet")
 	}))
 	by(t, release(other, l))(l)
-	must(t, other.Status().Update(t.Context(), l))
+	fixture.Must(t, other.Status().Update(t.Context(), l))
 	<-refused
 	startController(t, ns)
 	releaseNext(t, waiting)
@@ -208,8 +209,8 @@ func TestGuardHolds_OverseerRevokes_Slow(t *testing.T) {
 	p, overseer := newCaller(t, ns, "me", holder).program(t), newCaller(t, ns, "", holder, overseeing)
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}, nil, nil)
 	h, err := p.Acquire(t.Context(), l.Name)
-	must(t, err)
-	must(t, eventually(t.Context(), func(ctx context.Context) error { // a renewal may come in between
+	fixture.Must(t, err)
+	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error { // a renewal may come in between
 		if err := overseer.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil {
 			return err
 		}

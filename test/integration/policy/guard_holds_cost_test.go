@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A handover at the documented maximums stays within the CEL cost budget.
@@ -22,7 +23,7 @@ func TestGuardHolds_HandoverWithinCELBudget(t *testing.T) {
 	for i := range v1alpha1.MaxHolders {
 		lock.Spec.Slots = append(lock.Spec.Slots, fmt.Sprintf("%063d", i))
 	}
-	must(t, admin.Create(t.Context(), lock))
+	fixture.Must(t, admin.Create(t.Context(), lock))
 	request := func(i int) v1alpha1.Waiter {
 		w := pod.request(v1alpha1.Shared)
 		w.Owner += fmt.Sprintf("%0*d", 320-len(w.Owner), i)
@@ -30,10 +31,10 @@ func TestGuardHolds_HandoverWithinCELBudget(t *testing.T) {
 	}
 	grant := func(from, to int) { // in one write, and so with one token
 		state, err := protocol.StateOf(lock)
-		must(t, err)
+		fixture.Must(t, err)
 		for i := from; i < to; i++ {
 			state, err = state.Grant(request(i), time.Now())
-			must(t, err)
+			fixture.Must(t, err)
 		}
 		lock.Status = state.Status
 	}
@@ -44,10 +45,10 @@ func TestGuardHolds_HandoverWithinCELBudget(t *testing.T) {
 	for i := range 100 {
 		lock.Status.Done = append(lock.Status.Done, fmt.Sprintf("%0100d", i), fmt.Sprintf("%0100d@1700000000", i))
 	}
-	must(t, admin.Status().Update(t.Context(), lock))
+	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 
 	lock.Status.Holders, lock.Status.Slots, lock.Status.Queue = lock.Status.Holders[v1alpha1.MaxQueue:], lock.Status.Slots[v1alpha1.MaxQueue:], nil
 	lock.Status.Done = append(slices.Delete(lock.Status.Done, 0, 1), "latest")
 	grant(v1alpha1.MaxHolders, v1alpha1.MaxHolders+v1alpha1.MaxQueue)
-	must(t, pod.Status().Update(t.Context(), lock, client.DryRunAll))
+	fixture.Must(t, pod.Status().Update(t.Context(), lock, client.DryRunAll))
 }

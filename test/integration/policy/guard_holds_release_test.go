@@ -6,6 +6,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Under hold ownership, a holder records its work without evicting scheduled runs.
@@ -16,7 +17,7 @@ func TestGuardHolds_RunOnceKeepsScheduledRecords(t *testing.T) {
 	for i := range 100 {
 		lock.Status.Done = append(lock.Status.Done, fmt.Sprintf("%0100d", i), fmt.Sprintf("%0100d@60", i))
 	}
-	must(t, admin.Status().Update(t.Context(), lock))
+	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 	finish := by(t, func(s protocol.State) (protocol.State, error) { return release(me, lock)(s.Remember("w")) })
 	expect(t, try(t, me, lock, finish), "")
 	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) {
@@ -39,7 +40,7 @@ func TestGuardHolds_HandoverAfterCapacityRemoved(t *testing.T) {
 	expect(t, try(t, me, lock, mark), "status.queuedWithCapacity")
 	expect(t, try(t, me, lock, handOver), takeRule)
 	mark(lock)
-	must(t, admin.Status().Update(t.Context(), lock))
+	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 	expect(t, try(t, me, lock, handOver), "")
 }
 
@@ -49,7 +50,7 @@ func TestGuardHolds_PinnedRequests(t *testing.T) {
 	me := newCaller(t, ns, "me", holder)
 	lock := stored(t, ns, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{me.request(v1alpha1.Shared)}, nil)
 	lock.Status.Pinned = []v1alpha1.PinnedRequest{{Owner: "job/a/uid", Once: "schema-42"}}
-	must(t, admin.Status().Update(t.Context(), lock))
+	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Pinned[0].Once = "schema-43" }), "status.pinned")
 	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Pinned = nil }), "")
 	expect(t, try(t, me, lock, by(t, release(me, lock))), "")

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // caller is a pod, or a service account outside of one, that may hold locks.
@@ -31,7 +32,7 @@ func guardedNamespace(t *testing.T) string {
 	t.Helper()
 	ns := &corev1.Namespace{}
 	ns.GenerateName, ns.Labels = "guarded-", map[string]string{v1alpha1.GuardHoldsLabel: "true"}
-	must(t, admin.Create(t.Context(), ns))
+	fixture.Must(t, admin.Create(t.Context(), ns))
 	return ns.Name
 }
 
@@ -41,9 +42,9 @@ func newCaller(t *testing.T, namespace, name string, roles ...string) *caller {
 	t.Helper()
 	installRoles(t)
 	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, GenerateName: "caller-"}}
-	must(t, admin.Create(t.Context(), account))
+	fixture.Must(t, admin.Create(t.Context(), account))
 	for _, role := range slices.Backward(roles) { // they take effect in this order, and the first of the roles is waited for
-		must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
+		fixture.Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, GenerateName: "caller-"},
 			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role},
 			Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: namespace, Name: account.Name}},
@@ -56,16 +57,16 @@ func newCaller(t *testing.T, namespace, name string, roles ...string) *caller {
 			ServiceAccountName: account.Name, SchedulerName: "none",
 			Containers: []corev1.Container{{Name: "main", Image: "example.com/main"}},
 		}
-		must(t, eventually(t.Context(), func(ctx context.Context) error { return client.IgnoreAlreadyExists(admin.Create(ctx, c.pod)) }))
+		fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error { return client.IgnoreAlreadyExists(admin.Create(ctx, c.pod)) }))
 		request.Spec.BoundObjectRef = &authenticationv1.BoundObjectReference{APIVersion: "v1", Kind: "Pod", Name: name, UID: c.pod.UID}
 	}
-	must(t, admin.SubResource("token").Create(t.Context(), account, request))
+	fixture.Must(t, admin.SubResource("token").Create(t.Context(), account, request))
 	c.config = rest.AnonymousClientConfig(adminConfig)
 	c.config.BearerToken = request.Status.Token
 	var err error
 	c.Client, err = client.New(c.config, client.Options{Scheme: env.Scheme()})
-	must(t, err)
-	must(t, eventually(t.Context(), func(ctx context.Context) error {
+	fixture.Must(t, err)
+	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
 		return c.List(ctx, &v1alpha1.LockClaimList{}, client.InNamespace(namespace))
 	}))
 	return c
@@ -74,9 +75,9 @@ func newCaller(t *testing.T, namespace, name string, roles ...string) *caller {
 func installRoles(t *testing.T) {
 	t.Helper()
 	roles, err := manifests("../../../config/rbac/users.yaml")
-	must(t, err)
+	fixture.Must(t, err)
 	for _, role := range roles {
-		must(t, admin.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(role), client.FieldOwner("policy-tests")))
+		fixture.Must(t, admin.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(role), client.FieldOwner("policy-tests")))
 	}
 }
 
@@ -111,16 +112,16 @@ func stored(t *testing.T, namespace string, spec v1alpha1.DistLockSpec, holders,
 	t.Helper()
 	lock := &v1alpha1.DistLock{Spec: spec}
 	lock.Namespace, lock.GenerateName = namespace, "lock-"
-	must(t, admin.Create(t.Context(), lock))
+	fixture.Must(t, admin.Create(t.Context(), lock))
 	state, err := protocol.StateOf(lock)
-	must(t, err)
+	fixture.Must(t, err)
 	for _, r := range holders {
 		state, err = state.Grant(r, time.Now())
-		must(t, err)
+		fixture.Must(t, err)
 	}
 	lock.Status = state.Status
 	lock.Status.Queue, lock.Status.Waiting = queue, int32(len(queue))
-	must(t, admin.Status().Update(t.Context(), lock))
+	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 	return lock
 }
 
@@ -140,9 +141,9 @@ func by(t *testing.T, f func(protocol.State) (protocol.State, error)) write {
 	t.Helper()
 	return func(l *v1alpha1.DistLock) {
 		s, err := protocol.StateOf(l)
-		must(t, err)
+		fixture.Must(t, err)
 		s, err = f(s)
-		must(t, err)
+		fixture.Must(t, err)
 		l.Status = s.Status
 	}
 }
@@ -187,7 +188,7 @@ func TestGuardHolds_OnlyHolderEndsHold(t *testing.T) {
 		[]v1alpha1.Waiter{greedy, third.claim("b", shared)})
 	closed := stored(t, ns, spec, nil, nil)
 	closed.Status.ClosedSeconds = 5
-	must(t, admin.Status().Update(t.Context(), closed))
+	fixture.Must(t, admin.Status().Update(t.Context(), closed))
 	grant := func(r v1alpha1.Waiter) func(protocol.State) (protocol.State, error) {
 		return func(s protocol.State) (protocol.State, error) { return s.Grant(r, time.Now()) }
 	}

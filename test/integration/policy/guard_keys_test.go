@@ -7,6 +7,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The controller can create and delete only per-key locks.
@@ -14,7 +15,7 @@ func TestGuardKeys_OnlyPerKeyLocks(t *testing.T) {
 	namespace := newNamespace(t)
 	parent := newLock(namespace, "orders")
 	parent.Spec.PerKey = true
-	must(t, author.Create(t.Context(), parent))
+	fixture.Must(t, author.Create(t.Context(), parent))
 	owner := metav1.OwnerReference{APIVersion: v1alpha1.GroupVersion.String(), Kind: "DistLock", Name: "orders", UID: parent.UID, Controller: new(true)}
 	with := func(change func(*metav1.OwnerReference)) []metav1.OwnerReference {
 		o := owner
@@ -40,7 +41,7 @@ func TestGuardKeys_OnlyPerKeyLocks(t *testing.T) {
 			l := newLock(namespace, c.lock)
 			l.OwnerReferences, l.Finalizers = c.owners, []string{"example.com/keep"} // from the garbage collector, if its owner is missing
 			expect(t, controller.Create(t.Context(), l.DeepCopy(), client.DryRunAll), c.want)
-			must(t, author.Create(t.Context(), l))
+			fixture.Must(t, author.Create(t.Context(), l))
 			adopted := l.DeepCopy()
 			adopted.OwnerReferences, adopted.Spec.AllowedNamespaces = []metav1.OwnerReference{owner}, []string{"guest"}
 			expect(t, controller.Patch(t.Context(), adopted, client.MergeFrom(l), client.DryRunAll), c.want)

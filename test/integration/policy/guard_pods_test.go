@@ -7,6 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Fault 33.
@@ -65,7 +67,7 @@ func TestGuardPods_Subresources(t *testing.T) {
 			if byWebhook && sub == "resize" && apierrors.IsNotFound(err) {
 				t.Skip("needs Kubernetes 1.33 or later, for pods/resize")
 			}
-			must(t, err)
+			fixture.Must(t, err)
 			if got := changed.Labels["distlock.dev/gated"]; got != "true" {
 				t.Errorf("the label is %q", got)
 			}

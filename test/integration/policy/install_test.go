@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // byWebhook: Kubernetes has no mutating policies, so the controller serves the gate as a
@@ -148,9 +149,9 @@ func failurePolicyOf(policy string) admissionregistrationv1.FailurePolicyType {
 func TestInstall_PoliciesStandAloneAndFailClosed(t *testing.T) {
 	var mutating admissionregistrationv1.MutatingAdmissionPolicyList
 	var validating admissionregistrationv1.ValidatingAdmissionPolicyList
-	must(t, admin.List(t.Context(), &validating))
+	fixture.Must(t, admin.List(t.Context(), &validating))
 	if !byWebhook {
-		must(t, admin.List(t.Context(), &mutating))
+		fixture.Must(t, admin.List(t.Context(), &mutating))
 	}
 	for _, p := range mutating.Items {
 		if p.Spec.ParamKind != nil || *p.Spec.FailurePolicy != failurePolicyOf(p.Name) || p.Spec.ReinvocationPolicy != admissionregistrationv1.IfNeededReinvocationPolicy {

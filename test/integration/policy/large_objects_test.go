@@ -8,6 +8,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func manyAnnotations(n int) edit {
@@ -30,12 +31,12 @@ func TestLargeObjects_UnrelatedMapsAreNotSearched(t *testing.T) {
 
 func TestLargeObjects_LockIsStillFound(t *testing.T) {
 	job := newJob("default", manyAnnotations(300), locked)
-	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if missing := gateMissing(job); missing != nil {
 		t.Errorf("the Job lacks %v", missing)
 	}
 	cron := newCronJob("default", manyAnnotations(300), locked)
-	must(t, author.Create(t.Context(), cron, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), cron, client.DryRunAll))
 	if cron.Spec.JobTemplate.Spec.Template.Annotations[v1alpha1.CronJobCopyPrefix+v1alpha1.LockAnnotation] == "" {
 		t.Error("the CronJob has no copy of its request")
 	}

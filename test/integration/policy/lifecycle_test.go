@@ -14,6 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The guards must not keep the Job controller, the scheduler and the kubelet from their
@@ -49,7 +51,7 @@ func TestGatedJob_SuspendedByController(t *testing.T) {
 	awaitJob(t, job, "is suspended", func() bool { return isTrue(job, batchv1.JobSuspended) && job.Status.Active == 0 })
 	// Start it again. Now the token can be changed; before Kubernetes 1.36, this is only
 	// true if the Job has no start time.
-	must(t, controller.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(`{"status": {"startTime": null}}`))))
+	fixture.Must(t, controller.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(`{"status": {"startTime": null}}`))))
 	patchAs(t, controller, job, `{"spec": {"suspend": false, "template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "8"}}}}}`)
 	awaitJob(t, job, "has a pod", func() bool { return job.Status.Active == 1 })
 }

@@ -108,13 +108,6 @@ func grantEverything(ctx context.Context, users ...string) error {
 	return client.IgnoreAlreadyExists(admin.Create(ctx, binding))
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // eventually calls done until it returns nil. When patience is over, it returns the last
 // error.
 func eventually(ctx context.Context, done func(context.Context) error) error {

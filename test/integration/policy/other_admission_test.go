@@ -23,6 +23,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // sabotageLabel is a label of a Job or CronJob. It says what the webhook does to it.
@@ -71,16 +72,16 @@ func TestOtherAdmission_WebhookAddsAnnotation(t *testing.T) {
 func TestGateLateJobs_InjectedAnnotation(t *testing.T) {
 	startWebhook(t)
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "injected-", Labels: map[string]string{v1alpha1.InjectedLocksLabel: "true"}}}
-	must(t, admin.Create(t.Context(), ns))
+	fixture.Must(t, admin.Create(t.Context(), ns))
 	for name, e := range map[string]edit{"injected": label(sabotageLabel, "annotates"), "written by the author": locked} {
 		job := newJob(ns.Name, e)
-		must(t, author.Create(t.Context(), job, client.DryRunAll))
+		fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 		if missing := gateMissing(job); missing != nil {
 			t.Errorf("%s: the Job lacks %v", name, missing)
 		}
 	}
 	other := newJob(ns.Name)
-	must(t, author.Create(t.Context(), other, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), other, client.DryRunAll))
 	if *other.Spec.Suspend || len(other.Labels) != 1 {
 		t.Errorf("an unrelated Job was changed: %+v", other)
 	}

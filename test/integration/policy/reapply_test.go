@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // These are three manifests: one without any of DistLock's fields, one with all that a user
@@ -160,7 +161,7 @@ func TestWarnJobs_ResumeAttempt(t *testing.T) {
 	if !*job.Spec.Suspend || !strings.Contains(strings.Join(said.all(), ""), "is waiting for DistLock nightly") {
 		t.Errorf("suspend is %v, and it was said: %q", *job.Spec.Suspend, said.all())
 	}
-	must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error { // the Job controller writes, too
+	fixture.Must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error { // the Job controller writes, too
 		if err := admin.Get(t.Context(), client.ObjectKeyFromObject(job), job); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/grammar"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Adoption validates a Job in Go. It must reject what the policy rejects, for the same reason.
@@ -72,7 +73,7 @@ func TestRequests_TheCRDAgreesWithThePolicy(t *testing.T) {
 			if r.want != "" {
 				return
 			}
-			must(t, author.Create(t.Context(), job, client.DryRunAll))
+			fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 			job.CreationTimestamp = claim.CreationTimestamp
 			if fromJob, fromClaim := request.FromJob(job), request.FromClaim(claim); !reflect.DeepEqual(fromJob, fromClaim) { //nolint:govet // the errors of valid requests are nil
 				t.Errorf("the Job requests %+v, and the claim %+v", fromJob, fromClaim)

@@ -8,6 +8,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func supersede(group string) edit        { return annotate(v1alpha1.SupersedeAnnotation, group) }
@@ -28,7 +29,7 @@ func TestSupersede_RequiresConcurrencyPolicyAllow(t *testing.T) {
 // A copied Job does not keep its sequence number.
 func TestSupersede_CopiedJobLosesSequence(t *testing.T) {
 	job := newJob("default", locked, supersede("deploy"), annotate(v1alpha1.SequenceAnnotation, "7"))
-	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if n, kept := job.Annotations[v1alpha1.SequenceAnnotation]; kept {
 		t.Errorf("the Job has the sequence number %s", n)
 	}

@@ -16,13 +16,14 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/request"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // trigger returns the admitted form of a Job that has only the CronJob's jobTemplate.spec.
 func trigger(t *testing.T, cron *batchv1.CronJob) *batchv1.Job {
 	t.Helper()
 	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: cron.Namespace, Name: "manual"}, Spec: *cron.Spec.JobTemplate.Spec.DeepCopy()}
-	must(t, author.Create(t.Context(), job, client.DryRunAll))
+	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	return job
 }
 
@@ -34,11 +35,11 @@ func TestGateJobs_TriggeredFromDashboard(t *testing.T) {
 	} {
 		t.Run(place, func(t *testing.T) {
 			cron := newCronJob(newNamespace(t))
-			must(t, author.Create(t.Context(), cron))
+			fixture.Must(t, author.Create(t.Context(), cron))
 			requesting := func(annotations map[string]string) *batchv1.Job {
 				patch := client.MergeFrom(cron.DeepCopy())
 				*requestOf(cron) = annotations
-				must(t, author.Patch(t.Context(), cron, patch))
+				fixture.Must(t, author.Patch(t.Context(), cron, patch))
 				return trigger(t, cron)
 			}
 			job := requesting(map[string]string{v1alpha1.LockAnnotation: "nightly", v1alpha1.WaitTimeoutAnnotation: "1d", v1alpha1.OnceAnnotation: "report"})
@@ -66,7 +67,7 @@ func TestGateJobs_RestoredJob(t *testing.T) {
 		job := exported(fresh.DeepCopy())
 		job.Name, job.Spec.Suspend = "restored", new(false)
 		withState(key, "7")(&batchv1.JobTemplateSpec{ObjectMeta: job.ObjectMeta, Spec: job.Spec})
-		must(t, author.Create(t.Context(), job, client.DryRunAll))
+		fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 		if gateMissing(job) != nil || !maps.Equal(job.Annotations, fresh.Annotations) || !maps.Equal(job.Spec.Template.Annotations, fresh.Spec.Template.Annotations) {
 			t.Errorf("with %s, the Job lacks %v and has %v, %v", key, gateMissing(job), job.Annotations, job.Spec.Template.Annotations)
 		}
@@ -86,9 +87,9 @@ func TestReapply_RequestOnJobAndPodTemplate(t *testing.T) {
 	job := newJob("", lock("a, b"), mode("shared"), annotate(v1alpha1.WaitTimeoutAnnotation, "1d"))
 	job.APIVersion, job.Kind, job.Name, job.Spec.Template.Annotations = "batch/v1", "Job", "typed", job.Annotations
 	manifest, err := json.Marshal(job)
-	must(t, err)
+	fixture.Must(t, err)
 	file := filepath.Join(t.TempDir(), "job.json")
-	must(t, os.WriteFile(file, manifest, 0o600))
+	fixture.Must(t, os.WriteFile(file, manifest, 0o600))
 	for _, side := range []string{"--server-side=false", "--server-side"} {
 		ns := newNamespace(t)
 		for range 2 {
@@ -128,19 +129,19 @@ func TestGatePodStatus_OnlyInterruptedPodFails(t *testing.T) {
 		"run-once work, node shut down":             {[]edit{once}, false, true, "", corev1.PodFailed},
 	} {
 		job := newJob(ns, append(c.edits, locked)...)
-		must(t, author.Create(t.Context(), job, client.DryRunAll))
+		fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 		pod := &corev1.Pod{ObjectMeta: job.Spec.Template.ObjectMeta, Spec: job.Spec.Template.Spec}
 		pod.Namespace, pod.GenerateName, pod.Finalizers, pod.Spec.SchedulerName = ns, "pod-", []string{"example.com/keep"}, "none"
-		must(t, eventually(t.Context(), func(ctx context.Context) error { return admin.Create(ctx, pod) }))
+		fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error { return admin.Create(ctx, pod) }))
 		reportExit := func(when string) {
 			if c.exited == when {
-				must(t, admin.Status().Patch(t.Context(), pod, client.RawPatch(types.MergePatchType,
+				fixture.Must(t, admin.Status().Patch(t.Context(), pod, client.RawPatch(types.MergePatchType,
 					[]byte(`{"status": {"phase": "Running", "containerStatuses": [{"name": "main", "state": {"terminated": {"exitCode": 0}}}]}}`))))
 			}
 		}
 		reportExit("before")
 		if c.deleted {
-			must(t, admin.Delete(t.Context(), pod))
+			fixture.Must(t, admin.Delete(t.Context(), pod))
 		}
 		reportExit("after")
 		patch := client.MergeFrom(pod.DeepCopy())
@@ -148,7 +149,7 @@ func TestGatePodStatus_OnlyInterruptedPodFails(t *testing.T) {
 		if c.shutDown {
 			pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: corev1.PodReasonTerminationByKubelet}}
 		}
-		must(t, admin.Status().Patch(t.Context(), pod, patch))
+		fixture.Must(t, admin.Status().Patch(t.Context(), pod, patch))
 		if pod.Status.Phase != c.want {
 			t.Errorf("%s: the phase is %s, want %s", name, pod.Status.Phase, c.want)
 		}

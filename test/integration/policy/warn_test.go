@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // expectWarning checks that a request succeeds with one warning that contains want, or with none if
@@ -18,8 +19,8 @@ func expectWarning(t *testing.T, want string, request func(client.Client) error)
 	t.Helper()
 	said := &warnings{}
 	c, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, said)
-	must(t, err)
-	must(t, request(client.NewDryRunClient(c)))
+	fixture.Must(t, err)
+	fixture.Must(t, request(client.NewDryRunClient(c)))
 	if got := said.all(); want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want)) {
 		t.Errorf("got the warnings %q, want %q", got, want)
 	}
@@ -30,13 +31,13 @@ func TestWarnLocks_DeletingRaisedLock(t *testing.T) {
 	ns := newNamespace(t)
 	parent, key := newLock(ns, "orders"), newLock(ns, "orders.1")
 	for _, l := range []*v1alpha1.DistLock{parent, key} {
-		must(t, admin.Create(t.Context(), l))
+		fixture.Must(t, admin.Create(t.Context(), l))
 		remove := func(c client.Client) error { return c.Delete(t.Context(), l.DeepCopy()) }
 		l.Status.FencingToken = 1
-		must(t, admin.Status().Update(t.Context(), l))
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
 		expectWarning(t, "", remove)
 		l.Status.FencingToken = v1alpha1.MaxToken
-		must(t, admin.Status().Update(t.Context(), l))
+		fixture.Must(t, admin.Status().Update(t.Context(), l))
 		expectWarning(t, "kubectl distlock raise orders -n "+ns+" --to 9223372036854774784", remove)
 		key.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(parent, v1alpha1.GroupVersion.WithKind("DistLock"))}
 	}
@@ -60,7 +61,7 @@ func TestWarnRunOnce_ClaimDeletedBeforeRecord(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: newNamespace(t), Name: "migration", Annotations: map[string]string{v1alpha1.DoneAnnotation: "true"}},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "db", Once: "schema-42"},
 	}
-	must(t, admin.Create(t.Context(), claim))
+	fixture.Must(t, admin.Create(t.Context(), claim))
 	for _, c := range []struct {
 		status       metav1.ConditionStatus
 		reason, want string
@@ -69,7 +70,7 @@ func TestWarnRunOnce_ClaimDeletedBeforeRecord(t *testing.T) {
 		{metav1.ConditionFalse, v1alpha1.ReasonLost, ""},
 	} {
 		meta.SetStatusCondition(&claim.Status.Conditions, metav1.Condition{Type: v1alpha1.GrantedCondition, Status: c.status, Reason: c.reason})
-		must(t, admin.Status().Update(t.Context(), claim))
+		fixture.Must(t, admin.Status().Update(t.Context(), claim))
 		expectWarning(t, c.want, func(c client.Client) error { return c.Delete(t.Context(), claim.DeepCopy()) })
 	}
 }
@@ -78,7 +79,7 @@ func TestWarnRunOnce_ClaimDeletedBeforeRecord(t *testing.T) {
 func TestWarnLocks_PerKeyParentDeletedOrMoved(t *testing.T) {
 	parent := newLock(newNamespace(t), "orders")
 	parent.Spec.PerKey = true
-	must(t, admin.Create(t.Context(), parent))
+	fixture.Must(t, admin.Create(t.Context(), parent))
 	update := func(c client.Client) error { return c.Update(t.Context(), parent.DeepCopy()) }
 	parent.Spec.MinHoldSeconds = 1
 	expectWarning(t, "", update)

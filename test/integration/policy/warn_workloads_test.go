@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/grammar"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func expectWarningOnCreate(t *testing.T, want string, objects ...client.Object) {
@@ -104,25 +105,25 @@ func TestWarnWorkloads_IgnoredDoneValue(t *testing.T) {
 func TestWarnCronJobs_ActiveRun(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	job := newJob(cron.Namespace, spec(func(s *batchv1.JobSpec) { s.Suspend = new(true) }))
-	must(t, admin.Create(t.Context(), cron))
-	must(t, admin.Create(t.Context(), job))
+	fixture.Must(t, admin.Create(t.Context(), cron))
+	fixture.Must(t, admin.Create(t.Context(), job))
 	addLock := func(c client.Client) error {
 		return c.Patch(t.Context(), cron.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"distlock.dev/lock": "nightly"}}}`)))
 	}
 	expectWarning(t, "", addLock)
 	cron.Status.Active = []corev1.ObjectReference{{Kind: "Job", Namespace: job.Namespace, Name: job.Name, UID: job.UID}}
-	must(t, admin.Status().Update(t.Context(), cron))
+	fixture.Must(t, admin.Status().Update(t.Context(), cron))
 	expectWarning(t, "Job "+job.Name+" was created before this change", addLock)
-	must(t, addLock(admin))
+	fixture.Must(t, addLock(admin))
 	expectWarning(t, "", addLock)
 }
 
 // Deleting a lock with run-once records causes a warning.
 func TestWarnLocks_DeletingRunOnceRecords(t *testing.T) {
 	l := newLock(newNamespace(t), "db")
-	must(t, admin.Create(t.Context(), l))
+	fixture.Must(t, admin.Create(t.Context(), l))
 	l.Status.Done = []string{"schema-41", "schema-42"}
-	must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	expectWarning(t, `"schema-42" can run again`, func(c client.Client) error { return c.Delete(t.Context(), l) })
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -53,7 +54,7 @@ func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
 		other.finish(job.Name)
 		other.await(job, "is complete", func() bool { return faults.Ended(job) })
 		other.await(ledger, "has passed on", func() bool { return len(ledger.Status.Holders) == 0 || ledger.Status.Holders[0].Ref.UID != job.UID })
-		must(t, <-burst)
+		fixture.Must(t, <-burst)
 		if job.Status.Succeeded != 1 || job.Status.Failed != 0 || job.Annotations[v1alpha1.RevokedTokenAnnotation] != "" {
 			t.Errorf("%s was disturbed: %+v", job.Name, job)
 		}
@@ -69,7 +70,7 @@ func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
 // grantsBetween counts the claims that were granted between two resourceVersions.
 func (u *tenant) grantsBetween(from, to int) (n int) {
 	var claims v1alpha1.LockClaimList
-	must(u.t, u.List(u.t.Context(), &claims))
+	fixture.Must(u.t, u.List(u.t.Context(), &claims))
 	for i := range claims.Items {
 		if c := &claims.Items[i]; c.Status.FencingToken != 0 && version(u.t, c) > from && version(u.t, c) < to {
 			n++
@@ -81,7 +82,7 @@ func (u *tenant) grantsBetween(from, to int) (n int) {
 // misbehave creates 20 MiB of objects, and writes statuses that name another tenant's Job.
 func (u *tenant) misbehave(round int, random *rand.Rand, victim *batchv1.Job) {
 	large := map[string]string{"example.com/note": strings.Repeat("x", 250_000)}
-	must(u.t, u.createMany(60, func(i int) client.Object {
+	fixture.Must(u.t, u.createMany(60, func(i int) client.Object {
 		m := metav1.ObjectMeta{Name: fmt.Sprintf("large-%d-%d", round, i), Annotations: maps.Clone(large)}
 		switch i % 3 {
 		case 0:
@@ -108,7 +109,7 @@ func (u *tenant) misbehave(round int, random *rand.Rand, victim *batchv1.Job) {
 		l := newLock(fmt.Sprintf("manual-%d-%d", round, i), v1alpha1.DistLockSpec{})
 		u.create(l)
 		if err := u.writeStatus(l, "%s", status); !apierrors.IsInvalid(err) {
-			must(u.t, err)
+			fixture.Must(u.t, err)
 		}
 		if random.IntN(2) == 0 {
 			u.create(newClaim(l.Name, l.Name))

@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
@@ -42,16 +43,16 @@ func TestMalformedStatus_AlreadyStored_Slow(t *testing.T) {
 	}
 	_, err := testEnv.Kubectl(t.Context(), "patch", "crd", "distlocks.distlock.dev", "--type=json", "-p",
 		`[{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/holders/items/properties/renewTime/pattern"}]`)
-	must(t, err)
+	fixture.Must(t, err)
 	eventually(t, "the earlier schema is in effect", func() bool { return write() == nil })
-	must(t, testEnv.Install(t.Context(), env.Root(t)))
+	fixture.Must(t, testEnv.Install(t.Context(), env.Root(t)))
 
 	if report := runDoctor(t, careless.namespace); !strings.Contains(report, `mine has a value that older versions can't read: status.holders[0].renewTime: "2026-01-02T03:04:05Z"`) {
 		t.Errorf("doctor does not name the lock:\n%s", report)
 	}
 	locks, err := lock.NewClient(testEnv.Config(), lock.Namespace(careless.namespace))
-	must(t, err)
-	defer func() { must(t, locks.Close(t.Context())) }()
+	fixture.Must(t, err)
+	defer func() { fixture.Must(t, locks.Close(t.Context())) }()
 	if _, err := locks.TryAcquire(t.Context(), "mine"); !errors.Is(err, lock.ErrHeld) {
 		t.Errorf("the client reports %v", err)
 	}
@@ -83,7 +84,7 @@ func TestForeignRef_ObjectsAreNotTouched(t *testing.T) {
 	} {
 		l := newLock(name, v1alpha1.DistLockSpec{AllowedNamespaces: []string{other.namespace}})
 		careless.create(l)
-		must(t, careless.writeStatus(l, "%s", status))
+		fixture.Must(t, careless.writeStatus(l, "%s", status))
 		careless.await(l, "is free", func() bool { return len(l.Status.Holders)+len(l.Status.Queue) == 0 })
 	}
 	for _, o := range []client.Object{plain, gated, claim} {
@@ -97,7 +98,7 @@ func TestForeignRef_ObjectsAreNotTouched(t *testing.T) {
 func version(t *testing.T, o client.Object) int {
 	t.Helper()
 	v, err := strconv.Atoi(o.GetResourceVersion())
-	must(t, err)
+	fixture.Must(t, err)
 	return v
 }
 
@@ -108,7 +109,7 @@ func TestBurst_NamespacesTakeTurns_Slow(t *testing.T) {
 	careless, other := newTenant(t), newTenant(t)
 	careless.create(newLock("orders", v1alpha1.DistLockSpec{PerKey: true}))
 	other.create(newLock("ledger", v1alpha1.DistLockSpec{}))
-	must(t, careless.createMany(burst, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), fmt.Sprint("orders.", i)) }))
+	fixture.Must(t, careless.createMany(burst, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), fmt.Sprint("orders.", i)) }))
 	startController(t)
 	var locks v1alpha1.DistLockList
 	eventually(t, "the burst is being served", func() bool { return careless.List(t.Context(), &locks, client.Limit(2)) == nil && len(locks.Items) > 1 })
@@ -118,7 +119,7 @@ func TestBurst_NamespacesTakeTurns_Slow(t *testing.T) {
 	other.awaitGranted(mine)
 
 	var claims v1alpha1.LockClaimList
-	must(t, careless.List(t.Context(), &claims))
+	fixture.Must(t, careless.List(t.Context(), &claims))
 	passed, later := 0, 0
 	for i := range claims.Items {
 		if c := &claims.Items[i]; c.Status.FencingToken == 0 || version(t, c) > version(t, mine) {
@@ -135,12 +136,12 @@ func TestBurst_NamespacesTakeTurns_Slow(t *testing.T) {
 func TestMaxKeys_ManyParents(t *testing.T) {
 	careless, other := newTenant(t), newTenant(t)
 	startController(t, "--max-keys=40")
-	must(t, careless.createMany(60, func(i int) client.Object { return newLock(fmt.Sprint("p", i), v1alpha1.DistLockSpec{PerKey: true}) }))
-	must(t, careless.createMany(60, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), fmt.Sprintf("p%d.key", i)) }))
+	fixture.Must(t, careless.createMany(60, func(i int) client.Object { return newLock(fmt.Sprint("p", i), v1alpha1.DistLockSpec{PerKey: true}) }))
+	fixture.Must(t, careless.createMany(60, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), fmt.Sprintf("p%d.key", i)) }))
 	granted := 0
 	eventually(t, "every claim has an answer", func() bool {
 		var claims v1alpha1.LockClaimList
-		must(t, careless.List(t.Context(), &claims))
+		fixture.Must(t, careless.List(t.Context(), &claims))
 		granted = len(slices.DeleteFunc(slices.Clone(claims.Items), func(c v1alpha1.LockClaim) bool { return c.Status.FencingToken == 0 }))
 		return !slices.ContainsFunc(claims.Items, func(c v1alpha1.LockClaim) bool { return len(c.Status.Conditions) == 0 })
 	})
@@ -166,7 +167,7 @@ func TestMetrics_TenantMistakes(t *testing.T) {
 	if after, _ := gauge(t, r, "distlock_alert_after_seconds"); after != 48*3600 {
 		t.Errorf("the alert threshold is %v", after)
 	}
-	must(t, u.Delete(t.Context(), l))
+	fixture.Must(t, u.Delete(t.Context(), l))
 	eventually(t, "the problem is gone", func() bool { _, found := gauge(t, r, series); return !found })
 }
 
@@ -175,7 +176,7 @@ func TestQuota_Sample_Slow(t *testing.T) {
 	u := newTenant(t)
 	eventually(t, "the quota is in effect", func() bool { // one that predates the discovery of the CRDs is not updated for minutes
 		_, err := testEnv.Kubectl(t.Context(), "replace", "--force", "-n", u.namespace, "-f", filepath.Join(env.Root(t), "config/samples/quota.yaml"))
-		must(t, err)
+		fixture.Must(t, err)
 		time.Sleep(time.Second)
 		used, err := testEnv.Kubectl(t.Context(), "get", "-n", u.namespace, "quota", "distlock", "-o", "jsonpath={.status.used}")
 		return err == nil && strings.Count(string(used), "count/") == 3

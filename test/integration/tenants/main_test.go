@@ -20,7 +20,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -29,6 +28,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const timeout = time.Minute
@@ -43,36 +43,24 @@ func TestMain(m *testing.M) {
 func useOwnCluster(t *testing.T, options ...func(*cluster.Options)) {
 	t.Helper()
 	own, err := env.Start(t.Context(), append(options, env.Pods)...)
-	must(t, err)
+	fixture.Must(t, err)
 	shared := testEnv
 	testEnv = own
 	t.Cleanup(func() {
 		testEnv = shared
-		must(t, own.Stop())
+		fixture.Must(t, own.Stop())
 	})
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	if wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, timeout, true, func(context.Context) (bool, error) { return done(), nil }) != nil {
-		t.Fatal("timed out waiting until " + what)
-	}
-}
+var eventually = fixture.Poller{Interval: 50 * time.Millisecond, Timeout: timeout}.Until
 
 // startController runs the controller until stop is called or the test ends.
 func startController(t *testing.T, flags ...string) (r *faults.Replica, stop func()) {
 	t.Helper()
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
-	must(t, err)
+	fixture.Must(t, err)
 	r, err = faults.NewReplica(t.Context(), env.BuildController(t), kubeconfig, "controller", filepath.Join(t.TempDir(), "log"))
-	must(t, err)
+	fixture.Must(t, err)
 	r.Env = append(r.Env, "GOGC=") // make raises it for the compiler
 	r.Args = append(r.Args, append(flags, "--webhook-bind-address=0", "--leader-elect=false")...)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
@@ -110,14 +98,14 @@ type tenant struct {
 func newTenant(t *testing.T) *tenant {
 	t.Helper()
 	ns := testEnv.Namespace(t)
-	must(t, testEnv.Client().Create(t.Context(), &rbacv1.RoleBinding{
+	fixture.Must(t, testEnv.Client().Create(t.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tenant"},
 		RoleRef:    rbacv1.RoleRef{Kind: "ClusterRole", Name: "edit"}, Subjects: []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: ns}},
 	}))
 	config := testEnv.Config()
 	config.Impersonate.UserName, config.QPS, config.WarningHandler = ns, -1, rest.NoWarnings{}
 	c, err := client.New(config, client.Options{Scheme: env.Scheme()})
-	must(t, err)
+	fixture.Must(t, err)
 	u := &tenant{Client: client.NewNamespacedClient(c, ns), t: t, namespace: ns, dir: t.TempDir()}
 	eventually(t, "the tenant has its role", func() bool {
 		return u.Create(t.Context(), newLock("probe", v1alpha1.DistLockSpec{}), client.DryRunAll) == nil
@@ -147,13 +135,13 @@ func (u *tenant) newJob(name, lock string) *batchv1.Job {
 
 func (u *tenant) finish(name string) {
 	u.t.Helper()
-	must(u.t, os.WriteFile(filepath.Join(u.dir, name), nil, 0o600))
+	fixture.Must(u.t, os.WriteFile(filepath.Join(u.dir, name), nil, 0o600))
 }
 
 func (u *tenant) create(objects ...client.Object) {
 	u.t.Helper()
 	for _, o := range objects {
-		must(u.t, u.Create(u.t.Context(), o))
+		fixture.Must(u.t, u.Create(u.t.Context(), o))
 	}
 }
 
@@ -169,7 +157,7 @@ func (u *tenant) createMany(n int, object func(i int) client.Object) error {
 func (u *tenant) refresh(o client.Object) {
 	u.t.Helper()
 	reflect.ValueOf(o).Elem().FieldByName("Status").SetZero()
-	must(u.t, u.Get(u.t.Context(), client.ObjectKeyFromObject(o), o))
+	fixture.Must(u.t, u.Get(u.t.Context(), client.ObjectKeyFromObject(o), o))
 }
 
 // await rereads an object until it is as wanted.

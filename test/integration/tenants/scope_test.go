@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -23,22 +24,22 @@ import (
 func installScope(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, os.CopyFS(filepath.Join(dir, "config"), os.DirFS(filepath.Join(env.Root(t), "config"))))
+	fixture.Must(t, os.CopyFS(filepath.Join(dir, "config"), os.DirFS(filepath.Join(env.Root(t), "config"))))
 	script, _, _ := strings.Cut(env.Commands(t, "docs/operations/shared-clusters.md", "scope"), "kubectl apply")
 	older, err := testEnv.NeedsWebhook()
-	must(t, err)
+	fixture.Must(t, err)
 	if older {
 		script = strings.ReplaceAll(script, "config/default", "config/older")
 	}
 	testEnv.Shell(t, dir, "default", script)
-	t.Cleanup(func() { must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) })
-	must(t, testEnv.InstallFrom(t.Context(), filepath.Join(dir, "scoped")))
+	t.Cleanup(func() { fixture.Must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) })
+	fixture.Must(t, testEnv.InstallFrom(t.Context(), filepath.Join(dir, "scoped")))
 }
 
 func (u *tenant) setInScope(inScope bool) {
 	u.t.Helper()
 	_, err := testEnv.Kubectl(u.t.Context(), "label", "--overwrite", "namespace", u.namespace, map[bool]string{true: "locks=enabled", false: "locks-"}[inScope])
-	must(u.t, err)
+	fixture.Must(u.t, err)
 	eventually(u.t, "admission sees the label", func() bool {
 		return inScope == (u.Create(u.t.Context(), u.newJob("probe", "any"), client.DryRunAll) == nil)
 	})
@@ -152,7 +153,7 @@ func testOrderOnEntry(t *testing.T) {
 	first := newClaim("z-first", "ledger")
 	u.create(newLock("ledger", v1alpha1.DistLockSpec{}), first)
 	time.Sleep(time.Second) // creation times have a resolution of one second
-	must(t, u.createMany(400, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), "ledger") }))
+	fixture.Must(t, u.createMany(400, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), "ledger") }))
 	u.setInScope(true)
 	u.awaitGranted(first)
 	u.setInScope(false)
@@ -164,7 +165,7 @@ func testAdoptionOnEntry(t *testing.T) {
 	job := u.newJob("early", "")
 	u.create(job)
 	u.awaitRunning(job)
-	must(t, testEnv.Client().Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"distlock.dev/lock": "ledger"}}}`))))
+	fixture.Must(t, testEnv.Client().Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"distlock.dev/lock": "ledger"}}}`))))
 	if report := runDoctor(t, u.namespace); !strings.Contains(report, "Job/early (without the lock)") {
 		t.Errorf("doctor reports:\n%s", report)
 	}

@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // kubectl prints tokens without rounding.
 func TestLargeToken_PrintedByKubectl(t *testing.T) {
 	ns := ledgerIn(t)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	for _, flags := range []string{
 		"", "-o json", "-o yaml", "-o jsonpath='{.status.fencingToken}'", "-o go-template='{{.status.fencingToken}}'",
 		"-o custom-columns=TOKEN:.status.fencingToken",

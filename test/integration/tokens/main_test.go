@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -45,20 +46,13 @@ func TestMain(m *testing.M) {
 	}, env.Pods, env.Nanoseconds))
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // ledgerIn creates a namespace with a lock. Every stored version there is checked against
 // the rules (package invariants).
 func ledgerIn(t *testing.T) (ns string) {
 	t.Helper()
 	ns = testEnv.Namespace(t)
 	invariants.Enforce(t, admin, ns)
-	must(t, admin.Create(t.Context(), ledger(ns)))
+	fixture.Must(t, admin.Create(t.Context(), ledger(ns)))
 	return ns
 }
 
@@ -69,8 +63,8 @@ func ledger(ns string) *v1alpha1.DistLock {
 func newProgram(t *testing.T, ns string) *lock.Client {
 	t.Helper()
 	c, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns))
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close(context.WithoutCancel(t.Context()))) })
+	fixture.Must(t, err)
+	t.Cleanup(func() { fixture.Must(t, c.Close(context.WithoutCancel(t.Context()))) })
 	return c
 }
 
@@ -80,7 +74,7 @@ func until[T client.Object](t *testing.T, ns string, list client.ObjectList, wha
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w, err := admin.Watch(ctx, list, client.InNamespace(ns))
-	must(t, err)
+	fixture.Must(t, err)
 	defer w.Stop()
 	var last T
 	for e := range w.ResultChan() {
@@ -102,7 +96,7 @@ func untilQueued(t *testing.T, ns string, n int) *v1alpha1.DistLock {
 func claimOn(t *testing.T, ns, name string) *v1alpha1.LockClaim {
 	t.Helper()
 	c := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
-	must(t, admin.Create(t.Context(), c))
+	fixture.Must(t, admin.Create(t.Context(), c))
 	return c
 }
 
@@ -115,7 +109,7 @@ func untilGranted(t *testing.T, ns, claim string) *v1alpha1.LockClaim {
 
 func jobOn(t *testing.T, ns, name string, command ...string) {
 	t.Helper()
-	must(t, admin.Create(t.Context(), &batchv1.Job{
+	fixture.Must(t, admin.Create(t.Context(), &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
 		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever,

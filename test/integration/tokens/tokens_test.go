@@ -21,6 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/fence"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/lock"
 )
@@ -30,7 +31,7 @@ func TestLargeToken_HandoverBetweenHolderKinds(t *testing.T) {
 	testEnv.RunController(t)
 	ns := ledgerIn(t)
 	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	jobOn(t, ns, "job", "sh", "-c", `echo "$DISTLOCK_FENCING_TOKEN"`)
 	untilQueued(t, ns, 1)
 	claim := claimOn(t, ns, "claim")
@@ -48,9 +49,9 @@ func TestLargeToken_HandoverBetweenHolderKinds(t *testing.T) {
 	}()
 	untilQueued(t, ns, 3)
 
-	must(t, first.Release(t.Context()))
+	fixture.Must(t, first.Release(t.Context()))
 	granted := untilGranted(t, ns, claim.Name)
-	must(t, admin.Delete(t.Context(), claim))
+	fixture.Must(t, admin.Delete(t.Context(), claim))
 	wantRising(t, first.Token(), tokenInJob(t, ns), granted.Status.FencingToken, <-last)
 }
 
@@ -58,14 +59,14 @@ func TestLargeToken_HandoverBetweenHolderKinds(t *testing.T) {
 func tokenInJob(t *testing.T, ns string) int64 {
 	t.Helper()
 	pods := &corev1.PodList{}
-	must(t, admin.List(t.Context(), pods, client.InNamespace(ns)))
+	fixture.Must(t, admin.List(t.Context(), pods, client.InNamespace(ns)))
 	if len(pods.Items) != 1 {
 		t.Fatalf("there are %d pods", len(pods.Items))
 	}
 	said, err := os.ReadFile(testEnv.Pods.LogFile(&pods.Items[0], "main"))
-	must(t, err)
+	fixture.Must(t, err)
 	token, err := strconv.ParseInt(strings.TrimSpace(string(said)), 10, 64)
-	must(t, err)
+	fixture.Must(t, err)
 	return token
 }
 
@@ -76,13 +77,13 @@ func TestLargeToken_IncreasesAfterRecreation(t *testing.T) {
 	var tokens []int64
 	for range 3 {
 		for range 2 {
-			must(t, program.Do(t.Context(), "ledger", func(_ context.Context, h *lock.Hold) error {
+			fixture.Must(t, program.Do(t.Context(), "ledger", func(_ context.Context, h *lock.Hold) error {
 				tokens = append(tokens, h.Token())
 				return nil
 			}))
 		}
-		must(t, admin.Delete(t.Context(), ledger(ns)))
-		must(t, admin.Create(t.Context(), ledger(ns)))
+		fixture.Must(t, admin.Delete(t.Context(), ledger(ns)))
+		fixture.Must(t, admin.Create(t.Context(), ledger(ns)))
 	}
 	wantRising(t, tokens...)
 }
@@ -92,20 +93,20 @@ func TestLargeToken_IncreasesAfterRecreation(t *testing.T) {
 func TestLargeToken_FenceRejectsPredecessor(t *testing.T) {
 	ns := ledgerIn(t)
 	clientset, err := kubernetes.NewForConfig(testEnv.Config())
-	must(t, err)
+	fixture.Must(t, err)
 	reports := clientset.CoreV1().ConfigMaps(ns)
 	_, err = reports.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
 		Name: "report", Labels: map[string]string{v1alpha1.FencedLabel: "true"},
 	}}, metav1.CreateOptions{})
-	must(t, err)
+	fixture.Must(t, err)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
-	must(t, err)
+	fixture.Must(t, err)
 	write := func(token int64) error {
 		_, err := fence.Update(t.Context(), reports, "report", token, func(*corev1.ConfigMap) error { return nil })
 		return err
 	}
-	must(t, write(h.Token()))
-	must(t, write(h.Token()))
+	fixture.Must(t, write(h.Token()))
+	fixture.Must(t, write(h.Token()))
 	if err := write(h.Token() - 1); !errors.Is(err, fence.ErrStaleToken) {
 		t.Errorf("the writer lets a stale token pass: %v", err)
 	}
@@ -113,7 +114,7 @@ func TestLargeToken_FenceRejectsPredecessor(t *testing.T) {
 	if _, err := reports.Patch(t.Context(), "report", types.MergePatchType, []byte(patch), metav1.PatchOptions{}); !apierrors.IsForbidden(err) {
 		t.Errorf("the API server lets a stale token pass: %v", err)
 	}
-	must(t, write(h.Token()+1))
+	fixture.Must(t, write(h.Token()+1))
 }
 
 // An old version of DistLock doesn't know tokens above 2^53. So it releases the lock, and
@@ -122,18 +123,18 @@ func TestLargeToken_OlderClientReleases(t *testing.T) {
 	testEnv.RunController(t)
 	ns := ledgerIn(t)
 	l := ledger(ns)
-	must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), l))
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), l))
 	s, err := protocol.StateOf(l)
-	must(t, err)
+	fixture.Must(t, err)
 	s, err = s.Grant(protocol.NewWaiter(l.Spec, "older", nil, nil, new(int32(60)), nil), time.Now())
-	must(t, err)
+	fixture.Must(t, err)
 	l.Status = s.Status
-	must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	claimOn(t, ns, "next")
 	l = untilQueued(t, ns, 1)
 	token := l.Status.Holders[0].FencingToken
 	l.Status.Holders = nil
-	must(t, admin.Status().Update(t.Context(), l))
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	wantRising(t, token, untilGranted(t, ns, "next").Status.FencingToken)
 }
 
@@ -141,13 +142,13 @@ func TestLargeToken_OlderClientReleases(t *testing.T) {
 func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	invariants.EnforceWhileCRDsChange(t, admin, ns)
-	must(t, admin.Create(t.Context(), ledger(ns)))
+	fixture.Must(t, admin.Create(t.Context(), ledger(ns)))
 	holder, other := newProgram(t, ns), newProgram(t, ns)
 	other2 := ledger(ns)
 	other2.Name = "reports"
-	must(t, admin.Create(t.Context(), other2))
+	fixture.Must(t, admin.Create(t.Context(), other2))
 	h, err := holder.Acquire(t.Context(), "ledger", lock.Lease(6*time.Second))
-	must(t, err)
+	fixture.Must(t, err)
 
 	before := greatestToken(t, "9007199254740991")
 	t.Cleanup(func() { greatestToken(t, before) })
@@ -159,10 +160,10 @@ func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 	until(t, ns, &v1alpha1.DistLockList{}, "renewed", func(l *v1alpha1.DistLock) bool {
 		return l.Name == held.Name && l.ResourceVersion != held.ResourceVersion
 	})
-	must(t, h.Check(t.Context()))
-	must(t, h.Release(t.Context()))
+	fixture.Must(t, h.Check(t.Context()))
+	fixture.Must(t, h.Release(t.Context()))
 	greatestToken(t, before)
-	must(t, tryUntil(t, other, func(err error) bool { return err == nil }))
+	fixture.Must(t, tryUntil(t, other, func(err error) bool { return err == nil }))
 }
 
 // tryUntil takes and releases the lock reports until the result is as wanted. A changed
@@ -190,12 +191,12 @@ func greatestToken(t *testing.T, bound string) (before string) {
 	ctx := context.WithoutCancel(t.Context())
 	out, err := testEnv.Kubectl(ctx, "get", "crd", "distlocks.distlock.dev", "-o",
 		"jsonpath={.spec.versions[0].schema.openAPIV3Schema.properties.status.properties.fencingToken.maximum}")
-	must(t, err)
+	fixture.Must(t, err)
 	var patch []string
 	for _, path := range []string{"fencingToken", "holders/items/properties/fencingToken"} {
 		patch = append(patch, fmt.Sprintf(`{"op":"replace","path":"%s%s/maximum","value":%s}`, status, path, bound))
 	}
 	_, err = testEnv.Kubectl(ctx, "patch", "crd", "distlocks.distlock.dev", "--type=json", "-p", "["+strings.Join(patch, ",")+"]")
-	must(t, err)
+	fixture.Must(t, err)
 	return string(out)
 }

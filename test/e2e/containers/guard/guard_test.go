@@ -5,32 +5,34 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The guard records two holders that work at the same time.
 func TestGuard_RecordsOverlap(t *testing.T) {
 	dir := t.TempDir()
 	first, err := Enter(dir, "ledger", "first", 7)
-	must(t, err)
+	fixture.Must(t, err)
 	second, err := Enter(dir, "ledger", "second", 7)
-	must(t, err)
+	fixture.Must(t, err)
 	other, err := Enter(dir, "other", "other", 7)
-	must(t, err)
-	must(t, other.Leave())
-	must(t, first.Leave())
-	must(t, second.Leave())
+	fixture.Must(t, err)
+	fixture.Must(t, other.Leave())
+	fixture.Must(t, first.Leave())
+	fixture.Must(t, second.Leave())
 	third, err := Enter(dir, "ledger", "third", 8)
-	must(t, err)
-	must(t, third.alone.Close()) // as the kernel does for a killed process
+	fixture.Must(t, err)
+	fixture.Must(t, third.alone.Close()) // as the kernel does for a killed process
 	fourth, err := Enter(dir, "ledger", "fourth", 9)
-	must(t, err)
-	must(t, fourth.Note(Told))
+	fixture.Must(t, err)
+	fixture.Must(t, fourth.Note(Told))
 
 	log, err := os.Open(filepath.Join(dir, LogFile))
-	must(t, err)
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = log.Close() })
 	entries, err := Read(log)
-	must(t, err)
+	fixture.Must(t, err)
 	var got []string
 	for i, e := range entries {
 		got = append(got, e.Who+" "+e.What)
@@ -46,12 +48,5 @@ func TestGuard_RecordsOverlap(t *testing.T) {
 		if n, err := Runs(dir, "ledger", token); n != want || err != nil {
 			t.Errorf("%d runs with token %d (%v), want %d", n, token, err, want)
 		}
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -138,7 +138,6 @@ tests:
   - {series: 'distlock_waiting{namespace="books", lock="elsewhere"}', values: 3x20}
   - {series: 'distlock_holds{namespace="books", lock="elsewhere"}', values: 0x20}
   - {series: 'distlock_waiting_for{namespace="books", lock="elsewhere", reason="hub"}', values: 1x20}
-  - {series: 'distlock_waiting_for{namespace="books", lock="stuck", reason="repair"}', values: 1x20}
   - {series: 'distlock_waiting{namespace="books", lock="stuck"}', values: 3x20}
   - {series: 'distlock_holds{namespace="books", lock="stuck"}', values: 0x20}
   - {series: 'distlock_waiting{namespace="books", lock="closed"}', values: 3x20}
@@ -259,7 +258,7 @@ tests:
   input_series:
   - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="singleton"}', values: 0x1500}
   - {series: 'distlock_waiting_since_timestamp_seconds{namespace="books", lock="singleton"}', values: 0x1500}
-  - {series: 'distlock_alert_after_seconds{namespace="books", lock="singleton"}', values: +Infx1500}
+  - {series: 'distlock_alert_after_seconds{namespace="books", lock="singleton"}', values: 1e300x1500}
   - {series: 'distlock_held_since_timestamp_seconds{namespace="books", lock="quick"}', values: 0x60}
   - {series: 'distlock_alert_after_seconds{namespace="books", lock="quick"}', values: 600x60}
   alert_rule_test:
