@@ -25,8 +25,8 @@ const (
 	DefaultKeyRetention = keys.DefaultRetention
 )
 
-// Reconciler keeps the status of each lock, and the Jobs and claims that name it, up to
-// date. It is safe for concurrent use for different locks.
+// Reconciler reconciles locks with the Jobs and claims that request them. It is safe for concurrent use for different
+// locks.
 type Reconciler struct {
 	// Cluster provides Elected and Leads. Its other fields forward to the fields below.
 	*reconciler.Cluster

@@ -154,8 +154,8 @@ func addIndexes(ctx context.Context, to client.FieldIndexer) error {
 	)
 }
 
-// WriteRest returns when the last histories of locks are written, or after some seconds. Call it when
-// the manager has ended, before the process does: another replica may lead by then.
+// WriteRest waits a few seconds for the pending lock histories to be written. Call it after the manager has stopped,
+// before the process exits.
 func (r *Reconciler) WriteRest() { r.histories.Wait() }
 
 // PolicyWatch reports missing or modified admission policies.

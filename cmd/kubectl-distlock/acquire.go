@@ -73,7 +73,7 @@ deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitH
 	return cmd
 }
 
-// run leaves no claim behind unless it has printed it.
+// run deletes the claim unless it has printed it.
 func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
 	printer, err := o.printer()
 	if err != nil {
@@ -146,7 +146,7 @@ func (o *acquireOptions) waitForGrant(ctx context.Context, c *cli.Cluster, claim
 		case condition == nil || waits && condition.Reason == v1alpha1.ReasonWaiting:
 			return false
 		case condition.Reason != v1alpha1.ReasonWaiting || o.NoWait: // an old controller does not know spec.ifHeld
-			refusal = refusalOf(ctx, c, claim, condition)
+			refusal = claimError(ctx, c, claim, condition)
 			return true
 		default:
 			late.Stop()
@@ -193,8 +193,8 @@ func (o *acquireOptions) withTimeout(ctx context.Context, lock string) (context.
 	return context.WithCancel(ctx)
 }
 
-// refusalOf returns the error for a claim that has stopped waiting, or nil if it was granted.
-func refusalOf(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, condition *metav1.Condition) error {
+// claimError returns the error for a claim that has stopped waiting, or nil if it was granted.
+func claimError(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, condition *metav1.Condition) error {
 	if condition.Status == metav1.ConditionTrue {
 		return nil
 	}
@@ -223,8 +223,8 @@ func (o *acquireOptions) printer() (printers.ResourcePrinter, error) {
 	}), nil
 }
 
-// failEval prints a failing command, so that a script that evaluates the output does not continue without the lock.
-func failEval(p *cli.Plugin, cmd *cobra.Command, code int) {
+// printFailingCommand prints a failing command, so that a script that evaluates the output does not continue without the lock.
+func printFailingCommand(p *cli.Plugin, cmd *cobra.Command, code int) {
 	if cmd.Flag("output").Value.String() == formatShell {
 		_ = p.Printf("(exit %d)", code)
 	}

@@ -177,7 +177,7 @@ func TestAcquire_ClaimNameInUse(t *testing.T) {
 	untilClaim(t, ns, "taken", v1alpha1.ReasonGranted)
 }
 
-// Fault 15, for claims: the reply to the creation is lost, once before and once
+// The reply to the creation is lost, once before and once
 // after it was stored.
 func TestAcquire_CreateResponseLost(t *testing.T) {
 	t.Parallel()

@@ -53,7 +53,7 @@ func showFleet(ctx context.Context, c *cli.Cluster, _ []string) error {
 	t := cli.NewTable([]string{"Cluster", "Seen", "Holds", "Waiting"}, nil)
 	for i := range members {
 		m := &members[i]
-		holds, waiting := useOf(m.Namespace, claims.Items)
+		holds, waiting := memberUsage(m.Namespace, claims.Items)
 		t.Rows = append(t.Rows, cli.Row(m, m.Namespace, lastSeen(m.Spec), holds, waiting))
 	}
 	return printers.NewTablePrinter(printers.PrintOptions{}).PrintObj(t, c.Out)
@@ -90,8 +90,8 @@ func lastSeen(lease coordinationv1.LeaseSpec) string {
 	return inspect.Age(at) + " ago"
 }
 
-// useOf returns what a cluster holds, and how many of its claims wait.
-func useOf(member string, claims []v1alpha1.LockClaim) (holds string, waiting int) {
+// memberUsage returns what a cluster holds, and how many of its claims wait.
+func memberUsage(member string, claims []v1alpha1.LockClaim) (holds string, waiting int) {
 	var held []string
 	for i := range claims {
 		c := &claims[i]

@@ -26,7 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-// memberAccount is the name of the service account, and of all else, that a cluster has at its hub.
+// memberAccount is the name of a member's service account and its other objects at the hub.
 const memberAccount = "distlock-member"
 
 // tokenTimeout is how long to wait for the hub to issue a token.

@@ -43,7 +43,7 @@ func execute(ctx context.Context, args []string, streams genericiooptions.IOStre
 	}
 	p.Report(err)
 	if cmd.Name() == "acquire" {
-		failEval(p, cmd, cli.ExitCode(err))
+		printFailingCommand(p, cmd, cli.ExitCode(err))
 	}
 	return cli.ExitCode(err)
 }

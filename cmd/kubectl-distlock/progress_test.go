@@ -141,7 +141,7 @@ func TestProgress_RevokeNow(t *testing.T) {
 		return errs.Write(b)
 	})
 	c := &cli.Cluster{WithWatch: admin, Namespace: ns, Plugin: newPlugin(genericiooptions.IOStreams{Out: io.Discard, ErrOut: stderr})}
-	go func() { ended <- endPodsSoon(t.Context(), c, h) }()
+	go func() { ended <- expeditePods(t.Context(), c, h) }()
 	select {
 	case <-said:
 	case err := <-ended:

@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/enclosing"
 )
 
-// claimEnv is what acquire sets for release.
+// claimEnv is the variable through which acquire passes its claim to release.
 const claimEnv = enclosing.ClaimEnv
 
 func releaseCommand(p *cli.Plugin) *cobra.Command {

@@ -84,7 +84,7 @@ func (o *revokeOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 		return cli.UsageError("--fail: %s is not a Job in this cluster: omit --fail, or name a Job", u.Name(chosen[i].Owner, chosen[i].Ref))
 	}
 	if len(chosen) == 0 {
-		c.Infof("DistLock %q has no holder in this cluster: nothing to revoke%s", l.Name, othersOf(l))
+		c.Infof("DistLock %q has no holder in this cluster: nothing to revoke%s", l.Name, remoteHoldsHint(l))
 	}
 	for _, h := range chosen {
 		if err := o.revoke(ctx, c, u, h); err != nil {
@@ -105,7 +105,7 @@ func (o *revokeOptions) choose(u *diagnosis.Usage, owner []string) ([]v1alpha1.H
 		found := slices.DeleteFunc(slices.Clone(holds), func(h v1alpha1.Hold) bool { return !acquisition.MatchesHolder(u, owner[0], h) })
 		switch {
 		case len(found) == 0:
-			return nil, cli.ExitWith(cli.ExitFailed, "OWNER: %q does not hold DistLock %q; its holders are: %s%s", owner[0], l.Name, names, othersOf(l))
+			return nil, cli.ExitWith(cli.ExitFailed, "OWNER: %q does not hold DistLock %q; its holders are: %s%s", owner[0], l.Name, names, remoteHoldsHint(l))
 		case len(found) > 1:
 			return nil, cli.UsageError("OWNER: %q matches %d holders of DistLock %q: name one of %s", owner[0], len(found), l.Name, names)
 		}
@@ -116,8 +116,8 @@ func (o *revokeOptions) choose(u *diagnosis.Usage, owner []string) ([]v1alpha1.H
 	return holds, nil
 }
 
-// othersOf returns a hint on revoking other clusters' holds of a hub lock.
-func othersOf(l *v1alpha1.DistLock) string {
+// remoteHoldsHint returns a hint on revoking other clusters' holds of a hub lock.
+func remoteHoldsHint(l *v1alpha1.DistLock) string {
 	if l.Spec.Hub == nil {
 		return ""
 	}
@@ -148,7 +148,7 @@ func (o *revokeOptions) revoke(ctx context.Context, c *cli.Cluster, u *diagnosis
 	}
 	inJobNamespace := *c
 	inJobNamespace.Namespace = protocol.NamespaceOf(h.Ref, c.Namespace)
-	return endPodsSoon(ctx, &inJobNamespace, h)
+	return expeditePods(ctx, &inJobNamespace, h)
 }
 
 // holderCompletion completes a lock, and then one of its holders.
@@ -178,9 +178,9 @@ const (
 
 var errNotSuspended = errors.New("the Job was not suspended")
 
-// endPodsSoon shortens the grace period of the pods of a Job whose hold was revoked. It waits
+// expeditePods shortens the grace period of the pods of a Job whose hold was revoked. It waits
 // until the Job can't replace them. It never uses force.
-func endPodsSoon(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) error {
+func expeditePods(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold) error {
 	// The controller doesn't stop a Job while the sidecars of its finished pods are terminating.
 	if err := endPods(ctx, c, h, jobstate.WorkHasEnded); err != nil {
 		return err
@@ -209,14 +209,14 @@ func endPods(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold, chosen func(*
 		if token, _ := strconv.ParseInt(pod.Annotations[v1alpha1.TokenAnnotation], 10, 64); token > h.FencingToken || !chosen(pod) {
 			continue
 		}
-		if err := endSoon(ctx, c, pod); err != nil {
+		if err := shortenGracePeriod(ctx, c, pod); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func endSoon(ctx context.Context, c *cli.Cluster, pod *corev1.Pod) error {
+func shortenGracePeriod(ctx context.Context, c *cli.Cluster, pod *corev1.Pod) error {
 	if g := pod.DeletionGracePeriodSeconds; g != nil && *g <= shortGrace {
 		return nil
 	}

@@ -335,7 +335,7 @@ func TestRun_RenewalFails_Slow(t *testing.T) {
 	noClaims(t, ns)
 }
 
-// Fault 13, for run: the command runs on while run stands still, which nothing can
+// The command runs on while run stands still, which nothing can
 // help, and is stopped at the first step of run afterwards.
 func TestRun_FrozenPastLease_Slow(t *testing.T) {
 	t.Parallel()

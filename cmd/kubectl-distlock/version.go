@@ -12,8 +12,7 @@ import (
 // version is set by the linker in a release build.
 var version string
 
-// versionText is the version of the plugin. Without the linker's it is that of the module, which
-// go install records.
+// versionText returns the version from the linker, or else the module version that go install records.
 func versionText() string {
 	module := ""
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -73,7 +73,7 @@ func (o *waitingOptions) run(ctx context.Context, c *cli.Cluster, names []string
 	if err != nil {
 		return err
 	}
-	jobs, failed := named(ctx, c, jobs, names)
+	jobs, failed := filterByName(ctx, c, jobs, names)
 	if len(jobs) == 0 && (failed != nil || o.resume || o.IsTable()) {
 		if failed == nil {
 			c.Infof("no Jobs are waiting for a lock%s; use -n or -A for other namespaces", c.ScopeSuffix(o.AllNamespaces))
@@ -113,8 +113,8 @@ func waitingJobs(ctx context.Context, c *cli.Cluster, where client.InNamespace) 
 	return slices.DeleteFunc(jobs.Items, func(j batchv1.Job) bool { return !diagnosis.IsWaiting(&j) }), err
 }
 
-// named filters waiting Jobs by the names in the arguments, if any, and reports the names that match none.
-func named(ctx context.Context, c *cli.Cluster, jobs []batchv1.Job, names []string) ([]batchv1.Job, error) {
+// filterByName filters waiting Jobs by the names in the arguments, if any, and reports the names that match none.
+func filterByName(ctx context.Context, c *cli.Cluster, jobs []batchv1.Job, names []string) ([]batchv1.Job, error) {
 	if len(names) == 0 {
 		return jobs, nil
 	}

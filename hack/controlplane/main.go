@@ -1,10 +1,8 @@
-// Command controlplane is etcd, kube-apiserver and kube-controller-manager in one
-// binary: it runs the one it is called by the name of.
+// Command controlplane combines etcd, kube-apiserver and kube-controller-manager in one binary, selected by its name.
 //
-// It exists for machines that can reach a Go module proxy and no release
-// downloads: the three share most of their packages, so they compile and link
-// once. Package internal/testing/assets builds it, stamps the version, makes the links and puts
-// kubectl beside them; the folder serves as KUBEBUILDER_ASSETS.
+// It is for machines with a Go module proxy but no access to release downloads. The three programs share most
+// packages, so they are compiled and linked once. Package internal/testing/assets builds it into a directory for
+// KUBEBUILDER_ASSETS.
 package main
 
 import (
@@ -14,11 +12,10 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdmain"
 	"k8s.io/component-base/cli"
-	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
-	controllermanager "k8s.io/kubernetes/cmd/kube-controller-manager/app"
-
 	_ "k8s.io/component-base/metrics/prometheus/clientgo"
 	_ "k8s.io/component-base/metrics/prometheus/version"
+	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
+	controllermanager "k8s.io/kubernetes/cmd/kube-controller-manager/app"
 )
 
 func main() {

@@ -29,18 +29,17 @@ type run struct {
 	ended bool
 }
 
-// audience watches the pods of the gated Jobs, tells about each, and counts what must never
-// happen: two pods at once, or a token that doesn't rise. It knows only what the API server
-// shows, and nothing about the controller.
-type audience struct {
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at each change
-	runs    []*run
-	pods    map[string]*run
-	wrong   []string
+// podObserver watches and narrates the pods of gated Jobs, and counts overlaps and tokens that fail to increase. It
+// relies only on the API server, not on the controller.
+type podObserver struct {
+	mu         sync.Mutex
+	changed    chan struct{} // closed and replaced at each change
+	runs       []*run
+	pods       map[string]*run
+	violations []string
 }
 
-func watchPods(ctx context.Context, config *rest.Config) (*audience, error) {
+func watchPods(ctx context.Context, config *rest.Config) (*podObserver, error) {
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, err
@@ -49,11 +48,11 @@ func watchPods(ctx context.Context, config *rest.Config) (*audience, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &audience{changed: make(chan struct{}), pods: map[string]*run{}}
+	a := &podObserver{changed: make(chan struct{}), pods: map[string]*run{}}
 	go func() {
 		for e := range w.ResultChan() {
 			if pod, ok := e.Object.(*corev1.Pod); ok {
-				a.sees(pod, e.Type == watch.Deleted)
+				a.observe(pod, e.Type == watch.Deleted)
 			}
 		}
 		a.note("the watch on pods ended early", ctx.Err() == nil)
@@ -61,7 +60,7 @@ func watchPods(ctx context.Context, config *rest.Config) (*audience, error) {
 	return a, nil
 }
 
-func (a *audience) sees(pod *corev1.Pod, deleted bool) {
+func (a *podObserver) observe(pod *corev1.Pod, deleted bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := a.pods[pod.Name]
@@ -73,40 +72,40 @@ func (a *audience) sees(pod *corev1.Pod, deleted bool) {
 	over := deleted || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
 	if over && !r.ended {
 		r.ended = true
-		happened("%-18s ends", r.job)
+		recordEvent("%-18s ends", r.job)
 	}
 	close(a.changed)
 	a.changed = make(chan struct{})
 }
 
-func (a *audience) newRun(pod *corev1.Pod) *run {
+func (a *podObserver) newRun(pod *corev1.Pod) *run {
 	r := &run{job: pod.Labels[batchv1.JobNameLabel]}
 	var err error
 	if r.token, err = strconv.ParseInt(pod.Annotations[v1alpha1.TokenAnnotation], 10, 64); err != nil {
-		a.wrong = append(a.wrong, pod.Name+" has no fencing token")
+		a.violations = append(a.violations, pod.Name+" has no fencing token")
 	}
 	for _, other := range a.runs {
 		if !other.ended {
-			a.wrong = append(a.wrong, fmt.Sprintf("%s and %s overlap", other.job, r.job))
+			a.violations = append(a.violations, fmt.Sprintf("%s and %s overlap", other.job, r.job))
 		}
 		if other.token >= r.token {
-			a.wrong = append(a.wrong, fmt.Sprintf("%s has the token %d after %d", r.job, r.token, other.token))
+			a.violations = append(a.violations, fmt.Sprintf("%s has the token %d after %d", r.job, r.token, other.token))
 		}
 	}
-	happened("%-18s starts with fencing token %s", r.job, bold(strconv.FormatInt(r.token, 10)))
+	recordEvent("%-18s starts with fencing token %s", r.job, bold(strconv.FormatInt(r.token, 10)))
 	return r
 }
 
-func (a *audience) note(what string, isWrong bool) {
+func (a *podObserver) note(what string, isWrong bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if isWrong {
-		a.wrong = append(a.wrong, what)
+		a.violations = append(a.violations, what)
 	}
 }
 
-// until waits until the runs are as wanted.
-func (a *audience) until(ctx context.Context, what string, wanted func([]*run) bool) error {
+// until waits until the runs satisfy a condition.
+func (a *podObserver) until(ctx context.Context, what string, wanted func([]*run) bool) error {
 	for {
 		a.mu.Lock()
 		ok, changed := wanted(a.runs), a.changed

@@ -16,14 +16,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
-// patience is the longest time that the demo waits for anything, apart from the next
-// minute.
-const patience = time.Minute
+// waitTimeout limits every wait except that for the next minute.
+const waitTimeout = time.Minute
 
 type demo struct {
-	cluster  *cluster.Cluster
-	replicas []*replica
-	audience *audience
+	cluster     *cluster.Cluster
+	replicas    []*replica
+	podObserver *podObserver
 }
 
 // setUp starts a control plane with DistLock, and two replicas of the controller.
@@ -73,7 +72,7 @@ func (d *demo) install(ctx context.Context, root string) error {
 		return err
 	}
 	kept("two controller replicas are running as %s", v1alpha1.ControllerUser)
-	d.audience, err = watchPods(ctx, d.cluster.Config())
+	d.podObserver, err = watchPods(ctx, d.cluster.Config())
 	return err
 }
 
@@ -85,7 +84,7 @@ func (d *demo) cleanUp() error {
 	return d.cluster.Stop()
 }
 
-// kubectl shows a command, runs it, and shows what it printed.
+// kubectl prints a command, runs it, and prints its output.
 func (d *demo) kubectl(ctx context.Context, args ...string) error {
 	fmt.Printf(" %s\n", bold("$ kubectl "+strings.Join(quoted(args), " ")))
 	out, err := d.cluster.Kubectl(ctx, args...)
@@ -105,7 +104,7 @@ func quoted(args []string) []string {
 	return shown
 }
 
-// apply applies a manifest, and shows only the result.
+// apply applies a manifest, and prints only the result.
 func (d *demo) apply(ctx context.Context, manifest string) error {
 	file := filepath.Join(d.cluster.Dir(), "manifest.yaml")
 	if err := os.WriteFile(file, []byte(manifest), 0o600); err != nil {

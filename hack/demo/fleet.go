@@ -20,10 +20,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 )
 
-// fleetDemo shows the same CronJob in two clusters, which share a lock in a third one.
+// fleetDemo runs the same CronJob in two clusters that share a lock in a third.
 type fleetDemo struct{ *fleet.Fleet }
 
-// playFleet shows that each tick has one run, also while the hub is cut off, and after a cluster has died.
+// playFleet shows that each tick runs once, even during a hub partition and after a cluster has failed.
 func playFleet(ctx context.Context) (err error) {
 	heading("Three Kubernetes control planes on this machine: a hub, and the clusters east and west")
 	program, err := env.BuiltController()
@@ -42,7 +42,7 @@ func playFleet(ctx context.Context) (err error) {
 	}
 	heading("The first tick")
 	first := nextTick()
-	if err := d.ranOnce(ctx, first); err != nil {
+	if err := d.awaitSingleRun(ctx, first); err != nil {
 		return err
 	}
 	heading("The hub is unreachable during the second tick")
@@ -58,8 +58,8 @@ func playFleet(ctx context.Context) (err error) {
 	for _, m := range d.Members {
 		m.Link.Cut(false)
 	}
-	happened("the hub is back")
-	if err := d.ranOnce(ctx, second); err != nil {
+	recordEvent("the hub is back")
+	if err := d.awaitSingleRun(ctx, second); err != nil {
 		return err
 	}
 	heading("The cluster east dies")
@@ -67,8 +67,8 @@ func playFleet(ctx context.Context) (err error) {
 		return err
 	}
 	d.Members = d.Members[1:]
-	happened("its control plane, its controller and its node are gone")
-	return d.ranOnce(ctx, second.Add(time.Minute))
+	recordEvent("its control plane, its controller and its node are gone")
+	return d.awaitSingleRun(ctx, second.Add(time.Minute))
 }
 
 const tickManifest = `apiVersion: batch/v1
@@ -88,7 +88,7 @@ spec:
           - {name: main, image: busybox, command: [sleep, "2"]}
 `
 
-// schedule creates the lock and the CronJobs, early enough before the next minute.
+// schedule creates the lock and the CronJobs in time for the next minute.
 func (d fleetDemo) schedule(ctx context.Context) error {
 	heading("One lock, and the same CronJob in two clusters")
 	if left := time.Until(nextTick()); left < 10*time.Second {
@@ -131,8 +131,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// ranOnce waits until one cluster has done the work of a tick, and the others have skipped it.
-func (d fleetDemo) ranOnce(ctx context.Context, tick time.Time) error {
+// awaitSingleRun waits until one cluster has run a tick and the others have skipped it.
+func (d fleetDemo) awaitSingleRun(ctx context.Context, tick time.Time) error {
 	ctx, cancel := context.WithDeadline(ctx, tick.Add(50*time.Second))
 	defer cancel()
 	pause(ctx, time.Until(tick.Add(3*time.Second)))
@@ -143,7 +143,7 @@ func (d fleetDemo) ranOnce(ctx context.Context, tick time.Time) error {
 			return err
 		case len(runs) > 1:
 			return fmt.Errorf("the tick at %s ran more than once: %v", tick.Format(time.TimeOnly), runs)
-		case len(runs) == 1 && d.atRest(ctx):
+		case len(runs) == 1 && d.isIdle(ctx):
 			kept("the tick at %s had one run, in cluster %s", tick.Format(time.TimeOnly), runs[0])
 			return nil
 		}
@@ -167,8 +167,8 @@ func (d fleetDemo) runsAt(ctx context.Context, tick time.Time) (runs []string, e
 	return runs, nil
 }
 
-// atRest reports whether nobody holds the lock or waits for it.
-func (d fleetDemo) atRest(ctx context.Context) bool {
+// isIdle reports whether the lock has no holders or waiters.
+func (d fleetDemo) isIdle(ctx context.Context) bool {
 	for _, c := range append([]*fleet.Cluster{d.Hub}, d.Members...) {
 		l := &v1alpha1.DistLock{}
 		if err := c.Client.Get(ctx, client.ObjectKey{Namespace: namespace, Name: lockName}, l); err != nil || len(l.Status.Holders)+len(l.Status.Queue) > 0 {

@@ -1,7 +1,6 @@
-// Command demo shows what DistLock is for, on a local control plane: CronJobs and Jobs take
-// turns, the controller crashes in the middle, and somebody tries to get around the lock.
-// It ends with a summary, and leaves nothing behind. Its exit code is 1 if anything was not
-// as the README promises. With the argument fleet, it shows a lock that several clusters share.
+// Command demo demonstrates DistLock on a temporary control plane: CronJobs and Jobs share a lock through a controller
+// crash and an attempt to bypass it. It prints a summary, and exits with code 1 if a guarantee was violated. With the
+// argument fleet, it demonstrates a multi-cluster lock.
 package main
 
 import (
@@ -36,7 +35,7 @@ func play() (err error) {
 	for _, step := range []func(context.Context) error{
 		d.scheduleCronJobs,
 		d.contend,
-		d.cheat,
+		d.attemptBypass,
 		d.crash,
 		d.awaitCronJobs,
 	} {

@@ -53,7 +53,7 @@ func (r *replica) stop() { r.proc.Stop(10 * time.Second) }
 // leader waits until one replica leads.
 func (d *demo) leader(ctx context.Context) (*replica, error) {
 	var leader *replica
-	err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		for _, r := range d.replicas {
 			if r.leads() {
 				leader = r

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-var colours = os.Getenv("NO_COLOR") == "" && isTerminal(os.Stdout)
+var useColor = os.Getenv("NO_COLOR") == "" && isTerminal(os.Stdout)
 
 func isTerminal(f *os.File) bool {
 	info, err := f.Stat()
@@ -15,7 +15,7 @@ func isTerminal(f *os.File) bool {
 }
 
 func paint(code, s string) string {
-	if !colours {
+	if !useColor {
 		return s
 	}
 	return "\x1b[" + code + "m" + s + "\x1b[0m"
@@ -32,12 +32,12 @@ func heading(s string) { fmt.Printf("\n%s\n", bold("== "+s)) }
 // note prints an explanation.
 func note(format string, args ...any) { fmt.Println(fmt.Sprintf(format, args...)) }
 
-// happened prints what was just seen, and when.
-func happened(format string, args ...any) {
+// recordEvent prints what was just seen, and when.
+func recordEvent(format string, args ...any) {
 	fmt.Printf("   %s  %s\n", dim(time.Now().Format("15:04:05.000")), fmt.Sprintf(format, args...))
 }
 
-// kept prints a promise that was kept.
+// kept prints a guarantee that held.
 func kept(format string, args ...any) {
 	fmt.Printf("   %s %s\n", green("ok"), fmt.Sprintf(format, args...))
 }

@@ -76,16 +76,16 @@ func (d *demo) contend(ctx context.Context) error {
 	if err := d.kubectl(ctx, "get", "distlock", lockName, "-n", namespace); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	if err := d.audience.until(ctx, "five Jobs have run", func(runs []*run) bool { return ended(runs, "job-") == len(names) }); err != nil {
+	if err := d.podObserver.until(ctx, "five Jobs have run", func(runs []*run) bool { return ended(runs, "job-") == len(names) }); err != nil {
 		return err
 	}
-	return d.audience.inOrder(names)
+	return d.podObserver.inOrder(names)
 }
 
 // inOrder fails if the Jobs didn't run in this order.
-func (a *audience) inOrder(names []string) error {
+func (a *podObserver) inOrder(names []string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, r := range started(a.runs, "job-") {
@@ -97,14 +97,14 @@ func (a *audience) inOrder(names []string) error {
 	return nil
 }
 
-func (d *demo) cheat(ctx context.Context) error {
+func (d *demo) attemptBypass(ctx context.Context) error {
 	heading("The API server rejects attempts to bypass the lock")
 	if err := d.apply(ctx, job("long", 4, lockName)+job("sneaky", 1, lockName)); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	if err := d.audience.until(ctx, "long runs", func(runs []*run) bool { return len(started(runs, "long")) == 1 }); err != nil {
+	if err := d.podObserver.until(ctx, "long runs", func(runs []*run) bool { return len(started(runs, "long")) == 1 }); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
@@ -113,21 +113,21 @@ func (d *demo) cheat(ctx context.Context) error {
 		{"delete", "distlock", lockName, "-n", namespace},
 	} {
 		err := d.kubectl(ctx, args...)
-		if !isRefusal(err) {
+		if !isRejection(err) {
 			return fmt.Errorf("kubectl %s was not rejected by a policy: %w", strings.Join(args, " "), err)
 		}
-		note("%s", indent(dim(answer(err))))
+		note("%s", indent(dim(rejectionMessage(err))))
 	}
 	kept("each attempt was rejected with a reason")
-	return d.audience.until(ctx, "sneaky had its turn", func(runs []*run) bool { return ended(runs, "sneaky") == 1 })
+	return d.podObserver.until(ctx, "sneaky had its turn", func(runs []*run) bool { return ended(runs, "sneaky") == 1 })
 }
 
-func isRefusal(err error) bool {
+func isRejection(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "ValidatingAdmissionPolicy")
 }
 
-// answer returns what the API server said.
-func answer(err error) string {
+// rejectionMessage returns the API server's error message.
+func rejectionMessage(err error) string {
 	said := strings.TrimSpace(err.Error())
 	if i := strings.Index(said, "Error from server"); i >= 0 {
 		return said[i:]
@@ -140,9 +140,9 @@ func (d *demo) crash(ctx context.Context) error {
 	if err := d.apply(ctx, job("before", 3, lockName)+job("after", 1, lockName)); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
-	if err := d.audience.until(ctx, "before runs", func(runs []*run) bool { return len(started(runs, "before")) == 1 }); err != nil {
+	if err := d.podObserver.until(ctx, "before runs", func(runs []*run) bool { return len(started(runs, "before")) == 1 }); err != nil {
 		return err
 	}
 	leader, err := d.leader(ctx)
@@ -150,7 +150,7 @@ func (d *demo) crash(ctx context.Context) error {
 		return err
 	}
 	leader.kill()
-	happened("sent SIGKILL to replica %d, the leader", leader.number)
+	recordEvent("sent SIGKILL to replica %d, the leader", leader.number)
 	if err := d.apply(ctx, job("unrelated", 1, "")); err != nil {
 		return err
 	}
@@ -158,11 +158,11 @@ func (d *demo) crash(ctx context.Context) error {
 		return err
 	}
 	kept("Jobs without the annotation are not affected")
-	if err := d.audience.until(ctx, "before has run", func(runs []*run) bool { return ended(runs, "before") == 1 }); err != nil {
+	if err := d.podObserver.until(ctx, "before has run", func(runs []*run) bool { return ended(runs, "before") == 1 }); err != nil {
 		return err
 	}
 	note("   The other replica takes over.")
-	if err := d.audience.until(ctx, "after has run", func(runs []*run) bool { return ended(runs, "after") == 1 }); err != nil {
+	if err := d.podObserver.until(ctx, "after has run", func(runs []*run) bool { return ended(runs, "after") == 1 }); err != nil {
 		return err
 	}
 	kept("the holder finished, and then the next Job started")
@@ -171,9 +171,9 @@ func (d *demo) crash(ctx context.Context) error {
 
 func (d *demo) awaitCronJobs(ctx context.Context) error {
 	heading("The two CronJobs are due in the same second and run one at a time")
-	ctx, cancel := context.WithTimeout(ctx, time.Minute+patience)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute+waitTimeout)
 	defer cancel()
-	if err := d.audience.until(ctx, "both CronJobs have run", func(runs []*run) bool {
+	if err := d.podObserver.until(ctx, "both CronJobs have run", func(runs []*run) bool {
 		return ended(runs, "invoices-") > 0 && ended(runs, "payments-") > 0
 	}); err != nil {
 		return err
@@ -184,13 +184,13 @@ func (d *demo) awaitCronJobs(ctx context.Context) error {
 // summary prints what was seen, and fails if any of it was wrong.
 func (d *demo) summary(took time.Duration) error {
 	heading("Summary")
-	a := d.audience
+	a := d.podObserver
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, wrong := range a.wrong {
-		fmt.Printf("   %s %s\n", red("WRONG"), wrong)
+	for _, violations := range a.violations {
+		fmt.Printf("   %s %s\n", red("WRONG"), violations)
 	}
-	if len(a.wrong) > 0 {
+	if len(a.violations) > 0 {
 		return errors.New("a guarantee was violated")
 	}
 	first, last := a.runs[0].token, a.runs[len(a.runs)-1].token

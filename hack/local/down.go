@@ -15,12 +15,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// stopTimeout is how long a supervisor has to stop its parts in order.
+// stopTimeout is how long a supervisor has to shut down gracefully.
 const stopTimeout = time.Minute
 
-// down stops the supervisor, and everything that a killed supervisor has left behind, and
-// removes the folder. If nothing is there, it does nothing.
-func down(ctx context.Context, p place) error {
+// down stops the supervisor or the components that it orphaned, and removes the directory. It is idempotent.
+func down(ctx context.Context, p stateDir) error {
 	pid, err := p.supervisor()
 	if err != nil {
 		return err
@@ -30,7 +29,7 @@ func down(ctx context.Context, p place) error {
 			return err
 		}
 	}
-	if err := sweep(ctx, p); err != nil {
+	if err := killOrphans(ctx, p); err != nil {
 		return err
 	}
 	if err := p.remove(); err != nil {
@@ -42,7 +41,7 @@ func down(ctx context.Context, p place) error {
 	return nil
 }
 
-func stop(ctx context.Context, p place, pid int) error {
+func stop(ctx context.Context, p stateDir, pid int) error {
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 		return fmt.Errorf("stopping process %d: %w", pid, err)
 	}
@@ -57,11 +56,9 @@ func stop(ctx context.Context, p place, pid int) error {
 	return err
 }
 
-// sweep kills the parts that a killed supervisor has left behind, on systems where the
-// kernel doesn't do it, and removes their data. Another process may have the same process
-// id by now. So sweep kills only processes that have a file of this folder among their
-// arguments.
-func sweep(ctx context.Context, p place) error {
+// killOrphans kills the components orphaned by a killed supervisor, and removes their data. Process IDs can be reused, so it
+// kills only processes whose arguments refer to this directory.
+func killOrphans(ctx context.Context, p stateDir) error {
 	out, err := exec.CommandContext(ctx, "ps", "-A", "-o", "pid=,command=").Output()
 	if err != nil {
 		return fmt.Errorf("looking for what was left behind: %w", err)
@@ -70,7 +67,7 @@ func sweep(ctx context.Context, p place) error {
 	for line := range strings.Lines(string(out)) {
 		number, command, _ := strings.Cut(strings.TrimSpace(line), " ")
 		pid, err := strconv.Atoi(number)
-		if err != nil || !strings.Contains(command, p.clusterDir()+string(filepath.Separator)) || !isPart(command) {
+		if err != nil || !strings.Contains(command, p.clusterDir()+string(filepath.Separator)) || !isComponent(command) {
 			continue
 		}
 		if err := syscall.Kill(pid, syscall.SIGKILL); !errors.Is(err, syscall.ESRCH) {
@@ -80,7 +77,7 @@ func sweep(ctx context.Context, p place) error {
 	return errors.Join(append(errs, os.RemoveAll(p.clusterDir()))...)
 }
 
-func isPart(command string) bool {
+func isComponent(command string) bool {
 	program, _, _ := strings.Cut(strings.TrimSpace(command), " ")
 	switch filepath.Base(program) {
 	case "etcd", "kube-apiserver", "kube-controller-manager":
@@ -90,7 +87,7 @@ func isPart(command string) bool {
 }
 
 // status prints whether the control plane runs, and where its kubeconfig is.
-func status(_ context.Context, p place) error {
+func status(_ context.Context, p stateDir) error {
 	pid, err := p.supervisor()
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 // The up command is repeatable, and down cleans up after a killed supervisor.
 func TestUp_RepeatedAndSupervisorKilled_Slow(t *testing.T) {
 	t.Parallel()
-	p := place(filepath.Join(t.TempDir(), "local"))
+	p := stateDir(filepath.Join(t.TempDir(), "local"))
 	t.Cleanup(func() { _ = down(context.WithoutCancel(t.Context()), p) })
 	if err := up(t.Context(), p); err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestUp_RepeatedAndSupervisorKilled_Slow(t *testing.T) {
 // The down command stops a running control plane.
 func TestDown_RunningControlPlane(t *testing.T) {
 	t.Parallel()
-	p := place(filepath.Join(t.TempDir(), "local"))
+	p := stateDir(filepath.Join(t.TempDir(), "local"))
 	if err := up(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestDown_RunningControlPlane(t *testing.T) {
 // A failed up command shows the reason.
 func TestUp_FailureShowsReason(t *testing.T) {
 	t.Setenv("KUBEBUILDER_ASSETS", "/no/such/folder")
-	p := place(filepath.Join(t.TempDir(), "local"))
+	p := stateDir(filepath.Join(t.TempDir(), "local"))
 	if err := up(t.Context(), p); err == nil || !strings.Contains(err.Error(), "is not a directory") {
 		t.Errorf("got error %v", err)
 	}
@@ -98,7 +98,7 @@ func TestDown_KeepsForeignFiles(t *testing.T) {
 	if err := os.WriteFile(precious, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := down(t.Context(), place(dir)); err != nil {
+	if err := down(t.Context(), stateDir(dir)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(precious); err != nil {
@@ -106,7 +106,7 @@ func TestDown_KeepsForeignFiles(t *testing.T) {
 	}
 }
 
-func supervisorOf(t *testing.T, p place) int {
+func supervisorOf(t *testing.T, p stateDir) int {
 	t.Helper()
 	pid, err := p.supervisor()
 	if err != nil || pid == 0 {
@@ -117,7 +117,7 @@ func supervisorOf(t *testing.T, p place) int {
 
 // wantNothingLeft checks that no files are left, and no processes that have the folder
 // among their arguments.
-func wantNothingLeft(t *testing.T, p place) {
+func wantNothingLeft(t *testing.T, p stateDir) {
 	t.Helper()
 	if _, err := os.Stat(string(p)); !os.IsNotExist(err) {
 		t.Errorf("the folder is still there: error %v", err)

@@ -23,8 +23,8 @@ const usage = `usage: local [-dir DIR] up|down|status
 To run several control planes, give each its own -dir.
 `
 
-// commands has the commands by their names. up starts the last one in the background.
-var commands = map[string]func(context.Context, place) error{
+// commands maps names to commands. up starts the last one in the background.
+var commands = map[string]func(context.Context, stateDir) error{
 	"up": up, "down": down, "status": status, "supervise": supervise,
 }
 
@@ -43,12 +43,12 @@ func main() {
 	}
 }
 
-func run(command func(context.Context, place) error, dir string) error {
+func run(command func(context.Context, stateDir) error, dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	return command(ctx, place(dir))
+	return command(ctx, stateDir(dir))
 }

@@ -12,27 +12,25 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// place is the folder of one control plane. While the supervisor lives, it has a lock on a
-// file there. So nobody has to rely on a process id.
-type place string
+// stateDir is the directory of one control plane. The supervisor holds a file lock in it, which is more reliable than a
+// process ID.
+type stateDir string
 
-func (p place) lockFile() string   { return filepath.Join(string(p), "supervisor.lock") }
-func (p place) logFile() string    { return filepath.Join(string(p), "supervisor.log") }
-func (p place) clusterDir() string { return filepath.Join(string(p), "cluster") }
-func (p place) kubeconfig() string { return filepath.Join(p.clusterDir(), "kubeconfig") }
+func (p stateDir) lockFile() string   { return filepath.Join(string(p), "supervisor.lock") }
+func (p stateDir) logFile() string    { return filepath.Join(string(p), "supervisor.log") }
+func (p stateDir) clusterDir() string { return filepath.Join(string(p), "cluster") }
+func (p stateDir) kubeconfig() string { return filepath.Join(p.clusterDir(), "kubeconfig") }
 
-// controllerKubeconfig has the access of the controller's service account. It is valid for
-// a day.
-func (p place) controllerKubeconfig() string {
+// controllerKubeconfig has the credentials of the controller's service account, which are valid for a day.
+func (p stateDir) controllerKubeconfig() string {
 	return filepath.Join(p.clusterDir(), "kubeconfigs", v1alpha1.ControllerNamespace+"_"+v1alpha1.ControllerServiceAccount)
 }
 
 // errRunning means that a supervisor is alive.
 var errRunning = errors.New("a control plane runs here already")
 
-// lock locks the folder for this process until the file is closed, and writes the process
-// id into it.
-func (p place) lock() (*os.File, error) {
+// lock locks the directory until the returned file is closed, and writes this process's ID to it.
+func (p stateDir) lock() (*os.File, error) {
 	file, err := os.OpenFile(p.lockFile(), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
@@ -49,7 +47,7 @@ func writePID(file *os.File) error {
 }
 
 // supervisor returns the process id of the supervisor, or 0 if none is running.
-func (p place) supervisor() (int, error) {
+func (p stateDir) supervisor() (int, error) {
 	file, err := os.OpenFile(p.lockFile(), os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return 0, nil
@@ -59,7 +57,7 @@ func (p place) supervisor() (int, error) {
 	}
 	defer func() { _ = file.Close() }()
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
-		return 0, nil // nobody has the lock; closing the file releases it
+		return 0, nil // it was not locked; closing the file releases it
 	}
 	content, err := os.ReadFile(p.lockFile())
 	if err != nil {
@@ -68,9 +66,8 @@ func (p place) supervisor() (int, error) {
 	return strconv.Atoi(strings.TrimSpace(string(content)))
 }
 
-// remove removes the files of this command. If nothing else is in the folder, it removes
-// the folder, too.
-func (p place) remove() error {
+// remove deletes this command's files, and the directory if it is then empty.
+func (p stateDir) remove() error {
 	errs := []error{os.RemoveAll(p.clusterDir())}
 	for _, file := range []string{p.logFile(), p.lockFile(), string(p)} {
 		err := os.Remove(file)

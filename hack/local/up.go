@@ -15,9 +15,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
-// up starts the supervisor and prints what it says on a pipe: its steps and, at the end,
-// that it is ready. If the pipe ends before that, up fails.
-func up(ctx context.Context, p place) error {
+// up starts the supervisor, and relays its progress from a pipe. It fails if the pipe closes before the supervisor is
+// ready.
+func up(ctx context.Context, p stateDir) error {
 	pid, err := p.supervisor()
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func up(ctx context.Context, p place) error {
 	return nil
 }
 
-func launch(ctx context.Context, p place) error {
+func launch(ctx context.Context, p stateDir) error {
 	if err := os.MkdirAll(string(p), 0o700); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func launch(ctx context.Context, p place) error {
 	defer func() { _ = steps.Close() }()
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), self, "-dir", string(p), "supervise")
 	cmd.Stdout, cmd.Stderr = said, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // it must go on when this terminal is closed
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive the closing of this terminal
 	if err := errors.Join(cmd.Start(), said.Close()); err != nil {
 		return err
 	}
@@ -85,8 +85,7 @@ func launch(ctx context.Context, p place) error {
 // readyLine is the last line that a supervisor writes.
 const readyLine = "ready"
 
-// follow copies lines until one says that the supervisor is ready, or until there are no
-// more.
+// follow copies lines until the ready line or the end of the input.
 func follow(from io.Reader, to io.Writer) (ready bool) {
 	var line strings.Builder
 	one := make([]byte, 1)
@@ -106,15 +105,14 @@ func follow(from io.Reader, to io.Writer) (ready bool) {
 	}
 }
 
-// supervise runs the control plane until it is asked to stop or one of its parts
-// ends.
-func supervise(ctx context.Context, p place) error {
+// supervise runs the control plane until it is signaled or a component exits.
+func supervise(ctx context.Context, p stateDir) error {
 	lock, err := p.lock()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
-	if err := sweep(ctx, p); err != nil {
+	if err := killOrphans(ctx, p); err != nil {
 		return err
 	}
 	tree, err := assets.Root()

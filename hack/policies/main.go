@@ -21,13 +21,13 @@ import (
 //go:embed canonical.cel
 var canonical string
 
-// interrupted is true for a write that reports the success of a pod that was told to stop.
+// interrupted is true for a write that reports the success of a pod that was being terminated.
 //
 //go:embed interrupted.cel
 var interrupted string
 
-// finished is true for a write that reports the success of every main container before the pod was
-// told to stop. A container with its own restartPolicy might run again.
+// finished is true for a write that reports the success of every main container before the pod's termination began. A
+// container with its own restartPolicy might run again.
 //
 //go:embed finished.cel
 var finished string

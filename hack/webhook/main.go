@@ -1,5 +1,4 @@
-// Command webhook prints the configuration of the gate's webhook. It is made from the
-// policies in config/policy.
+// Command webhook generates the gate's webhook configuration from the policies in config/policy.
 package main
 
 import (

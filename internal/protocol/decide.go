@@ -26,17 +26,17 @@ type Observed struct {
 	// Groups are the groups in which a Job may supersede another. Each has its unfinished Jobs, which
 	// must also be in Requests, and all Jobs from its latest second.
 	Groups [][]GroupMember
-	// CooldownAge is for how long closedSeconds and fencingToken have not changed.
+	// CooldownAge is the time since closedSeconds or fencingToken last changed.
 	CooldownAge time.Duration
-	// WaitingCountAge is for how long status.waiting has not changed.
+	// WaitingCountAge is the time since status.waiting last changed.
 	WaitingCountAge time.Duration
 }
 
 // HoldFacts is an observer's knowledge of a hold. With the zero value, the hold continues.
 type HoldFacts struct {
-	// Unchanged is for how long the observer has seen this renewTime.
+	// Unchanged is the time since the current renewTime was first observed.
 	Unchanged time.Duration
-	// Held is for how long the observer has seen this hold.
+	// Held is the time since the hold was first observed.
 	Held time.Duration
 	// Ended means that the hold's Job, LockClaim or pod has ended (rules: pods before the next, no orphans). This
 	// requires live reads for a bound hold, and the kubelet's report for a leased one.
@@ -45,14 +45,14 @@ type HoldFacts struct {
 	SessionEnded bool
 	// SessionLease is the lease of the hold's session, or zero if it has none.
 	SessionLease time.Duration
-	// Revoked is for how long the observer has seen that the hold is revoked.
+	// Revoked is the time since the revocation was first observed.
 	Revoked time.Duration
 	// MustStop means that another actor has suspended or resumed the hold's Job, which must stop and requeue.
 	MustStop bool
 	// Idle reports whether the hold is a reservation, a pause or was never used. maxHoldSeconds and minHoldSeconds
 	// don't apply to those.
 	Idle bool
-	// Done is the work that has succeeded under this hold, if it is to be done only once.
+	// Done is the run-once work that has succeeded under this hold.
 	Done string
 	// Work is the run-once work that is in progress under this hold.
 	Work string
@@ -74,7 +74,7 @@ type Effects struct {
 	// exists. They end only after it is deleted. Otherwise the claim would join the queue
 	// again.
 	ClaimsToDelete []v1alpha1.Hold
-	// Waiting are the requests that wait, with the next one first.
+	// Waiting are the waiting requests, in queue order.
 	Waiting []Request
 	// Abandoned are the other leased requests of a client whose hold has just expired. Each would block the lock for
 	// another lease, so their claims must be deleted. A client that is still alive requests again.
@@ -93,14 +93,12 @@ type Effects struct {
 	Deferred []Request
 	// Ineligible are the requests that can never be granted.
 	Ineligible []Request
-	// GaveUp are the requests that don't wait any longer, and were not granted the lock: also
-	// those whose work is done.
+	// GaveUp are the requests that leave the queue without the lock, including those whose work is already done.
 	GaveUp []Request
-	// BlockedBy the first in Waiting isn't granted the lock: ErrHeld, ErrClosed, ErrMissing,
-	// ErrDeleted, ErrTokensExhausted, ErrAtHub or ErrTokenBehind.
+	// BlockedBy is why the first waiter is not granted: ErrHeld, ErrCooldown, ErrMissing, ErrDeleted,
+	// ErrTokensExhausted, ErrAtHub or ErrTokenBehind.
 	BlockedBy error
-	// OverCapacity are requests for more permits than the lock has. They don't wait, but they
-	// will if the capacity is raised.
+	// OverCapacity are the requests that exceed the lock's capacity. They join the queue only if it is raised.
 	OverCapacity []Request
 	// RequeueAfter is the time until the next deadline, including those of new holds, or zero if there is none.
 	RequeueAfter time.Duration
@@ -145,7 +143,7 @@ func (s State) lastClientOf(holds []v1alpha1.Hold) string {
 	return ""
 }
 
-// evaluateHolds decides about each hold, and ends and revokes holds accordingly.
+// evaluateHolds ends or revokes each hold as its facts require.
 func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, Effects) {
 	var e Effects
 	next, cooldown := s, int32(0)

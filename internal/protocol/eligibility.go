@@ -2,7 +2,7 @@ package protocol
 
 import "errors"
 
-// Reasons why a request is barred.
+// Reasons why a request is ineligible.
 var (
 	// ErrNamespaceNotAllowed means that the request's namespace is not in spec.allowedNamespaces.
 	ErrNamespaceNotAllowed = errors.New("the lock does not allow this namespace")

@@ -16,7 +16,7 @@ import (
 // LockClaim there (see ClaimAtHub). The hub decides the order and issues the tokens. The local lock only records this
 // cluster's holders.
 
-// Reason a lock that lives in a hub isn't granted here.
+// Reasons why a hub lock is not granted locally.
 var (
 	// ErrAtHub means that the lock's hub has not granted the request.
 	ErrAtHub = errors.New("not granted by its hub")
@@ -34,7 +34,7 @@ type AtHub struct {
 	HasSlots bool
 	// Done means that the hub has recorded the request's work as successful.
 	Done bool
-	// Reason it is not granted the lock.
+	// Reason explains why the hub has not granted the request.
 	Reason string
 }
 
@@ -52,7 +52,7 @@ func (e Effects) WhyWaiting(r Request) error {
 
 // grant grants a request, or returns why it can't. It never overtakes a waiter, except for a hub lock, whose order the
 // hub decides.
-func (g *grants) grant(r Request, now time.Time) (State, error) {
+func (g *grantResult) grant(r Request, now time.Time) (State, error) {
 	switch {
 	case g.state.Spec.Hub != nil:
 		return g.grantFromHub(r, now)
@@ -76,7 +76,7 @@ var errNextWrite = fmt.Errorf("%w", ErrQueued)
 
 // grantFromHub grants the lock to a request that holds it at the hub. The hold has exactly the
 // hub's token (rule: fencing). A write can store only one token, so the lowest goes first.
-func (g *grants) grantFromHub(r Request, now time.Time) (State, error) {
+func (g *grantResult) grantFromHub(r Request, now time.Time) (State, error) {
 	s := g.state
 	switch {
 	case r.Running || len(g.waiting) > 0 && g.waiting[0].Running:

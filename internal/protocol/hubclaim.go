@@ -37,7 +37,7 @@ func ClaimAtHub(lock types.NamespacedName, spec v1alpha1.DistLockSpec, r Request
 	}
 	if r.Mode == v1alpha1.Shared {
 		c.Spec.Permits = &r.Permits
-		if spec.Capacity != nil { // without a capacity there, it is for one at a time
+		if spec.Capacity != nil { // without a capacity at the hub, the lock is a mutex
 			c.Spec.Mode = nil
 		}
 	}
@@ -83,7 +83,7 @@ func HoldsAtHub(c *v1alpha1.LockClaim) bool {
 	})
 }
 
-// HasEndedAtHub reports whether the hub never grants a claim the lock again.
+// HasEndedAtHub reports whether the hub can no longer grant a claim.
 func HasEndedAtHub(c *v1alpha1.LockClaim) bool {
 	return ClaimGaveUp(c) || hasReason(c, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost)
 }

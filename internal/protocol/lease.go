@@ -15,7 +15,7 @@ func Margin(lease time.Duration) time.Duration {
 	return max(lease/10, 250*time.Millisecond)
 }
 
-// Lease returns the lease of a hold; zero if it is bound.
+// Lease returns the lease of a hold, or zero for a bound hold.
 func Lease(h v1alpha1.Hold) time.Duration {
 	if h.LeaseDurationSeconds == nil {
 		return 0

@@ -48,7 +48,7 @@ func TestLease_StaleAfterLeasePlusMargin(t *testing.T) {
 	}
 }
 
-// Fault 42. Observers only see whether renewTime has changed. So every renewal must change
+// Observers only see whether renewTime has changed. So every renewal must change
 // it, whatever the holder's clock does.
 func TestLease_RenewalAlwaysChangesHold(t *testing.T) {
 	s := play(t, v1alpha1.DistLockSpec{}, step{acquire(exclusive("a")), nil, "a=100"})

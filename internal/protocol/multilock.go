@@ -10,10 +10,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// MaxLocks is how many locks a Job or LockClaim can name.
+// MaxLocks is the maximum number of locks in one request.
 const MaxLocks = request.MaxLocks
 
-// CheckLocks returns what is wrong with the names of several locks, or nil.
+// CheckLocks validates the names of a multi-lock request.
 func CheckLocks(names []string) error {
 	if !request.IsLockSet(names) {
 		return fmt.Errorf("%q: must name at most %d locks, each once", strings.Join(names, ","), MaxLocks)
@@ -98,7 +98,7 @@ func GrantAll(locks []State, ask func(v1alpha1.DistLockSpec) v1alpha1.Waiter, re
 	return next, nil
 }
 
-// roomFor returns the lock without the hold of a request. It fails if the request can't have it.
+// roomFor returns the state without the request's own hold, or an error if the request can't be granted.
 func (s State) roomFor(w v1alpha1.Waiter) (State, error) {
 	h, holds := s.Hold(w.Owner)
 	switch {

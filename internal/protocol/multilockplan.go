@@ -77,7 +77,7 @@ func (m MultiLockFacts) plan(now time.Time) MultiLockPlan {
 		return MultiLockPlan{Ref: r.Ref, Next: next, Start: true}
 	}
 	plan := MultiLockPlan{Ref: r.Ref, Withdraw: GreatestToken(m.Locks, r.Owner)}
-	if plan.Withdraw == 0 || m.Reserves || errors.Is(err, ErrRevoked) { // judgeHolds ends a revoked hold
+	if plan.Withdraw == 0 || m.Reserves || errors.Is(err, ErrRevoked) { // evaluateHolds ends a revoked hold
 		return MultiLockPlan{Ref: r.Ref}
 	}
 	for _, s := range m.Locks {

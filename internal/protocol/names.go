@@ -29,10 +29,10 @@ func MatchesName(given, name string) bool {
 	return given == name || len(parts) == 3 && given == parts[0]+"/"+parts[2]
 }
 
-// maxHistoryName is how many characters a name has at most in a LockHistory.
+// maxHistoryName is the maximum length of a name in a LockHistory, in characters.
 const maxHistoryName = 128
 
-// HistoryNameOf is how a LockHistory names a holder. It is NameOf, cut if that is very long.
+// HistoryNameOf returns NameOf, truncated for a LockHistory.
 func HistoryNameOf(owner string, ref *v1alpha1.ObjectRef) string {
 	name := NameOf(owner, ref)
 	if r := []rune(name); len(r) > maxHistoryName {

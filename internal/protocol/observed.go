@@ -11,7 +11,7 @@ type ObservedHold[T any] struct {
 	Changed   T     // when this observer last saw it change
 }
 
-// Observe returns what to remember after seeing the hold again.
+// Observe returns the record after another observation of the hold.
 func (s ObservedHold[T]) Observe(h v1alpha1.Hold, now T) ObservedHold[T] {
 	renewed := h.RenewTime.UnixMicro()
 	switch {
@@ -30,7 +30,7 @@ type ObservedCooldown[T any] struct {
 	First   T
 }
 
-// Observe returns what to remember after seeing the lock again.
+// Observe returns the record after another observation of the lock.
 func (s ObservedCooldown[T]) Observe(l v1alpha1.DistLockStatus, now T) ObservedCooldown[T] {
 	if s.Token == l.FencingToken && s.Seconds == l.ClosedSeconds {
 		return s

@@ -8,7 +8,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-type grants struct {
+type grantResult struct {
 	state        State
 	hubToken     int64 // the only token that this write can grant on a hub lock
 	granted      []v1alpha1.Hold
@@ -24,8 +24,8 @@ type grants struct {
 
 // grantInOrder grants the lock to the first requests while there is room. A request that doesn't
 // fit blocks all later ones (rule: order), unless it gives up.
-func grantInOrder(s State, ordered []Request, now time.Time) grants {
-	g := grants{state: s, hubToken: s.lowestHubToken(ordered)}
+func grantInOrder(s State, ordered []Request, now time.Time) grantResult {
+	g := grantResult{state: s, hubToken: s.lowestHubToken(ordered)}
 	for _, r := range ordered {
 		switch _, holds := s.Hold(r.Owner); {
 		case holds:
@@ -54,7 +54,7 @@ func grantInOrder(s State, ordered []Request, now time.Time) grants {
 }
 
 // serve grants the lock to a request, queues the request, or lets it give up.
-func (g *grants) serve(r Request, now time.Time) {
+func (g *grantResult) serve(r Request, now time.Time) {
 	next, err := g.grant(r, now)
 	switch {
 	case err != nil && r.TimedOut && !errors.Is(err, errNextWrite):
@@ -71,7 +71,7 @@ func (g *grants) serve(r Request, now time.Time) {
 }
 
 // splitMultiLock finds the multi-lock requests for which the lock is free: it has room and no waiter.
-func (g grants) splitMultiLock() grants {
+func (g grantResult) splitMultiLock() grantResult {
 	all := g.multiLock
 	g.multiLock = nil
 	for _, r := range all {

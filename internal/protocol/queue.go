@@ -25,7 +25,7 @@ type Request struct {
 	Ahead time.Duration
 	// FirstVersion is the resourceVersion at which the request was first observed.
 	FirstVersion int64
-	// InheritedOrder, unless zero, replaces Seen in the queue order (see request.Request).
+	// InheritedOrder replaces FirstVersion in the queue order, unless it is zero (see request.Request).
 	InheritedOrder int64
 	// Running means that its pods may be running without the lock. It sorts first, to block other grants, and its hold
 	// is revoked as soon as it is granted.
@@ -40,7 +40,7 @@ type Request struct {
 	// Ineligible marks a request that is invalid or from a disallowed namespace. It is never granted and blocks no
 	// one.
 	Ineligible bool
-	// Invalid is what is wrong with the annotations of a Job that the gate missed, or nil.
+	// Invalid is the validation error of a Job that the gate missed, or nil.
 	Invalid error
 	// RevokedToken is the greatest token under which it can no longer start.
 	RevokedToken int64

@@ -1,7 +1,6 @@
 package protocol
 
-// Majority returns how many of n clusters must grant a lock that is held over all of them. Any
-// two majorities have a cluster in common.
+// Majority returns how many of n clusters must grant a quorum lock. Any two majorities intersect.
 func Majority(n int) int { return n/2 + 1 }
 
 // Mark raises the lock's fencing token to at least the given one, while the owner holds it, so that later grants get

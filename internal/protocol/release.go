@@ -57,10 +57,10 @@ func (s State) queuedModesAreStale() bool {
 // CooldownRemaining returns the remaining cooldown, given how long the caller has observed the current closedSeconds.
 // It never exceeds the greater of minHoldSeconds and lockDelaySeconds, so lowering them shortens a cooldown.
 func (s State) CooldownRemaining(seen time.Duration) time.Duration {
-	return max(0, time.Duration(min(s.Status.ClosedSeconds, s.longestClosing()))*time.Second-seen)
+	return max(0, time.Duration(min(s.Status.ClosedSeconds, s.maxCooldown()))*time.Second-seen)
 }
 
-func (s State) longestClosing() int32 { return max(s.Spec.MinHoldSeconds, s.Spec.LockDelaySeconds) }
+func (s State) maxCooldown() int32 { return max(s.Spec.MinHoldSeconds, s.Spec.LockDelaySeconds) }
 
 // EndCooldown clears closedSeconds. Call it only if CooldownRemaining is zero.
 func (s State) EndCooldown() State {
@@ -84,7 +84,7 @@ func (s State) removeHold(owner string, token int64) (State, error) {
 // startCooldown starts a cooldown of at least the given length. It consumes a token, because observers time a cooldown
 // from when they first see its token. Two cooldowns are therefore never mistaken for one.
 func (s State) startCooldown(seconds int32) State {
-	if seconds <= 0 || s.Spec.Hub != nil { // the lock at the hub closes
+	if seconds <= 0 || s.Spec.Hub != nil { // the cooldown applies at the hub
 		return s
 	}
 	next := s.clone()

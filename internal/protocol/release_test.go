@@ -9,7 +9,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Fault 17.
 func TestRelease_LateDoesNotAffectNextHolder(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},

@@ -18,8 +18,8 @@ func (s State) freeSlots() []string {
 	return slices.DeleteFunc(inTurn, func(name string) bool { return taken[name] })
 }
 
-// assignSlots gives a new hold its slots: one for each permit, or all if it is Exclusive.
-// checkRoom has seen that there are enough.
+// assignSlots assigns one slot per permit to a new hold, or all slots if it is Exclusive. checkRoom has verified that
+// enough are free.
 func (s State) assignSlots(r v1alpha1.Waiter) State {
 	free := s.freeSlots()
 	if r.Mode == v1alpha1.Shared {

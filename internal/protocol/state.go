@@ -18,7 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// The errors of State's methods. The state that is returned with one is the unchanged one.
+// The errors of State's methods, which then return the state unchanged.
 var (
 	// ErrHeld means that the current holds leave no capacity for the request.
 	ErrHeld = errors.New("the lock is held")
@@ -46,9 +46,8 @@ var (
 
 // State is one stored version of a lock.
 type State struct {
-	// Version is the resourceVersion of the stored object. Kubernetes promises since 1.35
-	// that this is an integer, and that a later version has a greater one. Before, this is
-	// true wherever etcd stores the objects.
+	// Version is the resourceVersion of the stored object. Kubernetes guarantees since 1.35 that it is an increasing
+	// integer. Earlier versions behave that way with etcd.
 	Version int64
 	Spec    v1alpha1.DistLockSpec
 	Status  v1alpha1.DistLockStatus

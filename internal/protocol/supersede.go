@@ -80,8 +80,8 @@ type Supersession struct {
 	Blocked bool
 }
 
-// superseding is the part of a decision that groups change.
-type superseding struct {
+// supersedePlanner is the part of a decision that groups change.
+type supersedePlanner struct {
 	state    State
 	requests map[string]Request // by owner
 	order    []v1alpha1.Waiter  // the stored queue, with successors in place of the Jobs that they supersede
@@ -91,11 +91,11 @@ type superseding struct {
 }
 
 // supersede applies the rule to each group. It returns the remaining requests in grant order.
-func supersede(s State, o Observed, now time.Time) (superseding, []Request) {
+func supersede(s State, o Observed, now time.Time) (supersedePlanner, []Request) {
 	if len(o.Groups) == 0 && !slices.ContainsFunc(o.Requests, Request.cancelsGroup) {
-		return superseding{state: s}, InOrder(s.Status.Queue, o.Requests)
+		return supersedePlanner{state: s}, InOrder(s.Status.Queue, o.Requests)
 	}
-	d := superseding{state: s, requests: make(map[string]Request, len(o.Requests)), order: slices.Clone(s.Status.Queue)}
+	d := supersedePlanner{state: s, requests: make(map[string]Request, len(o.Requests)), order: slices.Clone(s.Status.Queue)}
 	for _, r := range o.Requests {
 		d.requests[r.Owner] = d.awaitPredecessors(r, o.Holds)
 	}
@@ -106,7 +106,7 @@ func supersede(s State, o Observed, now time.Time) (superseding, []Request) {
 }
 
 // plan decides about a group that is sorted from oldest to newest.
-func (d *superseding) plan(group []GroupMember, now time.Time) Supersession {
+func (d *supersedePlanner) plan(group []GroupMember, now time.Time) Supersession {
 	newest := group[len(group)-1]
 	p := Supersession{Newest: newest, Annotations: missingSequences(group)}
 	for _, m := range group[:len(group)-1] {
@@ -153,7 +153,7 @@ func (r Request) cancelsGroup() bool { return r.CancelsRunning && r.Group != "" 
 // The successor doesn't share the lock with it either, because its hold would use a permit and count
 // toward maxHoldSeconds. A hub would grant any queued request that fits, so the successor joins the
 // hub's queue only afterwards.
-func (d *superseding) awaitPredecessors(r Request, holds map[string]HoldFacts) Request {
+func (d *supersedePlanner) awaitPredecessors(r Request, holds map[string]HoldFacts) Request {
 	if !r.cancelsGroup() {
 		return r
 	}
@@ -174,7 +174,7 @@ func (d *superseding) awaitPredecessors(r Request, holds map[string]HoldFacts) R
 }
 
 // cancelFor revokes a hold and fails its Job, unless the successor can't take its place.
-func (d *superseding) cancelFor(newest GroupMember, h v1alpha1.Hold, now time.Time) {
+func (d *supersedePlanner) cancelFor(newest GroupMember, h v1alpha1.Hold, now time.Time) {
 	if r, active := d.requests[newest.owner()]; !active || r.Ineligible || d.state.ExceedsCapacity(r.Waiter) {
 		return
 	}
@@ -187,7 +187,7 @@ func (d *superseding) cancelFor(newest GroupMember, h v1alpha1.Hold, now time.Ti
 
 // inherit moves the newest Job to the earliest position in its group. The annotations keep it there
 // afterwards. Controller versions that don't know about groups honor the position to the second.
-func (d *superseding) inherit(newest GroupMember, superseded []Request) (store []Annotation) {
+func (d *supersedePlanner) inherit(newest GroupMember, superseded []Request) (store []Annotation) {
 	r := d.requests[newest.owner()]
 	group := append(slices.Clone(superseded), r)
 	first := InOrder(nil, group)[0]

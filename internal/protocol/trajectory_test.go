@@ -330,7 +330,6 @@ func TestTrajectory_HandoversInQueueOrder(t *testing.T) {
 	}
 }
 
-// Fault 18, in both orders.
 func TestTrajectory_RenewalRacesExpiry(t *testing.T) {
 	for _, renewalFirst := range []bool{true, false} {
 		s := newServer(100, v1alpha1.DistLockSpec{})

@@ -22,8 +22,7 @@ var (
 	ErrRevokedRenewed  = errors.New("a revoked hold cannot be renewed, and its revokeTime cannot be removed")
 )
 
-// MaxTokenBefore is the greatest fencing token that the CRDs of earlier versions of
-// DistLock allow.
+// MaxTokenBefore is the greatest fencing token that the CRDs of version 0.1.0 accept.
 const MaxTokenBefore = 1<<53 - 1
 
 // ErrOldSchema means that outdated CRDs have rejected a valid status.

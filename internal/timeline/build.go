@@ -44,7 +44,7 @@ func Build(s Sources, from, now time.Time) Timeline {
 	b.addUnguarded()
 	incomplete := b.addUnwritten(from)
 	for i := range b.entries {
-		b.narrow(&b.entries[i])
+		b.narrowGap(&b.entries[i])
 	}
 	entries := slices.DeleteFunc(b.entries, func(e Entry) bool {
 		return e.end(now).Before(from) || e.State == Gap && e.Held(now) <= precision
@@ -88,7 +88,7 @@ func (b *builder) compareEntries(x, y Entry) int {
 	return cmp.Or(got(x).Compare(got(y)), cmp.Compare(x.Token, y.Token))
 }
 
-// addHistory adds what was recorded.
+// addHistory adds the recorded turns.
 func (b *builder) addHistory(from time.Time) {
 	if b.History == nil {
 		return
@@ -108,7 +108,7 @@ func (b *builder) addHistory(from time.Time) {
 			e.LongestSeconds = t.Longest.Seconds()
 		}
 		if e.State == Holding && !b.isHeld(e) {
-			e.State = Unknown // it has ended since, or while no controller was there
+			e.State = Unknown // it has ended since then, possibly during a controller outage
 		}
 		b.entries = append(b.entries, e)
 	}
@@ -188,11 +188,11 @@ func (b *builder) find(holder string, token int64) *Entry {
 	return &b.entries[i]
 }
 
-// precision is how exact times are: Kubernetes writes whole seconds.
+// precision is the resolution of Kubernetes timestamps.
 const precision = time.Second
 
-// narrow shrinks a gap by the periods in which a known holder had the lock exclusively.
-func (b *builder) narrow(gap *Entry) {
+// narrowGap shrinks a gap by the periods in which a known holder had the lock exclusively.
+func (b *builder) narrowGap(gap *Entry) {
 	for again := gap.State == Gap; again; {
 		again = false
 		for _, e := range b.entries {

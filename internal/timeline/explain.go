@@ -47,17 +47,17 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 		}
 		switch own := e.isSameJob(late); { // a revoked Job queues again while it stops
 		case !own:
-			holders = append(holders, e.heldFor(overlap))
+			holders = append(holders, e.describeHolders(overlap))
 		case overlap >= precision:
 			e.Holder += " itself" // not the lock
-			holders = append(holders, e.heldFor(overlap))
+			holders = append(holders, e.describeHolders(overlap))
 		}
 		unheld += max(0, e.HeldSince.Sub(seen))
 		seen = laterOf(seen, firstNonZero(e.Until, t.To))
 	}
 	unheld += max(0, until.Sub(seen))
 	part.Notes = slices.DeleteFunc(slices.Clone(t.Notes), func(n Note) bool { return n.Time.Before(from) || n.Time.After(part.To) })
-	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, whileItWaited(holders, unheld)+t.pausesBetween(from, until))
+	part.Answer = t.Sentence(late) + ". " + late.explainDelay(t.To, describeWait(holders, unheld)+t.pausesBetween(from, until))
 	if called > 1 {
 		part.Answer += fmt.Sprintf(" It waited the longest of %d matches.", called)
 	}
@@ -76,11 +76,11 @@ func (e Entry) explainDelay(now time.Time, queued string) string {
 	return cmp.Or(strings.Join(causes, " "), "It did not have to wait for the lock.")
 }
 
-// find returns the entry that Explain is about, or -1, and how many are called so.
+// find returns the index of the entry to explain, or -1, and the number of matches.
 func (t Timeline) find(name string) (found, called int) {
 	found, all := -1, map[string]bool{}
 	for i, e := range t.Entries {
-		if !e.isCalled(name) {
+		if !e.matchesName(name) {
 			continue
 		}
 		all[e.Holder] = true
@@ -91,8 +91,8 @@ func (t Timeline) find(name string) (found, called int) {
 	return found, len(all)
 }
 
-// whileItWaited describes who held the lock during a wait, and how long it was free.
-func whileItWaited(holders []string, unheld time.Duration) string {
+// describeWait describes who held the lock during a wait, and how long it was free.
+func describeWait(holders []string, unheld time.Duration) string {
 	answer := "No holder is recorded for the time it waited"
 	if len(holders) > 0 {
 		answer = "While it waited, the lock was held by " + strings.Join(holders, ", then ")
@@ -124,8 +124,8 @@ func laterOf(a, b time.Time) time.Time {
 	return a
 }
 
-// heldFor describes the known holders during a period.
-func (e Entry) heldFor(d time.Duration) string {
+// describeHolders describes the known holders during a period.
+func (e Entry) describeHolders(d time.Duration) string {
 	switch e.State { //nolint:exhaustive // all others are ordinary turns
 	case Gap:
 		return fmt.Sprintf("unrecorded holders, if any, for %s", formatDuration(d))
@@ -137,7 +137,7 @@ func (e Entry) heldFor(d time.Duration) string {
 	return fmt.Sprintf("%s for %s", e.holderName(), formatDuration(d)) + e.lateRelease()
 }
 
-// heldBetween returns for how long of a time an entry held the lock, or may have held it.
+// heldBetween returns how long an entry held, or may have held, the lock within a period.
 func (e Entry) heldBetween(from, until, now time.Time) time.Duration {
 	if e.HeldSince.IsZero() {
 		return 0
@@ -157,7 +157,7 @@ func (e Entry) isSameJob(other Entry) bool {
 	return e.Holder == other.Holder && strings.HasPrefix(e.Holder, "Job/") && e.State != SummedUp
 }
 
-// run is what a CronJob adds to its name for each Job.
+// run matches the suffix that a CronJob adds to the names of its Jobs.
 var run = regexp.MustCompile(`-\d+$`)
 
 // printedKind maps the kinds that request locks to their form in kubectl's -o name.
@@ -176,7 +176,7 @@ func DisplayName(given string) string {
 	return "Job/" + given[len(kind[0]):]
 }
 
-func (e Entry) isCalled(name string) bool {
+func (e Entry) matchesName(name string) bool {
 	if e.State == Gap || e.State == SummedUp {
 		return false
 	}

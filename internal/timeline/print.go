@@ -12,7 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
-// barLength is how many characters the chart in a text is wide.
+// barLength is the width of the text chart, in characters.
 const barLength = 40
 
 // Text prints a timeline as a table with a chart, for a terminal.
@@ -107,7 +107,7 @@ func (t Timeline) column(at time.Time) int {
 // JSON prints a timeline as JSON. Control characters are escaped, so it is safe for terminals.
 func (t Timeline) JSON(w io.Writer) error {
 	if t.Entries == nil {
-		t.Entries = []Entry{} // a list for scripts, and not null
+		t.Entries = []Entry{} // an empty list instead of null
 	}
 	encoder := json.NewEncoder(printable.Writer{Writer: w})
 	encoder.SetIndent("", "  ")

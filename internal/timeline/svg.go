@@ -10,7 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
-// The parts of the picture, in pixels.
+// The dimensions of the picture, in pixels.
 const (
 	pictureWidth = 960
 	chartLeft    = 250
@@ -23,8 +23,7 @@ const (
 	lineLength   = 130 // in characters
 )
 
-// style colors the picture for light and dark pages. Its names begin with distlock, because a page
-// may have the picture in its own text.
+// style has light and dark colors. Its class names start with distlock, because the picture can be inlined in a page.
 const style = `<style>
 .distlock-page{fill:#ffffff}.distlock-text{fill:#1f2328;font:13px system-ui,-apple-system,"Segoe UI","DejaVu Sans",sans-serif}
 .distlock-title{font-size:16px;font-weight:600}.distlock-faint{fill:#59636e}.distlock-line{stroke:#d1d9e0}
@@ -85,7 +84,7 @@ func (t Timeline) drawAxis(b *bytes.Buffer, bottom int) {
 	label(b, 16, chartTop-12, "distlock-faint", days)
 }
 
-// tick returns the time between two lines of an axis, and how to write their times.
+// tick returns the interval and the time format of the axis lines.
 func tick(length time.Duration) (step time.Duration, format string) {
 	const most = 8
 	for _, step := range []time.Duration{
@@ -106,7 +105,7 @@ func tick(length time.Duration) (step time.Duration, format string) {
 	return (length / most).Truncate(day) + day, "Jan 2"
 }
 
-// x returns where a time is in the chart. What is before or after it is at its edge.
+// x returns the horizontal position of a time, clamped to the chart.
 func (t Timeline) x(at time.Time) float64 {
 	part := float64(at.Sub(t.From)) / float64(max(t.To.Sub(t.From), 1))
 	return chartLeft + chartWidth*min(max(part, 0), 1)
@@ -123,7 +122,7 @@ func (t Timeline) drawRow(b *bytes.Buffer, top int, e Entry) {
 	if !e.HeldSince.IsZero() {
 		t.drawBar(b, top, classOf(e.State), e.HeldSince, firstNonZero(e.Until, t.To))
 	}
-	label(b, chartLeft+chartWidth+12, top+17, "distlock-faint", t.lengths(e))
+	label(b, chartLeft+chartWidth+12, top+17, "distlock-faint", t.describeDurations(e))
 	b.WriteString("</g>\n")
 }
 
@@ -138,8 +137,8 @@ func classOf(s State) string {
 	return "distlock-hold"
 }
 
-// lengths describes an entry's waiting and holding times.
-func (t Timeline) lengths(e Entry) string {
+// describeDurations describes an entry's waiting and holding times.
+func (t Timeline) describeDurations(e Entry) string {
 	held := "held " + formatDuration(e.Held(t.To))
 	switch e.State {
 	case Gap:

@@ -20,9 +20,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
-// agentWays starts kubectl distlock agent twice, and returns the two ways to ask it. Each has a lock of
-// its own, because package lock takes a free lock with one write only if nobody else has changed it.
-func (s *stage) agentWays(ctx context.Context, namespace string) ([]way, error) {
+// agentImplementations starts two agents, and returns a client for each of the two APIs. Each has its own lock, because package
+// lock acquires in one write only if no other client has changed the lock.
+func (s *testbed) agentImplementations(ctx context.Context, namespace string) ([]implementation, error) {
 	plugin := filepath.Join(s.Dir(), "kubectl-distlock")
 	if err := s.build(ctx, "./cmd/kubectl-distlock", plugin); err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (s *stage) agentWays(ctx context.Context, namespace string) ([]way, error) 
 		return nil, err
 	}
 	secret, port := string(uuid.NewUUID()), strconv.Itoa(ports[0])
-	var ways []way
+	var implementations []implementation
 	for _, a := range []struct{ name, label, flag, value, address string }{
 		{"socket", "Acquire and release through the agent, over a Unix socket", "--socket", "socket", filepath.Join(s.Dir(), "agent-socket", "socket")},
 		{"port", "Acquire and release through the agent, over 127.0.0.1", "--port", port, net.JoinHostPort("127.0.0.1", port)},
@@ -50,29 +50,29 @@ func (s *stage) agentWays(ctx context.Context, namespace string) ([]way, error) 
 		if err := s.Client().Create(ctx, l); err != nil {
 			return nil, err
 		}
-		ways = append(ways, way{"agent-" + a.name, a.label, s, 1, func(context.Context, string, string) (turn, error) {
-			return newAgentTurn(a.address, secret, l.Name), nil
+		implementations = append(implementations, implementation{"agent-" + a.name, a.label, s, 1, func(context.Context, string, string) (contender, error) {
+			return newAgentContender(a.address, secret, l.Name), nil
 		}})
 	}
-	return ways, nil
+	return implementations, nil
 }
 
-// agentTurn takes turns through an agent, as a program in another language does.
-type agentTurn struct {
+// agentContender uses the HTTP agent, as a program in another language would.
+type agentContender struct {
 	client       http.Client
 	secret, lock string
 	id           string        // of the hold
 	answer       io.ReadCloser // lasts as long as the hold
 }
 
-func newAgentTurn(address, secret, lock string) *agentTurn {
+func newAgentContender(address, secret, lock string) *agentContender {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, networkOf(address), address)
 	}
-	return &agentTurn{client: http.Client{Transport: &http.Transport{DialContext: dial}}, secret: secret, lock: lock}
+	return &agentContender{client: http.Client{Transport: &http.Transport{DialContext: dial}}, secret: secret, lock: lock}
 }
 
-func (t *agentTurn) acquire(ctx context.Context) (err error) {
+func (t *agentContender) acquire(ctx context.Context) (err error) {
 	if t.answer, err = t.ask(ctx, http.MethodPost, "/v1/locks/"+t.lock, http.StatusOK); err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (t *agentTurn) acquire(ctx context.Context) (err error) {
 	return err
 }
 
-func (t *agentTurn) release(ctx context.Context) error {
+func (t *agentContender) release(ctx context.Context) error {
 	done, err := t.ask(ctx, http.MethodDelete, "/v1/holds/"+t.id, http.StatusNoContent)
 	if err != nil {
 		return err
@@ -92,13 +92,13 @@ func (t *agentTurn) release(ctx context.Context) error {
 	return err
 }
 
-func (t *agentTurn) stop(context.Context) error {
+func (t *agentContender) stop(context.Context) error {
 	t.client.CloseIdleConnections()
 	return nil
 }
 
-// ask sends a request, and fails if the answer has another status.
-func (t *agentTurn) ask(ctx context.Context, method, path string, status int) (io.ReadCloser, error) {
+// ask sends a request, and checks the response's status.
+func (t *agentContender) ask(ctx context.Context, method, path string, status int) (io.ReadCloser, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, http.NoBody)
 	if err != nil {
 		return nil, err

@@ -48,19 +48,19 @@ func newLocker(config *rest.Config, namespace string, options ...lock.Option) (l
 	return locker{func(ctx context.Context, name string) (releaser, error) { return c.Acquire(ctx, name, options...) }, c.Close}, err
 }
 
-// withBaseline returns s, followed by a stage with the baseline if that is available. The first call
-// starts that stage, and s stops it.
-func (s *stage) withBaseline(ctx context.Context) ([]*stage, error) {
+// withBaseline returns s, followed by a testbed for the baseline if that is available. The first call starts it, and s
+// stops it.
+func (s *testbed) withBaseline(ctx context.Context) ([]*testbed, error) {
 	webhook, err := s.NeedsWebhook()
 	if err != nil {
 		return nil, err
 	}
 	if webhook || baseline.connect == nil {
 		_, _ = fmt.Fprintf(os.Stderr, "bench: skipping %s, which requires make bench, a full clone and Kubernetes 1.36 or later\n", baseline.label)
-		return []*stage{s}, nil
+		return []*testbed{s}, nil
 	}
 	if s.baseline == nil {
-		s.baseline, err = newStage(ctx, baseline, s.settings.in("baseline"))
+		s.baseline, err = newTestbed(ctx, baseline, s.settings.in("baseline"))
 	}
-	return []*stage{s, s.baseline}, err
+	return []*testbed{s, s.baseline}, err
 }

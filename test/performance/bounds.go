@@ -4,7 +4,7 @@ import (
 	"fmt"
 )
 
-// bound is a limit for some figures. Durations are compared as ratios to their floor.
+// bound is a limit for a set of figures. Durations are compared as ratios to their floor.
 type bound struct {
 	label  string
 	most   float64
@@ -43,7 +43,7 @@ var bounds = []bound{
 	{"writes in an idle minute, small and large cluster", 0, 0, []string{"idle-writes-small", "idle-writes-large"}},
 }
 
-// bounded returns a table that says whether each bound was kept.
+// bounded returns a table of the bounds and whether each was met.
 func (r report) bounded() table {
 	measured := r.values()
 	t := table{name: "bounds", head: []string{"", "measured", "bound", ""}}

@@ -8,7 +8,7 @@ import (
 // Each bound is reported as kept or not kept.
 func TestBounds_KeptOrExceeded(t *testing.T) {
 	r := report{
-		comparison: comparison{alone: []figure{
+		comparison: comparison{uncontendedClient: []figure{
 			{Name: "acquire", Ratio: 1.4}, {Name: "acquire-baseline", Ratio: 2}, {Name: "release", Ratio: 2.4}, {Name: "release-baseline", Ratio: 2},
 		}},
 		measures: []measure{{Name: "drain-100", Value: 0.45}, {Name: "drain-100-baseline", Value: 0.5}, {Name: "drain-many-to-few", Value: 0.89}, {Name: "idle-writes-small"}},

@@ -9,8 +9,8 @@ import (
 
 // comparison has the results of the versions and the peers with one fsync setting.
 type comparison struct {
-	alone, handovers []figure
-	hot              []hot
+	uncontendedClient, handovers []figure
+	hot                          []hot
 }
 
 // cell formats a latency, followed by its ratio to the floor.
@@ -33,7 +33,7 @@ func (c comparison) table(name string) table {
 		}
 		return t.rows[i]
 	}
-	for _, f := range slices.Concat(c.alone, c.handovers) {
+	for _, f := range slices.Concat(c.uncontendedClient, c.handovers) {
 		if strings.HasPrefix(f.Name, "alone-") {
 			row(f.Label)[1] = f.cell()
 		} else if strings.HasPrefix(f.Name, "handover-") {
@@ -82,7 +82,7 @@ func (r report) admission() table {
 
 // latencies returns all latencies that were measured without fsync.
 func (r report) latencies() []figure {
-	return slices.Concat(r.alone, r.handovers, r.newKey, r.figures)
+	return slices.Concat(r.uncontendedClient, r.handovers, r.newKey, r.figures)
 }
 
 // values returns the results by name, with latencies in Lease updates. NAME-to-baseline is the ratio

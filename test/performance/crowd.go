@@ -18,31 +18,30 @@ import (
 )
 
 const (
-	// manyHolders processes hold manyHeld locks. Each lock is renewed every third of its
-	// lease. With the default lease, two processors would do nothing but renew. So these
-	// have a longer one.
+	// manyHolders processes hold manyHeld locks, with a long lease. Renewing them at the default lease would saturate
+	// two CPUs.
 	manyHeld, manyHolders = 10000, 100
 	longLease             = 5 * time.Minute
 	// fewHolders processes hold locks with defaultLease.
 	fewHolders   = 10
 	defaultLease = 15 * time.Second
-	// holdingAgent is the name of the holders in their requests.
+	// holdingAgent is the holders' user agent.
 	holdingAgent = "bench-holders"
 )
 
-// crowd is some processes that hold locks, and one that takes and releases another lock.
-type crowd struct {
-	*stage
-	namespace string
-	holders   []*lock.Client
-	lease     time.Duration
-	held      int
-	passer    *lock.Client
+// holderGroup is a set of processes that hold locks, and one that acquires and releases another lock.
+type holderGroup struct {
+	*testbed
+	namespace   string
+	holders     []*lock.Client
+	lease       time.Duration
+	held        int
+	probeClient *lock.Client
 }
 
-// newCrowd makes a crowd. The requests of those that hold locks go through a wrapper, unless it is nil.
-func newCrowd(ctx context.Context, s *stage, holders int, lease time.Duration, through transport.WrapperFunc, options ...lock.ClientOption) (*crowd, error) {
-	c := &crowd{stage: s, lease: lease}
+// newHolderGroup returns a crowd. The holders' requests pass through an optional wrapper.
+func newHolderGroup(ctx context.Context, s *testbed, holders int, lease time.Duration, through transport.WrapperFunc, options ...lock.ClientOption) (*holderGroup, error) {
+	c := &holderGroup{testbed: s, lease: lease}
 	var err error
 	if c.namespace, err = s.newNamespace(ctx, "crowd"); err != nil {
 		return nil, err
@@ -60,15 +59,15 @@ func newCrowd(ctx context.Context, s *stage, holders int, lease time.Duration, t
 		}
 		c.holders = append(c.holders, h)
 	}
-	if c.passer, err = join(lockAgent, nil); err != nil {
+	if c.probeClient, err = join(lockAgent, nil); err != nil {
 		return nil, err
 	}
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: lockName}}
 	return c, s.Client().Create(ctx, l)
 }
 
-// hold makes the crowd hold so many locks, the same number in each process.
-func (c *crowd) hold(ctx context.Context, locks int) error {
+// hold acquires the given number of locks, evenly across the processes.
+func (c *holderGroup) hold(ctx context.Context, locks int) error {
 	began, first := time.Now(), c.held
 	err := c.createAll(ctx, "locks", locks-first, func(i int) client.Object {
 		return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: numberedLock(first + i)}}
@@ -93,12 +92,12 @@ func (c *crowd) hold(ctx context.Context, locks int) error {
 	return errors.Join(errs...)
 }
 
-// pass takes another lock and releases it, n times, and begins at this interval.
-func (c *crowd) pass(ctx context.Context, n int, every time.Duration) ([]time.Duration, error) {
+// pass acquires and releases another lock n times, at the given interval.
+func (c *holderGroup) pass(ctx context.Context, n int, every time.Duration) ([]time.Duration, error) {
 	var latency []time.Duration
 	for range n {
 		began := time.Now()
-		h, err := c.passer.Acquire(ctx, lockName)
+		h, err := c.probeClient.Acquire(ctx, lockName)
 		if err != nil {
 			return nil, err
 		}
@@ -111,8 +110,8 @@ func (c *crowd) pass(ctx context.Context, n int, every time.Duration) ([]time.Du
 	return latency, context.Cause(ctx)
 }
 
-// renewing returns what each second costs while the crowd only renews.
-func (c *crowd) renewing(ctx context.Context, during time.Duration) (step, error) {
+// renewing returns the cost per second of the group's renewals.
+func (c *holderGroup) renewing(ctx context.Context, during time.Duration) (step, error) {
 	m, err := c.newMeter()
 	if err != nil {
 		return step{}, err
@@ -126,24 +125,23 @@ func (c *crowd) renewing(ctx context.Context, during time.Duration) (step, error
 }
 
 // stop releases nothing, because the control plane ends, too.
-func (c *crowd) stop(ctx context.Context) {
+func (c *holderGroup) stop(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	cancel()
-	for _, h := range append(c.holders, c.passer) {
+	for _, h := range append(c.holders, c.probeClient) {
 		_ = h.Close(ctx)
 	}
 }
 
-// measureLocks returns what it costs to take and release a lock while so many others are
-// held, and what it costs to renew all of these.
-func measureLocks(ctx context.Context, s *stage, n int) (growth, []renewal, error) {
+// measureLocks measures the cost of an acquisition and of all renewals, by the number of held locks.
+func measureLocks(ctx context.Context, s *testbed, n int) (growth, []renewal, error) {
 	g := growth{"locks", "locks held", "acquire and release", "another's acquire and release", nil}
-	c, err := newCrowd(ctx, s, manyHolders, longLease, nil)
+	c, err := newHolderGroup(ctx, s, manyHolders, longLease, nil)
 	if err != nil {
 		return g, nil, err
 	}
 	defer c.stop(ctx)
-	n = max(n, 100) // this takes a second; processor time is counted in hundredths of a second
+	n = max(n, 100) // at least a second, because CPU time has a resolution of 10 ms
 	for _, locks := range []int{1, 10, 100, 1000, manyHeld} {
 		if err := c.hold(ctx, locks); err != nil {
 			return g, nil, err
@@ -166,10 +164,10 @@ func measureLocks(ctx context.Context, s *stage, n int) (growth, []renewal, erro
 	return g, []renewal{c.renewal(cost)}, err
 }
 
-// measureHolders returns what each second costs while so many holds are renewed.
-func measureHolders(ctx context.Context, s *stage) (growth, []renewal, error) {
+// measureHolders measures the cost per second of renewals, by the number of holds.
+func measureHolders(ctx context.Context, s *testbed) (growth, []renewal, error) {
 	g := growth{"holders", "holders renewing", "second", "another's acquire and release", nil}
-	c, err := newCrowd(ctx, s, fewHolders, defaultLease, nil)
+	c, err := newHolderGroup(ctx, s, fewHolders, defaultLease, nil)
 	if err != nil {
 		return g, nil, err
 	}
@@ -179,7 +177,7 @@ func measureHolders(ctx context.Context, s *stage) (growth, []renewal, error) {
 		if err := c.hold(ctx, locks); err != nil {
 			return g, nil, err
 		}
-		pause(ctx, defaultLease/6) // so that each hold is renewed three times while this is measured
+		pause(ctx, defaultLease/6) // each hold is renewed three times during the measurement
 		cost, err := c.renewing(ctx, defaultLease)
 		if err != nil {
 			return g, nil, err
@@ -190,7 +188,7 @@ func measureHolders(ctx context.Context, s *stage) (growth, []renewal, error) {
 	return g, renewals, nil
 }
 
-// renewal is what each second costs while the locks of some processes are renewed.
+// renewal is the cost per second of renewing a number of locks.
 type renewal struct {
 	Processes int
 	Lease     int
@@ -198,7 +196,7 @@ type renewal struct {
 	step
 }
 
-func (c *crowd) renewal(second step) renewal {
+func (c *holderGroup) renewal(second step) renewal {
 	processes := min(c.held, len(c.holders))
 	return renewal{processes, int(c.lease.Seconds()), second.Writes / float64(processes), second}
 }

@@ -24,29 +24,27 @@ const (
 	manyDrained = 1000
 	// perProcess is how many waiters share a process, and its lock.Client.
 	perProcess = 10
-	// barePerDrain is how many Lease updates are made before and after each drain,
-	// to compare with.
-	barePerDrain = 300
+	// floorSamplesPerDrain is the number of reference Lease updates before and after each drain.
+	floorSamplesPerDrain = 300
 	// lockAgent is the name of these processes in their requests.
 	lockAgent = "bench-locks"
 )
 
-// drained is what was measured while everybody who waited for a lock got it once.
+// drained is the result of granting a lock once to each waiter.
 type drained struct {
-	waiters  int
-	bareRate float64 // Lease updates in a second, one after the other
-	rate     float64 // handovers in a second
-	events   int64   // of watches
-	spent    spent   // from the release until the last one has released
-	requests map[string]int
+	waiters   int
+	floorRate float64  // Lease updates in a second, one after the other
+	rate      float64  // handovers in a second
+	events    int64    // of watches
+	cpuTimes  cpuTimes // from the release until the last one has released
+	requests  map[string]int
 }
 
-func (d drained) share() float64 { return d.rate / d.bareRate }
+func (d drained) share() float64 { return d.rate / d.floorRate }
 
-// measureDrain returns how fast a lock passes through those that wait for it, if each
-// releases it at once. It measures this with few and with many of them in turn.
-func measureDrain(ctx context.Context, s *stage, n int) ([]measure, error) {
-	stages, err := s.withBaseline(ctx)
+// measureDrain measures how fast a short and a long queue drain when each holder releases immediately.
+func measureDrain(ctx context.Context, s *testbed, n int) ([]measure, error) {
+	testbeds, err := s.withBaseline(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +53,7 @@ func measureDrain(ctx context.Context, s *stage, n int) ([]measure, error) {
 		if err := s.drainOnce(ctx, fewDrained, &few); err != nil {
 			return nil, err
 		}
-		for _, on := range stages[1:] {
+		for _, on := range testbeds[1:] {
 			if err := on.drainOnce(ctx, fewDrained, &before); err != nil {
 				return nil, err
 			}
@@ -77,17 +75,17 @@ func measureDrain(ctx context.Context, s *stage, n int) ([]measure, error) {
 	return all, nil
 }
 
-func (s *stage) drainOnce(ctx context.Context, waiters int, all *[]drained) error {
+func (s *testbed) drainOnce(ctx context.Context, waiters int, all *[]drained) error {
 	d, err := s.drain(ctx, waiters)
 	if err != nil {
 		return fmt.Errorf("draining %d: %w", waiters, err)
 	}
-	_, _ = fmt.Fprintf(os.Stderr, "bench: drained %d at %.0f a second, Lease updates %.0f\n", waiters, d.rate, d.bareRate)
+	_, _ = fmt.Fprintf(os.Stderr, "bench: drained %d at %.0f a second, Lease updates %.0f\n", waiters, d.rate, d.floorRate)
 	*all = append(*all, d)
 	return nil
 }
 
-// shareOf returns the median rate of some drains, as a part of the rate of Lease updates.
+// shareOf returns the median drain rate as a fraction of the rate of Lease updates.
 func shareOf(all []drained) float64 {
 	shares := make([]float64, len(all))
 	for i, d := range all {
@@ -97,13 +95,12 @@ func shareOf(all []drained) float64 {
 	return (shares[(len(shares)-1)/2] + shares[len(shares)/2]) / 2
 }
 
-// measuresOf returns the results of some drains with the same number of waiters. The
-// traffic is for each waiter.
+// measuresOf summarizes the drains of one queue length. Traffic is per waiter.
 func measuresOf(all []drained) []measure {
 	prefix, label := fmt.Sprintf("drain-%d", all[0].waiters), fmt.Sprintf("%d drained", all[0].waiters)
-	waiters, events, requests, used := 0.0, 0.0, map[string]float64{}, spent{}
+	waiters, events, requests, used := 0.0, 0.0, map[string]float64{}, cpuTimes{}
 	for _, d := range all {
-		used = used.and(d.spent)
+		used = used.and(d.cpuTimes)
 		waiters += float64(d.waiters)
 		events += float64(d.events)
 		for kind, n := range d.requests {
@@ -114,22 +111,22 @@ func measuresOf(all []drained) []measure {
 		{prefix, fmt.Sprintf("%s, %d a process, %d times: rate", label, perProcess, len(all)), shareOf(all), "of Lease updates"},
 		{prefix + "-events", label + ": events, each", events / waiters, ""},
 	}
-	for i, who := range spenders {
-		out = append(out, measure{prefix + "-cpu-" + dashed(who), label + ": processor time of " + who + ", each", ms(used[i]) / waiters, "ms"})
+	for i, who := range measuredProcesses {
+		out = append(out, measure{prefix + "-cpu-" + slugify(who), label + ": processor time of " + who + ", each", ms(used[i]) / waiters, "ms"})
 	}
 	for _, kind := range slices.Sorted(maps.Keys(requests)) {
-		out = append(out, measure{prefix + "-" + dashed(kind), label + ": " + kind + ", each", requests[kind] / waiters, ""})
+		out = append(out, measure{prefix + "-" + slugify(kind), label + ": " + kind + ", each", requests[kind] / waiters, ""})
 	}
 	return out
 }
 
-// dashed returns a text in the form in which it is part of a figure's name.
-func dashed(text string) string {
+// slugify converts a text for use in a figure's name.
+func slugify(text string) string {
 	return strings.Join(strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return strings.ContainsRune(" /()", r) }), "-")
 }
 
-// drain lets so many wait for a held lock, and then releases it.
-func (s *stage) drain(ctx context.Context, waiters int) (d drained, err error) {
+// drain queues waiters behind a held lock, and then releases it.
+func (s *testbed) drain(ctx context.Context, waiters int) (d drained, err error) {
 	namespace, err := s.newNamespace(ctx, "drain")
 	if err != nil {
 		return d, err
@@ -142,12 +139,12 @@ func (s *stage) drain(ctx context.Context, waiters int) (d drained, err error) {
 	if err != nil {
 		return d, err
 	}
-	r := &reservoir{stage: s, namespace: namespace, waiters: waiters, watches: waiters / perProcess}
+	r := &queuedLock{testbed: s, namespace: namespace, waiters: waiters, watches: waiters / perProcess}
 	if err := r.fill(ctx); err != nil {
 		return d, errors.Join(err, r.close(ctx))
 	}
 	defer func() { err = errors.Join(err, r.close(ctx)) }()
-	before, err := floor.rate(ctx, barePerDrain)
+	before, err := floor.rate(ctx, floorSamplesPerDrain)
 	if err != nil {
 		return d, err
 	}
@@ -156,37 +153,37 @@ func (s *stage) drain(ctx context.Context, waiters int) (d drained, err error) {
 	if err != nil {
 		return d, err
 	}
-	after, err := floor.rate(ctx, barePerDrain)
+	after, err := floor.rate(ctx, floorSamplesPerDrain)
 	if err != nil {
 		return d, err
 	}
 	d = drained{
-		waiters: waiters, bareRate: (before + after) / 2, rate: float64(waiters) / took.Seconds(),
-		events: r.wire.events.Load(), spent: used,
+		waiters: waiters, floorRate: (before + after) / 2, rate: float64(waiters) / took.Seconds(),
+		events: r.watchCounter.events.Load(), cpuTimes: used,
 	}
 	d.requests, err = s.requestsSince(began)
 	return d, err
 }
 
-// reservoir is a held lock, and those that wait for it.
-type reservoir struct {
-	*stage
-	namespace string
-	waiters   int
-	watches   int // there are at least this many watches when all wait: one for each process
-	wire      wire
-	clients   []locker
-	first     releaser
-	group     sync.WaitGroup
-	cancel    context.CancelCauseFunc
-	ctx       context.Context //nolint:containedctx // of those that wait
+// queuedLock is a held lock and its waiters.
+type queuedLock struct {
+	*testbed
+	namespace    string
+	waiters      int
+	watches      int // there are at least this many watches when all wait: one for each process
+	watchCounter watchCounter
+	clients      []locker
+	first        releaser
+	group        sync.WaitGroup
+	cancel       context.CancelCauseFunc
+	ctx          context.Context //nolint:containedctx // of those that wait
 }
 
-// fill returns when all wait, and the controller has nothing left to do.
-func (r *reservoir) fill(ctx context.Context) error {
+// fill returns once all waiters are queued and the controller is idle.
+func (r *queuedLock) fill(ctx context.Context) error {
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	for range r.waiters/perProcess + 1 {
-		c, err := r.connect(r.wire.onWire(r.Config(), lockAgent), r.namespace)
+		c, err := r.connect(r.watchCounter.countWatches(r.Config(), lockAgent), r.namespace)
 		if err != nil {
 			return err
 		}
@@ -210,40 +207,39 @@ func (r *reservoir) fill(ctx context.Context) error {
 	if err := r.awaitClaims(r.ctx, r.waiters); err != nil { //nolint:contextcheck // that of those who wait
 		return err
 	}
-	return r.awaitQuiet(r.ctx) //nolint:contextcheck // as above
+	return r.awaitIdle(r.ctx) //nolint:contextcheck // as above
 }
 
-// open releases the lock. It returns how long it took until everybody had held it, and how
-// much processor time. Then it waits until their claims are gone.
-func (r *reservoir) open(ctx context.Context) (time.Duration, spent, error) {
-	r.wire.events.Store(0)
-	before, err := r.spent()
+// open releases the lock, and returns the elapsed and CPU time until every waiter has held it. It then waits for their
+// claims to be deleted.
+func (r *queuedLock) open(ctx context.Context) (time.Duration, cpuTimes, error) {
+	r.watchCounter.events.Store(0)
+	before, err := r.cpuTimes()
 	if err != nil {
-		return 0, spent{}, err
+		return 0, cpuTimes{}, err
 	}
 	began := time.Now()
 	if err := r.first.Release(ctx); err != nil {
-		return 0, spent{}, err
+		return 0, cpuTimes{}, err
 	}
 	r.group.Wait()
 	took := time.Since(began)
 	if err := context.Cause(r.ctx); err != nil { //nolint:contextcheck // as above
-		return 0, spent{}, err
+		return 0, cpuTimes{}, err
 	}
-	after, err := r.spent()
+	after, err := r.cpuTimes()
 	if err != nil {
-		return 0, spent{}, err
+		return 0, cpuTimes{}, err
 	}
 	return took, after.since(before), r.awaitClaims(ctx, 0)
 }
 
-// awaitClaims returns when there are so many claims, and at least as many watches as there
-// are processes.
-func (r *reservoir) awaitClaims(ctx context.Context, n int) error {
-	err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+// awaitClaims waits for the given number of claims, and for a watch from each process.
+func (r *queuedLock) awaitClaims(ctx context.Context, n int) error {
+	err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		var claims v1alpha1.LockClaimList
 		err := r.Client().List(ctx, &claims, client.InNamespace(r.namespace))
-		return len(claims.Items) == n && r.wire.watches.Load() >= int64(min(n, r.watches)), err
+		return len(claims.Items) == n && r.watchCounter.watches.Load() >= int64(min(n, r.watches)), err
 	})
 	if err != nil {
 		return fmt.Errorf("waiting for %d claims: %w", n, errors.Join(err, context.Cause(ctx)))
@@ -251,7 +247,7 @@ func (r *reservoir) awaitClaims(ctx context.Context, n int) error {
 	return nil
 }
 
-func (r *reservoir) close(ctx context.Context) error {
+func (r *queuedLock) close(ctx context.Context) error {
 	r.cancel(errors.New("the lock was not drained"))
 	r.group.Wait()
 	var errs []error

@@ -14,7 +14,7 @@ import (
 func TestDrain_MedianShare(t *testing.T) {
 	of := func(rates ...float64) (all []drained) {
 		for _, r := range rates {
-			all = append(all, drained{waiters: 100, rate: r, bareRate: 200})
+			all = append(all, drained{waiters: 100, rate: r, floorRate: 200})
 		}
 		return all
 	}
@@ -32,8 +32,8 @@ func TestDrain_MedianShare(t *testing.T) {
 func TestDrain_TrafficPerWaiter(t *testing.T) {
 	got := map[string]float64{}
 	for _, m := range measuresOf([]drained{
-		{waiters: 100, rate: 50, bareRate: 100, events: 100, spent: spent{0, 0, 40 * time.Millisecond}, requests: map[string]int{"clients PUT distlocks/status": 101}},
-		{waiters: 100, rate: 70, bareRate: 100, events: 102, requests: map[string]int{"clients PUT distlocks/status": 101, "clients PUT distlocks/status (409)": 1}},
+		{waiters: 100, rate: 50, floorRate: 100, events: 100, cpuTimes: cpuTimes{0, 0, 40 * time.Millisecond}, requests: map[string]int{"clients PUT distlocks/status": 101}},
+		{waiters: 100, rate: 70, floorRate: 100, events: 102, requests: map[string]int{"clients PUT distlocks/status": 101, "clients PUT distlocks/status (409)": 1}},
 	}) {
 		got[m.Name] = m.Value
 	}
@@ -66,7 +66,7 @@ func TestWire_CountsEveryWatchEvent(t *testing.T) {
 
 // The phases that measure the Go client share a stage.
 func TestPhases_ClientPhasesShareStage(t *testing.T) {
-	got := onStages([]string{"rounds", "idle", "client", "drain"})
+	got := groupByTestbed([]string{"rounds", "idle", "client", "drain"})
 	want := [][]string{{"rounds"}, {"idle"}, {"client", "drain"}}
 	if !slices.EqualFunc(got, want, slices.Equal[[]string]) {
 		t.Errorf("got %v, want %v", got, want)

@@ -41,13 +41,13 @@ func (s samples) figures() []figure {
 	return all
 }
 
-// figureOf returns the figure of some samples, compared with those of a floor.
+// figureOf summarizes samples relative to those of a floor.
 func figureOf(name, label string, samples, floor []time.Duration) figure {
 	m := median(samples)
 	return figure{name, label, len(samples), m, quantile(samples, 0.99), float64(m) / float64(median(floor))}
 }
 
-// figuresWith returns the figures of a lock for which so many wait.
+// figuresWith returns the figures for a given queue length.
 func (s samples) figuresWith(waiting int) []figure {
 	all := s.figures()
 	for i := range all {

@@ -13,9 +13,9 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// onItsOwn gives a client a connection of its own. client-go has one connection for each
+// withOwnConnection gives a client a connection of its own. client-go has one connection for each
 // dialer.
-func onItsOwn(config *rest.Config) *rest.Config {
+func withOwnConnection(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
 	config.Dial = (&net.Dialer{}).DialContext
 	return config
@@ -29,8 +29,8 @@ type leaseFloor struct {
 	samples []time.Duration
 }
 
-func newLeaseFloor(ctx context.Context, s *stage, namespace string) (*leaseFloor, error) {
-	config := onItsOwn(s.Config())
+func newLeaseFloor(ctx context.Context, s *testbed, namespace string) (*leaseFloor, error) {
+	config := withOwnConnection(s.Config())
 	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeJSON, runtime.ContentTypeJSON
 	c, err := coordinationclient.NewForConfig(config)
 	if err != nil {

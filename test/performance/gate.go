@@ -27,64 +27,64 @@ const gateBatch = 20
 var gateWorkloads = []struct {
 	name, label string
 	repeat      int // objects per round
-	run         func(*gatePlay, context.Context, string) error
+	run         func(*gateScenario, context.Context, string) error
 }{
-	{"job", "Gated Job", 2, (*gatePlay).gatedJob},
-	{"other-job", "Unrelated Job", 2, (*gatePlay).unrelatedJob},
-	{"other-pod", "Unrelated pod", 6, (*gatePlay).unrelatedPod},
+	{"job", "Gated Job", 2, (*gateScenario).gatedJob},
+	{"other-job", "Unrelated Job", 2, (*gateScenario).unrelatedJob},
+	{"other-pod", "Unrelated pod", 6, (*gateScenario).unrelatedPod},
 }
 
-// gatePlay acts as the controller, so that control planes with and without policies get the same requests.
-type gatePlay struct {
-	*play
+// gateScenario acts as the controller, so that control planes with and without policies get the same requests.
+type gateScenario struct {
+	*scenario
 	asController client.Client
 	job          *batchv1.Job
 }
 
 // measureGate returns the API server's CPU time per object without policies, and with those of each
 // version. The control planes run concurrently, so other load affects them equally.
-func measureGate(ctx context.Context, s *stage, n int) (all []measure, err error) {
-	stages, err := s.withBaseline(ctx)
+func measureGate(ctx context.Context, s *testbed, n int) (all []measure, err error) {
+	testbeds, err := s.withBaseline(ctx)
 	if err != nil {
 		return nil, err
 	}
-	bare, err := newStage(ctx, &product{suffix: "-bare", tree: current.tree}, s.settings.in("bare"))
+	bare, err := newTestbed(ctx, &product{suffix: "-bare", tree: current.tree}, s.settings.in("bare"))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, bare.stop()) }()
-	scoped, err := newStage(ctx, &product{suffix: "-out-of-scope", tree: current.tree}, s.settings.in("scoped"))
+	scoped, err := newTestbed(ctx, &product{suffix: "-out-of-scope", tree: current.tree}, s.settings.in("scoped"))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, scoped.stop()) }()
-	stages = append(stages, scoped)
-	plays := make([]*gatePlay, len(stages)+1)
-	for i, on := range append([]*stage{bare}, stages...) {
-		if plays[i], err = newGatePlay(ctx, on); err != nil {
+	testbeds = append(testbeds, scoped)
+	scenarios := make([]*gateScenario, len(testbeds)+1)
+	for i, on := range append([]*testbed{bare}, testbeds...) {
+		if scenarios[i], err = newGateScenario(ctx, on); err != nil {
 			return nil, err
 		}
 	}
-	plays[0].job.Spec.Suspend, plays[0].job.Spec.PodReplacementPolicy = new(true), new(batchv1.Failed) // as the gate would store it
+	scenarios[0].job.Spec.Suspend, scenarios[0].job.Spec.PodReplacementPolicy = new(true), new(batchv1.Failed) // as the gate would store it
 	if err := errors.Join(bare.removePolicies(ctx), scoped.excludeAllNamespaces(ctx)); err != nil {
 		return nil, err
 	}
-	return cpuOfWorkloads(ctx, plays, n)
+	return cpuOfWorkloads(ctx, scenarios, n)
 }
 
-// cpuOfWorkloads compares each play with the first, which has no policies. The last is out of scope.
-func cpuOfWorkloads(ctx context.Context, plays []*gatePlay, n int) (all []measure, err error) {
+// cpuOfWorkloads compares each scenario with the first, which has no policies. The last is out of scope.
+func cpuOfWorkloads(ctx context.Context, scenarios []*gateScenario, n int) (all []measure, err error) {
 	for _, w := range gateWorkloads {
-		plays := plays
+		scenarios := scenarios
 		if w.name == "job" {
-			plays = plays[:len(plays)-1]
+			scenarios = scenarios[:len(scenarios)-1]
 		}
-		used, err := cpuPerObject(ctx, plays, w.repeat*max(n/gateBatch, 1), w.run)
+		used, err := cpuPerObject(ctx, scenarios, w.repeat*max(n/gateBatch, 1), w.run)
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", w.label, err)
 		}
-		all = append(all, measure{"gate-" + w.name + plays[0].suffix, w.label, used[0], "ms"})
-		for i, on := range plays[1:] {
+		all = append(all, measure{"gate-" + w.name + scenarios[0].suffix, w.label, used[0], "ms"})
+		for i, on := range scenarios[1:] {
 			added := used[i+1] - used[0]
 			all = append(all, measure{"gate-" + w.name + on.suffix, w.label, added, "ms"}, measure{"gate-percent-" + w.name + on.suffix, w.label, 100 * added / used[0], "%"})
 		}
@@ -93,17 +93,17 @@ func cpuOfWorkloads(ctx context.Context, plays []*gatePlay, n int) (all []measur
 }
 
 // cpuPerObject returns each API server's CPU time in milliseconds, after one batch to warm up.
-func cpuPerObject(ctx context.Context, plays []*gatePlay, batches int, run func(*gatePlay, context.Context, string) error) ([]float64, error) {
-	used, before := make([]float64, len(plays)), make([]time.Duration, len(plays))
+func cpuPerObject(ctx context.Context, scenarios []*gateScenario, batches int, run func(*gateScenario, context.Context, string) error) ([]float64, error) {
+	used, before := make([]float64, len(scenarios)), make([]time.Duration, len(scenarios))
 	for batch := range 1 + batches {
 		group, ctx := errgroup.WithContext(ctx)
-		for i := range gateBatch * len(plays) {
-			group.Go(func() error { return run(plays[i%len(plays)], ctx, fmt.Sprintf("object-%d-%d", batch, i)) })
+		for i := range gateBatch * len(scenarios) {
+			group.Go(func() error { return run(scenarios[i%len(scenarios)], ctx, fmt.Sprintf("object-%d-%d", batch, i)) })
 		}
 		if err := group.Wait(); err != nil {
 			return nil, err
 		}
-		for i, p := range plays {
+		for i, p := range scenarios {
 			p.versions.forget()
 			now, err := cpuTime(p.APIServer.PID())
 			if err != nil {
@@ -118,21 +118,21 @@ func cpuPerObject(ctx context.Context, plays []*gatePlay, batches int, run func(
 	return used, nil
 }
 
-func newGatePlay(ctx context.Context, s *stage) (*gatePlay, error) {
+func newGateScenario(ctx context.Context, s *testbed) (*gateScenario, error) {
 	s.controller.Stop(grace)
 	config, err := s.ControllerConfig(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p := &gatePlay{job: newJob(s.namespace, "job", lockName, batchv1.NonIndexedCompletion)}
+	p := &gateScenario{job: newJob(s.namespace, "job", lockName, batchv1.NonIndexedCompletion)}
 	if p.asController, err = client.New(config, client.Options{Scheme: env.Scheme()}); err != nil {
 		return nil, err
 	}
-	p.play, err = newPlay(ctx, s, s.namespace)
+	p.scenario, err = newScenario(ctx, s, s.namespace)
 	return p, err
 }
 
-func (s *stage) removePolicies(ctx context.Context) error {
+func (s *testbed) removePolicies(ctx context.Context) error {
 	for _, kind := range []client.Object{
 		&admissionregistrationv1.MutatingAdmissionPolicyBinding{}, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}, &admissionregistrationv1.MutatingWebhookConfiguration{},
 	} {
@@ -144,7 +144,7 @@ func (s *stage) removePolicies(ctx context.Context) error {
 }
 
 // excludeAllNamespaces sets a scope that matches nothing. It leaves the webhook as it is.
-func (s *stage) excludeAllNamespaces(ctx context.Context) error {
+func (s *testbed) excludeAllNamespaces(ctx context.Context) error {
 	patch := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"matchResources": {"namespaceSelector": {"matchLabels": {"locks": "enabled"}}}}}`))
 	for _, name := range policy.Scoped {
 		for _, binding := range []client.Object{&admissionregistrationv1.MutatingAdmissionPolicyBinding{}, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}} {
@@ -157,7 +157,7 @@ func (s *stage) excludeAllNamespaces(ctx context.Context) error {
 	return s.AwaitPolicies(ctx)
 }
 
-func (p *gatePlay) gatedJob(ctx context.Context, name string) error {
+func (p *gateScenario) gatedJob(ctx context.Context, name string) error {
 	j := p.job.DeepCopy()
 	j.Name = name
 	if err := p.Client().Create(ctx, j); err != nil {
@@ -173,7 +173,7 @@ func (p *gatePlay) gatedJob(ctx context.Context, name string) error {
 	return p.complete(ctx, j)
 }
 
-func (p *gatePlay) unrelatedJob(ctx context.Context, name string) error {
+func (p *gateScenario) unrelatedJob(ctx context.Context, name string) error {
 	j := newJob(p.namespace, name, "", batchv1.NonIndexedCompletion)
 	j.Annotations = map[string]string{"example.com/team": "payments"}
 	if err := p.Client().Create(ctx, j); err != nil {
@@ -183,7 +183,7 @@ func (p *gatePlay) unrelatedJob(ctx context.Context, name string) error {
 }
 
 // complete runs a Job's pod, and returns when both are deleted.
-func (p *gatePlay) complete(ctx context.Context, j *batchv1.Job) error {
+func (p *gateScenario) complete(ctx context.Context, j *batchv1.Job) error {
 	pod, err := p.runPod(ctx, j)
 	if err != nil {
 		return err
@@ -204,15 +204,15 @@ func (p *gatePlay) complete(ctx context.Context, j *batchv1.Job) error {
 	return err
 }
 
-func (p *gatePlay) unrelatedPod(ctx context.Context, name string) error {
-	pod := foreignPod(p.namespace, 0).(*corev1.Pod)
+func (p *gateScenario) unrelatedPod(ctx context.Context, name string) error {
+	pod := podWithoutLock(p.namespace, 0).(*corev1.Pod)
 	pod.Name, pod.Annotations = name, map[string]string{"example.com/team": "payments"}
 	return errors.Join(p.Client().Create(ctx, pod), p.bind(ctx, pod), p.setPodStatus(ctx, pod, corev1.PodRunning, corev1.ConditionTrue),
 		p.setSucceeded(ctx, pod), p.Client().Delete(ctx, pod))
 }
 
 // bind assigns a pod to a node of the same name, which the pod garbage collector has not yet found missing.
-func (p *gatePlay) bind(ctx context.Context, pod *corev1.Pod) error {
+func (p *gateScenario) bind(ctx context.Context, pod *corev1.Pod) error {
 	return p.Client().SubResource("binding").Create(ctx, pod, &corev1.Binding{
 		ObjectMeta: metav1.ObjectMeta{Name: pod.Name}, Target: corev1.ObjectReference{Kind: "Node", Name: pod.Name},
 	})

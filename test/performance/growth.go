@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// growth says how costs grow with the number of something.
+// growth shows how costs scale with one parameter.
 type growth struct {
 	name  string
 	of    string // what grows
-	each  string // by what writes and processor time are divided
+	each  string // the unit by which writes and CPU time are divided
 	delay string // what the latency is measured from and to
 	steps []step
 }
@@ -21,28 +21,28 @@ type growth struct {
 type step struct {
 	Of         int
 	Writes     float64 // writes to the API server, including those that conflicted
-	Server     float64 // processor time of the API server
-	Controller float64 // processor time of the controller
+	Server     float64 // the API server's CPU time
+	Controller float64 // the controller's CPU time
 	Memory     float64 // the controller's peak so far
 	Latency    float64 // median
 }
 
 // meter measures what is used between its creation and read.
 type meter struct {
-	*stage
+	*testbed
 	began  time.Time
-	before spent
+	before cpuTimes
 }
 
-func (s *stage) newMeter() (meter, error) {
-	before, err := s.spent()
+func (s *testbed) newMeter() (meter, error) {
+	before, err := s.cpuTimes()
 	return meter{s, time.Now(), before}, err
 }
 
-// read returns what was used since the meter was created, divided by a number. Writes are
-// those of the controller and of some clients.
+// read returns the usage since the meter was created, divided by a number. It counts the writes of the controller and
+// of the given clients.
 func (m meter) read(of int, among float64, latency []time.Duration, agents ...string) (step, error) {
-	now, err := m.spent()
+	now, err := m.cpuTimes()
 	if err != nil {
 		return step{}, err
 	}
@@ -60,8 +60,7 @@ func (m meter) read(of int, among float64, latency []time.Duration, agents ...st
 	return s, err
 }
 
-// writesSince counts the requests that may have changed something, apart from the writes of
-// the leader's lease.
+// writesSince counts mutating requests, except those for leader election.
 func writesSince(all []request, began time.Time) (n int) {
 	for _, r := range all {
 		if !r.received.Before(began) && r.resource != "leases" && !slices.Contains([]string{"GET", "LIST", "WATCH"}, r.verb) {

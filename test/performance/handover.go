@@ -10,14 +10,14 @@ import (
 
 // measureHandover measures n handovers of each lock with ten waiters, and DistLock's handover write
 // with 100 contenders. The floor is sampled during each hold.
-func measureHandover(ctx context.Context, s *stage, n int) ([]figure, error) {
-	versions, peers, err := s.ways(ctx)
+func measureHandover(ctx context.Context, s *testbed, n int) ([]figure, error) {
+	versions, peers, err := s.implementations(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var figures []figure
 	for _, w := range slices.Concat(versions, peers) {
-		seen, err := w.takeTurns(ctx, max(n/w.seldom, 2), 1+waitingForTurn, 1)
+		seen, err := w.takeTurns(ctx, max(n/w.sampleDivisor, 2), 1+waitingForTurn, 1)
 		if err != nil {
 			return figures, fmt.Errorf("%s: %w", w.label, err)
 		}
@@ -33,7 +33,7 @@ func measureHandover(ctx context.Context, s *stage, n int) ([]figure, error) {
 	return figures, nil
 }
 
-func (w way) takeTurns(ctx context.Context, n, processes, goroutines int) (_ *turns, err error) {
+func (w implementation) takeTurns(ctx context.Context, n, processes, goroutines int) (_ *turns, err error) {
 	_, _ = fmt.Fprintf(os.Stderr, "bench: %d handovers among %d, %s\n", n, processes*goroutines, w.label)
 	c, err := w.contend(ctx, processes, goroutines)
 	defer func() { err = errors.Join(err, c.stop(ctx)) }()
@@ -41,6 +41,6 @@ func (w way) takeTurns(ctx context.Context, n, processes, goroutines int) (_ *tu
 		return nil, err
 	}
 	ts := &turns{floor: c.floor, n: n}
-	err = ts.play(ctx, c.goroutines)
+	err = ts.scenario(ctx, c.goroutines)
 	return ts, err
 }

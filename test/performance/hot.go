@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// hotProcesses processes have hotGoroutines each that want the same lock all the time.
+	// hotProcesses processes with hotGoroutines each contend for one lock.
 	hotProcesses, hotGoroutines = 10, 50
-	// localTurns is how long a process passes its hold on.
+	// localTurns is the time slice of lock.LocalTurns.
 	localTurns = 100 * time.Millisecond
-	// hotPerSample is for how long this is measured for each sample that is wanted.
+	// hotPerSample is the measuring time per requested sample.
 	hotPerSample = 50 * time.Millisecond
 	// hotWarmUp is the time for all goroutines to connect and join the queue.
 	hotWarmUp = 3 * time.Second
@@ -27,50 +27,49 @@ const (
 	hotRepeats = 3
 )
 
-// sociable is a turn that can have others beside it in its process, which share its connection,
-// and end with it.
-type sociable interface {
-	turn
-	beside() turn
+// connectionSharer is a client that can create siblings, which share its connection and lifetime.
+type connectionSharer interface {
+	contender
+	newSibling() contender
 }
 
-// hot is what many goroutines in several processes got of one lock, in one way.
+// hot is the result for one lock implementation under contention.
 type hot struct {
 	Name      string
 	Label     string
 	Section   float64
 	Rate      float64
 	LeaseRate float64 // sequential, just before
-	Worked    float64 // of the time, somebody was in a section
+	Worked    float64 // the fraction of time spent in a critical section
 	Longest   float64
 }
 
-// measureHot returns how many sections in a second many goroutines get done, and the longest
-// wait, in all ways in which the goroutines of a process can share a connection.
-func measureHot(ctx context.Context, s *stage, n int) ([]hot, error) {
-	versions, peers, err := s.ways(ctx)
+// measureHot measures the throughput and the longest wait of each implementation whose goroutines can share a
+// connection.
+func measureHot(ctx context.Context, s *testbed, n int) ([]hot, error) {
+	versions, peers, err := s.implementations(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if s.peers {
-		peers = append(peers, way{"lock-turns", fmt.Sprintf("DistLock, batched by LocalTurns(%s)", localTurns), s, 1, func(_ context.Context, namespace, _ string) (turn, error) {
-			return newLockTurn(s.Config(), namespace, lock.LocalTurns(localTurns))
+		peers = append(peers, implementation{"lock-turns", fmt.Sprintf("DistLock, batched by LocalTurns(%s)", localTurns), s, 1, func(_ context.Context, namespace, _ string) (contender, error) {
+			return newLockContender(s.Config(), namespace, lock.LocalTurns(localTurns))
 		}})
 	}
 	during := time.Duration(n) * hotPerSample
-	empty, err := heatAll(ctx, slices.Concat(slices.Repeat(versions, hotRepeats), peers), 0, during)
+	empty, err := measureAllContention(ctx, slices.Concat(slices.Repeat(versions, hotRepeats), peers), 0, during)
 	if err != nil {
 		return nil, err
 	}
-	working, err := heatAll(ctx, slices.Concat(versions, peers), time.Millisecond, during)
+	working, err := measureAllContention(ctx, slices.Concat(versions, peers), time.Millisecond, during)
 	return append(empty, working...), err
 }
 
-// heatAll returns the median run of each distinct way.
-func heatAll(ctx context.Context, ways []way, section, during time.Duration) (medians []hot, _ error) {
+// measureAllContention returns the median run of each implementation.
+func measureAllContention(ctx context.Context, implementations []implementation, section, during time.Duration) (medians []hot, _ error) {
 	runs := map[string][]hot{}
-	for _, w := range ways {
-		h, err := w.heat(ctx, section, during)
+	for _, w := range implementations {
+		h, err := w.measureContention(ctx, section, during)
 		if errors.Is(err, errors.ErrUnsupported) {
 			continue
 		}
@@ -80,7 +79,7 @@ func heatAll(ctx context.Context, ways []way, section, during time.Duration) (me
 		_, _ = fmt.Fprintf(os.Stderr, "bench: %s: %.0f sections of %s per second\n", h.Label, h.Rate, section)
 		runs[w.name] = append(runs[w.name], h)
 	}
-	for _, w := range ways {
+	for _, w := range implementations {
 		if all := runs[w.name]; len(all) > 0 {
 			slices.SortFunc(all, func(a, b hot) int { return cmp.Compare(a.Rate, b.Rate) })
 			medians = append(medians, all[len(all)/2])
@@ -90,15 +89,15 @@ func heatAll(ctx context.Context, ways []way, section, during time.Duration) (me
 	return medians, nil
 }
 
-// heat has all goroutines acquire the lock in a loop. It fails with errors.ErrUnsupported if they
+// measureContention has all goroutines acquire the lock in a loop. It fails with errors.ErrUnsupported if they
 // cannot share a connection.
-func (w way) heat(ctx context.Context, section, during time.Duration) (h hot, err error) {
+func (w implementation) measureContention(ctx context.Context, section, during time.Duration) (h hot, err error) {
 	all, err := w.contend(ctx, hotProcesses, hotGoroutines)
 	defer func() { err = errors.Join(err, all.stop(ctx)) }()
 	if err != nil {
 		return h, err
 	}
-	floor, err := all.floor.rate(ctx, barePerDrain)
+	floor, err := all.floor.rate(ctx, floorSamplesPerDrain)
 	if err != nil {
 		return h, err
 	}
@@ -110,10 +109,10 @@ func (w way) heat(ctx context.Context, section, during time.Duration) (h hot, er
 	return hot{"hot-" + w.name, w.label, ms(section), float64(c.sections) / during.Seconds(), floor, 100 * c.worked.Seconds() / during.Seconds(), ms(c.longest)}, nil
 }
 
-// contest counts what goroutines get that want the same lock.
+// contest counts the grants and waits of contending goroutines.
 type contest struct {
 	section time.Duration
-	from    time.Time // nothing is counted before
+	from    time.Time // the start of the measurement
 	until   time.Time // or after
 	inside  atomic.Int32
 
@@ -124,14 +123,14 @@ type contest struct {
 }
 
 var (
-	errTimeIsUp = errors.New("the time is up")
-	errBlocked  = errors.New("the lock was never acquired, so there is no rate to report")
-	errNotAlone = errors.New("two had the lock at the same time")
+	errMeasurementOver = errors.New("the time is up")
+	errBlocked         = errors.New("the lock was never acquired, so there is no rate to report")
+	errOverlap         = errors.New("two had the lock at the same time")
 )
 
-func (c *contest) run(ctx context.Context, all []turn) error {
+func (c *contest) run(ctx context.Context, all []contender) error {
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer time.AfterFunc(time.Until(c.until), func() { cancel(errTimeIsUp) }).Stop()
+	defer time.AfterFunc(time.Until(c.until), func() { cancel(errMeasurementOver) }).Stop()
 	var group sync.WaitGroup
 	for _, t := range all {
 		group.Go(func() {
@@ -143,7 +142,7 @@ func (c *contest) run(ctx context.Context, all []turn) error {
 		})
 	}
 	group.Wait()
-	if why := context.Cause(ctx); !errors.Is(why, errTimeIsUp) {
+	if why := context.Cause(ctx); !errors.Is(why, errMeasurementOver) {
 		return why
 	}
 	if c.sections == 0 {
@@ -152,8 +151,8 @@ func (c *contest) run(ctx context.Context, all []turn) error {
 	return nil
 }
 
-// take has one goroutine take the lock once. A wait that the end of the time cuts off counts, too.
-func (c *contest) take(ctx context.Context, t turn) error {
+// take acquires the lock once. A wait that is cut short by the end of the measurement also counts.
+func (c *contest) take(ctx context.Context, t contender) error {
 	began := time.Now()
 	err := t.acquire(ctx)
 	c.count(began, err == nil && ctx.Err() == nil)
@@ -161,7 +160,7 @@ func (c *contest) take(ctx context.Context, t turn) error {
 		return fmt.Errorf("acquiring: %w", err)
 	}
 	if c.inside.Add(1) > 1 {
-		return errNotAlone
+		return errOverlap
 	}
 	if c.section > 0 {
 		c.work(ctx)
@@ -183,7 +182,7 @@ func (c *contest) work(ctx context.Context) {
 	}
 }
 
-// count notes a wait that has ended, and the section that follows it.
+// count records a wait and the critical section after it.
 func (c *contest) count(began time.Time, section bool) {
 	now := time.Now()
 	if now.After(c.until) { // canceling a request is not part of its wait

@@ -10,7 +10,7 @@ import (
 )
 
 // blockedTurn waits for a lock that is never released, and is slow to cancel.
-type blockedTurn struct{ turn }
+type blockedTurn struct{ contender }
 
 func (blockedTurn) acquire(ctx context.Context) error {
 	<-ctx.Done()
@@ -22,7 +22,7 @@ func (blockedTurn) acquire(ctx context.Context) error {
 func TestHot_BlockedLockFailsRun(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		c := contest{from: time.Now(), until: time.Now().Add(time.Second)}
-		if err := c.run(t.Context(), []turn{blockedTurn{}}); !errors.Is(err, errBlocked) {
+		if err := c.run(t.Context(), []contender{blockedTurn{}}); !errors.Is(err, errBlocked) {
 			t.Errorf("got %v, want %v", err, errBlocked)
 		}
 		if c.longest != time.Second {

@@ -8,27 +8,26 @@ import (
 )
 
 const (
-	// idleFor is how long the controller is measured while nothing happens.
+	// idleFor is the duration of the idle measurement.
 	idleFor = time.Minute
 	// The idle cluster: one Job of each lock holds it, and the others wait.
 	idleLocks = 20
 	idleJobs  = 100
 )
 
-// measureIdleAlone returns what the controller uses on a small cluster where nothing
-// happens.
-func measureIdleAlone(ctx context.Context, s *stage) ([]measure, error) {
+// measureIdleAlone measures the controller's idle cost on a small cluster.
+func measureIdleAlone(ctx context.Context, s *testbed) ([]measure, error) {
 	if err := s.createGated(ctx, idleLocks, idleJobs); err != nil {
 		return nil, err
 	}
-	if err := s.awaitQuiet(ctx); err != nil {
+	if err := s.awaitIdle(ctx); err != nil {
 		return nil, err
 	}
 	return s.measureIdle(ctx, "small")
 }
 
-// measureIdle returns what the controller uses while nothing happens.
-func (s *stage) measureIdle(ctx context.Context, name string) ([]measure, error) {
+// measureIdle measures the controller's idle cost.
+func (s *testbed) measureIdle(ctx context.Context, name string) ([]measure, error) {
 	_, _ = fmt.Fprintf(os.Stderr, "bench: nothing happens for %s\n", idleFor)
 	began := time.Now()
 	before, err := cpuTime(s.controller.PID())

@@ -23,13 +23,13 @@ const (
 	scrapeEvery  = 5 * time.Second
 )
 
-// orders is a client with a per-key parent in a namespace of its own.
-type orders struct {
+// keyClient is a client with a per-key parent in a namespace of its own.
+type keyClient struct {
 	locker
 	namespace string
 }
 
-func newOrders(ctx context.Context, s *stage) (o orders, err error) {
+func newKeyClient(ctx context.Context, s *testbed) (o keyClient, err error) {
 	if o.namespace, err = s.newNamespace(ctx, "orders"); err != nil {
 		return o, err
 	}
@@ -42,8 +42,8 @@ func newOrders(ctx context.Context, s *stage) (o orders, err error) {
 }
 
 // use acquires and releases an order's lock.
-func (o orders) use(ctx context.Context, order int) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (o keyClient) use(ctx context.Context, order int) error {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	h, err := o.lock(ctx, lock.Key("orders", fmt.Sprintf("pi_%024d", order)))
 	if err != nil {
@@ -53,18 +53,18 @@ func (o orders) use(ctx context.Context, order int) error {
 }
 
 // measureFirstUse compares a new key with one that the client has just used, in each version.
-func measureFirstUse(ctx context.Context, s *stage, n int) (all []figure, err error) {
-	stages, err := s.withBaseline(ctx)
-	for i := 0; err == nil && i < len(stages); i++ {
+func measureFirstUse(ctx context.Context, s *testbed, n int) (all []figure, err error) {
+	testbeds, err := s.withBaseline(ctx)
+	for i := 0; err == nil && i < len(testbeds); i++ {
 		var figures []figure
-		figures, err = stages[i].firstUse(ctx, n)
+		figures, err = testbeds[i].firstUse(ctx, n)
 		all = append(all, figures...)
 	}
 	return all, err
 }
 
-func (s *stage) firstUse(ctx context.Context, n int) (_ []figure, err error) {
-	o, err := newOrders(ctx, s)
+func (s *testbed) firstUse(ctx context.Context, n int) (_ []figure, err error) {
+	o, err := newKeyClient(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (s *stage) firstUse(ctx context.Context, n int) (_ []figure, err error) {
 }
 
 // measureKeys uses many keys once each while the controller is scraped.
-func measureKeys(ctx context.Context, s *stage, keys int) (_ []measure, err error) {
+func measureKeys(ctx context.Context, s *testbed, keys int) (_ []measure, err error) {
 	ports, err := cluster.FreePorts(ctx, 1)
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func measureKeys(ctx context.Context, s *stage, keys int) (_ []measure, err erro
 	if err := s.startController(ctx, "--metrics-secure=false", "--metrics-bind-address="+address); err != nil {
 		return nil, err
 	}
-	o, err := newOrders(ctx, s)
+	o, err := newKeyClient(ctx, s)
 	if err != nil {
 		return nil, err
 	}

@@ -18,21 +18,19 @@ import (
 const (
 	// kills is how often a replica is killed.
 	kills = 50
-	// An election takes a quarter of a minute, so only every fifth kill waits until one leads.
+	// An election takes 15 seconds, so only every fifth kill waits for a leader.
 	killsPerLeader = 5
 )
 
-// gap is how long nobody held the lock although a Job waited: from the end of the last pod to the
-// start of the next Job.
+// gap is the time from the end of one Job's pod to the start of the next Job.
 type gap struct {
 	what string
 	took []time.Duration
 }
 
-// measureKills kills one of two replicas again and again, each time when a lock is about to change
-// hands. If one of them leads, that is the one, and otherwise each in turn. The other one has to
-// go on.
-func measureKills(ctx context.Context, s *stage) ([]gap, error) {
+// measureKills repeatedly kills one of two replicas just before a handover. It picks the leader if there is one, and
+// otherwise alternates.
+func measureKills(ctx context.Context, s *testbed) ([]gap, error) {
 	s.controller.Stop(grace)
 	replicas, err := s.newReplicas(ctx, 2)
 	if err != nil {
@@ -43,9 +41,9 @@ func measureKills(ctx context.Context, s *stage) ([]gap, error) {
 	defer running.Wait()
 	defer cancel()
 	for _, r := range replicas {
-		running.Go(func() { _ = r.Keep(ctx) }) // if it can't start, nobody is ready
+		running.Go(func() { _ = r.Keep(ctx) }) // a failure shows in awaitReady
 	}
-	p, err := newPlay(ctx, s, s.namespace)
+	p, err := newScenario(ctx, s, s.namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -64,14 +62,14 @@ func measureKills(ctx context.Context, s *stage) ([]gap, error) {
 		}
 		kill, into := func() {}, &gaps[0]
 		if i >= 0 {
-			// The leader hands a lock over within some milliseconds, and the others after some hundred.
+			// The leader hands over within milliseconds, and a follower within a few hundred.
 			victim, later := faults.Leader(ctx, replicas), time.Duration(i/killsPerLeader)*time.Millisecond
 			if into = &gaps[1]; victim == nil {
 				victim, later, into = replicas[i%2], time.Duration(i)*10*time.Millisecond, &gaps[2]
 			}
 			kill = func() { killOnce(ctx, victim, later) }
 		}
-		took, nextPod, err := p.changeHandsDuring(ctx, kill, pod, next)
+		took, nextPod, err := p.measureHandoverDuring(ctx, kill, pod, next)
 		if err != nil {
 			return nil, err
 		}
@@ -86,7 +84,7 @@ func measureKills(ctx context.Context, s *stage) ([]gap, error) {
 }
 
 // newReplicas returns replicas of the controller that are not running yet.
-func (s *stage) newReplicas(ctx context.Context, n int) ([]*faults.Replica, error) {
+func (s *testbed) newReplicas(ctx context.Context, n int) ([]*faults.Replica, error) {
 	kubeconfig, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	if err != nil {
 		return nil, err
@@ -111,9 +109,9 @@ func killOnce(ctx context.Context, victim *faults.Replica, later time.Duration) 
 	}
 }
 
-// changeHandsDuring ends the pod of the holder while something happens. It returns how long it took
-// until the next Job was started, and that Job's pod.
-func (p *play) changeHandsDuring(ctx context.Context, happens func(), pod *corev1.Pod, next *batchv1.Job) (time.Duration, *corev1.Pod, error) {
+// measureHandoverDuring ends the holder's pod while an action runs. It returns the time until the next Job started, and
+// that Job's pod.
+func (p *scenario) measureHandoverDuring(ctx context.Context, happens func(), pod *corev1.Pod, next *batchv1.Job) (time.Duration, *corev1.Pod, error) {
 	if err := p.setSucceeded(ctx, pod); err != nil {
 		return 0, nil, err
 	}
@@ -127,10 +125,9 @@ func (p *play) changeHandsDuring(ctx context.Context, happens func(), pod *corev
 	return resumed.at.Sub(ended), nextPod, err
 }
 
-// awaitReady waits until all replicas have started and have looked at the cluster. If led is true,
-// it also waits until one of them leads.
+// awaitReady waits until all replicas are ready and, if led is true, one of them is the leader.
 func awaitReady(ctx context.Context, replicas []*faults.Replica, led bool) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for led && faults.Leader(ctx, replicas) == nil {
 		if !faults.Pause(ctx, 100*time.Millisecond) || time.Now().After(deadline) {
 			return errors.New("no replica led in time")

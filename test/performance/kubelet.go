@@ -12,7 +12,7 @@ import (
 )
 
 // runPod waits for a Job's pod and sets it running.
-func (p *play) runPod(ctx context.Context, j *batchv1.Job) (*corev1.Pod, error) {
+func (p *scenario) runPod(ctx context.Context, j *batchv1.Job) (*corev1.Pod, error) {
 	created, err := p.versions.first(ctx, "a resumed Job's pod", func(v version) bool {
 		pod, ok := v.object.(*corev1.Pod)
 		return ok && metav1.IsControlledBy(pod, j)
@@ -25,11 +25,11 @@ func (p *play) runPod(ctx context.Context, j *batchv1.Job) (*corev1.Pod, error) 
 }
 
 // setSucceeded writes that a pod's containers have succeeded.
-func (p *play) setSucceeded(ctx context.Context, pod *corev1.Pod) error {
+func (p *scenario) setSucceeded(ctx context.Context, pod *corev1.Pod) error {
 	return p.setPodStatus(ctx, pod, corev1.PodSucceeded, corev1.ConditionFalse)
 }
 
-func (p *play) setPodStatus(ctx context.Context, pod *corev1.Pod, phase corev1.PodPhase, ready corev1.ConditionStatus) error {
+func (p *scenario) setPodStatus(ctx context.Context, pod *corev1.Pod, phase corev1.PodPhase, ready corev1.ConditionStatus) error {
 	patch, err := json.Marshal(map[string]any{"status": corev1.PodStatus{
 		Phase:      phase,
 		Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: ready, LastTransitionTime: metav1.Now()}},

@@ -20,8 +20,8 @@ type machine struct {
 	EtcdFsync  bool
 }
 
-func factsOf(s *stage) (machine, error) {
-	m := machine{CPUs: runtime.NumCPU(), CPU: modelOfCPU(), OS: runtime.GOOS + "/" + runtime.GOARCH, Go: runtime.Version()}
+func describeMachine(s *testbed) (machine, error) {
+	m := machine{CPUs: runtime.NumCPU(), CPU: cpuModel(), OS: runtime.GOOS + "/" + runtime.GOARCH, Go: runtime.Version()}
 	d, err := discovery.NewDiscoveryClientForConfig(s.Config())
 	if err != nil {
 		return m, err
@@ -34,8 +34,8 @@ func factsOf(s *stage) (machine, error) {
 	return m, nil
 }
 
-// modelOfCPU returns the model of the processor, or "unknown".
-func modelOfCPU() string {
+// cpuModel returns the model of the processor, or "unknown".
+func cpuModel() string {
 	content, _ := os.ReadFile("/proc/cpuinfo")
 	_, after, _ := strings.Cut(string(content), "model name\t: ")
 	model, _, _ := strings.Cut(after, "\n")

@@ -46,15 +46,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 )
 
-// warmUp is how many rounds are not counted: at first the controller starts, connections
-// are made, and the API server compiles its expressions.
+// warmUp is the number of discarded rounds, which cover startup, connection setup and CEL compilation.
 const warmUp = 5
 
-// phases has everything that can be measured, in order.
+// phases lists all phases, in order.
 var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"fsync", "gate", "waiters", "holders", "locks", "sessions", "queued", "scale", "large", "namespaces", "keys", "quorum"})
 
-// lockPhases has the phases of package lock, which share a control plane. The first one
-// looks at the memory of this process.
+// lockPhases are the phases of package lock, which share a control plane. The first measures this process's memory.
 var lockPhases = []string{"many", "client", "newkey", "handover", "drain", "hot"}
 
 func main() {
@@ -101,12 +99,12 @@ func choose(only string) ([]string, error) {
 func run(ctx context.Context, n int, phases []string, asDocs bool, with settings) error {
 	r := report{n: n, loadBefore: load()}
 	var failed error
-	for _, together := range onStages(phases) {
+	for _, together := range groupByTestbed(phases) {
 		in := with.in(together[0])
 		in.fsync = together[0] == "fsync"
-		err := onStage(ctx, in, func(ctx context.Context, s *stage) error { return r.addAll(ctx, s, together, n) })
+		err := withTestbed(ctx, in, func(ctx context.Context, s *testbed) error { return r.addAll(ctx, s, together, n) })
 		if failed = errors.Join(failed, err); ctx.Err() != nil {
-			break // what was measured until now is printed all the same
+			break // print the partial results
 		}
 	}
 	r.loadAfter = load()
@@ -116,22 +114,22 @@ func run(ctx context.Context, n int, phases []string, asDocs bool, with settings
 	return errors.Join(failed, r.print(os.Stdout))
 }
 
-// onStages groups the phases by the control plane on which they are measured.
-func onStages(phases []string) [][]string {
-	var stages [][]string
+// groupByTestbed groups the phases by the control plane on which they are measured.
+func groupByTestbed(phases []string) [][]string {
+	var testbeds [][]string
 	for _, p := range phases {
-		if last := len(stages) - 1; last >= 0 && slices.Contains(lockPhases, p) && slices.Contains(lockPhases, stages[last][0]) {
-			stages[last] = append(stages[last], p)
+		if last := len(testbeds) - 1; last >= 0 && slices.Contains(lockPhases, p) && slices.Contains(lockPhases, testbeds[last][0]) {
+			testbeds[last] = append(testbeds[last], p)
 		} else {
-			stages = append(stages, []string{p})
+			testbeds = append(testbeds, []string{p})
 		}
 	}
-	return stages
+	return testbeds
 }
 
-// onStage measures something on a control plane of its own.
-func onStage(ctx context.Context, with settings, measure func(context.Context, *stage) error) (err error) {
-	s, err := newStage(ctx, current, with)
+// withTestbed runs a measurement on a new control plane.
+func withTestbed(ctx context.Context, with settings, measure func(context.Context, *testbed) error) (err error) {
+	s, err := newTestbed(ctx, current, with)
 	if err != nil {
 		return err
 	}
@@ -145,7 +143,7 @@ func onStage(ctx context.Context, with settings, measure func(context.Context, *
 }
 
 // addAll measures phases on one control plane.
-func (r *report) addAll(ctx context.Context, s *stage, phases []string, n int) error {
+func (r *report) addAll(ctx context.Context, s *testbed, phases []string, n int) error {
 	for _, phase := range phases {
 		_, _ = fmt.Fprintf(os.Stderr, "bench: %s\n", phase)
 		if err := r.add(ctx, s, phase, n); err != nil {
@@ -158,8 +156,8 @@ func (r *report) addAll(ctx context.Context, s *stage, phases []string, n int) e
 // add measures one phase.
 //
 //nolint:gocyclo,funlen // one flat case per phase
-func (r *report) add(ctx context.Context, s *stage, phase string, n int) (err error) {
-	if r.machine, err = factsOf(s); err != nil {
+func (r *report) add(ctx context.Context, s *testbed, phase string, n int) (err error) {
+	if r.machine, err = describeMachine(s); err != nil {
 		return err
 	}
 	var (
@@ -180,7 +178,7 @@ func (r *report) add(ctx context.Context, s *stage, phase string, n int) (err er
 	case "kills":
 		r.gaps, err = measureKills(ctx, s)
 	case "client":
-		r.alone, err = measureUncontended(ctx, s, n)
+		r.uncontendedClient, err = measureUncontended(ctx, s, n)
 	case "handover":
 		r.handovers, err = measureHandover(ctx, s, n)
 	case "drain":
@@ -224,7 +222,7 @@ func (r *report) add(ctx context.Context, s *stage, phase string, n int) (err er
 	return err
 }
 
-// note adds the results of a phase that others may have, too.
+// note adds results that several phases can produce.
 func (r *report) note(figures []figure, measures []measure, grown growth, renewals []renewal) {
 	if len(grown.steps) > 0 {
 		r.growths = append(r.growths, grown)

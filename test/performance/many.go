@@ -21,31 +21,30 @@ import (
 const (
 	// manyLocks is how many locks a process holds. It waits for as many more.
 	manyLocks = 100
-	// settled is long enough for a few renewals of the holds, and for those that wait to
-	// read the lock.
-	settled = 15 * time.Second
+	// settleTime is long enough for a few renewals, and for the waiters to read the lock.
+	settleTime = 15 * time.Second
 )
 
-// hoarder stands for a process with many locks. It is a client of its own in this process.
-type hoarder struct {
-	*reservoir
-	others *lock.Client // the client of those that hold the other locks
+// manyLocksClient simulates a process with many locks.
+type manyLocksClient struct {
+	*queuedLock
+	others *lock.Client // the client that holds the other half of the locks
 	mine   *lock.Client
 	dials  dials
 }
 
 // measureMany returns what it costs to hold many locks, and to wait for as many.
-func measureMany(ctx context.Context, s *stage) (all []measure, err error) {
-	h, err := newHoarder(ctx, s)
+func measureMany(ctx context.Context, s *testbed) (all []measure, err error) {
+	h, err := newManyLocksClient(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, h.close(ctx)) }()
 	goroutines, memory := usage()
-	if err := h.hoard(ctx); err != nil {
+	if err := h.acquireAll(ctx); err != nil {
 		return nil, err
 	}
-	pause(ctx, settled)
+	pause(ctx, settleTime)
 	goroutinesNow, memoryNow := usage()
 	what := fmt.Sprintf("%d locks held and %d waited for", manyLocks, manyLocks)
 	return []measure{
@@ -65,8 +64,8 @@ func usage() (goroutines int, memory float64) {
 	return runtime.NumGoroutine(), float64(m.HeapAlloc + m.StackInuse)
 }
 
-// newHoarder creates the locks. Others hold half of them.
-func newHoarder(ctx context.Context, s *stage) (*hoarder, error) {
+// newManyLocksClient creates the locks, half of them held by another client.
+func newManyLocksClient(ctx context.Context, s *testbed) (*manyLocksClient, error) {
 	namespace, err := s.newNamespace(ctx, "many")
 	if err != nil {
 		return nil, err
@@ -77,12 +76,12 @@ func newHoarder(ctx context.Context, s *stage) (*hoarder, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &hoarder{reservoir: &reservoir{stage: s, namespace: namespace}}
+	h := &manyLocksClient{queuedLock: &queuedLock{testbed: s, namespace: namespace}}
 	h.ctx, h.cancel = context.WithCancelCause(ctx)
 	if h.others, err = lock.NewClient(s.Config(), lock.Namespace(namespace)); err != nil {
 		return nil, err
 	}
-	h.mine, err = lock.NewClient(h.wire.onWire(h.dials.count(s.Config()), lockAgent), lock.Namespace(namespace))
+	h.mine, err = lock.NewClient(h.watchCounter.countWatches(h.dials.count(s.Config()), lockAgent), lock.Namespace(namespace))
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +94,8 @@ func newHoarder(ctx context.Context, s *stage) (*hoarder, error) {
 	return h, nil
 }
 
-// hoard takes one half, and returns when it waits for the other half.
-func (h *hoarder) hoard(ctx context.Context) error {
+// acquireAll acquires the free locks, and returns once it waits for the others.
+func (h *manyLocksClient) acquireAll(ctx context.Context) error {
 	for i := range manyLocks {
 		if _, err := h.mine.Acquire(ctx, numberedLock(manyLocks+i)); err != nil {
 			return err

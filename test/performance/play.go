@@ -17,35 +17,34 @@ import (
 
 const lockName = "lock"
 
-// play is what is measured in each round: three Jobs take turns on one lock. Between
-// rounds, the lock is free.
-type play struct {
-	*stage
-	namespace string
-	versions  *versions
-	floor     *leaseFloor
-	samples   samples
-	acts      []act
+// scenario is the scenario of each round: three Jobs use one lock in turn. The lock is free between rounds.
+type scenario struct {
+	*testbed
+	namespace  string
+	versions   *versions
+	floor      *leaseFloor
+	samples    samples
+	roundSteps []roundStep
 }
 
-// act is a part of a round, and says what the controller has to do in it.
-type act struct {
-	kind  actKind
+// roundStep is one step of a round.
+type roundStep struct {
+	kind  stepKind
 	began time.Time
 }
 
-type actKind int
+type stepKind int
 
 const (
-	start    actKind = iota // a Job comes to a free lock
-	arrival                 // a Job comes to a held lock
-	handover                // a Job ends and the next one starts
-	end                     // a Job ends and nobody waits
-	cleanUp                 // finished Jobs are deleted
-	actKinds
+	start    stepKind = iota // a Job requests a free lock
+	arrival                  // a Job requests a held lock
+	handover                 // a Job ends and the next one starts
+	end                      // a Job ends without waiters
+	cleanUp                  // finished Jobs are deleted
+	stepKinds
 )
 
-func (k actKind) String() string {
+func (k stepKind) String() string {
 	switch k {
 	case start:
 		return "start"
@@ -57,13 +56,13 @@ func (k actKind) String() string {
 		return "end"
 	case cleanUp:
 		return "clean-up"
-	case actKinds:
+	case stepKinds:
 	}
 	return "?"
 }
 
-func newPlay(ctx context.Context, s *stage, namespace string) (*play, error) {
-	p := &play{stage: s, namespace: namespace}
+func newScenario(ctx context.Context, s *testbed, namespace string) (*scenario, error) {
+	p := &scenario{testbed: s, namespace: namespace}
 	var err error
 	if p.versions, err = watchVersions(ctx, s.Client(), namespace); err != nil {
 		return nil, err
@@ -76,8 +75,8 @@ func newPlay(ctx context.Context, s *stage, namespace string) (*play, error) {
 	return p, err
 }
 
-// round plays all acts, and leaves nothing behind.
-func (p *play) round(ctx context.Context, name string) error {
+// round runs all steps, and cleans up.
+func (p *scenario) round(ctx context.Context, name string) error {
 	a, podA, err := p.start(ctx, name+"-a")
 	if err != nil {
 		return err
@@ -104,9 +103,9 @@ func (p *play) round(ctx context.Context, name string) error {
 	return p.cleanUp(ctx, []*batchv1.Job{a, b, c}, []*corev1.Pod{podA, podB, podC})
 }
 
-// start creates a Job on the free lock. The Job is Indexed, so only its Complete condition
-// can end its hold. With a plain Job that has one completion, the pod may end it.
-func (p *play) start(ctx context.Context, name string) (*batchv1.Job, *corev1.Pod, error) {
+// start creates a Job for the free lock. The Job is Indexed, so that older releases also wait for its Complete
+// condition.
+func (p *scenario) start(ctx context.Context, name string) (*batchv1.Job, *corev1.Pod, error) {
 	p.begin(start)
 	if err := p.sampleFloor(ctx); err != nil {
 		return nil, nil, err
@@ -126,7 +125,7 @@ func (p *play) start(ctx context.Context, name string) (*batchv1.Job, *corev1.Po
 }
 
 // arrive creates a Job on the held lock. It returns when the Job is in the stored queue.
-func (p *play) arrive(ctx context.Context, name string, mode batchv1.CompletionMode) (*batchv1.Job, error) {
+func (p *scenario) arrive(ctx context.Context, name string, mode batchv1.CompletionMode) (*batchv1.Job, error) {
 	p.begin(arrival)
 	j := newJob(p.namespace, name, lockName, mode)
 	if err := p.Client().Create(ctx, j); err != nil {
@@ -138,9 +137,8 @@ func (p *play) arrive(ctx context.Context, name string, mode batchv1.CompletionM
 	return j, err
 }
 
-// handOver ends the holder, whose pod has been running for a while. It returns the next
-// Job's pod.
-func (p *play) handOver(ctx context.Context, holder *batchv1.Job, pod *corev1.Pod, next *batchv1.Job) (*corev1.Pod, error) {
+// handOver ends the holder, and returns the next Job's pod.
+func (p *scenario) handOver(ctx context.Context, holder *batchv1.Job, pod *corev1.Pod, next *batchv1.Job) (*corev1.Pod, error) {
 	if _, err := p.versions.first(ctx, "the Job controller to have seen the pod run", jobVersion(holder, isReady)); err != nil {
 		return nil, err
 	}
@@ -164,9 +162,8 @@ func (p *play) handOver(ctx context.Context, holder *batchv1.Job, pod *corev1.Po
 	return p.runPod(ctx, next)
 }
 
-// record notes three times of a handover: when the write that ended the holder's pod
-// returned, when the holder was Complete, and when the next Job was resumed.
-func (p *play) record(holder *batchv1.Job, ended, complete, resumed time.Time) {
+// record records when the holder's pod ended, when the holder was Complete, and when the next Job was resumed.
+func (p *scenario) record(holder *batchv1.Job, ended, complete, resumed time.Time) {
 	if *holder.Spec.CompletionMode == batchv1.IndexedCompletion {
 		p.samples.nextFromComplete = append(p.samples.nextFromComplete, resumed.Sub(complete))
 	} else {
@@ -176,7 +173,7 @@ func (p *play) record(holder *batchv1.Job, ended, complete, resumed time.Time) {
 }
 
 // end ends the last Job and returns when the lock is free.
-func (p *play) end(ctx context.Context, j *batchv1.Job, pod *corev1.Pod) error {
+func (p *scenario) end(ctx context.Context, j *batchv1.Job, pod *corev1.Pod) error {
 	p.begin(end)
 	if err := p.sampleFloor(ctx); err != nil {
 		return err
@@ -194,7 +191,7 @@ func (p *play) end(ctx context.Context, j *batchv1.Job, pod *corev1.Pod) error {
 }
 
 // cleanUp deletes Jobs and returns when they and their pods are gone.
-func (p *play) cleanUp(ctx context.Context, jobs []*batchv1.Job, pods []*corev1.Pod) error {
+func (p *scenario) cleanUp(ctx context.Context, jobs []*batchv1.Job, pods []*corev1.Pod) error {
 	p.begin(cleanUp)
 	for _, j := range jobs {
 		if err := p.Client().Delete(ctx, j, client.PropagationPolicy(metav1.DeletePropagationBackground)); err != nil {
@@ -212,9 +209,9 @@ func (p *play) cleanUp(ctx context.Context, jobs []*batchv1.Job, pods []*corev1.
 	return nil
 }
 
-func (p *play) begin(k actKind) { p.acts = append(p.acts, act{k, time.Now()}) }
+func (p *scenario) begin(k stepKind) { p.roundSteps = append(p.roundSteps, roundStep{k, time.Now()}) }
 
-func (p *play) sampleFloor(ctx context.Context) error {
+func (p *scenario) sampleFloor(ctx context.Context) error {
 	p.floor.samples = nil
 	err := p.floor.sample(ctx)
 	p.samples.floor = append(p.samples.floor, p.floor.samples...)

@@ -13,11 +13,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// creators is how many objects are created at the same time.
+// creators is the concurrency of object creation.
 const creators = 16
 
 // createAll creates the objects number 0 to n-1 as fast as it can.
-func (s *stage) createAll(ctx context.Context, what string, n int, object func(int) client.Object) error {
+func (s *testbed) createAll(ctx context.Context, what string, n int, object func(int) client.Object) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	numbers := make(chan int)
@@ -40,10 +40,9 @@ func (s *stage) createAll(ctx context.Context, what string, n int, object func(i
 	return context.Cause(ctx)
 }
 
-// awaitSuspended returns when the Job controller has acknowledged all suspended Jobs, and
-// so has nothing left to do.
-func (s *stage) awaitSuspended(ctx context.Context) error {
-	err := wait.PollUntilContextTimeout(ctx, quietFor, quietPatience, true, func(ctx context.Context) (bool, error) {
+// awaitSuspended waits until the Job controller has acknowledged all suspended Jobs.
+func (s *testbed) awaitSuspended(ctx context.Context) error {
+	err := wait.PollUntilContextTimeout(ctx, quietFor, idleTimeout, true, func(ctx context.Context) (bool, error) {
 		var jobs batchv1.JobList
 		if err := s.Client().List(ctx, &jobs, client.InNamespace(s.namespace)); err != nil {
 			return false, err
@@ -62,22 +61,21 @@ func (s *stage) awaitSuspended(ctx context.Context) error {
 }
 
 // newNamespace creates another namespace.
-func (s *stage) newNamespace(ctx context.Context, prefix string) (string, error) {
+func (s *testbed) newNamespace(ctx context.Context, prefix string) (string, error) {
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: prefix + "-"}}
 	err := s.Client().Create(ctx, ns)
 	return ns.Name, err
 }
 
-// foreignJob returns a Job that names no lock. It says that another controller manages it,
-// so it gets no pods.
-func foreignJob(namespace string, i int) client.Object {
+// jobWithoutLock returns a Job without a lock. It sets managedBy, so that it gets no pods.
+func jobWithoutLock(namespace string, i int) client.Object {
 	j := newJob(namespace, fmt.Sprintf("foreign-%d", i), "", batchv1.NonIndexedCompletion)
 	j.Annotations, j.Spec.ManagedBy = nil, new("example.com/nobody")
 	return j
 }
 
-// foreignPod returns a pod that belongs to nobody and never runs.
-func foreignPod(namespace string, i int) client.Object {
+// podWithoutLock returns an ownerless pod that never runs.
+func podWithoutLock(namespace string, i int) client.Object {
 	return &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("foreign-%d", i), Labels: map[string]string{"app": "foreign"}},
 		Spec: corev1.PodSpec{

@@ -15,16 +15,14 @@ import (
 const (
 	// clockTick is USER_HZ, which is the same on all systems that run Linux.
 	clockTick = 10 * time.Millisecond
-	// The controller has nothing left to do if it has used at most quietCPU of processor
-	// time within quietFor.
+	// The controller is idle if it uses at most quietCPU of CPU time within quietFor.
 	quietFor = 5 * time.Second
 	quietCPU = 5 * clockTick
-	// quietPatience is long enough for thousands of new Jobs.
-	quietPatience = 20 * time.Minute
+	// idleTimeout is long enough for thousands of new Jobs.
+	idleTimeout = 20 * time.Minute
 )
 
-// peakMemory returns the most memory that a process has had resident so far (VmHWM), in
-// bytes.
+// peakMemory returns a process's peak resident memory (VmHWM) in bytes.
 func peakMemory(pid int) (float64, error) {
 	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -43,8 +41,7 @@ func parsePeak(status string) (float64, error) {
 	return 0, errors.New("no VmHWM in the process's status")
 }
 
-// cpuTime returns the processor time that a process has used so far, in itself and in the
-// kernel.
+// cpuTime returns a process's user and system CPU time.
 func cpuTime(pid int) (time.Duration, error) {
 	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -54,7 +51,7 @@ func cpuTime(pid int) (time.Duration, error) {
 }
 
 func parseCPU(stat string) (time.Duration, error) {
-	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]) // the name before this may contain anything
+	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]) // the preceding process name can contain spaces
 	const utime, stime = 14 - 3, 15 - 3                             // their numbers in proc(5); these fields begin with the third
 	if len(fields) <= stime {
 		return 0, errors.New("the process's stat is not as proc(5) says")
@@ -67,15 +64,15 @@ func parseCPU(stat string) (time.Duration, error) {
 	return time.Duration(user+system) * clockTick, err
 }
 
-// spenders has the processes whose processor time is measured separately.
-var spenders = [...]string{"the API server", "etcd", "the controller", "the clients"}
+// measuredProcesses lists the processes whose CPU time is measured.
+var measuredProcesses = [...]string{"the API server", "etcd", "the controller", "the clients"}
 
-// spent has the processor time that each of them has used.
-type spent [len(spenders)]time.Duration
+// cpuTimes is the CPU time of each measured process.
+type cpuTimes [len(measuredProcesses)]time.Duration
 
-func (s *stage) spent() (spent, error) {
-	var now spent
-	for i, pid := range [len(spenders)]int{s.APIServer.PID(), s.Etcd.PID(), s.controller.PID(), os.Getpid()} {
+func (s *testbed) cpuTimes() (cpuTimes, error) {
+	var now cpuTimes
+	for i, pid := range [len(measuredProcesses)]int{s.APIServer.PID(), s.Etcd.PID(), s.controller.PID(), os.Getpid()} {
 		var err error
 		if now[i], err = cpuTime(pid); err != nil {
 			return now, err
@@ -84,27 +81,27 @@ func (s *stage) spent() (spent, error) {
 	return now, nil
 }
 
-func (s spent) since(before spent) spent {
+func (s cpuTimes) since(before cpuTimes) cpuTimes {
 	for i := range s {
 		s[i] -= before[i]
 	}
 	return s
 }
 
-func (s spent) and(more spent) spent {
+func (s cpuTimes) and(more cpuTimes) cpuTimes {
 	for i := range s {
 		s[i] += more[i]
 	}
 	return s
 }
 
-// awaitQuiet returns when the controller has nothing left to do.
-func (s *stage) awaitQuiet(ctx context.Context) error {
+// awaitIdle waits until the controller is idle.
+func (s *testbed) awaitIdle(ctx context.Context) error {
 	before, err := cpuTime(s.controller.PID())
 	if err != nil {
 		return err
 	}
-	err = wait.PollUntilContextTimeout(ctx, quietFor, quietPatience, false, func(context.Context) (bool, error) {
+	err = wait.PollUntilContextTimeout(ctx, quietFor, idleTimeout, false, func(context.Context) (bool, error) {
 		now, err := cpuTime(s.controller.PID())
 		used := now - before
 		before = now

@@ -15,16 +15,15 @@ import (
 )
 
 const (
-	// queuedJobs Jobs wait for one lock, and run one after the other. Their pods end at once.
+	// queuedJobs is the number of Jobs that queue for one lock. Their pods end immediately.
 	queuedJobs = 1000
-	// atOnce is how many of them are timed together.
+	// atOnce is the number of Jobs per timed batch.
 	atOnce = 100
 )
 
-// measureQueued returns how fast the Jobs get their turns, and whether that changes as the queue gets
-// shorter.
-func measureQueued(ctx context.Context, s *stage) ([]measure, error) {
-	p, err := newPlay(ctx, s, s.namespace)
+// measureQueued measures the throughput of queued Jobs as the queue shrinks.
+func measureQueued(ctx context.Context, s *testbed) ([]measure, error) {
+	p, err := newScenario(ctx, s, s.namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +41,7 @@ func measureQueued(ctx context.Context, s *stage) ([]measure, error) {
 	if err := p.createAll(ctx, "Jobs that wait", queuedJobs, func(i int) client.Object { return jobs[i+1] }); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(p.awaitSuspended(ctx), p.awaitQuiet(ctx)); err != nil {
+	if err := errors.Join(p.awaitSuspended(ctx), p.awaitIdle(ctx)); err != nil {
 		return nil, err
 	}
 	ran := map[types.UID]bool{jobs[0].UID: true}
@@ -64,8 +63,8 @@ func measureQueued(ctx context.Context, s *stage) ([]measure, error) {
 	}, nil
 }
 
-// pass ends the holder's pod, and returns that of the next Job when it runs.
-func (p *play) pass(ctx context.Context, pod *corev1.Pod, ran map[types.UID]bool) (*corev1.Pod, error) {
+// pass ends the holder's pod, and returns the next Job's pod once it runs.
+func (p *scenario) pass(ctx context.Context, pod *corev1.Pod, ran map[types.UID]bool) (*corev1.Pod, error) {
 	p.versions.forget()
 	if err := p.setSucceeded(ctx, pod); err != nil {
 		return nil, err

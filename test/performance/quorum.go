@@ -25,12 +25,12 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// sites is over how many clusters, or Redis servers, a lock is held.
+// sites is the number of clusters or Redis servers of a quorum lock.
 const sites = 3
 
-// measureQuorum returns how long it takes to acquire and release a lock n times: in one cluster, in a majority of three,
-// and by redsync in a majority of three Redis servers.
-func measureQuorum(ctx context.Context, s *stage, n int) (figures []figure, err error) {
+// measureQuorum measures n acquisitions in one cluster, in a majority of three, and with redsync on three Redis
+// servers.
+func measureQuorum(ctx context.Context, s *testbed, n int) (figures []figure, err error) {
 	namespace, err := s.newNamespace(ctx, "quorum")
 	if err != nil {
 		return nil, err
@@ -40,23 +40,23 @@ func measureQuorum(ctx context.Context, s *stage, n int) (figures []figure, err 
 	if err != nil {
 		return nil, err
 	}
-	local, err := newLockTurn(configs[0], namespace)
+	local, err := newLockContender(configs[0], namespace)
 	if err != nil {
 		return nil, err
 	}
-	over, err := newQuorumTurn(configs, namespace)
+	over, err := newQuorumContender(configs, namespace)
 	if err != nil {
 		return nil, errors.Join(err, local.stop(ctx))
 	}
-	names, all := []string{"package lock, in one cluster", "package lock, in a majority of three"}, []alone{{turn: local}, {turn: over}}
-	redlock, err := s.newRedlockTurn(ctx)
+	names, all := []string{"package lock, in one cluster", "package lock, in a majority of three"}, []uncontendedClient{{contender: local}, {contender: over}}
+	redlock, err := s.newRedlockContender(ctx)
 	switch {
-	case errors.Is(err, errNotHere):
+	case errors.Is(err, errNotInstalled):
 		_, _ = fmt.Fprintln(os.Stderr, "bench: without Redis")
 	case err != nil:
 		return nil, err
 	default:
-		names, all = append(names, "redsync, in a majority of three Redis servers"), append(all, alone{turn: redlock})
+		names, all = append(names, "redsync, in a majority of three Redis servers"), append(all, uncontendedClient{contender: redlock})
 	}
 	defer func() {
 		for _, a := range all {
@@ -77,7 +77,7 @@ func measureQuorum(ctx context.Context, s *stage, n int) (figures []figure, err 
 }
 
 // startSites starts the other clusters, and creates the lock in all.
-func (s *stage) startSites(ctx context.Context, namespace string) (configs []*rest.Config, stop func() error, err error) {
+func (s *testbed) startSites(ctx context.Context, namespace string) (configs []*rest.Config, stop func() error, err error) {
 	all := []*env.Env{s.Env}
 	stop = func() (err error) {
 		for _, e := range all[1:] {
@@ -105,15 +105,15 @@ func (s *stage) startSites(ctx context.Context, namespace string) (configs []*re
 	return configs, stop, nil
 }
 
-// quorumTurn takes turns with a lock in a majority of clusters.
-type quorumTurn struct {
+// quorumContender uses a quorum lock.
+type quorumContender struct {
 	*lock.Quorum
 	clients []*lock.Client
 	hold    *lock.QuorumHold
 }
 
-func newQuorumTurn(configs []*rest.Config, namespace string) (*quorumTurn, error) {
-	t := &quorumTurn{}
+func newQuorumContender(configs []*rest.Config, namespace string) (*quorumContender, error) {
+	t := &quorumContender{}
 	for _, config := range configs {
 		c, err := lock.NewClient(config, lock.Namespace(namespace))
 		if err != nil {
@@ -126,32 +126,32 @@ func newQuorumTurn(configs []*rest.Config, namespace string) (*quorumTurn, error
 	return t, err
 }
 
-func (t *quorumTurn) acquire(ctx context.Context) (err error) {
+func (t *quorumContender) acquire(ctx context.Context) (err error) {
 	t.hold, err = t.Acquire(ctx, lockName)
 	return err
 }
 
-func (t *quorumTurn) release(ctx context.Context) error { return t.hold.Release(ctx) }
+func (t *quorumContender) release(ctx context.Context) error { return t.hold.Release(ctx) }
 
-func (t *quorumTurn) stop(ctx context.Context) (err error) {
+func (t *quorumContender) stop(ctx context.Context) (err error) {
 	for _, c := range t.clients {
 		err = errors.Join(err, c.Close(ctx))
 	}
 	return err
 }
 
-// redlockTurn takes turns with redsync's mutex in a majority of Redis servers. They end with the control plane.
-type redlockTurn struct {
+// redlockContender uses redsync's mutex on a majority of Redis servers, which end with the control plane.
+type redlockContender struct {
 	*redsync.Mutex
 	clients []*redis.Client
 }
 
-func (s *stage) newRedlockTurn(ctx context.Context) (*redlockTurn, error) {
+func (s *testbed) newRedlockContender(ctx context.Context) (*redlockContender, error) {
 	ports, err := cluster.FreePorts(ctx, sites)
 	if err != nil {
 		return nil, err
 	}
-	t := &redlockTurn{}
+	t := &redlockContender{}
 	var pools []redsyncredis.Pool
 	for i, port := range ports {
 		folder := filepath.Join(s.Dir(), "redlock", strconv.Itoa(i))
@@ -173,14 +173,14 @@ func (s *stage) newRedlockTurn(ctx context.Context) (*redlockTurn, error) {
 	return t, nil
 }
 
-func (t *redlockTurn) acquire(ctx context.Context) error { return t.LockContext(ctx) }
+func (t *redlockContender) acquire(ctx context.Context) error { return t.LockContext(ctx) }
 
-func (t *redlockTurn) release(ctx context.Context) error {
+func (t *redlockContender) release(ctx context.Context) error {
 	_, err := t.UnlockContext(ctx)
 	return err
 }
 
-func (t *redlockTurn) stop(context.Context) (err error) {
+func (t *redlockContender) stop(context.Context) (err error) {
 	for _, c := range t.clients {
 		err = errors.Join(err, c.Close())
 	}

@@ -20,7 +20,7 @@ type report struct {
 	quorum                []figure // of locks over several clusters
 	gaps                  []gap
 	measures              []measure
-	queued, scale         []measure // these come from runs of their own
+	queued, scale         []measure // measured in separate runs
 	gate, keys            []measure
 	large, namespaces     []measure
 	growths               []growth
@@ -51,7 +51,7 @@ func (r report) tables() []table {
 		all = append(all, g.table())
 	}
 	all = append(all, renewalTable(r.renewals), heartbeatTable(r.heartbeats), measureTable("queued", r.queued), measureTable("scale", r.scale),
-		measureTable("large", r.large), measureTable("namespaces", r.namespaces), measureTable("keys", r.keys), measureTable("measures", r.measures), r.ofRequests())
+		measureTable("large", r.large), measureTable("namespaces", r.namespaces), measureTable("keys", r.keys), measureTable("measures", r.measures), r.requestTable())
 	return slices.DeleteFunc(all, func(t table) bool { return len(t.rows) == 0 })
 }
 
@@ -75,15 +75,15 @@ func (f figure) cells() []string {
 	return []string{number(ms(f.Median)), number(ms(f.P99)), number(f.Ratio)}
 }
 
-func (r report) ofRequests() table {
+func (r report) requestTable() table {
 	t := table{name: "requests", head: []string{"Requests of the controller, per"}}
-	for a := range actKinds {
+	for a := range stepKinds {
 		t.head = append(t.head, a.String())
 	}
 	for _, kind := range slices.Sorted(maps.Keys(r.requests.counts)) {
 		row := []string{kind}
-		for a := range actKinds {
-			row = append(row, number(r.requests.perAct(kind, a)))
+		for a := range stepKinds {
+			row = append(row, number(r.requests.perStep(kind, a)))
 		}
 		t.rows = append(t.rows, row)
 	}

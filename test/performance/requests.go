@@ -12,13 +12,12 @@ import (
 	"time"
 )
 
-// requestLogArgs make the API server log a line for each request that it has answered, and
-// nothing else in addition.
+// requestLogArgs make the API server log one line per request, and nothing else.
 var requestLogArgs = []string{"--vmodule=httplog=3"}
 
-// request is one request that the API server has answered.
+// request is one completed API request.
 type request struct {
-	agent    string // the program that made it
+	agent    string // the user agent
 	received time.Time
 	verb     string
 	resource string // with its subresource
@@ -35,19 +34,18 @@ func (r request) kind() string {
 	return k
 }
 
-// requests counts the controller's requests to the API server in each act, apart from
-// watches and the leader's lease.
-func (s *stage) requests(acts []act) (requestCounts, error) {
+// requests counts the controller's API requests in each step, except watches and leader election.
+func (s *testbed) requests(roundSteps []roundStep) (requestCounts, error) {
 	all, err := s.allRequests(program)
 	all = slices.DeleteFunc(all, func(r request) bool { return r.verb == "WATCH" || r.resource == "leases" })
 	if err == nil && len(all) == 0 {
 		err = fmt.Errorf("no request of %s in %s", program, s.APIServer.LogFile)
 	}
-	return countRequests(all, acts), err
+	return countRequests(all, roundSteps), err
 }
 
-// allRequests returns all requests of some programs so far.
-func (s *stage) allRequests(agents ...string) ([]request, error) {
+// allRequests returns all requests of the given user agents so far.
+func (s *testbed) allRequests(agents ...string) ([]request, error) {
 	log, err := os.Open(s.APIServer.LogFile)
 	if err != nil {
 		return nil, err
@@ -58,7 +56,7 @@ func (s *stage) allRequests(agents ...string) ([]request, error) {
 
 // requestsSince counts the requests of the controller, and of the programs that use package
 // lock, from a given time on.
-func (s *stage) requestsSince(began time.Time) (map[string]int, error) {
+func (s *testbed) requestsSince(began time.Time) (map[string]int, error) {
 	all, err := s.allRequests(program, lockAgent)
 	return countSince(all, began), err
 }
@@ -131,37 +129,35 @@ func resourceOf(path string) string {
 	return parts[0]
 }
 
-// requestCounts has the number of requests by kind and act.
+// requestCounts holds the number of requests by kind and step.
 type requestCounts struct {
-	acts   [actKinds]int // how often each was played
-	counts map[string]*[actKinds]int
+	roundSteps [stepKinds]int // how often each step ran
+	counts     map[string]*[stepKinds]int
 }
 
-// countRequests counts each request for the act in which it was received. The acts must be
-// in order. Requests before the first act are not counted.
-func countRequests(all []request, acts []act) requestCounts {
-	c := requestCounts{counts: map[string]*[actKinds]int{}}
-	for _, a := range acts {
-		c.acts[a.kind]++
+// countRequests attributes each request to the step in which it was received. The steps must be in order.
+func countRequests(all []request, roundSteps []roundStep) requestCounts {
+	c := requestCounts{counts: map[string]*[stepKinds]int{}}
+	for _, a := range roundSteps {
+		c.roundSteps[a.kind]++
 	}
 	for _, r := range all {
-		next := sort.Search(len(acts), func(i int) bool { return acts[i].began.After(r.received) })
+		next := sort.Search(len(roundSteps), func(i int) bool { return roundSteps[i].began.After(r.received) })
 		if next == 0 {
 			continue
 		}
 		if c.counts[r.kind()] == nil {
-			c.counts[r.kind()] = &[actKinds]int{}
+			c.counts[r.kind()] = &[stepKinds]int{}
 		}
-		c.counts[r.kind()][acts[next-1].kind]++
+		c.counts[r.kind()][roundSteps[next-1].kind]++
 	}
 	return c
 }
 
-// perAct returns how many requests of a kind the controller made each time an act was
-// played.
-func (c requestCounts) perAct(kind string, a actKind) float64 {
-	if c.counts[kind] == nil || c.acts[a] == 0 {
+// perStep returns the controller's average number of requests of a kind per step.
+func (c requestCounts) perStep(kind string, a stepKind) float64 {
+	if c.counts[kind] == nil || c.roundSteps[a] == 0 {
 		return 0
 	}
-	return float64(c.counts[kind][a]) / float64(c.acts[a])
+	return float64(c.counts[kind][a]) / float64(c.roundSteps[a])
 }

@@ -26,23 +26,23 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// leasePolling is how often a waiter looks at a Lease that somebody else has.
+// leasePolling is how often a waiter polls a held Lease.
 const leasePolling = 100 * time.Millisecond
 
-// leaseTurn takes turns with a Lease by get and update, as many programs do by hand.
-type leaseTurn struct {
+// leaseContender locks a Lease with get and update, as many programs do.
+type leaseContender struct {
 	leases coordinationclient.LeaseInterface
 	me     string
 	held   *coordinationv1.Lease
 }
 
-// newLeaseTurn creates the Lease if there is none yet.
-func newLeaseTurn(ctx context.Context, config *rest.Config, namespace, me string) (*leaseTurn, error) {
-	c, err := kubernetes.NewForConfig(onItsOwn(config))
+// newLeaseContender creates the Lease if there is none yet.
+func newLeaseContender(ctx context.Context, config *rest.Config, namespace, me string) (*leaseContender, error) {
+	c, err := kubernetes.NewForConfig(withOwnConnection(config))
 	if err != nil {
 		return nil, err
 	}
-	t := &leaseTurn{leases: c.CoordinationV1().Leases(namespace), me: me}
+	t := &leaseContender{leases: c.CoordinationV1().Leases(namespace), me: me}
 	l := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: lockName}}
 	if _, err := t.leases.Create(ctx, l, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
 		return nil, err
@@ -50,8 +50,8 @@ func newLeaseTurn(ctx context.Context, config *rest.Config, namespace, me string
 	return t, nil
 }
 
-// try takes the Lease if nobody has it.
-func (t *leaseTurn) try(ctx context.Context) (bool, error) {
+// try acquires the Lease if it is free.
+func (t *leaseContender) try(ctx context.Context) (bool, error) {
 	l, err := t.leases.Get(ctx, lockName, metav1.GetOptions{})
 	if err != nil || ptr.Deref(l.Spec.HolderIdentity, "") != "" {
 		return false, err
@@ -64,34 +64,32 @@ func (t *leaseTurn) try(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-func (t *leaseTurn) acquire(ctx context.Context) error {
+func (t *leaseContender) acquire(ctx context.Context) error {
 	return wait.PollUntilContextCancel(ctx, leasePolling, true, t.try)
 }
 
-func (t *leaseTurn) release(ctx context.Context) error {
+func (t *leaseContender) release(ctx context.Context) error {
 	t.held.Spec.HolderIdentity = nil
 	_, err := t.leases.Update(ctx, t.held, metav1.UpdateOptions{})
 	return err
 }
 
-func (t *leaseTurn) stop(context.Context) error { return nil }
+func (t *leaseContender) stop(context.Context) error { return nil }
 
-// electionTurn takes turns with client-go's leader election. It has the same durations as
-// Kubernetes' own components, and as controller-runtime by default. It also has
-// ReleaseOnCancel, which is to its advantage: otherwise the next one would wait until the
-// lease runs out.
-type electionTurn struct {
+// electionContender uses client-go's leader election with the default durations of Kubernetes and controller-runtime. It
+// sets ReleaseOnCancel, without which each handover would take a whole lease.
+type electionContender struct {
 	config leaderelection.LeaderElectionConfig
 	cancel context.CancelFunc
 	ended  chan struct{}
 }
 
-func newElectionTurn(config *rest.Config, namespace, me string) (*electionTurn, error) {
-	c, err := kubernetes.NewForConfig(onItsOwn(config))
+func newElectionContender(config *rest.Config, namespace, me string) (*electionContender, error) {
+	c, err := kubernetes.NewForConfig(withOwnConnection(config))
 	if err != nil {
 		return nil, err
 	}
-	return &electionTurn{config: leaderelection.LeaderElectionConfig{
+	return &electionContender{config: leaderelection.LeaderElectionConfig{
 		Lock: &resourcelock.LeaseLock{
 			LeaseMeta:  metav1.ObjectMeta{Namespace: namespace, Name: "election"},
 			Client:     c.CoordinationV1(),
@@ -101,7 +99,7 @@ func newElectionTurn(config *rest.Config, namespace, me string) (*electionTurn, 
 	}}, nil
 }
 
-func (t *electionTurn) acquire(ctx context.Context) error {
+func (t *electionContender) acquire(ctx context.Context) error {
 	leads := make(chan struct{})
 	config := t.config
 	config.Callbacks = leaderelection.LeaderCallbacks{OnStartedLeading: func(context.Context) { close(leads) }, OnStoppedLeading: func() {}}
@@ -123,24 +121,23 @@ func (t *electionTurn) acquire(ctx context.Context) error {
 	}
 }
 
-func (t *electionTurn) release(context.Context) error {
+func (t *electionContender) release(context.Context) error {
 	t.cancel()
 	<-t.ended
 	return nil
 }
 
-func (t *electionTurn) stop(context.Context) error { return nil }
+func (t *electionContender) stop(context.Context) error { return nil }
 
-// etcdTurn takes turns with etcd's own mutex, in the etcd of the API server. There is no
-// API server in between, and no authentication.
-type etcdTurn struct {
+// etcdContender uses etcd's mutex directly in the API server's etcd, without authentication.
+type etcdContender struct {
 	*concurrency.Mutex
 	client  *clientv3.Client
 	session *concurrency.Session
 	prefix  string
 }
 
-func newEtcdTurn(ctx context.Context, url, name string) (*etcdTurn, error) {
+func newEtcdContender(ctx context.Context, url, name string) (*etcdContender, error) {
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{url}, Context: ctx, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
@@ -150,13 +147,15 @@ func newEtcdTurn(ctx context.Context, url, name string) (*etcdTurn, error) {
 		_ = c.Close()
 		return nil, fmt.Errorf("a session with etcd: %w", err)
 	}
-	return &etcdTurn{Mutex: concurrency.NewMutex(session, "/bench/"+name), prefix: "/bench/" + name, client: c, session: session}, nil
+	return &etcdContender{Mutex: concurrency.NewMutex(session, "/bench/"+name), prefix: "/bench/" + name, client: c, session: session}, nil
 }
 
-// beside has a session of its own later, because a mutex belongs to its session.
-func (t *etcdTurn) beside() turn { return &etcdTurn{client: t.client, prefix: t.prefix} }
+// newSibling returns a sibling, which later gets its own session because a mutex belongs to one.
+func (t *etcdContender) newSibling() contender {
+	return &etcdContender{client: t.client, prefix: t.prefix}
+}
 
-func (t *etcdTurn) acquire(ctx context.Context) (err error) {
+func (t *etcdContender) acquire(ctx context.Context) (err error) {
 	if t.session == nil {
 		if t.session, err = concurrency.NewSession(t.client); err != nil {
 			return fmt.Errorf("a session with etcd: %w", err)
@@ -166,73 +165,71 @@ func (t *etcdTurn) acquire(ctx context.Context) (err error) {
 	return t.Lock(ctx)
 }
 
-func (t *etcdTurn) release(ctx context.Context) error { return t.Unlock(ctx) }
+func (t *etcdContender) release(ctx context.Context) error { return t.Unlock(ctx) }
 
-func (t *etcdTurn) stop(context.Context) error {
+func (t *etcdContender) stop(context.Context) error {
 	_ = t.session.Close() // otherwise it ends with its lease
 	return t.client.Close()
 }
 
-// redisTurn takes turns with redsync's mutex on one server. A waiter looks again after 50
-// to 250 ms, as redsync does by default, but never gives up.
-type redisTurn struct {
+// redisContender uses redsync's mutex on one server, with its default polling of 50 to 250 ms and no retry limit.
+type redisContender struct {
 	*redsync.Mutex
 	client *redis.Client
 }
 
-func newRedisTurn(address, name string) (turn, error) {
+func newRedisContender(address, name string) (contender, error) {
 	c := redis.NewClient(&redis.Options{Addr: address})
-	return redisTurnOf(c, name), nil
+	return redisContenderOf(c, name), nil
 }
 
-func redisTurnOf(c *redis.Client, name string) *redisTurn {
-	return &redisTurn{redsync.New(goredis.NewPool(c)).NewMutex(name, redsync.WithTries(math.MaxInt)), c}
+func redisContenderOf(c *redis.Client, name string) *redisContender {
+	return &redisContender{redsync.New(goredis.NewPool(c)).NewMutex(name, redsync.WithTries(math.MaxInt)), c}
 }
 
-func (t *redisTurn) beside() turn { return redisTurnOf(t.client, t.Name()) }
+func (t *redisContender) newSibling() contender { return redisContenderOf(t.client, t.Name()) }
 
-func (t *redisTurn) acquire(ctx context.Context) error { return t.LockContext(ctx) }
+func (t *redisContender) acquire(ctx context.Context) error { return t.LockContext(ctx) }
 
-func (t *redisTurn) release(ctx context.Context) error {
+func (t *redisContender) release(ctx context.Context) error {
 	_, err := t.UnlockContext(ctx)
 	return err
 }
 
-func (t *redisTurn) stop(context.Context) error { return t.client.Close() }
+func (t *redisContender) stop(context.Context) error { return t.client.Close() }
 
-// zooKeeperTurn takes turns with the lock from ZooKeeper's recipes, as its Go client has
-// it.
-type zooKeeperTurn struct {
+// zooKeeperContender uses the lock recipe of ZooKeeper's Go client.
+type zooKeeperContender struct {
 	*zk.Lock
 	client *zk.Conn
 	name   string
 }
 
-func newZooKeeperTurn(address, name string) (turn, error) {
+func newZooKeeperContender(address, name string) (contender, error) {
 	c, _, err := zk.Connect([]string{address}, 10*time.Second, zk.WithLogInfo(false))
 	if err != nil {
 		return nil, err
 	}
-	return zooKeeperTurnOf(c, name), nil
+	return zooKeeperContenderOf(c, name), nil
 }
 
-func zooKeeperTurnOf(c *zk.Conn, name string) *zooKeeperTurn {
-	return &zooKeeperTurn{zk.NewLock(c, "/"+name, zk.WorldACL(zk.PermAll)), c, name}
+func zooKeeperContenderOf(c *zk.Conn, name string) *zooKeeperContender {
+	return &zooKeeperContender{zk.NewLock(c, "/"+name, zk.WorldACL(zk.PermAll)), c, name}
 }
 
-func (t *zooKeeperTurn) beside() turn { return zooKeeperTurnOf(t.client, t.name) }
+func (t *zooKeeperContender) newSibling() contender { return zooKeeperContenderOf(t.client, t.name) }
 
-// acquire waits for its turn even if ctx ends, because Lock has no context.
-func (t *zooKeeperTurn) acquire(ctx context.Context) error {
+// acquire ignores ctx, because Lock takes no context.
+func (t *zooKeeperContender) acquire(ctx context.Context) error {
 	if err := t.Lock.Lock(); err != nil || ctx.Err() == nil {
 		return err
 	}
 	return errors.Join(context.Cause(ctx), t.Unlock())
 }
 
-func (t *zooKeeperTurn) release(context.Context) error { return t.Unlock() }
+func (t *zooKeeperContender) release(context.Context) error { return t.Unlock() }
 
-func (t *zooKeeperTurn) stop(context.Context) error {
+func (t *zooKeeperContender) stop(context.Context) error {
 	t.client.Close()
 	return nil
 }

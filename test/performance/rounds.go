@@ -13,25 +13,24 @@ import (
 )
 
 const (
-	// roundsAlone is how many rounds are played alone at first. They show how many requests
-	// the controller makes.
-	roundsAlone = 5
-	// playsAtOnce is how many plays run at the same time after that.
-	playsAtOnce = 4
+	// isolatedRounds is the number of initial rounds that run alone, to count the controller's requests.
+	isolatedRounds = 5
+	// concurrentScenarios is the number of scenarios that then run concurrently.
+	concurrentScenarios = 4
 )
 
 // measureRounds plays n rounds with each version. The versions run concurrently, because a round
 // mostly waits for the Job controller.
-func measureRounds(ctx context.Context, s *stage, n int) ([]figure, requestCounts, error) {
-	stages, err := s.withBaseline(ctx)
+func measureRounds(ctx context.Context, s *testbed, n int) ([]figure, requestCounts, error) {
+	testbeds, err := s.withBaseline(ctx)
 	if err != nil {
 		return nil, requestCounts{}, err
 	}
-	figures, requests := make([][]figure, len(stages)), make([]requestCounts, len(stages))
+	figures, requests := make([][]figure, len(testbeds)), make([]requestCounts, len(testbeds))
 	var group errgroup.Group
-	for i, on := range stages {
+	for i, on := range testbeds {
 		group.Go(func() (err error) {
-			figures[i], requests[i], err = on.playRounds(ctx, n)
+			figures[i], requests[i], err = on.runRounds(ctx, n)
 			for j := range figures[i] {
 				figures[i][j].Name += on.suffix
 			}
@@ -42,47 +41,47 @@ func measureRounds(ctx context.Context, s *stage, n int) ([]figure, requestCount
 	return slices.Concat(figures...), requests[0], err
 }
 
-func (s *stage) playRounds(ctx context.Context, n int) ([]figure, requestCounts, error) {
-	first, err := newPlay(ctx, s, s.namespace)
+func (s *testbed) runRounds(ctx context.Context, n int) ([]figure, requestCounts, error) {
+	first, err := newScenario(ctx, s, s.namespace)
 	if err != nil {
 		return nil, requestCounts{}, err
 	}
 	if err := first.rounds(ctx, "warm-up", warmUp); err != nil {
 		return nil, requestCounts{}, err
 	}
-	first.samples, first.acts = samples{}, nil
-	if err := first.rounds(ctx, "alone", min(n, roundsAlone)); err != nil {
+	first.samples, first.roundSteps = samples{}, nil
+	if err := first.rounds(ctx, "alone", min(n, isolatedRounds)); err != nil {
 		return nil, requestCounts{}, err
 	}
-	requests, err := s.requests(first.acts)
-	if err != nil || n <= roundsAlone {
+	requests, err := s.requests(first.roundSteps)
+	if err != nil || n <= isolatedRounds {
 		return first.samples.figures(), requests, err
 	}
-	all, err := s.playTogether(ctx, n-roundsAlone)
+	all, err := s.runConcurrently(ctx, n-isolatedRounds)
 	return first.samples.and(all).figures(), requests, err
 }
 
-// playTogether plays n rounds, in several namespaces at the same time.
-func (s *stage) playTogether(ctx context.Context, n int) (all samples, err error) {
-	plays, errs := make([]*play, playsAtOnce), make([]error, playsAtOnce)
+// runConcurrently plays n rounds, in several namespaces at the same time.
+func (s *testbed) runConcurrently(ctx context.Context, n int) (all samples, err error) {
+	scenarios, errs := make([]*scenario, concurrentScenarios), make([]error, concurrentScenarios)
 	var played atomic.Int64
 	var group sync.WaitGroup
-	for i := range plays {
+	for i := range scenarios {
 		group.Go(func() {
 			namespace, err := s.newNamespace(ctx, "rounds")
 			if err == nil {
-				plays[i], err = newPlay(ctx, s, namespace)
+				scenarios[i], err = newScenario(ctx, s, namespace)
 			}
 			if err == nil {
-				err = plays[i].rounds(ctx, "warm-up", 1)
+				err = scenarios[i].rounds(ctx, "warm-up", 1)
 			}
 			if err != nil {
 				errs[i] = err
 				return
 			}
-			plays[i].samples = samples{}
+			scenarios[i].samples = samples{}
 			for number := played.Add(1); errs[i] == nil && number <= int64(n); number = played.Add(1) {
-				errs[i] = plays[i].rounds(ctx, fmt.Sprint("together-", number), 1)
+				errs[i] = scenarios[i].rounds(ctx, fmt.Sprint("together-", number), 1)
 				if number%20 == 0 {
 					_, _ = fmt.Fprintf(os.Stderr, "bench: %d of %d rounds\n", number, n)
 				}
@@ -93,13 +92,13 @@ func (s *stage) playTogether(ctx context.Context, n int) (all samples, err error
 	if err := errors.Join(errs...); err != nil {
 		return all, err
 	}
-	for _, p := range plays {
+	for _, p := range scenarios {
 		all = all.and(p.samples)
 	}
 	return all, nil
 }
 
-func (p *play) rounds(ctx context.Context, name string, n int) error {
+func (p *scenario) rounds(ctx context.Context, name string, n int) error {
 	for i := range n {
 		if err := p.round(ctx, fmt.Sprintf("%s-%d", name, i)); err != nil {
 			return fmt.Errorf("round %s-%d: %w", name, i, err)

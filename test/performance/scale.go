@@ -15,23 +15,23 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// The large cluster. Programs hold some of the locks, and Jobs hold as many. The other Jobs wait.
+// The large cluster. Programs and Jobs hold equal numbers of locks, and the remaining Jobs wait.
 const (
 	scaleLocks = 10000
 	scaleHeld  = 1000
 	scaleJobs  = 20000
 )
 
-// peaks has the peak of the controller's memory at several sizes of a cluster.
+// peaks records the controller's peak memory at several cluster sizes.
 type peaks struct {
-	*stage
+	*testbed
 	all  []measure
-	last float64 // after the start before, in bytes
+	last float64 // the previous peak, in bytes
 }
 
-// note notes the peak since the controller's start, when it has nothing left to do.
+// note records the controller's peak memory once it is idle.
 func (p *peaks) note(ctx context.Context, name, label string) (float64, error) {
-	if err := p.awaitQuiet(ctx); err != nil {
+	if err := p.awaitIdle(ctx); err != nil {
 		return 0, err
 	}
 	bytes, err := peakMemory(p.controller.PID())
@@ -40,8 +40,7 @@ func (p *peaks) note(ctx context.Context, name, label string) (float64, error) {
 	return bytes, err
 }
 
-// noteStart does the same after a start of the controller, on a cluster that has more objects than at
-// the start before.
+// noteStart records the peak memory after a restart of the controller.
 func (p *peaks) noteStart(ctx context.Context, name, label string, more int) error {
 	bytes, err := p.note(ctx, name, "started "+label)
 	if more > 0 {
@@ -51,19 +50,18 @@ func (p *peaks) noteStart(ctx context.Context, name, label string, more int) err
 	return err
 }
 
-// measureScale returns what the controller needs on a large cluster: memory, the time from its start
-// to the first grant, and what it does when nothing happens.
-func measureScale(ctx context.Context, s *stage) ([]measure, error) {
-	p := &peaks{stage: s}
+// measureScale measures the controller's memory, time to first grant and idle cost on a large cluster.
+func measureScale(ctx context.Context, s *testbed) ([]measure, error) {
+	p := &peaks{testbed: s}
 	if err := p.noteStart(ctx, "none", "on an empty cluster", 0); err != nil {
 		return nil, err
 	}
-	crowd, err := newCrowd(ctx, s, fewHolders, defaultLease, nil, lock.Sessions(sessionsLock))
+	holderGroup, err := newHolderGroup(ctx, s, fewHolders, defaultLease, nil, lock.Sessions(sessionsLock))
 	if err != nil {
 		return nil, err
 	}
-	defer crowd.stop(ctx)
-	if err := crowd.holdInSessions(ctx, scaleHeld); err != nil {
+	defer holderGroup.stop(ctx)
+	if err := holderGroup.holdInSessions(ctx, scaleHeld); err != nil {
 		return nil, err
 	}
 	err = s.createAll(ctx, "locks", scaleLocks-scaleHeld, func(i int) client.Object {
@@ -81,7 +79,7 @@ func measureScale(ctx context.Context, s *stage) ([]measure, error) {
 	return measureManyJobs(ctx, p)
 }
 
-// measureManyJobs is the second half of measureScale: Jobs come to the locks.
+// measureManyJobs is the second half of measureScale, which adds the Jobs.
 func measureManyJobs(ctx context.Context, p *peaks) ([]measure, error) {
 	err := p.createAll(ctx, "gated Jobs", scaleJobs, func(i int) client.Object {
 		return newJob(p.namespace, fmt.Sprintf("job-%d", i), numberedLock(i%scaleHeld), batchv1.NonIndexedCompletion)
@@ -107,9 +105,8 @@ func measureManyJobs(ctx context.Context, p *peaks) ([]measure, error) {
 	return append(p.all, idle...), err
 }
 
-// firstGrantAfterStart starts the controller again while somebody wants a free lock, and returns how
-// long it takes until they have it.
-func (s *stage) firstGrantAfterStart(ctx context.Context) (time.Duration, error) {
+// firstGrantAfterStart restarts the controller while a free lock has a waiter, and returns the time until the grant.
+func (s *testbed) firstGrantAfterStart(ctx context.Context) (time.Duration, error) {
 	s.controller.Stop(grace)
 	name := numberedLock(scaleLocks - scaleHeld - 1)
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: "first"}, Spec: v1alpha1.LockClaimSpec{LockName: name}}

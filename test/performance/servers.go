@@ -19,25 +19,24 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-// other is a peer with its own server. Like etcd, each server logs every write to a file.
-type other struct {
+// peerServer is a peer with its own server. Like etcd, each server logs every write to a file.
+type peerServer struct {
 	name, label string
 	command     func(folder string, port int, fsync bool) (*exec.Cmd, error)
-	join        func(address, name string) (turn, error)
+	join        func(address, name string) (contender, error)
 }
 
-// others has the servers to compare with. They are installed, or hack/rivals.sh has
-// unpacked them.
-var others = []other{
-	{"redis", "Redis with redsync", redisServer, newRedisTurn},
-	{"zookeeper", "ZooKeeper with go-zookeeper", zooKeeperServer, newZooKeeperTurn},
+// others lists the peers with their own servers, which are installed or unpacked by hack/rivals.sh.
+var others = []peerServer{
+	{"redis", "Redis with redsync", redisServer, newRedisContender},
+	{"zookeeper", "ZooKeeper with go-zookeeper", zooKeeperServer, newZooKeeperContender},
 }
 
-// errNotHere means that a program is neither installed nor unpacked.
-var errNotHere = errors.New("not here")
+// errNotInstalled means that a program is neither installed nor unpacked.
+var errNotInstalled = errors.New("not here")
 
-// startServers starts the others that are on this machine. They end with the control plane.
-func (s *stage) startServers(ctx context.Context) error {
+// startServers starts the available peer servers. They end with the control plane.
+func (s *testbed) startServers(ctx context.Context) error {
 	s.servers = map[string]string{}
 	ports, err := cluster.FreePorts(ctx, len(others))
 	if err != nil {
@@ -49,14 +48,14 @@ func (s *stage) startServers(ctx context.Context) error {
 			return err
 		}
 		cmd, err := o.command(folder, ports[i], s.fsync)
-		if errors.Is(err, errNotHere) {
+		if errors.Is(err, errNotInstalled) {
 			continue
 		}
 		if err != nil {
 			return fmt.Errorf("starting %s: %w", o.label, err)
 		}
 		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[i]))
-		if err := s.startServer(ctx, cmd, folder, address); err != nil { // the others can be measured without it
+		if err := s.startServer(ctx, cmd, folder, address); err != nil { // the remaining peers can still be measured
 			_, _ = fmt.Fprintf(os.Stderr, "bench: %s did not start: %v\n", o.label, err)
 			continue
 		}
@@ -66,7 +65,7 @@ func (s *stage) startServers(ctx context.Context) error {
 }
 
 // startServer starts a server, and returns when it accepts connections.
-func (s *stage) startServer(ctx context.Context, cmd *exec.Cmd, folder, address string) error {
+func (s *testbed) startServer(ctx context.Context, cmd *exec.Cmd, folder, address string) error {
 	log, err := os.Create(filepath.Join(folder, "log"))
 	if err != nil {
 		return err
@@ -78,7 +77,7 @@ func (s *stage) startServer(ctx context.Context, cmd *exec.Cmd, folder, address 
 		return err
 	}
 	s.processes = append(s.processes, p)
-	err = wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err = wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, networkOf(address), address)
 		if err != nil {
 			return false, nil //nolint:nilerr // not yet
@@ -122,11 +121,11 @@ func zooKeeperServer(folder string, port int, fsync bool) (*exec.Cmd, error) {
 	}
 	java, err := exec.LookPath("java")
 	if err != nil {
-		return nil, errNotHere
+		return nil, errNotInstalled
 	}
 	var classes []string
 	for _, jar := range []string{"zookeeper", "zookeeper-jute", "netty-all", "metrics-core", "snappy-java", "slf4j-api", "slf4j-simple"} {
-		for _, in := range []string{root, "/"} { // Debian's packages that were installed have not been unpacked again
+		for _, in := range []string{root, "/"} { // installed packages are not unpacked again
 			classes = append(classes, filepath.Join(in, jars, jar+".jar"))
 		}
 	}
@@ -136,8 +135,7 @@ func zooKeeperServer(folder string, port int, fsync bool) (*exec.Cmd, error) {
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config), os.WriteFile(config, []byte(text), 0o644)
 }
 
-// rootOf returns the folder below which a file was installed: the system's root, or the
-// folder into which packages were unpacked.
+// rootOf returns the installation root of a file: the system root, or the directory of the unpacked packages.
 func rootOf(file string) (string, error) {
 	tree, err := assets.Root()
 	if err != nil {
@@ -148,5 +146,5 @@ func rootOf(file string) (string, error) {
 			return root, nil
 		}
 	}
-	return "", errNotHere
+	return "", errNotInstalled
 }

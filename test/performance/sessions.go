@@ -20,15 +20,13 @@ import (
 )
 
 const (
-	// sessionsLock is the lock whose keys the processes' sessions have.
+	// sessionsLock is the parent lock of the sessions.
 	sessionsLock = "sessions"
-	// heldAlone locks are renewed by themselves, for comparison. More would need all that the
-	// machine has.
-	heldAlone = 1000
+	// heldWithoutSession is the number of individually renewed locks, for comparison. More would saturate the machine.
+	heldWithoutSession = 1000
 )
 
-// heartbeats is what it costs to renew many locks in one way, and how soon they are free when their
-// processes die.
+// heartbeats is the cost of one renewal strategy, and the time until a dead process's locks are free.
 type heartbeats struct {
 	Name   string
 	Label  string
@@ -37,21 +35,21 @@ type heartbeats struct {
 	step
 }
 
-// measureSessions compares processes that renew one hold for all with some that renew each.
-func measureSessions(ctx context.Context, s *stage) ([]heartbeats, error) {
-	alone, err := s.beat(ctx, "each hold is renewed", heldAlone)
+// measureSessions compares sessions with individual renewals.
+func measureSessions(ctx context.Context, s *testbed) ([]heartbeats, error) {
+	uncontendedClient, err := s.measureHeartbeats(ctx, "each hold is renewed", heldWithoutSession)
 	if err != nil {
 		return nil, err
 	}
-	together, err := s.beat(ctx, "with Sessions", manyHeld, lock.Sessions(sessionsLock))
-	return []heartbeats{alone, together}, err
+	together, err := s.measureHeartbeats(ctx, "with Sessions", manyHeld, lock.Sessions(sessionsLock))
+	return []heartbeats{uncontendedClient, together}, err
 }
 
-// beat has some processes hold locks, looks what that costs, and then lets all of them die.
-func (s *stage) beat(ctx context.Context, label string, locks int, options ...lock.ClientOption) (heartbeats, error) {
+// measureHeartbeats measures the cost of holding locks in several processes, and then kills them.
+func (s *testbed) measureHeartbeats(ctx context.Context, label string, locks int, options ...lock.ClientOption) (heartbeats, error) {
 	h := heartbeats{Name: "heartbeats-" + strconv.Itoa(locks), Label: label}
 	var dead atomic.Bool
-	c, err := newCrowd(ctx, s, fewHolders, defaultLease, mortal(&dead), options...)
+	c, err := newHolderGroup(ctx, s, fewHolders, defaultLease, killableTransport(&dead), options...)
 	if err != nil {
 		return h, err
 	}
@@ -69,7 +67,7 @@ func (s *stage) beat(ctx context.Context, label string, locks int, options ...lo
 	died := time.Now()
 	for i := range waits {
 		all.Go(func() {
-			_, errs[i] = c.passer.Acquire(ctx, numberedLock(i))
+			_, errs[i] = c.probeClient.Acquire(ctx, numberedLock(i))
 			waits[i] = time.Since(died)
 		})
 	}
@@ -79,9 +77,8 @@ func (s *stage) beat(ctx context.Context, label string, locks int, options ...lo
 	return h, errors.Join(errs...)
 }
 
-// holdInSessions is hold for processes that may have sessions. It returns when each hold was renewed
-// once.
-func (c *crowd) holdInSessions(ctx context.Context, locks int) error {
+// holdInSessions is like hold, with optional sessions. It returns once each hold has been renewed.
+func (c *holderGroup) holdInSessions(ctx context.Context, locks int) error {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: sessionsLock}, Spec: v1alpha1.DistLockSpec{PerKey: true}}
 	if err := c.Client().Create(ctx, l); err != nil {
 		return err
@@ -91,8 +88,8 @@ func (c *crowd) holdInSessions(ctx context.Context, locks int) error {
 	return err
 }
 
-// mortal has no request of a process arrive any more once it is dead.
-func mortal(dead *atomic.Bool) transport.WrapperFunc {
+// killableTransport drops all requests of a process once it is marked as dead.
+func killableTransport(dead *atomic.Bool) transport.WrapperFunc {
 	return func(next http.RoundTripper) http.RoundTripper {
 		return roundTripper(func(req *http.Request) (*http.Response, error) {
 			if dead.Load() {

@@ -14,20 +14,18 @@ import (
 
 // The size of the cluster. One Job of each lock holds it and has a pod. The others wait.
 const (
-	sizeLocks   = 1000
-	sizeJobs    = 5000
-	foreignJobs = 20000
-	foreignPods = 20000
+	sizeLocks     = 1000
+	sizeJobs      = 5000
+	unrelatedJobs = 20000
+	unrelatedPods = 20000
 )
 
-// measureSize returns the peak of the controller's memory: if it was running before the
-// objects were created, and if it starts when they are there; both without and with objects
-// that are not DistLock's. It also returns what the controller uses when nothing happens
-// any more.
-func measureSize(ctx context.Context, s *stage) ([]measure, error) {
+// measureSize measures the controller's peak memory while objects arrive and after a restart, with and without
+// unrelated objects. It also measures its idle cost.
+func measureSize(ctx context.Context, s *testbed) ([]measure, error) {
 	var all []measure
 	peak := func(name, label string) error {
-		if err := s.awaitQuiet(ctx); err != nil {
+		if err := s.awaitIdle(ctx); err != nil {
 			return err
 		}
 		bytes, err := peakMemory(s.controller.PID())
@@ -47,10 +45,10 @@ func measureSize(ctx context.Context, s *stage) ([]measure, error) {
 	if err := peak("own-restart", "started when they are there"); err != nil {
 		return nil, err
 	}
-	if err := s.createForeign(ctx); err != nil {
+	if err := s.createUnrelated(ctx); err != nil {
 		return nil, err
 	}
-	if err := peak("foreign", fmt.Sprintf("%d foreign Jobs and %d pods come", foreignJobs, foreignPods)); err != nil {
+	if err := peak("foreign", fmt.Sprintf("%d foreign Jobs and %d pods come", unrelatedJobs, unrelatedPods)); err != nil {
 		return nil, err
 	}
 	if err := s.restartController(ctx); err != nil {
@@ -65,7 +63,7 @@ func measureSize(ctx context.Context, s *stage) ([]measure, error) {
 
 // createGated creates locks and Jobs. It returns when the first Job of each lock has been
 // resumed, and the others are suspended.
-func (s *stage) createGated(ctx context.Context, locks, jobs int) error {
+func (s *testbed) createGated(ctx context.Context, locks, jobs int) error {
 	err := s.createAll(ctx, "locks", locks, func(i int) client.Object {
 		return &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: numberedLock(i)}}
 	})
@@ -83,13 +81,13 @@ func (s *stage) createGated(ctx context.Context, locks, jobs int) error {
 
 func numberedLock(i int) string { return fmt.Sprintf("lock-%d", i) }
 
-func (s *stage) createForeign(ctx context.Context) error {
+func (s *testbed) createUnrelated(ctx context.Context) error {
 	namespace, err := s.newNamespace(ctx, "foreign")
 	if err != nil {
 		return err
 	}
-	if err := s.createAll(ctx, "foreign Jobs", foreignJobs, func(i int) client.Object { return foreignJob(namespace, i) }); err != nil {
+	if err := s.createAll(ctx, "foreign Jobs", unrelatedJobs, func(i int) client.Object { return jobWithoutLock(namespace, i) }); err != nil {
 		return err
 	}
-	return s.createAll(ctx, "foreign pods", foreignPods, func(i int) client.Object { return foreignPod(namespace, i) })
+	return s.createAll(ctx, "foreign pods", unrelatedPods, func(i int) client.Object { return podWithoutLock(namespace, i) })
 }

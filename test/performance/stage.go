@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// program is the controller's file name, which is also its name in its requests.
+	// program is the controller's file name and user agent.
 	program = "manager"
-	// grace is how long the controller has to stop in order.
+	// grace is how long the controller has to shut down.
 	grace = 10 * time.Second
 )
 
-// settings configure a stage.
+// settings configure a testbed.
 type settings struct {
 	dir   string // for data and logs; empty for a temporary directory
 	peers bool
@@ -39,21 +39,21 @@ func (o settings) in(name string) settings {
 	return o
 }
 
-// stage is a control plane on which DistLock is installed and its controller runs, with a
+// testbed is a control plane on which DistLock is installed and its controller runs, with a
 // namespace for the measurements.
-type stage struct {
+type testbed struct {
 	*env.Env
 	*product
 	settings
-	source     string // the absolute path of the product's tree
-	baseline   *stage // nil until withBaseline starts it
+	source     string   // the absolute path of the product's tree
+	baseline   *testbed // nil until withBaseline starts it
 	controller *process.Process
 	namespace  string
-	servers    map[string]string // addresses of the servers to compare with; nil: not started
+	servers    map[string]string // addresses of the peer servers; nil until they are started
 	processes  []*process.Process
 }
 
-func newStage(ctx context.Context, p *product, with settings) (*stage, error) {
+func newTestbed(ctx context.Context, p *product, with settings) (*testbed, error) {
 	folder, err := assets.Ensure(ctx, assets.Options{Log: os.Stderr})
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func newStage(ctx context.Context, p *product, with settings) (*stage, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &stage{product: p, settings: with, source: filepath.Join(root, p.tree)}
+	s := &testbed{product: p, settings: with, source: filepath.Join(root, p.tree)}
 	if s.Env, err = env.StartFrom(ctx, s.source, func(o *cluster.Options) {
 		o.Dir, o.Assets, o.Fsync = s.dir, folder, s.fsync
 		o.APIServerArgs = append(o.APIServerArgs, requestLogArgs...)
@@ -75,7 +75,7 @@ func newStage(ctx context.Context, p *product, with settings) (*stage, error) {
 	return s, nil
 }
 
-func (s *stage) setUp(ctx context.Context) (err error) {
+func (s *testbed) setUp(ctx context.Context) (err error) {
 	if s.namespace, err = s.newNamespace(ctx, "bench"); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (s *stage) setUp(ctx context.Context) (err error) {
 }
 
 // build compiles one of the product's programs with the flags of a release.
-func (s *stage) build(ctx context.Context, program, file string) error {
+func (s *testbed) build(ctx context.Context, program, file string) error {
 	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", file, program)
 	build.Dir, build.Env = s.source, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
@@ -95,9 +95,8 @@ func (s *stage) build(ctx context.Context, program, file string) error {
 	return nil
 }
 
-// startController starts the controller with the flags of config/manager. It doesn't wait:
-// the measurements show whether it works.
-func (s *stage) startController(ctx context.Context, flags ...string) error {
+// startController starts the controller with the flags of config/manager, and does not wait for it.
+func (s *testbed) startController(ctx context.Context, flags ...string) error {
 	kubeconfig, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	if err != nil {
 		return err
@@ -115,12 +114,12 @@ func (s *stage) startController(ctx context.Context, flags ...string) error {
 }
 
 // restartController replaces the controller's process by a new one.
-func (s *stage) restartController(ctx context.Context) error {
+func (s *testbed) restartController(ctx context.Context) error {
 	s.controller.Stop(grace)
 	return s.startController(ctx)
 }
 
-func (s *stage) stop() error {
+func (s *testbed) stop() error {
 	if s.controller != nil {
 		s.controller.Stop(grace)
 	}
@@ -133,12 +132,12 @@ func (s *stage) stop() error {
 	return s.Stop()
 }
 
-func (s *stage) controllerPath() string { return filepath.Join(s.Dir(), program) }
+func (s *testbed) controllerPath() string { return filepath.Join(s.Dir(), program) }
 
-func (s *stage) controllerLog() string { return filepath.Join(s.Dir(), "logs", program+".log") }
+func (s *testbed) controllerLog() string { return filepath.Join(s.Dir(), "logs", program+".log") }
 
 // controllerLogTail returns the last ten lines of the controller's log.
-func (s *stage) controllerLogTail() string {
+func (s *testbed) controllerLogTail() string {
 	content, err := os.ReadFile(s.controllerLog())
 	if err != nil {
 		return err.Error()

@@ -12,9 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// table is a table for people. The first column is text, and the others are numbers.
+// table is a printed table. The first column is text, and the others are numbers.
 type table struct {
-	name string // the name of its place in the docs
+	name string // the name of its marker in the docs
 	head []string
 	rows [][]string
 }
@@ -56,35 +56,35 @@ func (r report) document() error {
 		return err
 	}
 	docs := filepath.Join(tree, "docs", "reference")
-	if err := putInto(filepath.Join(docs, "performance.md"), "machine", r.facts()+"\n"); err != nil {
+	if err := replaceSectionInFile(filepath.Join(docs, "performance.md"), "machine", r.facts()+"\n"); err != nil {
 		return err
 	}
 	for _, t := range r.tables() {
 		if !slices.Contains(documented, t.name) {
 			continue
 		}
-		if err := putInto(filepath.Join(docs, "performance.md"), t.name, t.markdown()); err != nil {
+		if err := replaceSectionInFile(filepath.Join(docs, "performance.md"), t.name, t.markdown()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// putInto replaces the text between the marks of a place in a file.
-func putInto(file, place, content string) error {
+// replaceSectionInFile replaces the text between a pair of markers in a file.
+func replaceSectionInFile(file, place, content string) error {
 	before, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	after, err := put(string(before), place, content)
+	after, err := replaceSection(string(before), place, content)
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	return os.WriteFile(file, []byte(after), 0o644)
 }
 
-// put replaces the text between the marks of a place.
-func put(text, place, content string) (string, error) {
+// replaceSection replaces the text between a pair of markers.
+func replaceSection(text, place, content string) (string, error) {
 	begin, end := fmt.Sprintf("<!-- measured: %s -->\n", place), "<!-- end -->"
 	before, rest, ok := strings.Cut(text, begin)
 	_, after, ended := strings.Cut(rest, end)

@@ -12,7 +12,7 @@ func TestTable_PutIsIdempotent(t *testing.T) {
 	page := "prose\n<!-- measured: a -->\n<!-- end -->\nmore\n<!-- measured: b -->\nold\n<!-- end -->\n"
 	for range 2 {
 		var err error
-		if page, err = put(page, "a", table{head: []string{"", "ms"}, rows: [][]string{{"x", "1.00"}}}.markdown()); err != nil {
+		if page, err = replaceSection(page, "a", table{head: []string{"", "ms"}, rows: [][]string{{"x", "1.00"}}}.markdown()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -20,7 +20,7 @@ func TestTable_PutIsIdempotent(t *testing.T) {
 	if page != want {
 		t.Errorf("got\n%s\nwant\n%s", page, want)
 	}
-	if _, err := put(page, "c", ""); err == nil {
+	if _, err := replaceSection(page, "c", ""); err == nil {
 		t.Error("a place that there is not: got no error")
 	}
 }
@@ -32,7 +32,7 @@ func TestTable_PageHasEachMarker(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range append([]string{"machine"}, documented...) {
-		if _, err := put(string(page), name, ""); err != nil {
+		if _, err := replaceSection(string(page), name, ""); err != nil {
 			t.Error(err)
 		}
 	}
@@ -41,9 +41,9 @@ func TestTable_PageHasEachMarker(t *testing.T) {
 // Each lock has one row with the results of all phases.
 func TestTable_OneRowPerLock(t *testing.T) {
 	c := comparison{
-		alone:     []figure{{Name: "acquire", Label: "Acquire"}, {Name: "alone-redis", Label: "Redis", Ratio: 2}},
-		handovers: []figure{{Name: "handover-redis", Label: "Redis", Median: 3 * time.Millisecond, Ratio: 4}},
-		hot:       []hot{{Label: "Redis", Rate: 100, LeaseRate: 50}, {Label: "batched", Section: 1, Rate: 700, Longest: 1500}},
+		uncontendedClient: []figure{{Name: "acquire", Label: "Acquire"}, {Name: "alone-redis", Label: "Redis", Ratio: 2}},
+		handovers:         []figure{{Name: "handover-redis", Label: "Redis", Median: 3 * time.Millisecond, Ratio: 4}},
+		hot:               []hot{{Label: "Redis", Rate: 100, LeaseRate: 50}, {Label: "batched", Section: 1, Rate: 700, Longest: 1500}},
 	}
 	var rows []string
 	for _, row := range c.table("").rows {

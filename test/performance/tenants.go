@@ -23,11 +23,11 @@ const (
 	manyAnnotations  = 30_000
 	tenantNamespaces = 200
 	waitingPerTenant = 250
-	waitingAtFirst   = 100
+	initialWaiters   = 100
 )
 
 // measureLargeObjects returns what large workloads without a lock cost the controller and the API server.
-func measureLargeObjects(ctx context.Context, s *stage) ([]measure, error) {
+func measureLargeObjects(ctx context.Context, s *testbed) ([]measure, error) {
 	err := s.createAll(ctx, "large CronJobs", largeCronJobs, func(i int) client.Object {
 		cron := &batchv1.CronJob{
 			ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, Name: fmt.Sprint("large-", i), Annotations: map[string]string{"example.com/applied": strings.Repeat("x", largeValue)}},
@@ -40,7 +40,7 @@ func measureLargeObjects(ctx context.Context, s *stage) ([]measure, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(s.restartController(ctx), s.awaitController(ctx), s.awaitQuiet(ctx)); err != nil {
+	if err := errors.Join(s.restartController(ctx), s.awaitController(ctx), s.awaitIdle(ctx)); err != nil {
 		return nil, err
 	}
 	memory, err := peakMemory(s.controller.PID())
@@ -60,13 +60,13 @@ func measureLargeObjects(ctx context.Context, s *stage) ([]measure, error) {
 	}, err
 }
 
-// awaitController returns when the controller has answered a claim, which it does only after its first scan.
-func (s *stage) awaitController(ctx context.Context) error {
+// awaitController waits until the controller responds to a claim, which follows its first scan.
+func (s *testbed) awaitController(ctx context.Context) error {
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, GenerateName: "ready-"}, Spec: v1alpha1.LockClaimSpec{LockName: "missing"}}
 	if err := s.Client().Create(ctx, claim); err != nil {
 		return err
 	}
-	err := wait.PollUntilContextTimeout(ctx, time.Second, quietPatience, false, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, time.Second, idleTimeout, false, func(ctx context.Context) (bool, error) {
 		err := s.Client().Get(ctx, client.ObjectKeyFromObject(claim), claim)
 		return len(claim.Status.Conditions) > 0, err
 	})
@@ -74,7 +74,7 @@ func (s *stage) awaitController(ctx context.Context) error {
 }
 
 // cpuOfManyAnnotations returns the API server's median CPU time for creating the Job.
-func (s *stage) cpuOfManyAnnotations(ctx context.Context) (time.Duration, error) {
+func (s *testbed) cpuOfManyAnnotations(ctx context.Context) (time.Duration, error) {
 	job := newJob(s.namespace, "annotated", "", batchv1.NonIndexedCompletion)
 	job.Annotations = map[string]string{}
 	for i := range int64(manyAnnotations) {
@@ -94,13 +94,13 @@ func (s *stage) cpuOfManyAnnotations(ctx context.Context) (time.Duration, error)
 }
 
 // measureNamespaces compares a Job handover on an otherwise empty cluster with one next to many tenants' queues.
-func measureNamespaces(ctx context.Context, s *stage, n int) ([]measure, error) {
-	p, err := newPlay(ctx, s, s.namespace)
+func measureNamespaces(ctx context.Context, s *testbed, n int) ([]measure, error) {
+	p, err := newScenario(ctx, s, s.namespace)
 	if err != nil {
 		return nil, err
 	}
-	l := &line{play: p}
-	if _, err := l.handOvers(ctx, waitingAtFirst, n); err != nil {
+	l := &line{scenario: p}
+	if _, err := l.handOvers(ctx, initialWaiters, n); err != nil {
 		return nil, err
 	}
 	few := median(l.samples.nextFromComplete)
@@ -114,7 +114,7 @@ func measureNamespaces(ctx context.Context, s *stage, n int) ([]measure, error) 
 		return nil, err
 	}
 	many, size := median(l.samples.nextFromComplete), fmt.Sprintf("%d waiting Jobs in %d namespaces", tenantNamespaces*waitingPerTenant, tenantNamespaces)
-	if err := errors.Join(s.restartController(ctx), s.awaitController(ctx), s.awaitQuiet(ctx)); err != nil {
+	if err := errors.Join(s.restartController(ctx), s.awaitController(ctx), s.awaitIdle(ctx)); err != nil {
 		return nil, err
 	}
 	restarted, err := peakMemory(s.controller.PID())
@@ -122,12 +122,12 @@ func measureNamespaces(ctx context.Context, s *stage, n int) ([]measure, error) 
 		{"namespaces-memory", "Peak memory while " + size + " arrive", cost.Memory, "MiB"},
 		{"namespaces-memory-restart", "Peak memory after a restart with them", restarted / mib, "MiB"},
 		{"namespaces-handover", "Job handover with them, from the Complete condition", ms(many), "ms"},
-		{"namespaces-handover-to-few", fmt.Sprintf("The same, relative to %d waiting Jobs", waitingAtFirst), float64(many) / float64(few), "times"},
+		{"namespaces-handover-to-few", fmt.Sprintf("The same, relative to %d waiting Jobs", initialWaiters), float64(many) / float64(few), "times"},
 	}, err
 }
 
 // addTenant creates a namespace whose Jobs wait for a lock that a claim holds.
-func (s *stage) addTenant(ctx context.Context) error {
+func (s *testbed) addTenant(ctx context.Context) error {
 	namespace, err := s.newNamespace(ctx, "tenant")
 	if err != nil {
 		return err

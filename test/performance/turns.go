@@ -13,60 +13,60 @@ import (
 )
 
 const (
-	// waitingForTurn is how many wait while one holds the lock.
+	// waitingForTurn is the number of waiters during a handover.
 	waitingForTurn = 10
 	// holdFor is how long each hold lasts. The floor is measured in the middle of it.
 	holdFor = 50 * time.Millisecond
 )
 
-// turn is one process that takes turns with others, in one of several ways.
-type turn interface {
+// contender is one process's client of a contended lock.
+type contender interface {
 	acquire(ctx context.Context) error
 	release(ctx context.Context) error
 	// stop ends the process, when it doesn't hold the lock.
 	stop(ctx context.Context) error
 }
 
-// lockTurn takes turns with package lock.
-type lockTurn struct {
+// lockContender implements the client with package lock.
+type lockContender struct {
 	locker
 	hold releaser
 }
 
-func newLockTurn(config *rest.Config, namespace string, options ...lock.Option) (*lockTurn, error) {
+func newLockContender(config *rest.Config, namespace string, options ...lock.Option) (*lockContender, error) {
 	l, err := newLocker(config, namespace, options...)
-	return &lockTurn{locker: l}, err
+	return &lockContender{locker: l}, err
 }
 
-func (t *lockTurn) beside() turn { return &lockTurn{locker: t.locker} }
+func (t *lockContender) newSibling() contender { return &lockContender{locker: t.locker} }
 
-func (t *lockTurn) acquire(ctx context.Context) (err error) {
+func (t *lockContender) acquire(ctx context.Context) (err error) {
 	t.hold, err = t.lock(ctx, lockName)
 	return err
 }
 
-func (t *lockTurn) release(ctx context.Context) error { return t.hold.Release(ctx) }
+func (t *lockContender) release(ctx context.Context) error { return t.hold.Release(ctx) }
 
-func (t *lockTurn) stop(ctx context.Context) error { return t.close(ctx) }
+func (t *lockContender) stop(ctx context.Context) error { return t.close(ctx) }
 
-// turns has what is measured of processes that take turns.
+// turns collects the handover samples of contending processes.
 type turns struct {
 	floor *leaseFloor
-	n     int // samples wanted
+	n     int // the number of samples to take
 
 	mu        sync.Mutex
-	releasing time.Time     // when the last holder began to release; zero: nobody has held yet
+	releasing time.Time     // when the last release started; zero before the first
 	taken     chan struct{} // closed when the next one holds the lock
 	handovers int
 	samples   []time.Duration
 	releases  []time.Duration // the duration of each release call
 }
 
-var errAllTaken = errors.New("all turns were taken")
+var errEnoughSamples = errors.New("all turns were taken")
 
-// play lets processes take turns until there are n samples. A sample
-// is the time from the start of a release until the next holder runs.
-func (ts *turns) play(ctx context.Context, all []turn) error {
+// scenario runs the processes until there are n samples. A sample is the time from the start of a release until the next
+// holder runs.
+func (ts *turns) scenario(ctx context.Context, all []contender) error {
 	playing, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var group sync.WaitGroup
@@ -80,14 +80,14 @@ func (ts *turns) play(ctx context.Context, all []turn) error {
 		})
 	}
 	group.Wait()
-	if why := context.Cause(playing); !errors.Is(why, errAllTaken) {
+	if why := context.Cause(playing); !errors.Is(why, errEnoughSamples) {
 		return why
 	}
 	return nil
 }
 
-// take takes one turn of one process. It relies on the lock to be alone.
-func (ts *turns) take(ctx context.Context, t turn) error {
+// take runs one turn of one process. The lock itself protects the shared state.
+func (ts *turns) take(ctx context.Context, t contender) error {
 	if err := t.acquire(ctx); err != nil {
 		return fmt.Errorf("acquiring: %w", err)
 	}
@@ -108,19 +108,19 @@ func (ts *turns) take(ctx context.Context, t turn) error {
 		return fmt.Errorf("releasing: %w", err)
 	}
 	if over {
-		return errAllTaken
+		return errEnoughSamples
 	}
 	ts.mu.Lock()
 	ts.releases = append(ts.releases, time.Since(began))
 	ts.mu.Unlock()
-	select { // the process doesn't ask again before another one has had its turn; if all look only now and then, it would always win
+	select { // wait for another process's turn, because with polling locks the last holder would always win
 	case <-taken:
 	case <-ctx.Done():
 	}
 	return nil
 }
 
-// running notes that a process has got its turn. It reports whether this is the last one.
+// running records a grant, and reports whether it is the last one.
 func (ts *turns) running(now time.Time) (over bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()

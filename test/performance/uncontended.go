@@ -12,30 +12,30 @@ import (
 // watch events, then delays samples of the same kind.
 const block = 10
 
-// alone is one process that takes and releases a lock that nobody else wants, in one way.
-type alone struct {
-	turn
+// uncontendedClient is one process that acquires and releases an uncontended lock.
+type uncontendedClient struct {
+	contender
 	acquire, release, both []time.Duration
 }
 
 // measureUncontended acquires and releases each lock in rotation, and samples the floor before each.
-func measureUncontended(ctx context.Context, s *stage, n int) (figures []figure, err error) {
-	versions, peers, err := s.ways(ctx)
+func measureUncontended(ctx context.Context, s *testbed, n int) (figures []figure, err error) {
+	versions, peers, err := s.implementations(ctx)
 	if err != nil {
 		return nil, err
 	}
-	agents, err := s.agentWays(ctx, s.namespace)
+	agents, err := s.agentImplementations(ctx, s.namespace)
 	if err != nil {
 		return nil, err
 	}
-	ways := slices.Concat(versions, peers, agents)
-	all, floors, err := eachAlone(ctx, ways, warmUp+n)
+	implementations := slices.Concat(versions, peers, agents)
+	all, floors, err := sampleUncontended(ctx, implementations, warmUp+n)
 	if err != nil {
 		return nil, err
 	}
 	floor := floors[0].samples[warmUp:]
 	figures = append(figures, figureOf("alone-floor", "One Lease update", floor, floor))
-	for i, w := range ways {
+	for i, w := range implementations {
 		name := "alone-" + w.name
 		if i < len(versions) {
 			figures = append(figures, figureOf("acquire"+w.on.suffix, "Acquire a free lock", all[i].acquire[warmUp:], floor),
@@ -48,17 +48,17 @@ func measureUncontended(ctx context.Context, s *stage, n int) (figures []figure,
 	return figures, nil
 }
 
-// eachAlone takes n samples of each lock in blocks, so that all are measured with warm CPU caches.
-func eachAlone(ctx context.Context, ways []way, n int) (all []alone, floors []*leaseFloor, err error) {
+// sampleUncontended takes n samples of each lock in blocks, so that all are measured with warm CPU caches.
+func sampleUncontended(ctx context.Context, implementations []implementation, n int) (all []uncontendedClient, floors []*leaseFloor, err error) {
 	var joined contenders
 	defer func() { err = errors.Join(err, joined.stop(ctx)) }()
-	for _, w := range ways {
+	for _, w := range implementations {
 		c, err := w.contend(ctx, 1, 1)
 		joined.processes = append(joined.processes, c.processes...)
 		if err != nil {
 			return nil, nil, err
 		}
-		all, floors = append(all, alone{turn: c.processes[0]}), append(floors, c.floor)
+		all, floors = append(all, uncontendedClient{contender: c.processes[0]}), append(floors, c.floor)
 	}
 	for done := 0; done < n; done += block {
 		for i := range all {
@@ -69,20 +69,20 @@ func eachAlone(ctx context.Context, ways []way, n int) (all []alone, floors []*l
 				err = errors.Join(err, all[i].sample(ctx))
 			}
 			if err != nil {
-				return nil, nil, fmt.Errorf("%s: %w", ways[i].label, err)
+				return nil, nil, fmt.Errorf("%s: %w", implementations[i].label, err)
 			}
 		}
 	}
 	return all, floors, nil
 }
 
-func (a *alone) sample(ctx context.Context) error {
+func (a *uncontendedClient) sample(ctx context.Context) error {
 	began := time.Now()
-	if err := a.turn.acquire(ctx); err != nil {
+	if err := a.contender.acquire(ctx); err != nil {
 		return fmt.Errorf("acquiring: %w", err)
 	}
 	acquired := time.Now()
-	if err := a.turn.release(ctx); err != nil {
+	if err := a.contender.release(ctx); err != nil {
 		return fmt.Errorf("releasing: %w", err)
 	}
 	a.acquire = append(a.acquire, acquired.Sub(began))

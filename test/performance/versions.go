@@ -17,9 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// patience is the longest time that the run waits for anything before it gives up. It has
-// no effect on the results.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait. It does not affect the results.
+const waitTimeout = 2 * time.Minute
 
 // version is one stored version of an object, and the time when its event arrived here.
 type version struct {
@@ -34,7 +33,7 @@ type versions struct {
 	mu   sync.Mutex
 	all  []version
 	err  error
-	more chan struct{} // closed when something arrives
+	more chan struct{} // closed when a version arrives
 }
 
 // watchVersions watches until ctx ends.
@@ -78,7 +77,7 @@ func (v *versions) arrived(e watch.Event, at time.Time) {
 
 // first returns the first version that matches, when it has arrived.
 func (v *versions) first(ctx context.Context, what string, match func(version) bool) (version, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("nothing for %s", patience))
+	ctx, cancel := context.WithTimeoutCause(ctx, waitTimeout, fmt.Errorf("nothing for %s", waitTimeout))
 	defer cancel()
 	for looked := 0; ; {
 		v.mu.Lock()
@@ -100,7 +99,7 @@ func (v *versions) first(ctx context.Context, what string, match func(version) b
 	}
 }
 
-// forget removes what has arrived. Nobody may be waiting then.
+// forget discards the received versions. There must be no waiter.
 func (v *versions) forget() {
 	v.mu.Lock()
 	defer v.mu.Unlock()

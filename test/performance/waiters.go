@@ -17,12 +17,11 @@ type granted struct {
 	at   time.Time
 }
 
-// measureWaiters returns what a handover costs while so many wait for the lock, ten in each
-// process. For each that gets the lock, another one comes at once.
-func measureWaiters(ctx context.Context, s *stage, n int) (growth, error) {
+// measureWaiters measures a handover by queue length, with ten waiters per process.
+func measureWaiters(ctx context.Context, s *testbed, n int) (growth, error) {
 	g := growth{"waiters", "waiters on one lock", "handover", "release to next holder", nil}
 	for _, waiters := range []int{1, 10, 100, 1000} {
-		step, err := s.handOverAmong(ctx, waiters, n)
+		step, err := s.measureHandovers(ctx, waiters, n)
 		if err != nil {
 			return g, fmt.Errorf("with %d waiting: %w", waiters, err)
 		}
@@ -31,8 +30,8 @@ func measureWaiters(ctx context.Context, s *stage, n int) (growth, error) {
 	return g, nil
 }
 
-// handOverAmong hands the lock over n times while so many wait for it.
-func (s *stage) handOverAmong(ctx context.Context, waiters, n int) (cost step, err error) {
+// measureHandovers measures n handovers at a constant queue length.
+func (s *testbed) measureHandovers(ctx context.Context, waiters, n int) (cost step, err error) {
 	namespace, err := s.newNamespace(ctx, "waiters")
 	if err != nil {
 		return cost, err
@@ -41,10 +40,10 @@ func (s *stage) handOverAmong(ctx context.Context, waiters, n int) (cost step, e
 	if err := s.Client().Create(ctx, l); err != nil {
 		return cost, err
 	}
-	r := &reservoir{stage: s, namespace: namespace}
+	r := &queuedLock{testbed: s, namespace: namespace}
 	ctx, r.cancel = context.WithCancelCause(ctx)
 	defer func() { err = errors.Join(err, r.close(ctx)) }()
-	grants, err := r.queueUp(ctx, waiters)
+	grants, err := r.enqueueWaiters(ctx, waiters)
 	if err != nil {
 		return cost, err
 	}
@@ -73,11 +72,11 @@ func (s *stage) handOverAmong(ctx context.Context, waiters, n int) (cost step, e
 	return m.read(waiters, float64(n), latency, lockAgent)
 }
 
-// queueUp takes the lock, and returns when so many wait. Whoever gets the lock sends its
-// hold to the channel, and waits again.
-func (r *reservoir) queueUp(ctx context.Context, waiters int) (<-chan granted, error) {
+// enqueueWaiters acquires the lock, and waits for the given number of waiters. Each sends its hold to the channel when
+// granted, and queues again.
+func (r *queuedLock) enqueueWaiters(ctx context.Context, waiters int) (<-chan granted, error) {
 	for range (waiters-1)/perProcess + 1 {
-		c, err := r.connect(r.wire.onWire(r.Config(), lockAgent), r.namespace)
+		c, err := r.connect(r.watchCounter.countWatches(r.Config(), lockAgent), r.namespace)
 		if err != nil {
 			return nil, err
 		}
@@ -103,5 +102,5 @@ func (r *reservoir) queueUp(ctx context.Context, waiters int) (<-chan granted, e
 	if err := r.awaitClaims(ctx, waiters); err != nil {
 		return nil, err
 	}
-	return grants, r.awaitQuiet(ctx)
+	return grants, r.awaitIdle(ctx)
 }

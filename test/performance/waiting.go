@@ -13,29 +13,28 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// fewWaiting and manyWaiting are how many Jobs wait for the one lock.
+// fewWaiting and manyWaiting are the queue lengths that are compared.
 const (
 	fewWaiting  = 50
 	manyWaiting = 5000
 )
 
-// line is one lock for which the same number of Jobs always wait. Every other Job is
-// Indexed.
+// line is a lock with a constant number of waiting Jobs. Every other Job is Indexed.
 type line struct {
-	*play
+	*scenario
 	holder           *batchv1.Job
 	pod              *corev1.Pod
 	created, waiting int
 }
 
-// measureWaiting returns how long n handovers took while more and more Jobs wait.
-func measureWaiting(ctx context.Context, s *stage, n int) ([]figure, []measure, growth, error) {
+// measureWaiting measures n handovers at increasing queue lengths.
+func measureWaiting(ctx context.Context, s *testbed, n int) ([]figure, []measure, growth, error) {
 	g := growth{"jobs", "Jobs waiting", "handover", "last pod's end to next Job", nil}
-	p, err := newPlay(ctx, s, s.namespace)
+	p, err := newScenario(ctx, s, s.namespace)
 	if err != nil {
 		return nil, nil, g, err
 	}
-	l := &line{play: p}
+	l := &line{scenario: p}
 	with := map[int]samples{}
 	for _, waiting := range []int{1, fewWaiting, 500, manyWaiting} {
 		n := n
@@ -60,7 +59,7 @@ func measureWaiting(ctx context.Context, s *stage, n int) ([]figure, []measure, 
 	return slices.Concat(few.figuresWith(fewWaiting), many.figuresWith(manyWaiting)), measures, g, nil
 }
 
-// handOvers plays n handovers while so many wait. When one Job ends, another one comes.
+// handOvers measures n handovers at a constant queue length.
 func (l *line) handOvers(ctx context.Context, waiting, n int) (cost step, err error) {
 	if err := l.fill(ctx, waiting); err != nil {
 		return cost, err
@@ -83,7 +82,7 @@ func (l *line) handOvers(ctx context.Context, waiting, n int) (cost step, err er
 	return m.read(waiting, float64(n), l.samples.nextFromPod)
 }
 
-// fill creates Jobs until so many wait behind the one that runs.
+// fill creates Jobs until the queue has the given length.
 func (l *line) fill(ctx context.Context, waiting int) error {
 	if l.holder == nil {
 		l.holder = l.next()
@@ -106,7 +105,7 @@ func (l *line) fill(ctx context.Context, waiting int) error {
 	if err := l.awaitSuspended(ctx); err != nil {
 		return err
 	}
-	return l.awaitQuiet(ctx)
+	return l.awaitIdle(ctx)
 }
 
 // next returns the next Job to create.
@@ -119,8 +118,7 @@ func (l *line) next() *batchv1.Job {
 	return newJob(l.namespace, fmt.Sprintf("job-%d", l.created), lockName, mode)
 }
 
-// handOver ends the holder, whose pod has been running for a while. It returns when the
-// next one's pod runs and another Job has come.
+// handOver ends the holder, and returns once the next Job's pod runs and the queue is refilled.
 func (l *line) handOver(ctx context.Context) error {
 	if _, err := l.versions.first(ctx, "the Job controller to have seen the pod run", jobVersion(l.holder, isReady)); err != nil {
 		return err

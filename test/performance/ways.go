@@ -12,52 +12,52 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// way is a lock implementation: a version of DistLock, or a peer.
-type way struct {
-	name, label string
-	on          *stage // has its namespace and its floor
-	seldom      int    // if a handover takes seconds, there are fewer of them by this factor
-	join        func(ctx context.Context, namespace, me string) (turn, error)
+// implementation is a lock implementation: a version of DistLock, or a peer.
+type implementation struct {
+	name, label   string
+	on            *testbed // has its namespace and its floor
+	sampleDivisor int      // divides the number of samples if a handover takes seconds
+	join          func(ctx context.Context, namespace, me string) (contender, error)
 }
 
-// lockWay returns the stage's version of DistLock with default options.
-func (s *stage) lockWay() way {
-	return way{"lock" + s.suffix, s.label, s, 1, func(_ context.Context, namespace, _ string) (turn, error) {
+// lockImplementation returns the testbed's version of DistLock with default options.
+func (s *testbed) lockImplementation() implementation {
+	return implementation{"lock" + s.suffix, s.label, s, 1, func(_ context.Context, namespace, _ string) (contender, error) {
 		l, err := s.connect(s.Config(), namespace)
-		return &lockTurn{locker: l}, err
+		return &lockContender{locker: l}, err
 	}}
 }
 
-// ways returns the versions of DistLock, and the peers that are available. The first call starts their servers.
-func (s *stage) ways(ctx context.Context) (versions, peers []way, err error) {
-	stages, err := s.withBaseline(ctx)
+// implementations returns the versions of DistLock, and the peers that are available. The first call starts their servers.
+func (s *testbed) implementations(ctx context.Context) (versions, peers []implementation, err error) {
+	testbeds, err := s.withBaseline(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, on := range stages {
-		versions = append(versions, on.lockWay())
+	for _, on := range testbeds {
+		versions = append(versions, on.lockImplementation())
 	}
 	if s.peers {
-		peers, err = s.peerWays(ctx)
+		peers, err = s.peerImplementations(ctx)
 	}
 	return versions, peers, err
 }
 
-func (s *stage) peerWays(ctx context.Context) ([]way, error) {
+func (s *testbed) peerImplementations(ctx context.Context) ([]implementation, error) {
 	if s.servers == nil {
 		if err := s.startServers(ctx); err != nil {
 			return nil, err
 		}
 	}
-	all := []way{
-		{"lease", "Lease, polled every " + leasePolling.String(), s, 1, func(ctx context.Context, namespace, me string) (turn, error) {
-			return newLeaseTurn(ctx, s.Config(), namespace, me)
+	all := []implementation{
+		{"lease", "Lease, polled every " + leasePolling.String(), s, 1, func(ctx context.Context, namespace, me string) (contender, error) {
+			return newLeaseContender(ctx, s.Config(), namespace, me)
 		}},
-		{"election", "client-go leader election", s, 10, func(_ context.Context, namespace, me string) (turn, error) {
-			return newElectionTurn(s.Config(), namespace, me)
+		{"election", "client-go leader election", s, 10, func(_ context.Context, namespace, me string) (contender, error) {
+			return newElectionContender(s.Config(), namespace, me)
 		}},
-		{"etcd", "etcd concurrency.Mutex", s, 1, func(ctx context.Context, namespace, _ string) (turn, error) {
-			return newEtcdTurn(ctx, s.EtcdURL(), namespace)
+		{"etcd", "etcd concurrency.Mutex", s, 1, func(ctx context.Context, namespace, _ string) (contender, error) {
+			return newEtcdContender(ctx, s.EtcdURL(), namespace)
 		}},
 	}
 	for _, o := range others {
@@ -66,7 +66,7 @@ func (s *stage) peerWays(ctx context.Context) ([]way, error) {
 			_, _ = fmt.Fprintf(os.Stderr, "bench: without %s\n", o.label)
 			continue
 		}
-		all = append(all, way{o.name, o.label, s, 1, func(_ context.Context, namespace, _ string) (turn, error) {
+		all = append(all, implementation{o.name, o.label, s, 1, func(_ context.Context, namespace, _ string) (contender, error) {
 			return o.join(address, namespace)
 		}})
 	}
@@ -77,13 +77,13 @@ func (s *stage) peerWays(ctx context.Context) ([]way, error) {
 // key in etcd or Redis that blocks the lock until it expires.
 type contenders struct {
 	floor      *leaseFloor
-	processes  []turn
-	goroutines []turn
+	processes  []contender
+	goroutines []contender
 }
 
 // contend connects processes with the given number of goroutines each. It returns
 // errors.ErrUnsupported if goroutines cannot share a connection. Call stop even after an error.
-func (w way) contend(ctx context.Context, processes, goroutines int) (c contenders, err error) {
+func (w implementation) contend(ctx context.Context, processes, goroutines int) (c contenders, err error) {
 	namespace, err := w.on.newNamespace(ctx, "contenders")
 	if err != nil {
 		return c, err
@@ -98,11 +98,11 @@ func (w way) contend(ctx context.Context, processes, goroutines int) (c contende
 		}
 		c.processes, c.goroutines = append(c.processes, t), append(c.goroutines, t)
 		for range goroutines - 1 {
-			shared, ok := t.(sociable)
+			shared, ok := t.(connectionSharer)
 			if !ok {
 				return c, errors.ErrUnsupported
 			}
-			c.goroutines = append(c.goroutines, shared.beside())
+			c.goroutines = append(c.goroutines, shared.newSibling())
 		}
 	}
 	c.floor, err = newLeaseFloor(ctx, w.on, namespace)

@@ -9,21 +9,21 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// wire counts the watches of some clients, and their events.
-type wire struct {
+// watchCounter counts the watches of some clients, and their events.
+type watchCounter struct {
 	watches atomic.Int64 // watches that have begun
-	events  atomic.Int64 // events that they have shown
+	events  atomic.Int64 // events received
 }
 
-// onWire counts a client's watches, and gives its requests a name.
-func (w *wire) onWire(config *rest.Config, agent string) *rest.Config {
+// countWatches counts a client's watches, and gives its requests a name.
+func (w *watchCounter) countWatches(config *rest.Config, agent string) *rest.Config {
 	config.UserAgent = agent + "/1"
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return countingTransport{w, next} })
 	return config
 }
 
 type countingTransport struct {
-	*wire
+	*watchCounter
 	next http.RoundTripper
 }
 

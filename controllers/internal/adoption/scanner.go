@@ -1,5 +1,4 @@
-// Package adoption finds Jobs and CronJobs that were annotated while DistLock's policies were
-// not in effect, and puts them behind their lock.
+// Package adoption gates the Jobs and CronJobs that were annotated while DistLock's policies were not in effect.
 package adoption
 
 import (
@@ -29,23 +28,23 @@ var scanDelays = []time.Duration{3 * time.Second, 30 * time.Second}
 type Scanner struct {
 	Options
 	Policies        *policies.Watch
-	policiesChanged policies.Signal // rings when the policies have changed
-	rescan          policies.Signal // rings when the scope has changed
+	policiesChanged policies.Signal // notified when the policies change
+	rescan          policies.Signal // notified when a namespace enters the scope
 
 	// Only Start uses these.
 	fingerprint string // of the policies at the last check; empty if they had faults
 	checked     bool   // whether the policies have been checked
-	scans       int    // how many sweeps have ended since the policies changed
+	scans       int    // completed scans since the policies changed
 	due         time.Time
-	retryDelay  time.Duration // before the next try, after a failure
+	retryDelay  time.Duration // the delay after a failure
 
 	mu            sync.Mutex
-	grantsAllowed bool         
+	grantsAllowed bool
 	untilAllowed  chan struct{} // closed while grantsAllowed
 	err           error
 }
 
-// Options are what a Scanner uses.
+// Options are the dependencies of a Scanner.
 type Options struct {
 	Cluster *reconciler.Cluster
 	Index   *queue.Index
@@ -168,7 +167,7 @@ func (s *Scanner) setFailure(err error) {
 	s.err = err
 }
 
-// failure returns why the last sweep failed, or nil.
+// failure returns the error of the last scan, or nil.
 func (s *Scanner) failure() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -17,9 +17,9 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-// independentReasons are reported in addition to the reason for waiting. Each has its own key, so that the two do not
+// supplementaryReasons are reported in addition to the reason for waiting. Each has its own key, so that the two do not
 // replace each other and repeat.
-var independentReasons = map[string]types.UID{
+var supplementaryReasons = map[string]types.UID{
 	UpdateRejected: "/refused",
 	Cooldown:       "/closed",
 	BadRequest:     "/bad",
@@ -57,7 +57,7 @@ func (t *Deduplicator) MarkIfNew(object types.UID, reason string, subject ...str
 	if !t.leads() && !isHoldEvent(reason) {
 		return false
 	}
-	object += independentReasons[reason]
+	object += supplementaryReasons[reason]
 	reason += strings.Join(subject, "")
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -70,7 +70,7 @@ func (t *Deduplicator) MarkIfNew(object types.UID, reason string, subject ...str
 
 // Clear forgets one of the independent reasons, and reports whether it had been reported.
 func (t *Deduplicator) Clear(object types.UID, reason string) bool {
-	object += independentReasons[reason]
+	object += supplementaryReasons[reason]
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, reported := t.reasons[object]
@@ -91,7 +91,7 @@ func (t *Deduplicator) Forget(object types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.reasons, object)
-	for _, suffix := range independentReasons {
+	for _, suffix := range supplementaryReasons {
 		delete(t.reasons, object+suffix)
 	}
 }
@@ -127,7 +127,7 @@ func (t *Deduplicator) LoadPrevious(ctx context.Context, live client.Reader, nam
 	pages.PageBufferSize = 0 // of memory
 	if err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
 		e := o.(*eventsv1.Event)
-		key := e.Regarding.UID + independentReasons[e.Reason]
+		key := e.Regarding.UID + supplementaryReasons[e.Reason]
 		if version := objects.VersionOf(e); last[key].version < version {
 			last[key] = event{version, e.Reason}
 		}

@@ -129,7 +129,7 @@ func (r *Recorder) Start(ctx context.Context) error {
 	}
 }
 
-// maxRetryDelay is the longest pause between two tries.
+// maxRetryDelay is the maximum delay between attempts.
 const maxRetryDelay = 10 * time.Second
 
 // store retries an event for a few minutes, until it is stored or rejected.

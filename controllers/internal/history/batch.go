@@ -148,7 +148,7 @@ func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool
 	case h.LockVersion < b.before && h.FencingToken != b.token:
 		until := watchedSince
 		if until.Before(h.RecordedUntil.Time) {
-			until = b.since // this process has seen them, and had no room for them
+			until = b.since // observed but dropped for lack of space
 		}
 		all.put(gap(h.RecordedUntil.Time, until))
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// entry is a PastTurn, with the versions of the lock that showed it.
+// entry is a PastTurn with the lock versions in which it started and ended.
 type entry struct {
 	v1alpha1.PastTurn
 	startedAt int64 // zero if unknown

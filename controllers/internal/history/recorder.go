@@ -37,8 +37,8 @@ const (
 	// writeInterval is the minimum time between writes of one history. The first two writes after an idle period use
 	// initialDelay instead, so that a short turn's end is recorded promptly.
 	writeInterval = time.Minute
-	// writesPerSecond bounds the writes of all histories together. etcd keeps old versions for some
-	// minutes: at this rate, they need about 30 MB.
+	// writesPerSecond limits the writes of all histories. At this rate, the old versions that etcd retains take about
+	// 30 MB.
 	writesPerSecond = 10
 	// maxLocks limits the number of locks with unwritten turns. Turns beyond the limit are recorded as a gap.
 	maxLocks = 20_000
@@ -64,12 +64,12 @@ type Recorder struct {
 
 	// Only Start uses these.
 	startedAt   time.Time // when this replica began to lead
-	errorLogged bool      // that histories can't be written
+	errorLogged bool      // whether the current write failure has been logged
 }
 
 // +kubebuilder:rbac:groups=distlock.dev,resources=lockhistories,verbs=get;create;update
 
-// AddTo adds a Recorder to a manager. Its Observe has to be called with all changes.
+// AddTo adds a Recorder to a manager. Pass every change to its Observe method.
 func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Recorder, error) {
 	// Use a separate client, so that discovery of a missing CRD does not block the manager's clients.
 	api, err := client.New(mgr.GetConfig(), client.Options{HTTPClient: mgr.GetHTTPClient(), Scheme: mgr.GetScheme()})
@@ -181,7 +181,7 @@ func (r *Recorder) take(key types.NamespacedName) *batch {
 	return b
 }
 
-// requeue keeps a batch that could not be written for the next time.
+// requeue keeps an unwritten batch for the next attempt.
 func (r *Recorder) requeue(key types.NamespacedName, b *batch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -191,7 +191,7 @@ func (r *Recorder) requeue(key types.NamespacedName, b *batch) {
 // errPreviousLock means that the history belongs to a deleted lock of the same name, and awaits garbage collection.
 var errPreviousLock = errors.New("the history of an earlier lock of this name is still there")
 
-// store writes the history of a lock, with what a batch adds to it.
+// store merges a batch into a lock's stored history.
 func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch) error {
 	ctx, cancel := context.WithTimeout(ctx, writeInterval) // a hung request must not block other histories
 	defer cancel()
@@ -249,10 +249,10 @@ func (r *Recorder) logError(ctx context.Context, err error) {
 	}
 }
 
-// Wait waits until what was left is written, when the manager has ended.
+// Wait waits for the final flush after the manager has stopped.
 func (r *Recorder) Wait() { r.flushing.Wait() }
 
-// flush writes what is left when this replica ends, as far as there is time.
+// flush writes the pending batches at shutdown, within flushTimeout.
 func (r *Recorder) flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
 	defer cancel()

@@ -42,7 +42,7 @@ type Hub struct {
 	mu       sync.Mutex
 	claims   watch
 	err      error
-	since    time.Time                      // when the trouble began
+	since    time.Time                      // when the hub became unavailable
 	pending  sets.Set[types.NamespacedName] // locks to enqueue when the hub recovers
 	backoffs map[types.NamespacedName]backoff
 }

@@ -25,9 +25,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Hubs has the connections to all hubs. It is safe for concurrent use.
+// Hubs holds the connections to all hubs. It is safe for concurrent use.
 type Hubs struct {
-	// Events receives the locks of this cluster of which a hub has news.
+	// Events receives the local locks whose hub claims have changed.
 	Events chan event.GenericEvent
 
 	ctx    context.Context //nolint:containedctx // of the connections, which outlive the reconcile that makes them
@@ -38,7 +38,7 @@ type Hubs struct {
 	hubs map[string]*Hub
 }
 
-// ErrUnknown means that no kubeconfig has the name of a hub.
+// ErrUnknown means that a hub has no kubeconfig.
 var ErrUnknown = errors.New("has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs in the controller's namespace")
 
 // reloadInterval is how often the kubeconfigs are read.
@@ -92,7 +92,7 @@ func (h *Hubs) names() []string {
 // NeedLeaderElection implements manager.LeaderElectionRunnable.
 func (h *Hubs) NeedLeaderElection() bool { return false }
 
-// Except returns all hubs but one to which this replica is connected.
+// Except returns the connected hubs other than the given one.
 func (h *Hubs) Except(but string) []*Hub {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -152,8 +152,8 @@ func (h *Hubs) connect(ctx context.Context, name string, kubeconfig []byte) (*Hu
 	return next, nil
 }
 
-// Attach adds a hub that has no kubeconfig, and starts no goroutine. The caller must call Probe
-// periodically. The hub calls wake instead of sending to Woken.
+// Attach adds a hub without a kubeconfig or goroutines, for the simulator. The caller must call Probe periodically.
+// Changes go to wake instead of Events.
 func (h *Hubs) Attach(name string, c Connection, wake func(context.Context, types.NamespacedName)) (*Hub, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package metrics has the controller's metrics for Prometheus.
+// Package metrics implements the controller's Prometheus metrics.
 package metrics
 
 import (
@@ -52,7 +52,7 @@ type Collector struct {
 	missing     int                        // number of missing policies; negative if unknown
 }
 
-// buckets reach from some milliseconds, for a handover, to a day.
+// buckets range from milliseconds to a day.
 var buckets = []float64{.05, .25, 1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 12 * 3600, 24 * 3600}
 
 // New returns an empty Collector.
@@ -81,8 +81,8 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 	}
 }
 
-// SetMissingPolicies sets how many of DistLock's policies are absent, differ or don't
-// compile. Before the first call, there is no such metric.
+// SetMissingPolicies sets the number of missing, modified or invalid policies. The metric is absent until the first
+// call.
 func (m *Collector) SetMissingPolicies(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -239,7 +239,7 @@ func (m *Collector) CountGivenUp(lock *v1alpha1.DistLock, reason string) {
 // CountRejection counts a Job update that another policy or webhook rejected.
 func (m *Collector) CountRejection() { m.rejections.Inc() }
 
-// CountConflict counts an error that is a conflict, and returns every error as it is.
+// CountConflict counts err if it is a conflict, and returns it unchanged.
 func (m *Collector) CountConflict(err error) error {
 	if apierrors.IsConflict(err) {
 		m.conflicts.Inc()

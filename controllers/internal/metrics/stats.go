@@ -30,7 +30,7 @@ type lockStats struct {
 
 type holdStats struct {
 	protocol.ObservedHold[time.Time]
-	object   types.UID // the Job or claim behind the hold; empty: none
+	object   types.UID // the hold's Job or claim, if any
 	acquired time.Time // on the granting process's clock
 	waited   time.Time // when the wait started; zero if unknown
 	lease    time.Duration
@@ -220,7 +220,7 @@ func (m *Collector) forgetLock(o client.Object) {
 	}
 }
 
-// WaitsSince returns when a Job or claim joined the queue, according to what is stored in it.
+// WaitsSince returns the stored time at which a Job or claim joined the queue.
 func WaitsSince(o client.Object) time.Time {
 	if claim, ok := o.(*v1alpha1.LockClaim); ok {
 		return request.FromClaim(claim).Since

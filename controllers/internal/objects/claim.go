@@ -14,8 +14,8 @@ func ClaimIsGranted(c *v1alpha1.LockClaim, token int64) bool {
 	return c.Status.FencingToken == token && meta.IsStatusConditionTrue(c.Status.Conditions, v1alpha1.GrantedCondition)
 }
 
-// ClaimIsLost reports whether a claim has lost its hold: its status has a token, and the
-// lock has no such hold, although this version of the lock is not older than the grant.
+// ClaimIsLost reports whether a claim's status has a token for which the lock, at a version no older than the grant,
+// has no hold.
 func ClaimIsLost(c *v1alpha1.LockClaim, lock *v1alpha1.DistLock) bool {
 	token := c.Status.FencingToken
 	if token == 0 || lock.Status.FencingToken < token {

@@ -104,15 +104,14 @@ func SetPodHold(job *batchv1.Job, token, slots string) (ops JobPatch) {
 	return ops
 }
 
-// MarkPodsGated sets the label that puts a Job's pods under the policies. The template already has
-// the labels of the generated selector.
+// MarkPodsGated adds the gated label to a Job's pod template, which already has its selector's labels.
 func MarkPodsGated(job *batchv1.Job) PatchOp {
 	return Set("/spec/template/metadata/labels/"+pointerEscape.Replace(v1alpha1.GatedLabel), v1alpha1.GatedValue(request.LockOf(job)))
 }
 
 var pointerEscape = strings.NewReplacer("~", "~0", "/", "~1")
 
-// SameForPatch reports whether the tests of a patch have the same result for both Jobs.
+// SameForPatch reports whether the tests of a patch give the same result for both Jobs.
 func SameForPatch(a, b *batchv1.Job) bool {
 	return jobstate.Of(a) == jobstate.Of(b) && (a.Status.StartTime == nil) == (b.Status.StartTime == nil) &&
 		equality.Semantic.DeepEqual(a.Status.Conditions, b.Status.Conditions) && slices.Equal(TestUnchanged(a, true), TestUnchanged(b, true))

@@ -1,5 +1,4 @@
-// Package policies watches DistLock's admission policies. Without them, Jobs start although
-// they don't hold their lock.
+// Package policies watches DistLock's admission policies, without which Jobs would start without their lock.
 package policies
 
 import (
@@ -44,7 +43,7 @@ type Watch struct {
 	checked bool
 	faults  []string
 	webhook bool      // the webhook is configured
-	served  bool      // this Kubernetes has the kinds of the gate's policies, and they are watched
+	served  bool      // whether this Kubernetes serves the gate's policy kinds
 	upgrade sync.Once // advises once to stop using the webhook
 }
 
@@ -78,7 +77,7 @@ func NewWatch(ctx context.Context, mgr ctrl.Manager, o Options) (*Watch, error) 
 	return p, mgr.Add(p)
 }
 
-// observe watches policies of these kinds, and rings both bells when one changes.
+// observe watches the given kinds, and notifies both signals of each change.
 func (p *Watch) observe(ctx context.Context, kinds []client.Object) error {
 	notify := func(obj any) {
 		if gone, ok := obj.(toolscache.DeletedFinalStateUnknown); ok {
@@ -125,8 +124,7 @@ func (p *Watch) Start(ctx context.Context) error {
 	}
 }
 
-// Check returns the faults of the policies, and the fingerprint of findFaults. The gate
-// works if either its policies or the webhook are as they must be.
+// Check returns the results of findFaults. The gate works if either its policies or its webhook are intact.
 func (p *Watch) Check(ctx context.Context) (faults []string, fingerprint string, err error) {
 	faults, fingerprint, err = findFaults(ctx, p.cluster, p.others)
 	if err != nil {
@@ -160,8 +158,8 @@ func (p *Watch) Check(ctx context.Context) (faults []string, fingerprint string,
 	return append(faults, byWebhook...), fingerprint, nil
 }
 
-// gateIsServed reports whether this Kubernetes has the kinds of the gate's policies. An
-// upgrade of the cluster may bring them. From then on, they are watched.
+// gateIsServed reports whether the API server serves the gate's policy kinds, and starts watching them once it does,
+// as after a cluster upgrade.
 func (p *Watch) gateIsServed(ctx context.Context) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -209,8 +207,8 @@ func (p *Watch) report(ctx context.Context, faults []string) {
 
 func errFaulty(faults []string) error { return errors.New(strings.Join(faults, "; ")) }
 
-// Ready is a healthz.Checker. It fails while a policy is missing, differs or doesn't compile, or
-// while this replica's sweep fails.
+// Ready is a healthz.Checker. It fails while a policy is missing, modified or invalid, or while the adoption scan
+// fails.
 //
 // After the first check, it passes if the webhook is configured. An unready replica leaves the webhook's Service,
 // which would turn any policy change, including an upgrade, into the rejection of all gated Jobs.
@@ -232,7 +230,7 @@ func (p *Watch) Ready(*http.Request) error {
 // Signal is a notification channel that coalesces pending notifications.
 type Signal chan struct{}
 
-// NewSignal returns a Bell that has not rung yet.
+// NewSignal returns a Signal with no pending notification.
 func NewSignal() Signal { return make(Signal, 1) }
 
 // Notify wakes the receiver without blocking.

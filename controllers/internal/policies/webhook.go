@@ -11,8 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 )
 
-// webhookFaults does the same as findFaults, for the webhook that is the gate before
-// Kubernetes 1.36.
+// webhookFaults is like findFaults for the webhook gate.
 func webhookFaults(ctx context.Context, cluster client.Reader, namespace string) (faults []string, fingerprint string, err error) {
 	want, err := policy.Webhooks(namespace)
 	if err != nil {

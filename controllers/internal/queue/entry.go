@@ -43,7 +43,7 @@ type Entry struct {
 	Finding     Finding
 }
 
-// Phase is how far the watch showed a Job or claim to be.
+// Phase is the observed lifecycle stage of a Job or claim.
 type Phase int
 
 const (

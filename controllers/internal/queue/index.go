@@ -27,7 +27,7 @@ type lockEntries struct {
 	waiting   []*Entry                       // in queue order
 	multiLock []*Entry                       // multi-lock waiters, in queue order
 	needCheck map[types.UID]struct{}         // entries that every decision must check
-	groups    map[string]sets.Set[types.UID] // by Contender.Group
+	groups    map[string]sets.Set[types.UID] // by Entry.Group
 }
 
 // NewIndex returns an empty Index.
@@ -80,7 +80,7 @@ func (l *lockEntries) store(e Entry) {
 	}
 }
 
-// queueOf returns those among whom a Job or claim waits.
+// queueOf returns the queue that an entry belongs to.
 func (l *lockEntries) queueOf(e *Entry) *[]*Entry {
 	if e.Locks != "" {
 		return &l.multiLock

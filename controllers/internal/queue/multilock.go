@@ -32,8 +32,8 @@ func (l *lockEntries) unstartedMultiLock(n int) (found []Entry) {
 	return found
 }
 
-// MultiLockWaitersIn returns all waiting multi-lock requests of a namespace, in an order on which all
-// replicas agree. Seen can't break ties, because it differs after a restart.
+// MultiLockWaitersIn returns the waiting multi-lock requests of a namespace, in an order on which all replicas agree.
+// FirstVersion can't break ties, because it changes with a restart.
 func (s *Index) MultiLockWaitersIn(namespace string) []Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,8 +47,7 @@ func (r *Reconciler) apply(ctx context.Context, d *decision) (time.Duration, err
 	return splitStale(append(errs, r.deleteEndedClaims(ctx, d)...))
 }
 
-// splitStale separates the errors that only mean that a Job has changed since it was
-// read. For these it returns when to try again.
+// splitStale separates ErrStale from other errors, and converts it to a retry delay.
 func splitStale(errs []error) (time.Duration, error) {
 	var again time.Duration
 	var others []error
@@ -72,15 +71,15 @@ func (r *Reconciler) confirmHold(ctx context.Context, d *decision, h v1alpha1.Ho
 			return "", fmt.Errorf("proving that %s holds DistLock %s: %w", h.Owner, d.Key, err)
 		}
 	}
-	if lock.UID != d.Stored.UID || !holdsUnrevoked(lock, h.Owner, h.FencingToken) {
+	if lock.UID != d.Stored.UID || !hasActiveHold(lock, h.Owner, h.FencingToken) {
 		return "", ErrStale
 	}
 	return r.confirmHoldAtHub(ctx, d, h)
 }
 
-// holdsUnrevoked reports whether an owner has the hold with this token, and the hold was
+// hasActiveHold reports whether an owner has the hold with this token, and the hold was
 // not revoked.
-func holdsUnrevoked(lock *v1alpha1.DistLock, owner string, token int64) bool {
+func hasActiveHold(lock *v1alpha1.DistLock, owner string, token int64) bool {
 	h, holds := protocol.State{Status: lock.Status}.Hold(owner)
 	return holds && h.FencingToken == token && h.RevokeTime == nil
 }

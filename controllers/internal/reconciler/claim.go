@@ -43,7 +43,7 @@ func (r *Reconciler) findClaim(ctx context.Context, l *load, ref *v1alpha1.Objec
 	return claim, err
 }
 
-// liveClaim does the same for a claim.
+// liveClaim reads the referenced claim from the API server. It returns nil if the claim is gone.
 func (r *Reconciler) liveClaim(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (*v1alpha1.LockClaim, error) {
 	claim := &v1alpha1.LockClaim{}
 	if found, err := r.findLive(ctx, namespace, ref, claim); err != nil || !found {

@@ -17,10 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// claimDeletionGrace is how long after the end of a leased hold its holder has to delete the
-// LockClaim. After that, the controller does it. The controller itself tries for as long to
-// delete the claim of a stale hold. After that, it writes into the claim's status that the
-// hold has ended.
+// claimDeletionGrace is how long a client has to delete its claim after a leased hold has ended, before the controller
+// does. It is also how long the controller retries a rejected deletion before it marks the claim as lost.
 const claimDeletionGrace = 10 * time.Second
 
 // expiredClaim is a claim to delete unless it is renewed first.
@@ -29,7 +27,7 @@ type expiredClaim struct {
 	Why string
 }
 
-// findExpiredClaims finds the claims that have to be renewed, and were not.
+// findExpiredClaims finds the renewable claims that have expired.
 func (r *Reconciler) findExpiredClaims(s *snapshot) {
 	for _, c := range queue.ByUID(s.Claims) {
 		if c.Spec.RenewSeconds == nil || protocol.IsPause(c) {
@@ -72,9 +70,8 @@ func (r *Reconciler) deleteEndedClaims(ctx context.Context, d *decision) (errs [
 	return errs
 }
 
-// deleteClaimFirst deletes the claim of a hold that is stale or has ended. The hold itself
-// ends later: the deletion wakes the reconciler, which finds no claim that could join the
-// queue again.
+// deleteClaimFirst deletes the claim of a stale or ended hold. The next reconcile ends the hold, once the claim can no
+// longer rejoin the queue.
 //
 // A deletion can't be conditional on the lock's version, so a live read first verifies that the hold was not renewed.
 // If admission rejects the deletion, the claim's status records the end of the hold, which keeps it out of the queue.

@@ -22,11 +22,11 @@ const PollInterval = 5 * time.Second
 // MaxBackoff is the maximum retry delay, and so bounds the recovery from an API server outage.
 const MaxBackoff = 10 * time.Second
 
-// Cluster has what the controller needs to reach the cluster.
+// Cluster holds the controller's clients and clock.
 type Cluster struct {
 	// Client reads from a cache that reflects this process's own writes.
 	Client client.Client
-	// Live reads at the API server.
+	// Live reads from the API server.
 	Live client.Reader
 	// Clock provides wall time for stored timestamps, and monotonic time for durations.
 	Clock clock.PassiveClock
@@ -36,7 +36,7 @@ type Cluster struct {
 	Elected <-chan struct{}
 }
 
-// Leads reports whether this replica leads.
+// Leads reports whether this replica is the leader.
 func (c *Cluster) Leads() bool {
 	select {
 	case <-c.Elected:
@@ -67,7 +67,7 @@ func (r *Reconciler) crd(ctx context.Context) (*metav1.PartialObjectMetadata, er
 	return crd, r.Live.Get(ctx, types.NamespacedName{Name: "distlocks." + v1alpha1.GroupVersion.Group}, crd)
 }
 
-// Identity returns a name for this cluster that no other one has: the uid of DistLock's CRD.
+// ClusterID returns a unique name for this cluster: the UID of the DistLock CRD.
 func (r *Reconciler) ClusterID(ctx context.Context) (string, error) {
 	crd, err := r.crd(ctx)
 	if err != nil {

@@ -37,7 +37,7 @@ func (r *Reconciler) addTimedOut(ctx context.Context, l *load) error {
 		l.recheckAfter(next.Sub(now) + time.Millisecond)
 	}
 	for _, entry := range due {
-		if r.postpones(l, entry) {
+		if r.shouldDefer(l, entry) {
 			continue
 		}
 		request, err := r.requestOf(ctx, l, entry)
@@ -141,7 +141,7 @@ func (r *Reconciler) deleteScheduledRun(ctx context.Context, d *decision, job *b
 // endJob makes the Job controller mark a Job as Failed or Complete, which requires a start time. The Job gets no pod,
 // even if it is resumed.
 func (r *Reconciler) endJob(ctx context.Context, job *batchv1.Job, how batchv1.JobConditionType, reason, message string) error {
-	serverTime, err := r.Server.Time(ctx) // a Job that starts after it has ended never ends
+	serverTime, err := r.Server.Time(ctx) // a Job that is started after its end would never finish
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func isUnanswered(c *v1alpha1.LockClaim, now time.Time) bool {
 type hubSnapshot struct {
 	*hub.Hub                                    // nil for a local lock or an unknown hub
 	Err       error                             // why the hub is unavailable, or nil
-	Claims    map[types.UID]*v1alpha1.LockClaim // by the Job or claim here for which it stands
+	Claims    map[types.UID]*v1alpha1.LockClaim // by the UID of the local Job or claim
 	confirmed map[types.UID]*v1alpha1.LockClaim // claims whose grant was confirmed after their requester was read
 	unrenewed map[types.UID]time.Duration       // by UID at the hub: the time since the last renewal
 	stops     map[string]string                 // why the hub stops each holder

@@ -25,7 +25,7 @@ func (r *Reconciler) PatchJob(ctx context.Context, job *batchv1.Job, ops objects
 	return r.handlePatchError(ctx, job, r.Client.Patch(ctx, job.DeepCopy(), ops, patchOptions(job)))
 }
 
-// patchJobStatus does the same for the status of a Job.
+// patchJobStatus is like PatchJob for the status subresource.
 func (r *Reconciler) patchJobStatus(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
 	return r.handlePatchError(ctx, job, r.Client.Status().Patch(ctx, job.DeepCopy(), ops, &client.SubResourcePatchOptions{PatchOptions: *patchOptions(job)}))
 }
@@ -35,7 +35,7 @@ func patchOptions(job *batchv1.Job) *client.PatchOptions {
 	return &client.PatchOptions{DisableReadYourWritesConsistency: job.Labels[v1alpha1.GatedLabel] == ""}
 }
 
-// handlePatchError finds out why a patch failed, if it did.
+// handlePatchError classifies the error of a patch.
 func (r *Reconciler) handlePatchError(ctx context.Context, job *batchv1.Job, err error) error {
 	if apierrors.IsInvalid(err) {
 		// The API server reports a failed test and an admission rejection in the same way.

@@ -22,7 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// countingInterval is how long until a Job is judged again whose pod the Job controller has yet to count.
+// countingInterval is how often a Job with an uncounted pod is rechecked.
 const countingInterval = time.Second
 
 // checkPods reports whether a hold has ended. ended is the result if no check is needed.
@@ -101,7 +101,7 @@ func (r *Reconciler) podsOfDeletedJobEnded(ctx context.Context, l *load, job typ
 	return ended, err
 }
 
-// liveJobState returns the verdict on a Job that includes its uncounted pods, from live reads.
+// liveJobState returns a Job's state, including its uncounted pods, from live reads.
 func (r *Reconciler) liveJobState(ctx context.Context, job *batchv1.Job) (protocol.JobState, error) {
 	pods, err := r.podsOf(ctx, job.Namespace, job.UID, fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed)), 0)
 	if err != nil {

@@ -36,8 +36,7 @@ func (r *Reconciler) requeueRevokedJob(ctx context.Context, d *decision, job *ba
 	return err
 }
 
-// awaitCounting fails with gather.ErrStale if stopping a revoked Job now could discard work that has
-// already succeeded.
+// awaitCounting returns ErrStale if stopping a revoked Job now could discard work that has already succeeded.
 func (r *Reconciler) awaitCounting(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold) error {
 	if jobstate.Of(job).Token == "" && jobstate.Of(job).Stopped {
 		return nil // it has never had a pod

@@ -83,7 +83,7 @@ func (r *Reconciler) requestOfDeletedJob(ctx context.Context, l *load, entry que
 	return r.blockingRequest(l, owner, entry.Ref()), nil
 }
 
-// podsOfJobWithoutHoldEnded does the same for a deleted Job that has no hold.
+// podsOfJobWithoutHoldEnded is like podsOfDeletedJobEnded for a Job without a hold.
 func (r *Reconciler) podsOfJobWithoutHoldEnded(ctx context.Context, l *load, entry queue.Entry) (ended bool, err error) {
 	if entry.MayCreatePods() && entry.Finding != queue.HoldEnded {
 		ended, err = r.podsOfDeletedJobEnded(ctx, l, entry.UID, r.Tracker.Job(entry.UID).Started)

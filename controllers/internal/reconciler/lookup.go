@@ -18,8 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// ErrStale means that a Job or lock has changed since it was read, or can't be changed
-// yet. Read it again and decide again.
+// ErrStale means that a Job or lock has changed since it was read, or can't be changed yet. The caller must read and
+// decide again.
 var ErrStale = errors.New("it changed meanwhile")
 
 // maxCacheLag is how long a read waits for the cache to reflect this process's writes before it uses the API server.
@@ -72,7 +72,7 @@ func canExist(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
 		len(validation.IsDNS1123Label(protocol.NamespaceOf(ref, lockNamespace))) == 0
 }
 
-// findLive reads an object at the API server, and reports whether it exists with this uid.
+// findLive reads the referenced object from the API server, and reports whether it exists.
 func (r *Reconciler) findLive(ctx context.Context, namespace string, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	namespace = protocol.NamespaceOf(ref, namespace)
 	err := r.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, o)

@@ -50,8 +50,8 @@ func (r *Reconciler) findParent(ctx context.Context, l *load) error {
 	return nil
 }
 
-// createKey creates a requested per-key lock and gathers its facts. If the key limit or the API server,
-// for example through a quota, rejects the lock, it stays missing and is retried soon.
+// createKey creates a requested per-key lock and returns its snapshot. If the key limit or the API server rejects it,
+// the lock stays missing and is retried soon.
 func (r *Reconciler) createKey(ctx context.Context, s snapshot) (snapshot, error) {
 	if full := r.Keys.Admit(s.Key); full != nil {
 		s.Remedy = cannotCreate + full.Error()

@@ -158,7 +158,7 @@ func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Dura
 		d.Blocker, afterDiagnosis = r.findBlocker(ctx, d)
 		afterHubReport = r.reporter.HubState(d.view())
 	}
-	if r.reporter.PauseChanged(d.view()) {
+	if r.reporter.ReportPauseChange(d.view()) {
 		r.Wake(d.Key) // to report it to all waiters
 	}
 	r.Metrics.RecordDecision(metrics.Decision{

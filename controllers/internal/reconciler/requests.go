@@ -36,7 +36,7 @@ func (r *Reconciler) loadRequests(ctx context.Context, l *load) error {
 		return err
 	}
 	for _, entry := range r.Index.NeedingCheck(l.Key) {
-		if r.postpones(l, entry) {
+		if r.shouldDefer(l, entry) {
 			continue
 		}
 		if _, err := r.requestOf(ctx, l, entry); err != nil {
@@ -126,8 +126,8 @@ func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
 // create those, and each report is a write that the lock's next handover would wait for.
 const maxBarred = 2
 
-// postpones reports whether to leave a waiter to a later reconcile, which it schedules.
-func (r *Reconciler) postpones(l *load, entry queue.Entry) bool {
+// shouldDefer reports whether to leave a waiter to a later reconcile, which it schedules.
+func (r *Reconciler) shouldDefer(l *load, entry queue.Entry) bool {
 	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Finding != queue.NoFinding || r.allows(l, entry) {
 		return false
 	}

@@ -11,16 +11,16 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// ServerClock is the API server's clock: the local one, and the difference between the two. It
-// is safe for concurrent use.
+// ServerClock estimates the API server's time from the local clock and a measured offset. It is safe for concurrent
+// use.
 type ServerClock struct {
 	local  clock.PassiveClock
 	client *http.Client
 	url    string
 
-	mu    sync.Mutex
-	ahead time.Duration // how much the server's clock is ahead of the local one
-	asked time.Time     // local time of the last query; zero if none
+	mu        sync.Mutex
+	ahead     time.Duration // how much the server's clock is ahead of the local one
+	queriedAt time.Time     // local time of the last query; zero if none
 }
 
 // offsetLifetime is how long a measured clock offset is trusted, because either clock can be reset.
@@ -39,7 +39,7 @@ func NewServerClock(local clock.PassiveClock, config *rest.Config, client *http.
 func (c *ServerClock) Now() (now time.Time, fresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.local.Now().Add(c.ahead), !c.asked.IsZero() && c.local.Since(c.asked) < offsetLifetime
+	return c.local.Now().Add(c.ahead), !c.queriedAt.IsZero() && c.local.Since(c.queriedAt) < offsetLifetime
 }
 
 // Time returns the API server's time, and queries the server if the estimate is stale.
@@ -67,7 +67,7 @@ func (c *ServerClock) Ask(ctx context.Context) (time.Time, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.asked = c.local.Now()
-	c.ahead = now.Sub(c.asked)
+	c.queriedAt = c.local.Now()
+	c.ahead = now.Sub(c.queriedAt)
 	return now, nil
 }

@@ -16,8 +16,7 @@ import (
 // idleLocksPerSecond limits the cleanup of locks without waiters after their holder's session has ended.
 const idleLocksPerSecond = 100
 
-// SessionIndex is the index of cached locks by the uids of the sessions that their holds are
-// bound to.
+// SessionIndex indexes the cached locks by the UIDs of their holders' sessions.
 const SessionIndex = "distlock-session"
 
 // SessionsOf returns the uids of the sessions that a lock's holds are bound to.

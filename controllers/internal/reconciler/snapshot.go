@@ -153,7 +153,7 @@ func (r *Reconciler) observeLock(lock *v1alpha1.DistLock) {
 			continue
 		}
 		r.Index.MarkHoldEnded(key, uid)
-		if _, there := r.Index.Find(key, uid); !there {
+		if _, indexed := r.Index.Find(key, uid); !indexed {
 			r.reported.Forget(uid) // an event may have been recorded after the Job's deletion
 		}
 	}

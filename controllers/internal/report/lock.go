@@ -46,8 +46,8 @@ func (r *Reporter) reportBlocker(v View, e protocol.Effects) {
 	}
 }
 
-// PauseChanged reports on the lock that it was paused or resumed. It returns whether that is news.
-func (r *Reporter) PauseChanged(v View) bool {
+// ReportPauseChange records an event when a lock is paused or resumed, and reports whether it did.
+func (r *Reporter) ReportPauseChange(v View) bool {
 	switch {
 	case v.State.Missing:
 		return false

@@ -9,7 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// View is what a report needs of one reconcile.
+// View is the part of a reconcile that reports need.
 type View struct {
 	Key types.NamespacedName
 	// Lock is the lock after the decision, and State the one before it.

@@ -15,9 +15,8 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-// NewInformer is for cache.Options. Its informers leave out the objects of other namespaces. The objects of a
-// namespace that enters or leaves appear to be added or deleted. The controller never believes a deletion
-// without a live read.
+// NewInformer is for cache.Options. Its informers omit the objects outside the scope. The objects of a namespace that
+// enters or leaves appear to be added or deleted. The controller confirms every deletion with a live read.
 func (s *Scope) NewInformer(source toolscache.ListerWatcher, kind runtime.Object, resync time.Duration, indexers toolscache.Indexers) toolscache.SharedIndexInformer {
 	f := &filter{Scope: s, source: toolscache.ToListerWatcherWithContext(source), kind: kind, changed: make(chan struct{}, 1)}
 	f.included, f.incomplete = map[string]bool{}, sets.New[string]()

@@ -1,4 +1,4 @@
-// Package tracker remembers what this process saw of locks and Jobs, and when.
+// Package tracker records when this process observed changes to locks and Jobs.
 package tracker
 
 import (
@@ -26,7 +26,7 @@ type Tracker struct {
 	retried         map[types.UID]time.Time
 	members         map[string]memberStatus // by namespace
 	endedSince      map[types.UID]time.Time
-	recentlyDeleted []types.UID // Jobs that were not finished when they were deleted, the latest at the end
+	recentlyDeleted []types.UID // Jobs that were deleted before they finished, oldest first
 }
 
 type lockState struct {
@@ -43,18 +43,18 @@ type lockState struct {
 
 type holdState struct {
 	protocol.ObservedHold[time.Time]
-	object    types.UID // the Job, claim or session behind the hold; empty: none
+	object    types.UID // the hold's Job, claim or session, if any
 	revoked   time.Time // when it was first seen to be revoked
 	multiLock bool
 	pinned    v1alpha1.PinnedRequest // kept if an older version drops it from the lock
 }
 
-// blockerState is what keeps the next in the queue from getting the lock.
+// blockerState describes what blocks the head of the queue.
 type blockerState struct {
-	name  string
-	first time.Time
-	why   string
-	asked time.Time // when why was found out
+	name        string
+	first       time.Time
+	why         string
+	explainedAt time.Time // when why was computed
 }
 
 // New returns an empty Tracker.
@@ -138,8 +138,7 @@ func (t *Tracker) IsOutdated(l *v1alpha1.DistLock) bool {
 	return objects.VersionOf(l) < t.lock(l.UID).newest
 }
 
-// HoldAge returns for how long a hold was seen without a renewal, and for how long it was
-// seen at all.
+// HoldAge returns the time since a hold's last observed renewal, and since it was first observed.
 func (t *Tracker) HoldAge(lock types.UID, owner string) (unchanged, held time.Duration) {
 	seen, ok := t.lock(lock).holds[owner]
 	if !ok {
@@ -149,7 +148,7 @@ func (t *Tracker) HoldAge(lock types.UID, owner string) (unchanged, held time.Du
 	return now.Sub(seen.Changed), now.Sub(seen.First)
 }
 
-// RevokedFor returns for how long a hold was seen to be revoked.
+// RevokedFor returns the time since a hold's revocation was observed.
 func (t *Tracker) RevokedFor(lock types.UID, owner string) time.Duration {
 	return t.since(t.lock(lock).holds[owner].revoked)
 }
@@ -159,12 +158,12 @@ func (t *Tracker) Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest {
 	return t.lock(lock).holds[owner].pinned
 }
 
-// CooldownAge returns for how long the present closedSeconds has been seen.
+// CooldownAge returns the time since the current closedSeconds was first observed.
 func (t *Tracker) CooldownAge(lock types.UID) time.Duration {
 	return t.since(t.lock(lock).cooldown.First)
 }
 
-// WaitingCountAge returns for how long the present status.waiting has been seen.
+// WaitingCountAge returns the time since the current status.waiting was first observed.
 func (t *Tracker) WaitingCountAge(lock types.UID) time.Duration {
 	return t.since(t.lock(lock).countSince)
 }
@@ -203,7 +202,7 @@ func (t *Tracker) ObserveBlocker(lock types.UID, name string) (lasted time.Durat
 	if name == "" {
 		return 0, "", 0
 	}
-	return t.clock.Since(seen.blocker.first), seen.blocker.why, t.clock.Since(seen.blocker.asked)
+	return t.clock.Since(seen.blocker.first), seen.blocker.why, t.clock.Since(seen.blocker.explainedAt)
 }
 
 // ExplainBlocker caches the explanation of the current blocker.
@@ -211,6 +210,6 @@ func (t *Tracker) ExplainBlocker(lock types.UID, why string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	seen := t.locks[lock]
-	seen.blocker.why, seen.blocker.asked = why, t.clock.Now()
+	seen.blocker.why, seen.blocker.explainedAt = why, t.clock.Now()
 	t.locks[lock] = seen
 }

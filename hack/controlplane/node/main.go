@@ -1,6 +1,5 @@
-// Command node is kubelet and kube-scheduler in one binary: it runs the one it is
-// called by the name of. It is apart from the control plane since only the
-// end-to-end tests have real nodes.
+// Command node combines kubelet and kube-scheduler in one binary, selected by its name. It is separate from the
+// control plane because only the end-to-end tests need it.
 package main
 
 import (
@@ -10,12 +9,11 @@ import (
 	"path/filepath"
 
 	"k8s.io/component-base/cli"
-	scheduler "k8s.io/kubernetes/cmd/kube-scheduler/app"
-	kubelet "k8s.io/kubernetes/cmd/kubelet/app"
-
 	_ "k8s.io/component-base/logs/json/register"
 	_ "k8s.io/component-base/metrics/prometheus/clientgo"
 	_ "k8s.io/component-base/metrics/prometheus/version"
+	scheduler "k8s.io/kubernetes/cmd/kube-scheduler/app"
+	kubelet "k8s.io/kubernetes/cmd/kubelet/app"
 )
 
 func main() {

@@ -1,6 +1,5 @@
-// Command older is kube-apiserver and kube-controller-manager of an earlier version of
-// Kubernetes in one binary: it runs the one it is called by the name of. Which version,
-// the module file says that it is built with. etcd and kubectl are those of the newest.
+// Command older combines kube-apiserver and kube-controller-manager of an older Kubernetes version in one binary,
+// selected by its name. The module file determines the version. etcd and kubectl come from the newest version.
 package main
 
 import (

@@ -1,6 +1,5 @@
-// Command revisions creates the data folder of a new etcd. Its revisions, and so the
-// resourceVersions of the cluster on it, begin above a number. Usage: revisions FOLDER
-// NUMBER.
+// Command revisions creates an etcd data directory whose revisions, and so resourceVersions, start above a number.
+// Usage: revisions DIRECTORY NUMBER.
 package main
 
 import (
@@ -42,8 +41,7 @@ func run(args []string) error {
 	return db.Close()
 }
 
-// compactedUpTo writes that everything before a revision was compacted. If an etcd finds
-// nothing later, it goes on from there.
+// compactedUpTo records a compaction at a revision, from which an empty etcd continues.
 func compactedUpTo(tx *bbolt.Tx, revision int64) error {
 	meta, err := tx.CreateBucketIfNotExists([]byte("meta"))
 	if err != nil {

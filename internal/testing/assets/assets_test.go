@@ -204,10 +204,10 @@ func TestInstall_ConcurrentRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	waits, told := io.Pipe()
+	waits, lastReport := io.Pipe()
 	locked := make(chan error)
 	go func() {
-		unlock, err := c.lock(t.Context(), told)
+		unlock, err := c.lock(t.Context(), lastReport)
 		if err == nil {
 			unlock()
 		}

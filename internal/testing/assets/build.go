@@ -16,11 +16,11 @@ import (
 
 // build compiles the programs into part. The servers share one binary, which each name links to.
 func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
-	if err := borrow(ctx, part, log, controlPlane, c.what.borrowed); err != nil {
+	if err := linkPrograms(ctx, part, log, controlPlane, c.what.borrowed); err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintf(log, "assets: building %s from Go modules; the result is cached\n", strings.Join(c.what.names, ", "))
-	p := &progress{log: log, begun: time.Now()}
+	p := &progress{log: log, startTime: time.Now()}
 	listed, err := c.run(ctx, p, "list", "-buildvcs=false", "-deps", c.what.pkg)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
 		switch {
 		case name == c.what.folder(), slices.Contains(c.what.borrowed, name):
 			continue
-		case slices.Contains(c.what.apart, name):
+		case slices.Contains(c.what.standalone, name):
 			err = compile(name, "k8s.io/kubernetes/cmd/"+name)
 		default:
 			err = os.Symlink(c.what.folder(), filepath.Join(part, name))
@@ -54,11 +54,11 @@ func (c *cache) addEtcd(ctx context.Context, part string, log io.Writer) error {
 	if !slices.Contains(c.what.names, "etcd") {
 		return nil
 	}
-	return borrow(ctx, part, log, etcd, etcd.names)
+	return linkPrograms(ctx, part, log, etcd, etcd.names)
 }
 
-// borrow links programs of another set into part. The links are hard, so the cache can be moved.
-func borrow(ctx context.Context, part string, log io.Writer, from programs, names []string) error {
+// linkPrograms links programs of another set into part. The links are hard, so the cache can be moved.
+func linkPrograms(ctx context.Context, part string, log io.Writer, from programs, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
@@ -78,8 +78,7 @@ func borrow(ctx context.Context, part string, log io.Writer, from programs, name
 	return nil
 }
 
-// ldflags returns the flags that leave out the tables for debuggers and set the version.
-// Discovery, `kubectl version` and the user agents show it.
+// ldflags returns linker flags that strip debug information and set the version.
 func (c *cache) ldflags() string {
 	numbers := strings.SplitN(strings.TrimPrefix(c.version, "v"), ".", 3)
 	stamps := []string{"-s", "-w"}
@@ -108,7 +107,7 @@ func (c *cache) run(ctx context.Context, p *progress, args ...string) ([]byte, e
 	}
 	var last []string
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {
-		p.see(lines.Text())
+		p.recordLine(lines.Text())
 		if last = append(last, lines.Text()); len(last) > 20 {
 			last = last[1:]
 		}
@@ -119,37 +118,37 @@ func (c *cache) run(ctx context.Context, p *progress, args ...string) ([]byte, e
 	return out.Bytes(), nil
 }
 
-// progress prints a line now and then from the output of `go build -v`.
+// progress prints periodic progress from the output of `go build -v`.
 type progress struct {
 	log        io.Writer
-	begun      time.Time
-	told       time.Time
+	startTime  time.Time
+	lastReport time.Time
 	total      int // packages
 	compiled   int // that were not in the build cache
 	downloaded int // modules
 }
 
-// tellEvery is how often it prints a line.
-const tellEvery = 10 * time.Second
+// reportInterval is how often it prints a line.
+const reportInterval = 10 * time.Second
 
-func (p *progress) see(line string) {
+func (p *progress) recordLine(line string) {
 	switch {
 	case strings.HasPrefix(line, "go: downloading "):
 		p.downloaded++
 	case !strings.Contains(line, " "): // with -v, this is the import path of a package that is compiled
 		p.compiled++
 	}
-	if time.Since(p.told) < tellEvery {
+	if time.Since(p.lastReport) < reportInterval {
 		return
 	}
-	p.told = time.Now()
+	p.lastReport = time.Now()
 	_, _ = fmt.Fprintln(p.log, p)
 }
 
-// String returns a text such as "assets: 42 % (1147 of 2730 packages, 5m20s)". go doesn't
-// report packages that are in the build cache. So the percentage may jump.
+// String returns a text such as "assets: 42 % (1147 of 2730 packages, 5m20s)". go does not report cached packages, so
+// the percentage can jump.
 func (p *progress) String() string {
-	elapsed := time.Since(p.begun).Round(time.Second)
+	elapsed := time.Since(p.startTime).Round(time.Second)
 	if p.total == 0 {
 		return fmt.Sprintf("assets: downloading modules (%d, %s)", p.downloaded, elapsed)
 	}

@@ -17,19 +17,18 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// cache is a folder of programs under DISTLOCK_CACHE. Its name depends on everything that
-// decides what is in it. It is filled under another name, and then renamed. So it is either
-// complete or not there.
+// cache is a directory of programs under DISTLOCK_CACHE, named after all its inputs. It is filled under a temporary
+// name and renamed, so it is never incomplete.
 type cache struct {
 	what    programs
 	root    string // DISTLOCK_CACHE
-	tree    string // the top of this source tree
-	source  string // the folder of the module that is built
+	tree    string // the root of the source tree
+	source  string // the directory of the module to build
 	version string // of Kubernetes, such as v1.37.2
 	digest  string // of what they are built from
 }
 
-// openCache must be called inside the source tree, which says the version.
+// openCache must be called inside the source tree, which determines the version.
 func openCache(what programs) (*cache, error) {
 	root, err := cacheRoot()
 	if err != nil {
@@ -62,8 +61,7 @@ func openCache(what programs) (*cache, error) {
 	return c, nil
 }
 
-// cacheRoot returns DISTLOCK_CACHE. By default, this is the folder "distlock" in the user's
-// cache folder.
+// cacheRoot returns DISTLOCK_CACHE, which defaults to "distlock" in the user's cache directory.
 func cacheRoot() (string, error) {
 	if given := os.Getenv("DISTLOCK_CACHE"); given != "" {
 		if !filepath.IsAbs(given) {
@@ -82,8 +80,7 @@ func cacheRoot() (string, error) {
 	return filepath.Join(base, "distlock"), nil
 }
 
-// Root returns the top of DistLock's source tree: the working directory, or a folder above
-// it.
+// Root returns the root of the source tree, which is the working directory or one of its ancestors.
 func Root() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -117,8 +114,7 @@ func (c *cache) folder() string {
 		fmt.Sprintf("%s-%s-%s-%s", c.version, runtime.GOOS, runtime.GOARCH, c.digest))
 }
 
-// lock waits until no other process fills this folder, and then locks it. The lock ends
-// when the process ends, even if it is killed.
+// lock takes an exclusive file lock on the directory, which is released when the process exits.
 func (c *cache) lock(ctx context.Context, log io.Writer) (unlock func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(c.folder()), 0o755); err != nil {
 		return nil, fmt.Errorf("creating the cache: %w; set DISTLOCK_CACHE to a writable directory", err)
@@ -127,15 +123,15 @@ func (c *cache) lock(ctx context.Context, log io.Writer) (unlock func(), err err
 	if err != nil {
 		return nil, fmt.Errorf("locking the cache: %w", err)
 	}
-	told := false
+	lastReport := false
 	err = wait.PollUntilContextCancel(ctx, 200*time.Millisecond, true, func(context.Context) (bool, error) {
 		err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if err == nil || !errors.Is(err, syscall.EWOULDBLOCK) {
 			return true, err
 		}
-		if !told {
+		if !lastReport {
 			_, _ = fmt.Fprintln(log, "assets: waiting for another process to install the "+c.what.name)
-			told = true
+			lastReport = true
 		}
 		return false, nil
 	})
@@ -170,7 +166,7 @@ func (c *cache) fill(ctx context.Context, from Source, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, left := range parts { // killed runs have left these; nobody uses them, because the folder is locked
+	for _, left := range parts { // left by killed runs; the lock proves that they are unused
 		_ = os.RemoveAll(left)
 	}
 	part, err := os.MkdirTemp(filepath.Dir(c.folder()), filepath.Base(c.folder())+".part-")
@@ -179,7 +175,7 @@ func (c *cache) fill(ctx context.Context, from Source, log io.Writer) error {
 	}
 	defer func() { _ = os.RemoveAll(part) }()
 
-	begun := time.Now()
+	startTime := time.Now()
 	if err := c.installer(from)(ctx, part, log); err != nil {
 		return err
 	}
@@ -194,11 +190,11 @@ func (c *cache) fill(ctx context.Context, from Source, log io.Writer) error {
 	if err := errors.Join(os.WriteFile(filepath.Join(part, originFile), origin, 0o644), os.Chmod(part, 0o755)); err != nil {
 		return err
 	}
-	_ = os.RemoveAll(c.folder()) // if this is there, somebody has removed a part of it by hand
+	_ = os.RemoveAll(c.folder()) // it exists only if it was partly deleted
 	if err := os.Rename(part, c.folder()); err != nil {
 		return fmt.Errorf("moving the %s into the cache: %w", c.what.name, err)
 	}
-	_, _ = fmt.Fprintf(log, "assets: %s ready after %s\n", c.what.name, time.Since(begun).Round(time.Second))
+	_, _ = fmt.Fprintf(log, "assets: %s ready after %s\n", c.what.name, time.Since(startTime).Round(time.Second))
 	return nil
 }
 

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// reachTimeout is how long to wait for the answer whether releases can be downloaded.
-	// So a machine without internet begins to build within seconds.
-	reachTimeout = 5 * time.Second
-	// downloadTimeout is for everything that is downloaded, about 200 MB.
+	// probeTimeout limits the check for access to release downloads, so that an offline machine starts building within
+	// seconds.
+	probeTimeout = 5 * time.Second
+	// downloadTimeout limits the whole download, about 200 MB.
 	downloadTimeout = 15 * time.Minute
 )
 
@@ -52,7 +52,7 @@ func releaseOf(program, version string) string {
 }
 
 func reachable(ctx context.Context, url string) error {
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	body, err := get(ctx, url)
 	if err != nil {
@@ -61,8 +61,7 @@ func reachable(ctx context.Context, url string) error {
 	return body.Close()
 }
 
-// fetchVerified downloads url to path and makes it executable. It first compares it with
-// the SHA-256 that is published beside it.
+// fetchVerified downloads url to path, verifies its published SHA-256, and makes it executable.
 func fetchVerified(ctx context.Context, url, path string) error {
 	sum, err := get(ctx, url+".sha256")
 	if err != nil {

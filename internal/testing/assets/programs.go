@@ -27,16 +27,16 @@ type programs struct {
 
 	conda string // the pinned version on conda-forge; empty if there is none
 
-	module   string   // the module below hack/controlplane that pins and builds them; empty if there is none
-	pkg      string   // their package in that module
-	borrowed []string // programs that a source build takes from the newest control plane
-	apart    []string // short-lived programs, built as separate binaries to start faster
+	module     string   // the module below hack/controlplane that pins and builds them; empty if there is none
+	pkg        string   // their package in that module
+	borrowed   []string // programs that a source build takes from the newest control plane
+	standalone []string // short-lived programs, built as separate binaries to start faster
 }
 
 var (
 	controlPlane = programs{
 		name: "control plane", names: Names, checked: []string{"kube-apiserver", "etcd"}, released: Names[1:],
-		module: ".", pkg: ".", apart: []string{"kubectl"},
+		module: ".", pkg: ".", standalone: []string{"kubectl"},
 	}
 	node = programs{
 		name: "node", names: []string{"kubelet", "kube-scheduler"}, checked: []string{"kubelet"}, released: []string{"kubelet", "kube-scheduler"},
@@ -54,22 +54,22 @@ const newestOnConda = "1.34"
 
 // controlPlanes pins the versions that Options.Kubernetes can select.
 var controlPlanes = map[string]programs{
-	"1.32": onConda("v1.32.3"),
-	"1.33": onConda("v1.33.4"),
-	"1.34": onConda("v1.34.3"),
-	"1.35": inModule("older"),
+	"1.32": installedFromConda("v1.32.3"),
+	"1.33": installedFromConda("v1.33.4"),
+	"1.34": installedFromConda("v1.34.3"),
+	"1.35": builtFromModule("older"),
 	Newest: controlPlane,
 }
 
-func onConda(release string) programs {
+func installedFromConda(release string) programs {
 	p := controlPlane
 	p.conda, p.module = release, ""
 	return p
 }
 
-func inModule(module string) programs {
+func builtFromModule(module string) programs {
 	p := controlPlane
-	p.module, p.borrowed, p.apart = module, []string{"etcd", "kubectl"}, nil
+	p.module, p.borrowed, p.standalone = module, []string{"etcd", "kubectl"}, nil
 	return p
 }
 
@@ -92,7 +92,7 @@ func candidates(kubernetes string) ([]programs, error) {
 		kubernetes, strings.Join(slices.Sorted(maps.Keys(controlPlanes)), ", "))
 }
 
-// Missing returns those of Names that are not executable files in the directory.
+// Missing returns the Names that are not executable files in the directory.
 func Missing(dir string) []string { return controlPlane.missing(dir) }
 
 // folder returns the name of the set's directory in the cache.

@@ -20,8 +20,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-// patience is how long anything in the browser may take.
-const patience = 4 * time.Minute
+// operationTimeout limits each browser operation.
+const operationTimeout = 4 * time.Minute
 
 // programs are the names of Chromium in the PATH.
 var programs = []string{"chromium", "chromium-browser", "google-chrome"}
@@ -42,16 +42,16 @@ func Start(t *testing.T) *Browser {
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--hide-scrollbars",
 	}
 	if os.Getuid() == 0 {
-		flags = append(flags, "--no-sandbox") // Chromium refuses to start as root with one
+		flags = append(flags, "--no-sandbox") // Chromium's sandbox does not work as root
 	}
 	cmd := exec.CommandContext(t.Context(), program, flags...)
 	// Chromium sets FC_FONTATIONS after it has started its threads. If the variable is new, glibc
 	// reallocates the environment, and a concurrent getenv crashes the browser.
 	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+libraries, "FC_FONTATIONS=1")
-	said, err := os.Create(filepath.Join(t.TempDir(), "errors")) // much that does no harm
+	said, err := os.Create(filepath.Join(t.TempDir(), "errors")) // it logs many harmless errors
 	fail(t, err)
 	cmd.Stderr = said
-	cmd.ExtraFiles = []*os.File{fromUs, toUs} // 3 and 4 for the browser
+	cmd.ExtraFiles = []*os.File{fromUs, toUs} // file descriptors 3 and 4
 	running, err := process.Start(cmd)
 	fail(t, err)
 	t.Cleanup(func() { running.Kill(); _, _ = commands.Close(), answers.Close() })
@@ -61,7 +61,7 @@ func Start(t *testing.T) *Browser {
 	return &Browser{b}
 }
 
-// find returns the program, and where its libraries are.
+// find returns the paths of the program and its libraries.
 func find(t *testing.T) (program, libraries string) {
 	t.Helper()
 	for _, name := range programs {

@@ -25,7 +25,7 @@ func (b *Browser) Open(t *testing.T, url string) *Page {
 // Eval returns the value of a JavaScript script, awaiting it if it is a promise.
 func (p *Page) Eval(t *testing.T, script string) any {
 	t.Helper()
-	done, err := proto.RuntimeEvaluate{Expression: script, AwaitPromise: true, ReturnByValue: true}.Call(p.rod.Timeout(patience))
+	done, err := proto.RuntimeEvaluate{Expression: script, AwaitPromise: true, ReturnByValue: true}.Call(p.rod.Timeout(operationTimeout))
 	fail(t, err)
 	if done.ExceptionDetails != nil {
 		t.Fatalf("%s: %v", script, &rod.EvalError{RuntimeExceptionDetails: done.ExceptionDetails})
@@ -36,7 +36,7 @@ func (p *Page) Eval(t *testing.T, script string) any {
 // Until waits until a JavaScript expression is true.
 func (p *Page) Until(t *testing.T, expression string) {
 	t.Helper()
-	err := p.rod.Timeout(patience / 2).Wait(rod.Eval("() => { try { return Boolean(" + expression + ") } catch { return false } }"))
+	err := p.rod.Timeout(operationTimeout / 2).Wait(rod.Eval("() => { try { return Boolean(" + expression + ") } catch { return false } }"))
 	if err != nil {
 		t.Fatalf("waiting for %s: %v; the page shows:\n%s", expression, err, p.Eval(t, "document.body?.innerText"))
 	}

@@ -1,9 +1,7 @@
-// Package caretaker cleans up after this process, even if it is killed by SIGKILL. It kills
-// everything that the process has started, and what that has started, and removes folders.
+// Package caretaker kills this process's descendants and removes its directories when it exits, even after SIGKILL.
 //
-// It is a shell that outlives the process. It knows what to kill by a variable in the
-// environment, so a process can't escape it with a group or session of its own. This needs
-// /proc. On systems other than Linux, only folders are removed.
+// The caretaker is a shell that outlives the process. It identifies descendants by an environment variable, so a new
+// process group or session does not hide them. This requires /proc; other systems only remove directories.
 package caretaker
 
 import (
@@ -19,8 +17,7 @@ import (
 //go:embed caretaker.sh
 var script string
 
-// variable has the names of this process's caretaker, of its parent's, of that one's
-// parent's and so on.
+// variable lists the caretakers of this process and of its ancestors.
 const variable = "DISTLOCK_CARETAKERS"
 
 // start starts the caretaker of this process. It returns the file to which the names of
@@ -41,20 +38,17 @@ var start = sync.OnceValues(func() (*os.File, error) {
 	return folders, os.Setenv(variable, os.Getenv(variable)+mark)
 })
 
-// Watch makes the caretaker kill everything that this process starts from now on, when this
-// process has ended. It knows these processes by their environment. If a command has
-// another environment, add Mark to it.
+// Watch makes the caretaker kill all later descendants of this process when it exits. Add Mark to a command that does
+// not inherit the environment.
 func Watch() error {
 	_, err := start()
 	return err
 }
 
-// Mark returns the entry of the environment by which the caretaker knows a process. Call
-// Watch first.
+// Mark returns the environment entry that identifies a descendant. Call Watch first.
 func Mark() string { return variable + "=" + os.Getenv(variable) }
 
-// Remove makes the caretaker remove a folder, if it is still there when this process has
-// ended.
+// Remove makes the caretaker remove a directory when this process exits.
 func Remove(folder string) error {
 	folders, err := start()
 	if err == nil {

@@ -18,7 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// tokenLifetime is how long service account tokens are valid. Nothing here runs longer.
+// tokenLifetime is the lifetime of service account tokens, which exceeds that of any test.
 const tokenLifetime = 24 * time.Hour
 
 // Config returns a copy of the admin's configuration, without a rate limit.
@@ -32,8 +32,7 @@ func (c *Cluster) KubeconfigIn(namespace, path string) error {
 	return writeKubeconfig(path, c.config, namespace)
 }
 
-// ServiceAccountConfig returns a configuration with the access of a service account. It is
-// valid for a day. The service account must exist.
+// ServiceAccountConfig returns a configuration for an existing service account, which is valid for a day.
 func (c *Cluster) ServiceAccountConfig(ctx context.Context, namespace, name string) (*rest.Config, error) {
 	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
 		ExpirationSeconds: ptr.To(int64(tokenLifetime.Seconds())),
@@ -47,8 +46,8 @@ func (c *Cluster) ServiceAccountConfig(ctx context.Context, namespace, name stri
 	return config, nil
 }
 
-// ServiceAccountKubeconfig returns the path of a kubeconfig with the same access. Its
-// current namespace is that of the service account.
+// ServiceAccountKubeconfig is like ServiceAccountConfig, but returns the path of a kubeconfig for the account's
+// namespace.
 func (c *Cluster) ServiceAccountKubeconfig(ctx context.Context, namespace, name string) (string, error) {
 	config, err := c.ServiceAccountConfig(ctx, namespace, name)
 	if err != nil {
@@ -58,8 +57,7 @@ func (c *Cluster) ServiceAccountKubeconfig(ctx context.Context, namespace, name 
 	return path, writeKubeconfig(path, config, namespace)
 }
 
-// Kubectl runs kubectl as the admin, and returns its standard output. If it fails, the
-// error has its standard error.
+// Kubectl runs kubectl as the administrator, and returns its standard output. An error includes its standard error.
 func (c *Cluster) Kubectl(ctx context.Context, args ...string) ([]byte, error) {
 	return c.kubectl(ctx, nil, args...)
 }

@@ -1,17 +1,13 @@
-// Package cluster starts a Kubernetes control plane on loopback, for tests, for the demo
-// and for `make up`. etcd, kube-apiserver and kube-controller-manager are child processes.
-// Package podrunner does the work of a node.
+// Package cluster starts a Kubernetes control plane on loopback, for tests, the demo and `make up`. etcd,
+// kube-apiserver and kube-controller-manager run as child processes, and package podrunner acts as the node.
 //
-// Tests that only need an API server use controller-runtime's envtest, with the same
-// programs (env.MainOnAPIServer). The others can't use it. It starts no
-// kube-controller-manager, so no Job gets a pod, and no object is garbage collected. And
-// its parts can't be killed, paused or restarted one by one.
+// Tests that need only an API server use envtest with the same programs (env.MainOnAPIServer). envtest has no
+// kube-controller-manager, and so no pods or garbage collection, and its components can't be killed, paused or
+// restarted individually.
 //
-// The parts have the same identities as in a cluster made with kubeadm: the controllers
-// have their own service accounts, and the pod runner is system:node and
-// system:kube-scheduler. So RBAC and admission policies treat them as on a real cluster.
-// Only the admission plugin ServiceAccount is off: pods need no service account, and get no
-// token. With the option Scheduler, it is on, and real nodes may join (package node).
+// The components have the same identities as with kubeadm, so RBAC and admission policies treat them as on a real
+// cluster. The pod runner is system:node and system:kube-scheduler. The ServiceAccount admission plugin is off, unless
+// the option Scheduler lets real nodes join (package node).
 package cluster
 
 import (
@@ -40,17 +36,14 @@ const NodeName = "local"
 // nanoseconds.
 const Nanoseconds = 1_766_000_000_000_000_000
 
-// Options are the options of Start. The zero value starts everything.
+// Options configures Start. The zero value starts every component.
 type Options struct {
-	// Dir is the folder for data, keys, logs and kubeconfigs. It is created if there is
-	// none. If an earlier cluster has left it, its data is used again. By default, it is a
-	// temporary folder, which is removed by Stop or, if this process is killed, by the next
-	// Start.
+	// Dir is the directory for data, keys, logs and kubeconfigs. It is created if needed, and existing data is reused.
+	// The default is a temporary directory, which Stop or, after a crash, the next Start removes.
 	Dir string
-	// Assets is the folder with the programs; by default, what assets.Find returns.
+	// Assets is the directory of the programs. The default comes from assets.Find.
 	Assets string
-	// Log receives one line for each step; with nil, there are none. The parts write their
-	// own logs to Dir/logs.
+	// Log receives one line per step, and may be nil. Components log to Dir/logs.
 	Log io.Writer
 
 	// EtcdArgs, APIServerArgs and ControllerManagerArgs are added after the flags that are
@@ -64,15 +57,15 @@ type Options struct {
 	PodSeed uint64
 	// Fsync makes etcd wait for the disk after each write, as on a real cluster.
 	Fsync bool
-	// Scheduler is the folder with a kube-scheduler (assets.EnsureNode). With it, real
-	// nodes can join the control plane, which starts without a node.
+	// Scheduler is the directory of a kube-scheduler (assets.EnsureNode). With it, the control plane starts without a
+	// node, and real nodes can join.
 	Scheduler string
-	// NoControllerManager and NoPods leave out a part.
+	// NoControllerManager and NoPods omit a component.
 	NoControllerManager, NoPods bool
 }
 
-// Cluster is a running control plane. Its parts can be stopped, paused and started again.
-// ControllerManager, Scheduler and Pods are nil if they were left out.
+// Cluster is a running control plane, whose components can be stopped, paused and restarted. ControllerManager,
+// Scheduler and Pods are nil if they were omitted.
 type Cluster struct {
 	Etcd, APIServer, ControllerManager, Scheduler *Component
 	Pods                                          *podrunner.Runner
@@ -90,11 +83,9 @@ type Cluster struct {
 	client    kubernetes.Interface
 }
 
-// Start starts a control plane. It returns when the API server is ready, the controllers
-// work and the node is there: after about six seconds. If it fails, it leaves nothing
-// running. ctx is only for the start: the cluster runs until Stop, or until this process
-// ends. On Linux, this is true even if the process is killed. On other systems, the cluster
-// then goes on.
+// Start starts a control plane, and returns when its API server, controllers and node are ready. After an error,
+// nothing is left running. ctx applies only to startup: the cluster runs until Stop or until this process exits. Only
+// on Linux does it also end if the process is killed.
 func Start(ctx context.Context, o Options) (*Cluster, error) {
 	c, err := prepare(ctx, o)
 	if err != nil {
@@ -106,7 +97,7 @@ func Start(ctx context.Context, o Options) (*Cluster, error) {
 	return c, nil
 }
 
-// prepare creates everything that the parts need before they start.
+// prepare creates the files that the components need.
 func prepare(ctx context.Context, o Options) (*Cluster, error) {
 	c := &Cluster{dir: o.Dir, assets: o.Assets, log: o.Log, options: o}
 	if c.log == nil {
@@ -176,7 +167,7 @@ func (c *Cluster) prepareIn(ctx context.Context, o Options) error {
 	return err
 }
 
-// components returns the parts in the order in which they start.
+// components returns the components in startup order.
 func (c *Cluster) components() []*Component {
 	return slices.DeleteFunc([]*Component{c.Etcd, c.APIServer, c.ControllerManager, c.Scheduler},
 		func(part *Component) bool { return part == nil })
@@ -214,10 +205,9 @@ func (c *Cluster) startPods(ctx context.Context, seed uint64) error {
 	return err
 }
 
-// Stop stops everything, the API server before etcd. The processes of pods are killed, and
-// their objects stay as they are in etcd. If the folder is temporary, there is nothing to
-// keep: all parts are killed, because an API server with open watches takes long to end, and
-// the folder is removed. A second call does nothing.
+// Stop stops all components, the API server before etcd. Pod processes are killed, and their objects are kept. With a
+// temporary directory, it kills the components instead of waiting for open watches, and removes the directory. It is
+// idempotent.
 func (c *Cluster) Stop() error {
 	if c.Pods != nil {
 		c.Pods.Stop()
@@ -232,8 +222,7 @@ func (c *Cluster) Stop() error {
 	return c.temporary.Remove()
 }
 
-// Wait returns nil when ctx ends. If a part ends by itself, it returns an error that names
-// the part.
+// Wait returns nil when ctx ends, or an error if a component exits.
 func (c *Cluster) Wait(ctx context.Context) error {
 	components := c.components()
 	ended := make(chan string, len(components))
@@ -251,7 +240,7 @@ func (c *Cluster) Wait(ctx context.Context) error {
 	}
 }
 
-// Dir returns the folder with data, keys, logs and kubeconfigs.
+// Dir returns the directory with data, keys, logs and kubeconfigs.
 func (c *Cluster) Dir() string { return c.dir }
 
 // server returns the address of the API server.

@@ -21,21 +21,20 @@ import (
 const (
 	// startTimeout is long, because the machine may be busy with a build.
 	startTimeout = 2 * time.Minute
-	// stopTimeout is how long a part has to stop in order before it is killed.
+	// stopTimeout is how long a component has to exit before it is killed.
 	stopTimeout = 15 * time.Second
-	// pollInterval is how often a part that starts is asked whether it is ready.
+	// pollInterval is the interval of readiness checks.
 	pollInterval = 50 * time.Millisecond
-	// answerTimeout is how long to wait for an answer to this. An API server that has just
-	// begun to listen may not answer a request for a minute.
-	answerTimeout = 5 * time.Second
+	// probeTimeout limits each readiness check, because a starting API server can leave a request unanswered for a
+	// minute.
+	probeTimeout = 5 * time.Second
 )
 
-// Component is one part of the control plane, running or not. Call only one of its methods
-// at a time.
+// Component is one process of the control plane. Its methods must not be called concurrently.
 type Component struct {
 	// Name is the name of its program.
 	Name string
-	// LogFile receives its output. That of earlier starts stays in it.
+	// LogFile receives its output, which is appended across restarts.
 	LogFile string
 
 	path  string
@@ -44,8 +43,8 @@ type Component struct {
 	child *process.Process
 }
 
-// NewComponent returns a program that runs beside a control plane, such as a kubelet. It is
-// ready when ready returns nil.
+// NewComponent returns a component that is not part of the control plane, such as a kubelet. It is ready when ready
+// returns nil.
 func NewComponent(path, logFile string, ready func(context.Context) error, args ...string) *Component {
 	return &Component{Name: filepath.Base(path), LogFile: logFile, path: path, args: args, ready: ready}
 }
@@ -75,7 +74,7 @@ func (c *Component) waitReady(ctx context.Context) error {
 		if c.child.Exited() {
 			return false, fmt.Errorf("exit code %d", c.child.ExitCode())
 		}
-		ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		last = c.ready(ctx)
 		return last == nil, nil
@@ -86,8 +85,7 @@ func (c *Component) waitReady(ctx context.Context) error {
 	return nil
 }
 
-// Stop stops the component in order or, if it takes too long, by force. If it isn't
-// running, Stop does nothing.
+// Stop stops the component gracefully, and kills it after a timeout. It is idempotent.
 func (c *Component) Stop() {
 	if c.child != nil {
 		c.child.Stop(stopTimeout)
@@ -101,13 +99,12 @@ func (c *Component) Kill() {
 	}
 }
 
-// Pause stops the component with SIGSTOP. Its connections stay open, and nothing answers.
-// Resume lets it go on.
+// Pause suspends the component with SIGSTOP until Resume. Its connections stay open.
 func (c *Component) Pause() error {
 	if err := c.signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	ctx := context.Background() // this takes no time
+	ctx := context.Background() // it does not block
 	return wait.PollUntilContextTimeout(ctx, pollInterval, startTimeout, true, func(ctx context.Context) (bool, error) {
 		state, err := exec.CommandContext(ctx, "ps", "-o", "stat=", "-p", strconv.Itoa(c.PID())).Output()
 		return bytes.HasPrefix(state, []byte("T")), err

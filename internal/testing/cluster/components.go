@@ -20,14 +20,12 @@ const ServiceAddress = "10.96.0.1"
 const (
 	// serviceRange has ServiceAddress as its first address.
 	serviceRange = "10.96.0.0/16"
-	// localServiceRange is for a cluster without real nodes. There, nobody answers on the
-	// address of a Service. The API server calls a webhook there, and must not reach a machine
-	// of the network that happens to have this address.
+	// localServiceRange is the Service range of a cluster without real nodes. It is on loopback, so that webhook calls
+	// to a Service can't reach another machine.
 	localServiceRange = "127.96.0.0/16"
 )
 
-// controllers has the controllers of kube-controller-manager that are needed without real
-// nodes: for Jobs and CronJobs, for deletion, and for RBAC and policies to take effect.
+// controllers lists the controllers needed without real nodes: those for Jobs, CronJobs, deletion, RBAC and policies.
 var controllers = []string{
 	"clusterrole-aggregation-controller",
 	"cronjob-controller",
@@ -62,7 +60,7 @@ func (c *Cluster) etcd(name, url string, args ...string) *Component {
 	return part
 }
 
-// EtcdURL returns the address of etcd, which asks for no credentials.
+// EtcdURL returns the address of etcd, which requires no credentials.
 func (c *Cluster) EtcdURL() string {
 	return "http://" + net.JoinHostPort(loopback, strconv.Itoa(c.etcdPort))
 }
@@ -81,7 +79,7 @@ func (c *Cluster) apiServer(log string, port int, etcd string, ready func(contex
 		"--service-account-issuer=https://kubernetes.default.svc",
 		"--service-account-key-file=" + c.pki.serviceAccountsFile(),
 		"--service-account-signing-key-file=" + c.pki.serviceAccountsFile(),
-		"--endpoint-reconciler-type=none", // nobody uses the Service here
+		"--endpoint-reconciler-type=none", // the kubernetes Service is unused
 		"--kubelet-preferred-address-types=InternalIP",
 	}
 	if c.options.Scheduler == "" {
@@ -117,7 +115,7 @@ func (c *Cluster) controllerManager(o Options) (*Component, error) {
 		"--secure-port=0",
 		"--kube-api-qps=500", "--kube-api-burst=1000", // with the defaults, 20 and 30, hundreds of Jobs would have to wait
 	}
-	return c.component("kube-controller-manager", c.controllersWork, args, o.ControllerManagerArgs), nil
+	return c.component("kube-controller-manager", c.checkControllers, args, o.ControllerManagerArgs), nil
 }
 
 func (c *Cluster) scheduler(o Options) (*Component, error) {
@@ -125,14 +123,13 @@ func (c *Cluster) scheduler(o Options) (*Component, error) {
 	if err != nil {
 		return nil, err
 	}
-	ready := func(context.Context) error { return nil } // nobody has to wait for it: a pod does
+	ready := func(context.Context) error { return nil } // pods wait for it instead
 	return NewComponent(filepath.Join(o.Scheduler, "kube-scheduler"), filepath.Join(c.dir, "logs", "kube-scheduler.log"), ready,
 		"--kubeconfig="+kubeconfig, "--leader-elect=false", "--secure-port=0"), nil
 }
 
-// controllersWork checks something that the controllers create. Without a port of their
-// own, they have no health endpoint.
-func (c *Cluster) controllersWork(ctx context.Context) error {
+// checkControllers checks for an object that the controllers create, because they serve no health endpoint.
+func (c *Cluster) checkControllers(ctx context.Context) error {
 	_, err := c.client.CoreV1().ServiceAccounts(metav1.NamespaceDefault).Get(ctx, "default", metav1.GetOptions{})
 	return err
 }

@@ -29,10 +29,9 @@ func (c *Cluster) NeedsWebhook() (bool, error) {
 	return !slices.ContainsFunc(served.APIResources, func(r metav1.APIResource) bool { return r.Kind == "MutatingAdmissionPolicy" }), nil
 }
 
-// reachWebhook changes the webhook's configuration so that it names a port of this machine,
-// because there are no Services here. The controller sees it there. Other documents stay as
-// they are.
-func (c *Cluster) reachWebhook(document []byte) ([]byte, error) {
+// localizeWebhook points the webhook configuration at a local port, because Services don't work here. Other documents are
+// unchanged.
+func (c *Cluster) localizeWebhook(document []byte) ([]byte, error) {
 	if !bytes.Contains(document, []byte("kind: MutatingWebhookConfiguration")) {
 		return document, nil
 	}

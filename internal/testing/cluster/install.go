@@ -8,9 +8,9 @@ import (
 	"regexp"
 )
 
-// elsewhere matches the kinds in config/default that run the controller in the cluster.
-// There is no image here, so the caller runs the controller as a process.
-var elsewhere = regexp.MustCompile(`(?m)^kind: (Deployment|Service)$`)
+// inClusterKinds matches the kinds in config/default that run the controller in the cluster. They are skipped, because the
+// caller runs it as a process.
+var inClusterKinds = regexp.MustCompile(`(?m)^kind: (Deployment|Service)$`)
 
 // Install applies config/default from the source tree, or config/older if Kubernetes needs
 // that, but not the controller's Deployment and Services. It returns when the CRDs are
@@ -29,7 +29,7 @@ func (c *Cluster) Install(ctx context.Context, tree string) error {
 	return c.InstallFrom(ctx, filepath.Join(tree, "config", folder))
 }
 
-// InstallFrom does the same with another folder.
+// InstallFrom is like Install for another directory.
 func (c *Cluster) InstallFrom(ctx context.Context, folder string) error {
 	manifests, err := c.Kubectl(ctx, "kustomize", folder)
 	if err != nil {
@@ -38,10 +38,10 @@ func (c *Cluster) InstallFrom(ctx context.Context, folder string) error {
 	separator := []byte("\n---\n")
 	var kept [][]byte
 	for document := range bytes.SplitSeq(manifests, separator) {
-		if elsewhere.Match(document) {
+		if inClusterKinds.Match(document) {
 			continue
 		}
-		if document, err = c.reachWebhook(document); err != nil {
+		if document, err = c.localizeWebhook(document); err != nil {
 			return fmt.Errorf("installing DistLock: %w", err)
 		}
 		kept = append(kept, document)

@@ -19,8 +19,7 @@ import (
 	"k8s.io/client-go/util/keyutil"
 )
 
-// validity is how long certificates are valid. A cluster is started again long before they
-// expire.
+// validity is the lifetime of certificates, which are replaced at each start.
 const validity = 365 * 24 * time.Hour
 
 // pki is a certificate authority, and the key that signs service account tokens. The
@@ -32,7 +31,7 @@ type pki struct {
 	ca  *x509.Certificate
 }
 
-// These are the files with which the parts are started.
+// The files that the components are started with.
 func (p *pki) caFile() string              { return filepath.Join(p.dir, "ca.crt") }
 func (p *pki) serverCertFile() string      { return filepath.Join(p.dir, "server.crt") }
 func (p *pki) serverKeyFile() string       { return filepath.Join(p.dir, "server.key") }

@@ -19,10 +19,8 @@ import (
 // AwaitPolicies returns when every change of an admission policy that was stored before the
 // call is in effect. This takes up to two seconds.
 //
-// The API server takes in policies a moment after they are stored, in the order in which
-// they were stored. It has one watch for each kind. So AwaitPolicies stores one more policy
-// of each kind, which affects nobody else, and tries until both are in effect. An older
-// Kubernetes has only validating policies.
+// The API server applies policies asynchronously, in order within each kind. AwaitPolicies therefore creates a probe
+// policy of each supported kind, and waits until they are in effect.
 func (c *Cluster) AwaitPolicies(ctx context.Context) error {
 	older, err := c.NeedsWebhook()
 	if err != nil {
@@ -37,7 +35,7 @@ func (c *Cluster) AwaitPolicies(ctx context.Context) error {
 	err = c.createProbe(ctx, probe)
 	if err == nil {
 		err = wait.PollUntilContextTimeout(ctx, pollInterval, startTimeout, true, func(ctx context.Context) (bool, error) {
-			return c.probeWorks(ctx, probe.name)
+			return c.isProbeEnforced(ctx, probe.name)
 		})
 	}
 	if err := errors.Join(err, c.deleteProbe(context.WithoutCancel(ctx), probe.name)); err != nil {
@@ -58,10 +56,9 @@ func (c *Cluster) awaitTypeChecks(ctx context.Context) error {
 	})
 }
 
-const refusal = "the policy probe is in effect"
+const probeMessage = "the policy probe is in effect"
 
-// policyProbe is a mutating policy that labels the ConfigMap with its name, and a
-// validating policy that refuses a ConfigMap with this label.
+// policyProbe is a mutating policy that labels one ConfigMap, and a validating policy that rejects that label.
 type policyProbe struct {
 	name       string
 	mutating   *admissionregistrationv1.MutatingAdmissionPolicy // nil if Kubernetes has no such policies
@@ -90,7 +87,7 @@ func newPolicyProbe(older bool) policyProbe {
 		validating: &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: meta, Spec: admissionregistrationv1.ValidatingAdmissionPolicySpec{
 			MatchConstraints: match,
 			Validations: []admissionregistrationv1.Validation{{
-				Expression: `!("labels" in object.metadata)`, Message: refusal,
+				Expression: `!("labels" in object.metadata)`, Message: probeMessage,
 				Reason: ptr.To(metav1.StatusReasonForbidden),
 			}},
 		}},
@@ -121,13 +118,12 @@ func (c *Cluster) createProbe(ctx context.Context, p policyProbe) error {
 	return errors.Join(mutating, mutatingBinding, validating, validatingBinding)
 }
 
-// probeWorks creates a ConfigMap as a dry run. It reports whether one policy has labelled
-// it, so that the other one refuses it.
-func (c *Cluster) probeWorks(ctx context.Context, name string) (bool, error) {
+// isProbeEnforced creates the ConfigMap as a dry run, and reports whether the probe rejected it.
+func (c *Cluster) isProbeEnforced(ctx context.Context, name string) (bool, error) {
 	_, err := c.client.CoreV1().ConfigMaps(metav1.NamespaceDefault).Create(ctx,
 		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
-	if apierrors.IsForbidden(err) { // by the probe, or because the API server doesn't know a policy yet
-		return strings.Contains(err.Error(), refusal), nil
+	if apierrors.IsForbidden(err) { // by the probe, or because a policy is not loaded yet
+		return strings.Contains(err.Error(), probeMessage), nil
 	}
 	return false, err
 }

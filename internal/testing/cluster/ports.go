@@ -11,13 +11,12 @@ import (
 
 const loopback = "127.0.0.1"
 
-// Ports are below the range that the kernel uses for outgoing connections (from 32768 on
-// Linux, and from 49152 elsewhere). So a part that was stopped for a while finds its port
-// free again.
+// Ports are below the kernel's ephemeral range (from 32768 on Linux, and 49152 elsewhere), so a restarted component
+// finds its port free.
 const firstPort, lastPort = 20000, 32000
 
-// FreePorts returns n different ports on which nobody listens. Somebody else could take one
-// before it is used. With twelve thousand ports, this is unlikely.
+// FreePorts returns n distinct unused ports. Another process could take one first, which is unlikely among twelve
+// thousand.
 func FreePorts(ctx context.Context, n int) ([]int, error) {
 	var ports []int
 	for range 1000 {

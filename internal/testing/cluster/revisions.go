@@ -11,8 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// BeginAbove creates etcd's data folder, if there is none. Its revisions begin above the
-// given one.
+// BeginAbove creates etcd's data directory, if it is missing, with revisions above the given one.
 func BeginAbove(ctx context.Context, data string, revision int64) error {
 	if _, err := os.Stat(data); !os.IsNotExist(err) {
 		return err

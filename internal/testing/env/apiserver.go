@@ -17,12 +17,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
-// MainOnAPIServer does the same as Main, for tests that need only etcd, an API server and
-// DistLock's CRDs. controller-runtime's envtest starts them. resourceVersions begin above
-// first.
+// MainOnAPIServer is like Main for tests that need only envtest's etcd and API server, and the CRDs. resourceVersions
+// start above first.
 func MainOnAPIServer(m *testing.M, first int64, setUp func(*rest.Config) error) (code int) {
 	suite.Prepare(m)
-	err := inFolder(func() error {
+	err := withTempDir(func() error {
 		e, err := apiServer(context.Background(), first)
 		if err != nil {
 			return err
@@ -52,7 +51,7 @@ func apiServer(ctx context.Context, first int64) (*envtest.Environment, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := temporary.New("distlock-etcd-") // this folder is removed when the process ends
+	data, err := temporary.New("distlock-etcd-") // removed when the process exits
 	if err != nil {
 		return nil, err
 	}

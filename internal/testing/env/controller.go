@@ -18,10 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
-// RunController runs the controller as a pod in its own namespace, from the template in its
-// Deployment. So if somebody deletes the namespace, the controller ends, and the deletion
-// waits for this. RunController returns when the pod is stored. If the controller runs
-// since an earlier test, it does nothing. The Env must have the option Pods.
+// RunController runs the controller as a pod from its Deployment's template, so that deleting its namespace stops it.
+// It returns once the pod is created, and does nothing if it already exists. The Env must have the option Pods.
 func (e *Env) RunController(t *testing.T) {
 	t.Helper()
 	kubeconfig, err := e.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
@@ -56,11 +54,10 @@ func (e *Env) RunController(t *testing.T) {
 	})
 }
 
-// ControllerProgram is a variable with the path of the controller's program, if it has been
-// built already. `make test` sets it.
+// ControllerProgram is the environment variable with the path of a prebuilt controller. `make test` sets it.
 const ControllerProgram = "DISTLOCK_TEST_CONTROLLER"
 
-// BuildController does the same for a test.
+// BuildController is like BuiltController, but fails the test on an error.
 func BuildController(t *testing.T) string {
 	t.Helper()
 	program, err := BuiltController()
@@ -70,19 +67,19 @@ func BuildController(t *testing.T) string {
 	return program
 }
 
-// BuiltController builds the controller's program once, and returns its path.
+// BuiltController builds the controller once, and returns its path.
 var BuiltController = sync.OnceValues(func() (string, error) {
 	if program := os.Getenv(ControllerProgram); program != "" {
 		return program, nil
 	}
-	folder, err := temporary.New("distlock-controller-") // this folder is removed when the process ends
+	folder, err := temporary.New("distlock-controller-") // removed when the process exits
 	if err != nil {
 		return "", err
 	}
 	return faults.BuildController(context.Background(), folder.Path, "-ldflags=-s -w")
 })
 
-// Root returns the top of the source tree.
+// Root returns the root of the source tree.
 func Root(t *testing.T) string {
 	t.Helper()
 	dir, err := assets.Root()

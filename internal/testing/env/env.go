@@ -1,5 +1,5 @@
-// Package env has what the integration tests share: each test binary has a control plane,
-// on which DistLock is installed, but not its controller.
+// Package env gives each integration test binary a control plane with DistLock's CRDs and policies, but without its
+// controller.
 package env
 
 import (
@@ -28,8 +28,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
-// patience is how long RBAC may take to take effect.
-const patience = time.Minute
+// rbacTimeout is how long to wait for RBAC changes to take effect.
+const rbacTimeout = time.Minute
 
 const pollInterval = 20 * time.Millisecond
 
@@ -40,7 +40,7 @@ type Env struct {
 	stopGate func() // nil after StopGate
 }
 
-// Scheme knows Kubernetes' types and DistLock's.
+// Scheme contains the Kubernetes and DistLock types.
 func Scheme() *runtime.Scheme {
 	s := runtime.NewScheme()
 	utilruntime.Must(clientgoscheme.AddToScheme(s))
@@ -48,14 +48,13 @@ func Scheme() *runtime.Scheme {
 	return s
 }
 
-// Main is for TestMain. It runs the tests of a package in an Env of their own, and returns
-// the exit code. By default, no pod runs, and tests do the work of the scheduler and the
-// kubelet. With the option Pods, the commands of pods run.
+// Main is for TestMain. It runs a package's tests in their own Env, and returns the exit code. Pods run only with the
+// option Pods; otherwise the tests act as scheduler and kubelet.
 func Main(m *testing.M, setUp func(context.Context, *Env) error, options ...func(*cluster.Options)) (code int) {
 	suite.Prepare(m)
 	log.SetLogger(logr.Discard()) // otherwise an API warning prints a stack trace
 	ctx := context.Background()
-	err := inFolder(func() error {
+	err := withTempDir(func() error {
 		e, err := Start(ctx, options...)
 		if err != nil {
 			return err
@@ -72,9 +71,8 @@ func Main(m *testing.M, setUp func(context.Context, *Env) error, options ...func
 	return code
 }
 
-// inFolder runs f with a temporary folder for everything that tests write. The folder is
-// removed when this process ends, even if it is killed.
-func inFolder(f func() error) error {
+// withTempDir runs f with a temporary directory for all test output, which is removed even if the process is killed.
+func withTempDir(f func() error) error {
 	folder, err := temporary.New("distlock-test-")
 	if err != nil {
 		return err
@@ -85,14 +83,14 @@ func inFolder(f func() error) error {
 	return errors.Join(f(), folder.Remove())
 }
 
-// Pods is an option that makes the commands of pods run.
+// Pods is an option that runs the commands of pods.
 func Pods(o *cluster.Options) { o.NoPods = false }
 
 // Nanoseconds is an option for resourceVersions far above 2^53, as on clusters where they
 // are the time in nanoseconds.
 func Nanoseconds(o *cluster.Options) { o.FirstRevision = cluster.Nanoseconds }
 
-// Start starts an Env for a test that needs one of its own. The test has to call Stop.
+// Start starts a dedicated Env. The test must call Stop.
 func Start(ctx context.Context, options ...func(*cluster.Options)) (*Env, error) {
 	tree, err := assets.Root()
 	if err != nil {
@@ -163,7 +161,7 @@ func (e *Env) awaitRBAC(ctx context.Context) error {
 		return err
 	}
 	var last error
-	err = wait.PollUntilContextTimeout(ctx, pollInterval, patience, true, func(ctx context.Context) (bool, error) {
+	err = wait.PollUntilContextTimeout(ctx, pollInterval, rbacTimeout, true, func(ctx context.Context) (bool, error) {
 		last = controller.List(ctx, &v1alpha1.DistLockList{})
 		return last == nil, nil
 	})
@@ -173,11 +171,10 @@ func (e *Env) awaitRBAC(ctx context.Context) error {
 	return nil
 }
 
-// Client returns a client with the admin's access. It can watch.
+// Client returns an administrator's client, which can watch.
 func (e *Env) Client() client.WithWatch { return e.client }
 
-// ControllerConfig returns a configuration with the access of the controller's service
-// account.
+// ControllerConfig returns a configuration for the controller's service account.
 func (e *Env) ControllerConfig(ctx context.Context) (*rest.Config, error) {
 	return e.ServiceAccountConfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 }

@@ -20,9 +20,8 @@ func ServeGateIfNeeded(ctx context.Context, c *cluster.Cluster) (stop func(), er
 	return ServeGate(ctx, c)
 }
 
-// ServeGate serves the gate's webhook, as a controller does, until stop is called. The
-// webhook must be configured on the control plane. ServeGate returns when Jobs are gated,
-// and stop returns when nobody listens any more.
+// ServeGate serves the gate's webhook, which must be configured, until stop is called. It returns once Jobs are gated,
+// and stop returns once the port is closed.
 func ServeGate(ctx context.Context, c *cluster.Cluster, change ...func(*gate.Server)) (stop func(), err error) {
 	config, err := c.ServiceAccountConfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-// Chart returns the folder of the Helm chart.
+// Chart returns the directory of the Helm chart.
 func Chart(t *testing.T) string {
 	t.Helper()
 	return filepath.Join(Root(t), "charts", "distlock")

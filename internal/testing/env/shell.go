@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// Commands returns the shell commands on a page that stand behind the comment `<!-- NAME:
-// run by … -->`. The path of the page is relative to the top of the tree.
+// Commands returns the shell block that follows the comment `<!-- NAME: run by … -->` on a page, whose path is
+// relative to the root.
 func Commands(t *testing.T, page, name string) string {
 	t.Helper()
 	commands, err := FindCommands(filepath.Join(Root(t), page), name)
@@ -23,7 +23,7 @@ func Commands(t *testing.T, page, name string) string {
 	return commands
 }
 
-// FindCommands does the same outside of a test.
+// FindCommands is like Commands, but returns an error.
 func FindCommands(path, name string) (string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -36,8 +36,8 @@ func FindCommands(path, name string) (string, error) {
 	return string(found[1]), nil
 }
 
-// Shell runs commands in a folder, as a user whose kubectl uses this control plane and
-// namespace. It returns what they print.
+// Shell runs commands in a directory, with kubectl configured for this control plane and namespace, and returns their
+// output.
 func (e *Env) Shell(t *testing.T, dir, namespace, script string) string {
 	t.Helper()
 	out, err := e.TryShell(t.Context(), t, dir, namespace, script)
@@ -47,7 +47,7 @@ func (e *Env) Shell(t *testing.T, dir, namespace, script string) string {
 	return out
 }
 
-// TryShell does the same for commands that may fail.
+// TryShell is like Shell, but returns an error.
 func (e *Env) TryShell(ctx context.Context, t *testing.T, dir, namespace, script string) (string, error) {
 	t.Helper()
 	folder, err := assets.Find(ctx)

@@ -19,7 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Admin does what administrators do, at random. It is safe for concurrent use.
+// Admin performs random administrative actions. It is safe for concurrent use.
 type Admin struct {
 	Client    client.Client
 	Namespace string
@@ -32,7 +32,7 @@ type Admin struct {
 // ErrNothing means that there was no object for the action.
 var ErrNothing = errors.New("nothing there")
 
-// Act does one of the actions below at random, if there is an object for it.
+// Act performs a random action, if it has an object to act on.
 func (a *Admin) Act(ctx context.Context) error {
 	do := []func(context.Context) error{a.DeleteJob, a.DeletePod, a.Revoke, a.Revoke}[a.Dice.UpTo(4)]
 	if err := do(ctx); !errors.Is(err, ErrNothing) {
@@ -41,7 +41,7 @@ func (a *Admin) Act(ctx context.Context) error {
 	return nil
 }
 
-// Revoke revokes a hold. It chooses Jobs more often than others.
+// Revoke revokes a random hold, preferring those of Jobs.
 func (a *Admin) Revoke(ctx context.Context) error { return a.count("revocations", a.revoke(ctx)) }
 
 // DeleteJob deletes a Job that waits or runs. Its pods are then deleted, too.
@@ -132,7 +132,7 @@ func (a *Admin) deletePod(ctx context.Context) error {
 	return a.Client.Delete(ctx, &running[a.Dice.UpTo(len(running))])
 }
 
-// String says what was done, and how often.
+// String lists the performed actions and their counts.
 func (a *Admin) String() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package faults has what tests need to break things: random numbers, a proxy on which
-// requests fail, and programs that are killed and started again.
+// Package faults provides fault injection for tests: seeded randomness, a failing proxy, and programs that are killed
+// and restarted.
 package faults
 
 import (
@@ -9,14 +9,13 @@ import (
 	"time"
 )
 
-// Dice are random numbers. The same seed gives the same numbers, if they are asked for in
-// the same order. They are safe for concurrent use.
+// Dice is a seeded random number generator. It is safe for concurrent use.
 type Dice struct {
 	mu   sync.Mutex
 	rand *rand.Rand
 }
 
-// NewDice returns different dice for each stream of a seed.
+// NewDice returns an independent generator for one stream of a seed.
 func NewDice(seed, stream uint64) *Dice { return &Dice{rand: rand.New(rand.NewPCG(seed, stream))} }
 
 // UpTo returns a number from 0 to n-1.

@@ -12,14 +12,13 @@ import (
 )
 
 const (
-	// restartAfter is how long it takes until a program that has ended is started again.
-	restartAfter = time.Second
-	// stopTime is how long it has to end in order.
-	stopTime = 10 * time.Second
+	// restartDelay is the delay before an exited program is restarted.
+	restartDelay = time.Second
+	// stopTimeout is how long the program has to exit gracefully.
+	stopTimeout = 10 * time.Second
 )
 
-// Program runs in a process of its own, and is started again whenever this ends. Its fields
-// may be changed until Keep is called.
+// Program is a child process that is restarted whenever it exits. Its fields may be changed until Keep is called.
 type Program struct {
 	Name string
 	// Path is the path of the program. LogFile receives its output.
@@ -41,11 +40,11 @@ func (p *Program) Keep(ctx context.Context) error {
 		again := false
 		select {
 		case <-proc.Done():
-			again = Pause(ctx, restartAfter)
+			again = Pause(ctx, restartDelay)
 		case <-ctx.Done():
 		}
 		if !again {
-			proc.Stop(stopTime)
+			proc.Stop(stopTimeout)
 			return nil
 		}
 	}
@@ -79,10 +78,10 @@ func (p *Program) Ended() int {
 // Kill sends SIGKILL.
 func (p *Program) Kill() { p.signal(syscall.SIGKILL) }
 
-// End asks the process to end, as an upgrade does.
+// End terminates the process gracefully, as an upgrade does.
 func (p *Program) End() { p.signal(syscall.SIGTERM) }
 
-// Freeze stops the process for a while, and lets it go on.
+// Freeze suspends the process for a period.
 func (p *Program) Freeze(ctx context.Context, d time.Duration) {
 	defer p.Halt()()
 	Pause(ctx, d)

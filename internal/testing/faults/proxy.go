@@ -27,15 +27,14 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
-// One in so many requests fails, and one in so many watches is cut or lags.
+// Fault rates, as one in N requests or watches.
 const (
 	oneRequestIn = 25
 	oneWatchIn   = 2
-	longestLag   = 5 * time.Second
+	maxLag       = 5 * time.Second
 )
 
-// Proxy is between clients and the API server. It makes requests fail, as if the API server
-// or the network had failed.
+// Proxy forwards requests to the API server, and injects server and network faults.
 type Proxy struct {
 	server    *httptest.Server
 	forward   *httputil.ReverseProxy
@@ -51,7 +50,7 @@ type Proxy struct {
 	counts map[string]int
 }
 
-// NewProxy starts a proxy. Requests fail from the beginning. Clients use their own tokens.
+// NewProxy starts a proxy with faults enabled. Clients use their own tokens.
 func NewProxy(config *rest.Config, d *Dice) (*Proxy, error) {
 	target, err := url.Parse(config.Host)
 	if err != nil {
@@ -66,7 +65,7 @@ func NewProxy(config *rest.Config, d *Dice) (*Proxy, error) {
 		Rewrite:        func(r *httputil.ProxyRequest) { r.SetURL(target) },
 		Transport:      transport,
 		FlushInterval:  -1,
-		ModifyResponse: p.spoilWatch,
+		ModifyResponse: p.disruptWatch,
 		ErrorLog:       log.New(io.Discard, "", 0),
 	}
 	p.server = httptest.NewUnstartedServer(p)
@@ -76,10 +75,10 @@ func NewProxy(config *rest.Config, d *Dice) (*Proxy, error) {
 	return p, nil
 }
 
-// StayStandby makes sure that no client of the proxy becomes the leader.
+// StayStandby prevents the proxy's clients from becoming the leader.
 func (p *Proxy) StayStandby() { p.noLeases.Store(true) }
 
-// Calm stops the faults, or starts them again. Late requests may still come.
+// Calm disables or enables the faults. Delayed requests may still arrive.
 func (p *Proxy) Calm(calm bool) { p.calm.Store(calm) }
 
 // AwaitLate returns when all late requests have been sent.
@@ -95,8 +94,7 @@ func (p *Proxy) Stop() {
 // Address returns the host and port of the proxy.
 func (p *Proxy) Address() string { return p.server.Listener.Addr().String() }
 
-// Kubeconfig writes a copy of a kubeconfig with another address: the proxy's own, or that
-// of something in front of it.
+// Kubeconfig writes a copy of a kubeconfig with a different server address.
 func (p *Proxy) Kubeconfig(direct, copied, address string) error {
 	k, err := clientcmd.LoadFromFile(direct)
 	if err != nil {
@@ -121,7 +119,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// fail lets a request fail in one of several ways.
+// fail injects a random fault into a request.
 func (p *Proxy) fail(w http.ResponseWriter, r *http.Request) {
 	faults := []string{"429", "500", "503", "cut before", "cut after", "late reply", "late request"}
 	if r.Method == http.MethodPut {
@@ -146,7 +144,7 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request) {
 		_ = p.detached(r)(0)
 		panic(http.ErrAbortHandler)
 	case "late reply":
-		Pause(r.Context(), p.dice.Duration(3*time.Second)) // wait before the request is forwarded, so that it is late
+		Pause(r.Context(), p.dice.Duration(3*time.Second)) // delay the request
 		p.forward.ServeHTTP(w, r)
 	case "late request":
 		send, delay := p.detached(r), p.dice.Duration(20*time.Second)
@@ -155,7 +153,7 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// detached returns a function that sends the request later, even if its client is gone.
+// detached returns a function that sends the request later, even if its client has disconnected.
 func (p *Proxy) detached(r *http.Request) func(after time.Duration) error {
 	body, err := io.ReadAll(r.Body)
 	ctx := context.WithoutCancel(r.Context())
@@ -176,8 +174,8 @@ func (p *Proxy) detached(r *http.Request) func(after time.Duration) error {
 	}
 }
 
-// spoilWatch cuts a watch after a while, or makes it lag.
-func (p *Proxy) spoilWatch(r *http.Response) error {
+// disruptWatch cuts or delays a watch.
+func (p *Proxy) disruptWatch(r *http.Response) error {
 	if !isWatch(r.Request) || p.calm.Load() || !p.dice.OneIn(oneWatchIn) {
 		return nil
 	}
@@ -189,7 +187,7 @@ func (p *Proxy) spoilWatch(r *http.Response) error {
 		return nil
 	}
 	p.count("watch that lags")
-	r.Body = &laggingBody{r.Body, p, r.Request.Context(), time.Now().Add(longestLag)}
+	r.Body = &laggingBody{r.Body, p, r.Request.Context(), time.Now().Add(maxLag)}
 	return nil
 }
 
@@ -204,7 +202,7 @@ func (b endingBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// laggingBody now and then returns events only seconds later. In between, it catches up.
+// laggingBody occasionally delays watch events by several seconds.
 type laggingBody struct {
 	io.ReadCloser
 	proxy *Proxy
@@ -215,8 +213,8 @@ type laggingBody struct {
 func (b *laggingBody) Read(to []byte) (int, error) {
 	n, err := b.ReadCloser.Read(to)
 	if time.Now().After(b.next) {
-		Pause(b.ctx, b.proxy.dice.Duration(longestLag))
-		b.next = time.Now().Add(b.proxy.dice.Duration(10 * longestLag))
+		Pause(b.ctx, b.proxy.dice.Duration(maxLag))
+		b.next = time.Now().Add(b.proxy.dice.Duration(10 * maxLag))
 	}
 	return n, err
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// These are metrics of a replica.
+// Metrics of a replica.
 const (
 	LeadsMetric      = "leader_election_master_status"
 	GoroutinesMetric = "go_goroutines"
@@ -25,14 +25,13 @@ const (
 	HeapMetric       = "go_memstats_heap_inuse_bytes"
 )
 
-// Replica is the controller as users run it.
+// Replica is a controller process.
 type Replica struct {
 	Program
 	metrics string // the address of its metrics
 }
 
-// BuildController builds the controller of this source tree into a folder, with flags of go
-// build. It returns its path.
+// BuildController builds the controller into a directory with the given go build flags, and returns its path.
 func BuildController(ctx context.Context, dir string, flags ...string) (string, error) {
 	root, err := assets.Root()
 	if err != nil {
@@ -74,7 +73,7 @@ func Leader(ctx context.Context, replicas []*Replica) *Replica {
 	return nil
 }
 
-// Gauges returns the value of each series. A metric's name alone also stands for its first series.
+// Gauges returns the value of each series. A bare metric name maps to its first series.
 func (r *Replica) Gauges(ctx context.Context) (map[string]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -29,13 +29,13 @@ const HubName = "main"
 // account is the service account of a member at the hub.
 const account = "distlock"
 
-// Options are the options of Start.
+// Options configures Start.
 type Options struct {
-	// Members has the names of the clusters apart from the hub.
+	// Members lists the clusters other than the hub.
 	Members []string
 	// Controller is the path of the controller's program.
 	Controller string
-	// Log receives one line for each step; with nil, there are none.
+	// Log receives one line per step, and may be nil.
 	Log io.Writer
 }
 
@@ -57,7 +57,7 @@ type Cluster struct {
 	stopped sync.WaitGroup
 }
 
-// Start starts a fleet. The hub has a namespace for each member, which is called as the member.
+// Start starts a fleet. The hub has a namespace named after each member.
 func Start(ctx context.Context, o Options) (*Fleet, error) {
 	f := &Fleet{}
 	err := f.start(ctx, o)
@@ -120,7 +120,7 @@ func start(ctx context.Context, o Options, name string) (*Cluster, error) {
 	return started, err
 }
 
-// join gives a member access to the hub, as docs/tasks/multi-cluster.md says.
+// join gives a member access to the hub, as described in docs/tasks/multi-cluster.md.
 func (f *Fleet) join(ctx context.Context, m *Cluster) error {
 	meta := metav1.ObjectMeta{Namespace: m.Name, Name: account}
 	for _, o := range []client.Object{
@@ -139,8 +139,7 @@ func (f *Fleet) join(ctx context.Context, m *Cluster) error {
 	return f.Connect(ctx, m)
 }
 
-// Connect gives a member a new kubeconfig for the hub, with another address than before. The old one doesn't
-// work any more.
+// Connect gives a member a hub kubeconfig with a new address, and disables the old one.
 func (f *Fleet) Connect(ctx context.Context, m *Cluster) error {
 	direct, err := f.Hub.ServiceAccountKubeconfig(ctx, m.Name, account)
 	if err != nil {
@@ -178,7 +177,7 @@ func (c *Cluster) AddHub(name, kubeconfig string) error {
 	return os.WriteFile(c.Hub(name), content, 0o600)
 }
 
-// hubs returns the folder with the kubeconfigs of a member's hubs.
+// hubs returns the directory of a member's hub kubeconfigs.
 func (c *Cluster) hubs() string { return filepath.Join(c.Dir(), "hubs") }
 
 // run starts the controller.

@@ -39,7 +39,7 @@ func NewLink(ctx context.Context, server string) (*Link, error) {
 // URL returns the URL of the server at the other end.
 func (l *Link) URL() string { return "https://" + l.listener.Addr().String() }
 
-// Cut ends all connections, and refuses new ones until it is called with false.
+// Cut closes all connections, and rejects new ones until it is called with false.
 func (l *Link) Cut(cut bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,7 +49,7 @@ func (l *Link) Cut(cut bool) {
 	}
 }
 
-// Slow makes everything that is sent arrive so much later.
+// Slow adds latency to all traffic.
 func (l *Link) Slow(delay time.Duration) { l.delay.Store(int64(delay)) }
 
 // Close ends the link.
@@ -80,19 +80,19 @@ func (l *Link) forward(near net.Conn) {
 	}
 	defer l.remove(near, far)
 	go func() {
-		_, _ = io.Copy(far, slowed{near, l})
+		_, _ = io.Copy(far, delayedReader{near, l})
 		_ = far.Close()
 	}()
-	_, _ = io.Copy(near, slowed{far, l})
+	_, _ = io.Copy(near, delayedReader{far, l})
 }
 
-// slowed reads from one end of a link.
-type slowed struct {
+// delayedReader adds the link's latency to each read.
+type delayedReader struct {
 	io.Reader
 	link *Link
 }
 
-func (s slowed) Read(p []byte) (int, error) {
+func (s delayedReader) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
 	<-time.After(time.Duration(s.link.delay.Load()))
 	return n, err

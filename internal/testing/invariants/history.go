@@ -1,7 +1,6 @@
-// Package invariants checks the rules exclusion, fencing, pods before the next, order, and once (see
-// docs/development/design.md). It does so with the stored versions of a namespace's locks, Jobs and
-// pods, as a watch shows them. It uses nothing of internal/protocol or the controller, so
-// it can't make the same mistakes.
+// Package invariants checks the rules exclusion, fencing, pods before the next, order and once (see
+// docs/development/design.md) against the watched versions of a namespace's locks, Jobs and pods. It shares no code
+// with internal/protocol or the controller, so it can't repeat their mistakes.
 package invariants
 
 import (
@@ -43,7 +42,7 @@ func (v Version) number() int64 {
 func Check(versions []Version) []string {
 	versions = slices.Clone(versions)
 	slices.SortStableFunc(versions, byNumber)
-	w := newWorld()
+	w := newChecker()
 	for _, v := range versions {
 		w.store(v)
 	}
@@ -52,50 +51,50 @@ func Check(versions []Version) []string {
 
 func byNumber(a, b Version) int { return cmp.Compare(a.number(), b.number()) }
 
-// world is what is stored at one point of the replay.
-type world struct {
-	at      int64
-	locks   map[string]*v1alpha1.DistLock // by name
-	jobs    map[types.UID]queued
-	pods    map[types.UID]*corev1.Pod    // pods that may run
-	behind  map[types.UID]string         // the lock of each gated Job, even if the Job is gone
-	tokens  map[string]int64             // the greatest granted token, by the lock's name
-	strays  map[types.UID]bool           // pods that were already found to run without a hold
-	ran     map[types.UID]bool           // Jobs that have had a pod
-	done    map[string]map[string]string // by lock: the work that has succeeded, and the Job
-	grouped map[types.UID]bool           // Jobs with distlock.dev/supersede, even if they are gone
-	broken  []string
+// checker holds the state at one point of the replay.
+type checker struct {
+	at           int64
+	locks        map[string]*v1alpha1.DistLock // by name
+	jobs         map[types.UID]queued
+	pods         map[types.UID]*corev1.Pod    // pods that may run
+	lockOfJob    map[types.UID]string         // the lock of each gated Job, even if the Job is gone
+	tokens       map[string]int64             // the greatest granted token, by the lock's name
+	unlockedPods map[types.UID]bool           // pods that were already found to run without a hold
+	ran          map[types.UID]bool           // Jobs that have had a pod
+	done         map[string]map[string]string // by lock: the work that has succeeded, and the Job
+	grouped      map[types.UID]bool           // Jobs with distlock.dev/supersede, even if they are gone
+	broken       []string
 }
 
-// queued is a Job, the time when it joined the queue, and the version that says so.
+// queued records when, and at which version, a Job joined the queue.
 type queued struct {
 	*batchv1.Job
 	joined  time.Time
 	version int64
-	// dropped: it had no queue position because it requested too many permits, and has yet to get one.
+	// dropped means that it lost its queue position by requesting too many permits.
 	dropped bool
 }
 
-func newWorld() *world {
-	return &world{
-		locks:   map[string]*v1alpha1.DistLock{},
-		jobs:    map[types.UID]queued{},
-		pods:    map[types.UID]*corev1.Pod{},
-		behind:  map[types.UID]string{},
-		tokens:  map[string]int64{},
-		strays:  map[types.UID]bool{},
-		grouped: map[types.UID]bool{},
-		ran:     map[types.UID]bool{},
-		done:    map[string]map[string]string{},
+func newChecker() *checker {
+	return &checker{
+		locks:        map[string]*v1alpha1.DistLock{},
+		jobs:         map[types.UID]queued{},
+		pods:         map[types.UID]*corev1.Pod{},
+		lockOfJob:    map[types.UID]string{},
+		tokens:       map[string]int64{},
+		unlockedPods: map[types.UID]bool{},
+		grouped:      map[types.UID]bool{},
+		ran:          map[types.UID]bool{},
+		done:         map[string]map[string]string{},
 	}
 }
 
-func (w *world) breaks(law, format string, args ...any) {
+func (w *checker) reportViolation(law, format string, args ...any) {
 	w.broken = append(w.broken, fmt.Sprintf("%s at %d: %s", law, w.at, fmt.Sprintf(format, args...)))
 }
 
 // store adds the next version.
-func (w *world) store(v Version) {
+func (w *checker) store(v Version) {
 	w.at = v.number()
 	switch o := v.Object.(type) {
 	case *v1alpha1.DistLock:
@@ -108,13 +107,13 @@ func (w *world) store(v Version) {
 		}
 		if w.pods[o.UID] = o; v.Deleted || o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed {
 			delete(w.pods, o.UID)
-			delete(w.strays, o.UID)
+			delete(w.unlockedPods, o.UID)
 		}
-		w.everyPodHolds()
+		w.checkPodsHold()
 	}
 }
 
-func (w *world) storeLock(l *v1alpha1.DistLock, deleted bool) {
+func (w *checker) storeLock(l *v1alpha1.DistLock, deleted bool) {
 	before := w.locks[l.Name]
 	if deleted {
 		delete(w.locks, l.Name)
@@ -122,22 +121,22 @@ func (w *world) storeLock(l *v1alpha1.DistLock, deleted bool) {
 		return
 	}
 	w.forget(l, before)
-	w.noteDropped(before)
+	w.updateDropped(before)
 	w.exclusion(l, before)
 	for _, h := range l.Status.Holders {
 		if before == nil || !holds(before, h.Owner, h.FencingToken) {
 			w.fencing(l, h)
 			w.order(l, before, h)
-			w.overtakes(l, before, h)
-			w.besidePods(l, h)
+			w.checkStoredOrder(l, before, h)
+			w.checkNoUnlockedPods(l, h)
 		}
 	}
 	w.tokens[l.Name] = max(w.tokens[l.Name], l.Status.FencingToken)
 	w.locks[l.Name] = l
-	w.everyPodHolds()
+	w.checkPodsHold()
 }
 
-func (w *world) storeJob(j *batchv1.Job, deleted bool) {
+func (w *checker) storeJob(j *batchv1.Job, deleted bool) {
 	if deleted {
 		delete(w.jobs, j.UID)
 		delete(w.ran, j.UID)
@@ -153,12 +152,12 @@ func (w *world) storeJob(j *batchv1.Job, deleted bool) {
 		w.grouped[j.UID] = true
 	}
 	if j.Labels[v1alpha1.GatedLabel] != "" {
-		w.behind[j.UID] = j.Annotations[v1alpha1.LockAnnotation]
+		w.lockOfJob[j.UID] = j.Annotations[v1alpha1.LockAnnotation]
 	}
 }
 
-// exclusion checks this rule.
-func (w *world) exclusion(l, before *v1alpha1.DistLock) {
+// exclusion checks the rule exclusion.
+func (w *checker) exclusion(l, before *v1alpha1.DistLock) {
 	exclusive, permits, grown := 0, int32(0), false
 	for _, h := range l.Status.Holders {
 		if h.Mode == v1alpha1.Exclusive {
@@ -168,61 +167,60 @@ func (w *world) exclusion(l, before *v1alpha1.DistLock) {
 		grown = grown || before == nil || !holds(before, h.Owner, h.FencingToken)
 	}
 	if exclusive > 0 && len(l.Status.Holders) > 1 {
-		w.breaks("exclusion", "%s is held exclusively and by %d in all", l.Name, len(l.Status.Holders))
+		w.reportViolation("exclusion", "%s is held exclusively and by %d in all", l.Name, len(l.Status.Holders))
 	}
 	if exclusive == 0 && grown && l.Spec.Permits() != nil && permits > *l.Spec.Permits() {
-		w.breaks("exclusion", "%s was granted up to %d permits of %d", l.Name, permits, *l.Spec.Permits())
+		w.reportViolation("exclusion", "%s was granted up to %d permits of %d", l.Name, permits, *l.Spec.Permits())
 	}
 }
 
-// fencing checks this rule for a new hold.
-func (w *world) fencing(l *v1alpha1.DistLock, h v1alpha1.Hold) {
+// fencing checks the rule fencing for a new hold.
+func (w *checker) fencing(l *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if last := w.tokens[l.Name]; h.FencingToken <= last {
-		w.breaks("fencing", "%s was granted to %s with token %d after token %d", l.Name, h.Owner, h.FencingToken, last)
+		w.reportViolation("fencing", "%s was granted to %s with token %d after token %d", l.Name, h.Owner, h.FencingToken, last)
 	}
 	if h.FencingToken > w.at {
-		w.breaks("fencing", "%s was granted with token %d, greater than its version", l.Name, h.FencingToken)
+		w.reportViolation("fencing", "%s was granted with token %d, greater than its version", l.Name, h.FencingToken)
 	}
 }
 
-// everyPodHolds checks the rule pods before the next, and that each pod knows the slots of its
+// checkPodsHold checks the rule pods before the next, and that each pod knows the slots of its
 // Job. It reports each pod only once.
-func (w *world) everyPodHolds() {
+func (w *checker) checkPodsHold() {
 	for _, p := range w.pods {
 		names, owner := p.Annotations[v1alpha1.LockAnnotation], metav1.GetControllerOf(p)
-		if names == "" || owner == nil || w.strays[p.UID] {
+		if names == "" || owner == nil || w.unlockedPods[p.UID] {
 			continue
 		}
 		var slots []string
 		for name := range strings.SplitSeq(names, ",") {
 			l := w.locks[name]
 			if l == nil || !holdsFor(l, owner.UID) {
-				w.strays[p.UID] = true
-				w.breaks("pods before the next", "pod %s may run while Job %s does not hold %s", p.Name, owner.Name, name)
+				w.unlockedPods[p.UID] = true
+				w.reportViolation("pods before the next", "pod %s may run while Job %s does not hold %s", p.Name, owner.Name, name)
 				continue
 			}
 			slots = append(slots, slotsFor(l, owner.UID)...)
 		}
 		known := strings.FieldsFunc(p.Annotations[v1alpha1.SlotAnnotation], func(r rune) bool { return r == ',' })
 		slices.Sort(slots)
-		if !w.strays[p.UID] && !slices.Equal(slices.Sorted(slices.Values(known)), slots) {
-			w.strays[p.UID] = true
-			w.breaks("exclusion", "pod %s uses the slots %q of %s, and Job %s has %q", p.Name, known, names, owner.Name, slots)
+		if !w.unlockedPods[p.UID] && !slices.Equal(slices.Sorted(slices.Values(known)), slots) {
+			w.unlockedPods[p.UID] = true
+			w.reportViolation("exclusion", "pod %s uses the slots %q of %s, and Job %s has %q", p.Name, known, names, owner.Name, slots)
 		}
 	}
 }
 
-// besidePods checks the rule pods before the next for a new hold, if a Job's pods don't say
-// that they belong to a lock. Nobody may be granted the lock beside them. A new hold that
-// is already revoked is no grant: it keeps others from the lock while such pods run.
-func (w *world) besidePods(l *v1alpha1.DistLock, h v1alpha1.Hold) {
+// checkNoUnlockedPods checks the rule pods before the next for a new hold, against the pods of Jobs that run without the lock.
+// A hold that is created revoked is not a grant: it only blocks the lock while those pods run.
+func (w *checker) checkNoUnlockedPods(l *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if h.RevokeTime != nil {
 		return
 	}
 	for _, p := range w.pods {
 		job := types.UID(p.Labels[batchv1.ControllerUidLabel])
-		if slices.Contains(strings.Split(w.behind[job], ","), l.Name) && !slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == job }) {
-			w.breaks("pods before the next", "%s was granted to %s while pod %s may run, whose Job does not hold it", l.Name, h.Owner, p.Name)
+		if slices.Contains(strings.Split(w.lockOfJob[job], ","), l.Name) && !slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == job }) {
+			w.reportViolation("pods before the next", "%s was granted to %s while pod %s may run, whose Job does not hold it", l.Name, h.Owner, p.Name)
 		}
 	}
 }

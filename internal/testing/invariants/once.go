@@ -12,9 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// once checks that no work succeeds a second time as long as its lock remembers it, and that a
-// Job that gives up has never had a pod. A Job that was revoked may have had one before.
-func (w *world) once(j *batchv1.Job) {
+// once checks that recorded work does not succeed again, and that a Job that gives up has had no pod, unless it was
+// revoked.
+func (w *checker) once(j *batchv1.Job) {
 	ending := EndOf(j)
 	if ending == nil {
 		return
@@ -25,7 +25,7 @@ func (w *world) once(j *batchv1.Job) {
 	}
 	if GaveUp(ending) {
 		if w.ran[j.UID] && !revoked {
-			w.breaks("giving up", "Job %s has had a pod, and ended with %s", j.Name, ending.Reason)
+			w.reportViolation("giving up", "Job %s has had a pod, and ended with %s", j.Name, ending.Reason)
 		}
 		return
 	}
@@ -34,7 +34,7 @@ func (w *world) once(j *batchv1.Job) {
 		return
 	}
 	if first := w.done[lock][work]; first != "" && first != j.Name {
-		w.breaks("once", "%s has succeeded under %s in Job %s, and again in Job %s", work, lock, first, j.Name)
+		w.reportViolation("once", "%s has succeeded under %s in Job %s, and again in Job %s", work, lock, first, j.Name)
 	}
 	if w.done[lock] == nil {
 		w.done[lock] = map[string]string{}
@@ -42,8 +42,8 @@ func (w *world) once(j *batchv1.Job) {
 	w.done[lock][work] = j.Name
 }
 
-// forget forgets the work that a lock has forgotten.
-func (w *world) forget(l, before *v1alpha1.DistLock) {
+// forget drops the work that a lock no longer records.
+func (w *checker) forget(l, before *v1alpha1.DistLock) {
 	if before == nil {
 		return
 	}
@@ -64,13 +64,12 @@ func EndOf(j *batchv1.Job) *batchv1.JobCondition {
 	return nil
 }
 
-// GaveUp reports whether a Job has ended because it did not wait any longer for its lock, or
-// because its work was done.
+// GaveUp reports whether a Job has ended without its lock, after a timeout or because its work was done.
 func GaveUp(ending *batchv1.JobCondition) bool {
 	return slices.Contains([]string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded}, ending.Reason)
 }
 
-// WorkOf returns the work that a Job does only once, as its lock remembers it, or "".
+// WorkOf returns a Job's run-once work as its lock records it, or "".
 func WorkOf(j *batchv1.Job) string {
 	name := j.Annotations[v1alpha1.OnceAnnotation]
 	if name == "" || metav1.GetControllerOf(j) == nil {
@@ -78,7 +77,7 @@ func WorkOf(j *batchv1.Job) string {
 	}
 	at, err := time.Parse(time.RFC3339, j.Annotations[batchv1.CronJobScheduledTimestampAnnotation])
 	if err != nil {
-		return "" // somebody has made it from a CronJob by hand
+		return "" // a manual run of a CronJob
 	}
 	return fmt.Sprintf("%s@%d", name, at.Unix())
 }

@@ -12,38 +12,35 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// overtakes checks the rule order for a new hold against the stored queue. Nobody may
-// overtake somebody who was in front in the stored queue and still waits. Somebody who asks
-// directly, without a claim or a Job, must come after all of them. Others may have come
-// before the queue was stored. A new hold that is already revoked is no grant.
-func (w *world) overtakes(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
+// checkStoredOrder checks the rule order for a new hold against the stored queue. It must not overtake an earlier stored
+// waiter. A direct request, without a claim or Job, must follow all stored waiters; other requests may predate the
+// stored queue. A hold that is created revoked is not a grant.
+func (w *checker) checkStoredOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if before == nil || h.RevokeTime != nil || w.mayInherit(h) {
 		return
 	}
 	ahead := before.Status.Queue
-	if i := placeOf(ahead, h.Owner); i >= 0 {
+	if i := positionOf(ahead, h.Owner); i >= 0 {
 		ahead = ahead[:i]
 	} else if h.Ref != nil && h.Ref.Kind != "Pod" {
 		return
 	}
 	for _, first := range ahead {
 		impossible := l.Spec.Permits() != nil && first.Mode == v1alpha1.Shared && first.Permits > *l.Spec.Permits()
-		if !impossible && placeOf(l.Status.Queue, first.Owner) >= 0 {
-			w.breaks("order", "%s was granted to %s past %s, which stood before it in the queue", l.Name, h.Owner, first.Owner)
+		if !impossible && positionOf(l.Status.Queue, first.Owner) >= 0 {
+			w.reportViolation("order", "%s was granted to %s past %s, which stood before it in the queue", l.Name, h.Owner, first.Owner)
 		}
 	}
 }
 
-func placeOf(queue []v1alpha1.Waiter, owner string) int {
+func positionOf(queue []v1alpha1.Waiter, owner string) int {
 	return slices.IndexFunc(queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner })
 }
 
-// order checks this rule for a new hold among Jobs. No Job may be granted the lock while
-// another one waits that joined in an earlier second. Within a second, the order is the one
-// in which the controller saw them. The API server sets the time of a Job a moment before
-// it stores the Job. So a Job that was stored later doesn't count, because nobody could
-// have seen it first.
-func (w *world) order(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
+// order checks that no Job is granted the lock while one from an earlier second waits. Within a second, the
+// controller's observation order applies. A Job that was stored after the grant's Job does not count, even if its
+// creation time is earlier.
+func (w *checker) order(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if h.Ref == nil || h.RevokeTime != nil { // a Job that may be running without the lock goes first, but is not started
 		return
 	}
@@ -51,18 +48,18 @@ func (w *world) order(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if !ok || w.mayInherit(h) {
 		return
 	}
-	wasStored := before != nil && placeOf(before.Status.Queue, h.Owner) >= 0
+	wasStored := before != nil && positionOf(before.Status.Queue, h.Owner) >= 0
 	for _, j := range w.jobs {
 		if j.dropped && wasStored { // a handover follows the stored queue until the controller adds j again
 			continue
 		}
 		if j.UID != granted.UID && j.joined.Before(granted.joined) && j.version < granted.version && waits(j.Job, l) {
-			w.breaks("order", "%s was granted to Job %s before Job %s, which had come earlier", l.Name, granted.Name, j.Name)
+			w.reportViolation("order", "%s was granted to Job %s before Job %s, which had come earlier", l.Name, granted.Name, j.Name)
 		}
 	}
 }
 
-// waits reports whether a Job wants the lock and could be granted it.
+// waits reports whether a Job requests the lock and is eligible for it.
 func waits(j *batchv1.Job, l *v1alpha1.DistLock) bool {
 	if j.Annotations[v1alpha1.LockAnnotation] != l.Name || j.DeletionTimestamp != nil || !ptr.Deref(j.Spec.Suspend, false) {
 		return false
@@ -81,17 +78,17 @@ func exceedsCapacity(j *batchv1.Job, l *v1alpha1.DistLock) bool {
 	return err == nil && l.Spec.Permits() != nil && permits > int64(*l.Spec.Permits()) && j.Annotations[v1alpha1.ModeAnnotation] != string(v1alpha1.Exclusive)
 }
 
-// noteDropped updates queued.dropped from a version of a lock, which may be nil.
-func (w *world) noteDropped(l *v1alpha1.DistLock) {
+// updateDropped updates queued.dropped from a version of a lock, which may be nil.
+func (w *checker) updateDropped(l *v1alpha1.DistLock) {
 	for uid, j := range w.jobs {
 		if l != nil && j.Annotations[v1alpha1.LockAnnotation] == l.Name {
-			j.dropped = exceedsCapacity(j.Job, l) || j.dropped && placeOf(l.Status.Queue, "job/"+j.Name+"/"+string(uid)) < 0
+			j.dropped = exceedsCapacity(j.Job, l) || j.dropped && positionOf(l.Status.Queue, "job/"+j.Name+"/"+string(uid)) < 0
 			w.jobs[uid] = j
 		}
 	}
 }
 
-// joined returns the second in which a Job joined the queue, or so much earlier as it goes ahead.
+// joined returns the second in which a Job joined the queue, adjusted for distlock.dev/ahead.
 func joined(j *batchv1.Job) time.Time {
 	if t, err := time.Parse(metav1.RFC3339Micro, j.Annotations[v1alpha1.QueuedAtAnnotation]); err == nil {
 		return t.Truncate(time.Second)
@@ -101,4 +98,4 @@ func joined(j *batchv1.Job) time.Time {
 }
 
 // mayInherit reports whether the Job of a hold may have taken the position of another Job of its group.
-func (w *world) mayInherit(h v1alpha1.Hold) bool { return h.Ref != nil && w.grouped[h.Ref.UID] }
+func (w *checker) mayInherit(h v1alpha1.Hold) bool { return h.Ref != nil && w.grouped[h.Ref.UID] }

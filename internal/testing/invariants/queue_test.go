@@ -21,8 +21,8 @@ func TestChecker_StoredQueueOvertaken(t *testing.T) {
 	}
 	held, freed := queuedAt(lockAt(10, 5, holdBy("a", 5, v1alpha1.Exclusive)), "b", "c"), queuedAt(lockAt(11, 5), "b", "c")
 	for name, c := range map[string]struct {
-		next   Version
-		breaks int
+		next            Version
+		reportViolation int
 	}{
 		"the first is next":             {queuedAt(lockAt(12, 7, holdBy("b", 7, v1alpha1.Exclusive)), "c"), 0},
 		"the first has left":            {lockAt(12, 7, holdBy("c", 7, v1alpha1.Exclusive)), 0},
@@ -31,8 +31,8 @@ func TestChecker_StoredQueueOvertaken(t *testing.T) {
 		"a Job that was not stored yet": {queuedAt(lockAt(12, 7, holdBy("d", 7, v1alpha1.Exclusive)), "b", "c"), 0},
 		"one comes when they have left": {lockAt(12, 7, alone("client/x")), 0},
 	} {
-		if broken := Check([]Version{held, freed, c.next}); len(broken) != c.breaks {
-			t.Errorf("%s: got %q, want %d breaks", name, broken, c.breaks)
+		if broken := Check([]Version{held, freed, c.next}); len(broken) != c.reportViolation {
+			t.Errorf("%s: got %q, want %d breaks", name, broken, c.reportViolation)
 		}
 	}
 }

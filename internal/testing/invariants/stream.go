@@ -13,26 +13,25 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// judgeAfter is how many new versions start the next check.
-const judgeAfter = 256
+// checkBatch is the number of new versions that triggers a check.
+const checkBatch = 256
 
-// stream checks versions while they arrive, from one watch for each kind. Each watch shows
-// its kind in the order in which the versions were stored. When all watches have passed a
-// version, everything before it can be put in order, checked and forgotten.
+// stream checks versions as they arrive from one watch per kind. Once all watches have passed a version, the earlier
+// ones are sorted, checked and discarded.
 type stream struct {
 	broken func(string)  // is called for each broken rule
-	each   func(Version) // is called with every version after it was checked; may be nil
+	each   func(Version) // called with each checked version; may be nil
 
-	mu      sync.Mutex
-	world   *world
-	pending []Version
-	next    int // how many versions start the next check
-	judged  int
-	shown   map[reflect.Type]int64 // up to which version each kind's watch has come
+	mu           sync.Mutex
+	checker      *checker
+	pending      []Version
+	next         int // how many versions start the next check
+	checkedCount int
+	shown        map[reflect.Type]int64 // the latest version of each kind's watch
 }
 
 func newStream(broken func(string), each func(Version)) *stream {
-	return &stream{broken: broken, each: each, world: newWorld(), next: judgeAfter, shown: map[reflect.Type]int64{
+	return &stream{broken: broken, each: each, checker: newChecker(), next: checkBatch, shown: map[reflect.Type]int64{
 		reflect.TypeFor[*v1alpha1.DistLock](): 0, reflect.TypeFor[*batchv1.Job](): 0, reflect.TypeFor[*corev1.Pod](): 0,
 	}}
 }
@@ -44,44 +43,44 @@ func (s *stream) add(v Version) {
 	defer s.mu.Unlock()
 	s.shown[v.kind()] = v.number()
 	if s.pending = append(s.pending, v); len(s.pending) >= s.next {
-		s.judge(s.complete())
+		s.checkPending(s.complete())
 	}
 }
 
-// complete returns the version up to which nothing is missing.
+// complete returns the latest version that all watches have passed.
 func (s *stream) complete() int64 {
 	return slices.Min(slices.Collect(maps.Values(s.shown)))
 }
 
-// finish checks the rest. Call it when all watches have shown everything.
+// finish checks the remaining versions. Call it once all watches have caught up.
 func (s *stream) finish() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.judge(math.MaxInt64)
-	return s.judged
+	s.checkPending(math.MaxInt64)
+	return s.checkedCount
 }
 
-// judge checks the pending versions up to this one.
-func (s *stream) judge(upTo int64) {
+// checkPending checks the pending versions up to this one.
+func (s *stream) checkPending(upTo int64) {
 	slices.SortStableFunc(s.pending, byNumber)
 	n := 0
 	for ; n < len(s.pending) && s.pending[n].number() <= upTo; n++ {
-		s.world.store(s.pending[n])
+		s.checker.store(s.pending[n])
 		if s.each != nil {
 			s.each(s.pending[n])
 		}
 	}
-	for _, b := range s.world.broken {
+	for _, b := range s.checker.broken {
 		s.broken(b)
 	}
-	s.world.broken = nil
-	s.judged += n
+	s.checker.broken = nil
+	s.checkedCount += n
 	s.pending = slices.Delete(s.pending, 0, n)
-	s.next = 2*len(s.pending) + judgeAfter
+	s.next = 2*len(s.pending) + checkBatch
 }
 
-// behind reports whether any watch has not come as far as this.
-func (s *stream) behind(than map[reflect.Type]int64) bool {
+// isBehind reports whether any watch has not reached a version.
+func (s *stream) isBehind(than map[reflect.Type]int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for kind, n := range than {

@@ -37,7 +37,7 @@ func TestStream_ReportsViolationEarly(t *testing.T) {
 	s.add(lockAt(1, 0))
 	s.add(podAt(2, "a", corev1.PodRunning)) // without a hold
 	for version := int64(3); len(broken) == 0; version += 3 {
-		if version > 10*judgeAfter {
+		if version > 10*checkBatch {
 			t.Fatal("never found")
 		}
 		s.add(lockAt(version, 0))
@@ -52,12 +52,12 @@ func TestStream_ReportsViolationEarly(t *testing.T) {
 // Versions are not retained after they are checked.
 func TestStream_DiscardsCheckedVersions(t *testing.T) {
 	s := newStream(func(b string) { t.Error(b) }, nil)
-	for version := int64(1); version < 100*judgeAfter; version += 3 {
+	for version := int64(1); version < 100*checkBatch; version += 3 {
 		s.add(lockAt(version, 0))
 		s.add(podAt(version+1, "a", corev1.PodSucceeded))
 		s.add(jobAt(version+2, "a", 0))
 	}
-	if kept := len(s.pending); kept > 2*judgeAfter {
+	if kept := len(s.pending); kept > 2*checkBatch {
 		t.Errorf("%d versions are kept", kept)
 	}
 }

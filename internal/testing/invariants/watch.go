@@ -22,8 +22,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// catchUp is how long the watches may take at the end to show everything.
-const catchUp = 30 * time.Second
+// catchUpTimeout is how long the watches may take to catch up at the end.
+const catchUpTimeout = 30 * time.Second
 
 // Enforce checks every version of the namespace's locks, Jobs and pods until the test ends.
 // The test fails for each broken rule. Call it while the namespace is empty.
@@ -32,9 +32,8 @@ func Enforce(t *testing.T, c client.WithWatch, namespace string) {
 	enforce(t, c, namespace, func(error) bool { return false })
 }
 
-// EnforceWhileCRDsChange does the same for a test that changes the schema of locks. The API
-// server can't show versions that were stored while it took in the new schema. So a watch
-// may end then.
+// EnforceWhileCRDsChange is like Enforce for a test that changes the lock schema. It tolerates the end of a watch,
+// because the API server drops the versions that are stored during such a change.
 func EnforceWhileCRDsChange(t *testing.T, c client.WithWatch, namespace string) {
 	t.Helper()
 	enforce(t, c, namespace, apierrors.IsResourceExpired)
@@ -49,13 +48,13 @@ func enforce(t *testing.T, c client.WithWatch, namespace string, mayEnd func(err
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		judged, err := w.Finish(context.WithoutCancel(t.Context()))
+		checkedCount, err := w.Finish(context.WithoutCancel(t.Context()))
 		if mayEnd(err) {
 			t.Logf("invariants: not judged to the end: %v", err)
 		} else if err != nil {
 			t.Errorf("invariants: not judged to the end: %v", err)
 		}
-		t.Logf("invariants: %d stored versions judged", judged)
+		t.Logf("invariants: %d stored versions judged", checkedCount)
 	})
 }
 
@@ -70,9 +69,8 @@ type Watcher struct {
 	err error
 }
 
-// Watch watches until ctx ends. It calls broken for each broken rule, soon after the
-// version was stored. It calls each, which may be nil, with every version in order after it
-// was checked. It makes only one call at a time. The namespace must be empty.
+// Watch checks the rules until ctx ends. It calls broken for each violation and each, if not nil, for every checked
+// version. Calls are serialized. The namespace must be empty.
 func Watch(ctx context.Context, c client.WithWatch, namespace string, broken func(string), each func(Version)) (*Watcher, error) {
 	r := &Watcher{client: c, namespace: namespace, stream: newStream(broken, each), changed: make(chan struct{}, 1)}
 	for _, list := range lists() {
@@ -88,12 +86,11 @@ func Watch(ctx context.Context, c client.WithWatch, namespace string, broken fun
 	return r, nil
 }
 
-// Finish waits until the watches have shown everything, and checks the rest. It returns how
-// many versions were checked in all.
-func (r *Watcher) Finish(ctx context.Context) (judged int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, catchUp)
+// Finish waits for the watches to catch up, checks the remaining versions, and returns the total number checked.
+func (r *Watcher) Finish(ctx context.Context) (checkedCount int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	err = r.caughtUp(ctx)
+	err = r.awaitCatchUp(ctx)
 	return r.stream.finish(), err
 }
 
@@ -137,8 +134,8 @@ func (r *Watcher) Err() error {
 	return r.err
 }
 
-// caughtUp waits until the watches have shown everything that a list shows.
-func (r *Watcher) caughtUp(ctx context.Context) error {
+// awaitCatchUp waits until the watches have delivered everything in a live list.
+func (r *Watcher) awaitCatchUp(ctx context.Context) error {
 	want := map[reflect.Type]int64{}
 	for _, list := range lists() {
 		if err := r.client.List(ctx, list, client.InNamespace(r.namespace)); err != nil {
@@ -153,7 +150,7 @@ func (r *Watcher) caughtUp(ctx context.Context) error {
 		}
 	}
 	for {
-		behind, err := r.stream.behind(want), r.Err()
+		behind, err := r.stream.isBehind(want), r.Err()
 		if err != nil || !behind {
 			return err
 		}

@@ -25,7 +25,7 @@ const (
 type container struct {
 	spec    *corev1.Container
 	init    bool
-	sidecar bool             // an init container that runs until the others have ended
+	sidecar bool             // an init container that runs until the main containers have ended
 	child   *process.Process // the process of the last start; nil without a command
 
 	state    corev1.ContainerState
@@ -51,9 +51,8 @@ func (c *container) ended() bool { return c.state.Terminated != nil }
 
 func (c *container) exitCode() int32 { return c.state.Terminated.ExitCode }
 
-// start starts the command in dir, where its log is, too. Without a command, an init
-// container ends at once, and any other container is running without a process. If a
-// program can't be started, the container ends, as with a container runtime.
+// start runs the command in dir, which also receives its log. Without a command, an init container exits immediately,
+// and a main container runs without a process. A failure to start terminates the container.
 func (c *container) start(pod *corev1.Pod, dir string) {
 	c.state = corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}}
 	if len(c.spec.Command) == 0 {
@@ -92,8 +91,7 @@ func (c *container) launch(pod *corev1.Pod, dir string) (*process.Process, error
 	return child, errors.Join(err, log.Close())
 }
 
-// started reports whether the last start has created a process. The worker's exits then has
-// its end, or will have it.
+// started reports whether the last start created a process, whose exit the worker will receive.
 func (c *container) started() bool { return c.child != nil && c.state.Running != nil }
 
 // running reports whether there is a process that has not ended.

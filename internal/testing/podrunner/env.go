@@ -8,9 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// environment returns a container's variables, as a kubelet does: in order, and later ones
-// may contain earlier ones as $(NAME). If a source is not supported, it fails, so that no
-// process runs without a variable that it needs.
+// environment resolves a container's variables in order and expands $(NAME), as a kubelet does. An unsupported source
+// is an error, so that no process runs with a missing variable.
 func environment(pod *corev1.Pod, container *corev1.Container) (map[string]string, error) {
 	if len(container.EnvFrom) > 0 {
 		return nil, fmt.Errorf("container %s: the pod runner does not support envFrom", container.Name)

@@ -16,12 +16,11 @@ import (
 	"k8s.io/client-go/util/cert"
 )
 
-// followInterval is how often to look for more in a log.
+// followInterval is how often a followed log is polled.
 const followInterval = 100 * time.Millisecond
 
-// serveLogs serves the part of a kubelet's API that `kubectl logs` needs, on the returned
-// port, until running ends. The API server accepts any certificate from a kubelet. Nobody
-// outside of this machine can reach loopback.
+// serveLogs serves the kubelet's log API on the returned loopback port until running ends. The API server accepts any
+// kubelet certificate.
 func (r *Runner) serveLogs(running context.Context) (port int, err error) {
 	certPEM, keyPEM, err := cert.GenerateSelfSignedCertKey(r.node, []net.IP{net.ParseIP(loopback)}, nil)
 	if err != nil {
@@ -51,8 +50,7 @@ func (r *Runner) serveLogs(running context.Context) (port int, err error) {
 	return listener.Addr().(*net.TCPAddr).Port, nil
 }
 
-// logs answers a request for a container's log. It supports the options follow and
-// tailLines.
+// logs serves a container's log. It supports follow and tailLines.
 func (r *Runner) logs(response http.ResponseWriter, request *http.Request) {
 	w := r.find(request.PathValue("namespace"), request.PathValue("pod"))
 	if w == nil {
@@ -86,7 +84,7 @@ func follow(ctx context.Context, response http.ResponseWriter, file io.Reader, w
 	tick := time.NewTicker(followInterval)
 	defer tick.Stop()
 	for {
-		ended := terminal(w.pod()) // this must come before the last look at the file
+		ended := terminal(w.pod()) // check this before the final read
 		if _, err := io.Copy(response, file); err != nil || ended {
 			return
 		}

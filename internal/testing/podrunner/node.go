@@ -14,8 +14,8 @@ import (
 // loopback is the address of the node, and of every pod.
 const loopback = "127.0.0.1"
 
-// registerNode creates the Node object, or uses the one that an earlier run has left.
-// Nobody checks the node's health here, so it needs no heartbeat.
+// registerNode creates the Node, or reuses an existing one. It needs no heartbeat, because the node lifecycle
+// controller is off.
 func (r *Runner) registerNode(ctx context.Context, port int) error {
 	nodes := r.kubelet.CoreV1().Nodes()
 	node, err := nodes.Create(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{
@@ -37,8 +37,7 @@ func (r *Runner) registerNode(ctx context.Context, port int) error {
 	return nil
 }
 
-// nodeStatus returns the status of a node that has room for everything. port is that of its
-// kubelet's API.
+// nodeStatus returns the status of a node with ample capacity. port is that of its kubelet API.
 func nodeStatus(port int) corev1.NodeStatus {
 	room := corev1.ResourceList{
 		corev1.ResourcePods:   resource.MustParse("10k"),

@@ -1,24 +1,15 @@
-// Package podrunner does the work of a scheduler and of one node. It binds pods to a Node
-// object of its own, runs their commands as local processes, and reports what a kubelet
-// would report. It is for tests, and for the local control plane, where there is no
-// container runtime.
+// Package podrunner acts as a scheduler and a node where there is no container runtime. It binds pods to its own Node,
+// runs their commands as local processes, and reports their status as a kubelet does.
 //
-// Some things are as with a kubelet. `command` and `args` of a container are run, with
-// $(VAR) expanded: first the init containers, and then the others. Native sidecars run until
-// all others have ended. Their environment has plain values, and values from the downward API
-// (metadata and node fields). restartPolicy works, with a second between restarts. If a pod is
-// deleted, it gets SIGTERM and, after its grace period, SIGKILL. Then it gets its last phase,
-// and its object is removed up to 1.5 seconds later. If admission changes that phase, it is sent
-// once more. SIGTERM goes to a container's main process, and SIGKILL
-// to all of them. If a pod was deleted by force, it is killed a second after somebody has
-// noticed. `kubectl logs` works, with -f and --tail.
+// Like a kubelet, it runs each container's `command` and `args` with $(VAR) expanded, init containers first. It
+// supports native sidecars, literal and downward API variables, restartPolicy with a one-second delay, and `kubectl
+// logs` with -f and --tail. A deleted pod's main processes get SIGTERM, and all its processes get SIGKILL after the
+// grace period. Its final phase is then written, and resent once if admission changes it. The object is removed up to
+// 1.5 seconds later. A force-deleted pod is killed a second after the deletion is observed.
 //
-// Other things are different. The process runs on this machine, as this user, with this
-// machine's programs, in a folder of its own. The image is ignored. SIGTERM ends a main
-// process that has no handler for it, because it is not the first process of its system. A
-// container without a command is Running until somebody writes a last phase into the pod's
-// status, as tests do. If a variable comes from a Secret or a ConfigMap, the pod fails.
-// Probes, volumes, hooks and resources are ignored.
+// Unlike a kubelet, it runs local programs as the current user, in a directory per pod, and ignores images, probes,
+// volumes, hooks and resources. A main process is not PID 1, so an unhandled SIGTERM ends it. A container without a
+// command is Running until a test writes a terminal phase. A variable from a Secret or ConfigMap fails the pod.
 package podrunner
 
 import (
@@ -41,15 +32,15 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// Options are the options of Start.
+// Options configures Start.
 type Options struct {
-	// Kubelet has the access of the node (user system:node:NAME, group system:nodes).
-	// Scheduler may bind pods (user system:kube-scheduler).
+	// Kubelet has the node's credentials (user system:node:NAME, group system:nodes), and Scheduler those of
+	// system:kube-scheduler.
 	Kubelet, Scheduler *rest.Config
 	NodeName           string
-	// Dir will have a folder for each pod, with a log file for each container.
+	// Dir receives a directory per pod, with a log file per container.
 	Dir string
-	// Log receives errors, one in each line. With nil, they are ignored.
+	// Log receives one line per error. It may be nil.
 	Log io.Writer
 	// Seed determines how long terminated pods stay visible, and when a status is sent again.
 	Seed uint64
@@ -72,7 +63,7 @@ type Runner struct {
 	binding map[types.UID]bool
 }
 
-// Start registers the node. It returns when it watches pods. ctx is only for the start.
+// Start registers the node, and returns once it is watching pods. ctx applies only to startup.
 func Start(ctx context.Context, o Options) (*Runner, error) {
 	r := &Runner{
 		node: o.NodeName, dir: o.Dir, log: o.Log, random: rand.New(rand.NewPCG(o.Seed, 0)),
@@ -108,8 +99,7 @@ func (r *Runner) start(ctx, running context.Context) error {
 	return r.watch(ctx, running)
 }
 
-// Stop kills the pods' processes, and returns when all have ended. It writes nothing: in
-// the API, the node is simply gone.
+// Stop kills all pod processes and waits for them. It writes no status, like a node that disappears.
 func (r *Runner) Stop() {
 	r.cancel()
 	r.all.Wait()
@@ -144,9 +134,9 @@ func (r *Runner) watch(ctx, running context.Context) error {
 		return err
 	}
 	bound, err := r.informer(running, r.kubelet, r.node, cache.ResourceEventHandlerFuncs{
-		AddFunc:    func(o any) { r.see(running, o.(*corev1.Pod)) },
-		UpdateFunc: func(_, o any) { r.see(running, o.(*corev1.Pod)) },
-		DeleteFunc: r.miss,
+		AddFunc:    func(o any) { r.observe(running, o.(*corev1.Pod)) },
+		UpdateFunc: func(_, o any) { r.observe(running, o.(*corev1.Pod)) },
+		DeleteFunc: r.markDeleted,
 	})
 	if err != nil {
 		return err
@@ -157,7 +147,7 @@ func (r *Runner) watch(ctx, running context.Context) error {
 	return nil
 }
 
-// informer watches the pods on a node; "" stands for those without one.
+// informer watches the pods on a node, or the unscheduled pods for "".
 func (r *Runner) informer(
 	running context.Context, client kubernetes.Interface, node string, handler cache.ResourceEventHandler,
 ) (cache.InformerSynced, error) {
@@ -172,8 +162,8 @@ func (r *Runner) informer(
 	return registration.HasSynced, nil
 }
 
-// see passes a pod on this node, or its newer version, to its worker.
-func (r *Runner) see(running context.Context, pod *corev1.Pod) {
+// observe passes a pod on this node, or its newer version, to its worker.
+func (r *Runner) observe(running context.Context, pod *corev1.Pod) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w := r.workers[pod.UID]
@@ -185,8 +175,8 @@ func (r *Runner) see(running context.Context, pod *corev1.Pod) {
 	w.update(pod)
 }
 
-// miss tells the worker of a pod that its object is gone.
-func (r *Runner) miss(o any) {
+// markDeleted notifies a pod's worker that its object was deleted.
+func (r *Runner) markDeleted(o any) {
 	if last, ok := o.(cache.DeletedFinalStateUnknown); ok {
 		o = last.Obj
 	}

@@ -7,10 +7,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// schedule binds a pod to the node. The API server deletes a pod without a node at once,
-// without a grace period.
+// schedule binds a pod to the node. An unbound pod would be deleted without a grace period.
 func (r *Runner) schedule(running context.Context, pod *corev1.Pod) {
-	if !waitsForNode(pod) {
+	if !isSchedulable(pod) {
 		return
 	}
 	r.mu.Lock()
@@ -27,8 +26,8 @@ func (r *Runner) schedule(running context.Context, pod *corev1.Pod) {
 	})
 }
 
-// waitsForNode reports whether kube-scheduler would now look for a node for the pod.
-func waitsForNode(pod *corev1.Pod) bool {
+// isSchedulable reports whether kube-scheduler would schedule the pod now.
+func isSchedulable(pod *corev1.Pod) bool {
 	return pod.Spec.NodeName == "" &&
 		pod.DeletionTimestamp == nil &&
 		pod.Spec.SchedulerName == corev1.DefaultSchedulerName &&

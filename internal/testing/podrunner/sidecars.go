@@ -7,18 +7,18 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// onlySidecarsLeft reports whether every container has ended that is no sidecar.
+// onlySidecarsLeft reports whether all containers other than sidecars have ended.
 func (w *worker) onlySidecarsLeft() bool {
 	return !slices.ContainsFunc(w.containers, func(c *container) bool { return !c.sidecar && !c.ended() })
 }
 
-// askSidecars asks the sidecars to end if only they are left. If the pod is not being deleted,
-// their grace period begins now.
-func (w *worker) askSidecars() {
-	if w.othersOver || !w.onlySidecarsLeft() {
+// signalSidecars signals the sidecars once only they are left. Unless the pod is being deleted, their grace period starts
+// now.
+func (w *worker) signalSidecars() {
+	if w.sidecarsSignaled || !w.onlySidecarsLeft() {
 		return
 	}
-	w.othersOver = true
+	w.sidecarsSignaled = true
 	for _, c := range w.containers {
 		switch {
 		case !c.sidecar || c.ended():

@@ -12,8 +12,7 @@ func terminal(pod *corev1.Pod) bool {
 	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
 }
 
-// statusOf returns the part of a pod's status that a kubelet writes, from what it wrote
-// before.
+// statusOf returns the kubelet's part of a pod's status, based on the previous one.
 func statusOf(before corev1.PodStatus, containers []*container) corev1.PodStatus {
 	status := corev1.PodStatus{
 		Phase:  phaseOf(containers),
@@ -49,8 +48,7 @@ func phaseOf(containers []*container) corev1.PodPhase {
 	}
 }
 
-// conditionsOf returns the conditions that a kubelet writes. PodScheduled, and the
-// conditions of others, stay as they are.
+// conditionsOf returns the pod conditions that a kubelet writes. Other conditions are preserved.
 func conditionsOf(before corev1.PodStatus, containers []*container, phase corev1.PodPhase) []corev1.PodCondition {
 	initialized := !slices.ContainsFunc(containers, func(c *container) bool {
 		return c.init && !c.sidecar && (!c.ended() || c.exitCode() != 0)

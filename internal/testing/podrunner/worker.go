@@ -15,12 +15,11 @@ import (
 const (
 	// restartDelay is the time between the end of a container and its next start.
 	restartDelay = time.Second
-	// leastGrace is the grace period of a pod that was deleted by force.
-	leastGrace = time.Second
+	// minGracePeriod is the grace period of a pod that was deleted by force.
+	minGracePeriod = time.Second
 )
 
-// worker runs one pod. Only the goroutine of run uses its fields, apart from those that the
-// mutex guards.
+// worker runs one pod. Fields that the mutex does not guard belong to the goroutine of run.
 type worker struct {
 	r       *Runner
 	dir     string
@@ -30,14 +29,14 @@ type worker struct {
 	mu     sync.Mutex
 	latest *corev1.Pod
 
-	containers []*container  // init containers first
-	exits      chan int      // index of a container whose process has ended
-	restarts   chan int      // index of a container whose delay is over
-	over       chan struct{} // closed when run returns
-	kill       *time.Timer   // runs while the pod is terminating, or its sidecars are
-	asked      time.Time     // when it was seen to be deleted
-	othersOver bool          // the sidecars were asked to end
-	reported   corev1.PodStatus
+	containers       []*container  // init containers first
+	exits            chan int      // index of a container whose process has ended
+	restarts         chan int      // index of a container whose delay is over
+	over             chan struct{} // closed when run returns
+	kill             *time.Timer   // runs while the pod is terminating, or its sidecars are
+	asked            time.Time     // when it was seen to be deleted
+	sidecarsSignaled bool          // the sidecars have been signaled
+	reported         corev1.PodStatus
 }
 
 func newWorker(r *Runner, pod *corev1.Pod) *worker {
@@ -62,7 +61,7 @@ func (w *worker) update(pod *corev1.Pod) {
 	w.mu.Unlock()
 	select {
 	case w.changed <- struct{}{}:
-	default: // one is there already; whoever takes it will find this version
+	default: // a notification is already pending
 	}
 }
 
@@ -78,13 +77,13 @@ func (w *worker) run(running context.Context) {
 	defer w.killAll()
 	if !terminal(w.pod()) {
 		w.begin()
-		w.live(running)
+		w.eventLoop(running)
 	}
-	w.bury(running)
+	w.finalize(running)
 }
 
-// begin starts the first container. If the pod is being deleted, or an earlier runner has
-// lost its processes, it can't be started, and begin ends it.
+// begin starts the first container. It ends a pod that is being deleted, or whose processes an earlier runner has
+// lost.
 func (w *worker) begin() {
 	pod := w.pod()
 	w.reported = pod.Status
@@ -96,9 +95,8 @@ func (w *worker) begin() {
 	w.advance()
 }
 
-// live handles one event after the other, until the pod has ended and this is reported, or
-// until its object is gone.
-func (w *worker) live(running context.Context) {
+// eventLoop processes events until the pod's termination is reported or its object is deleted.
+func (w *worker) eventLoop(running context.Context) {
 	defer w.kill.Stop()
 	for {
 		w.report(running)
@@ -112,7 +110,7 @@ func (w *worker) live(running context.Context) {
 			w.stopAll()
 			return
 		case <-w.changed:
-			if terminal(w.pod()) { // somebody else has written this, as tests do
+			if terminal(w.pod()) { // a test has set the phase
 				return
 			}
 			w.terminate()
@@ -132,8 +130,8 @@ func newStoppedTimer() *time.Timer {
 	return t
 }
 
-// bury removes the object of an ended pod when the pod is deleted.
-func (w *worker) bury(running context.Context) {
+// finalize removes the object of an ended pod when the pod is deleted.
+func (w *worker) finalize(running context.Context) {
 	w.killAll()
 	for w.pod().DeletionTimestamp == nil {
 		select {
@@ -147,52 +145,51 @@ func (w *worker) bury(running context.Context) {
 	w.r.remove(running, w.pod())
 }
 
-// terminate begins to end a deleted pod, or notes that its grace period has changed.
+// terminate starts terminating a deleted pod, or updates its grace period.
 func (w *worker) terminate() {
 	pod := w.pod()
 	if pod.DeletionTimestamp == nil {
 		return
 	}
-	grace := leastGrace
+	grace := minGracePeriod
 	if seconds := pod.DeletionGracePeriodSeconds; seconds != nil {
 		grace = max(grace, time.Duration(*seconds)*time.Second)
 	}
 	if w.asked.IsZero() {
 		w.asked = time.Now()
-		w.askAll()
+		w.terminateMainProcesses()
 		for _, c := range w.containers {
 			if !c.sidecar && !c.ended() && !c.started() {
 				c.end(exitTerminated, "Error", "")
 			}
 		}
-		w.askSidecars()
+		w.signalSidecars()
 	}
 	w.kill.Reset(time.Until(w.asked.Add(grace)))
 }
 
-// exited notes that a container's process has ended.
+// exited records the exit of a container's process.
 func (w *worker) exited(c *container) {
 	c.reap()
-	w.settle(c)
+	w.handleExit(c)
 }
 
-// settle decides what to do when a container has ended: it is started again, or the next
-// ones are started. While the pod is terminating, nothing is started.
-func (w *worker) settle(c *container) {
+// handleExit restarts an exited container or starts the next ones, unless the pod is terminating.
+func (w *worker) handleExit(c *container) {
 	if !w.asked.IsZero() {
-		w.askSidecars()
+		w.signalSidecars()
 		return
 	}
-	if w.startsAgain(c) {
+	if w.shouldRestart(c) {
 		c.awaitRestart()
 		w.startLater(c)
 		return
 	}
-	w.askSidecars()
+	w.signalSidecars()
 	w.advance()
 }
 
-func (w *worker) startsAgain(c *container) bool {
+func (w *worker) shouldRestart(c *container) bool {
 	if c.sidecar {
 		return !w.onlySidecarsLeft()
 	}
@@ -207,9 +204,8 @@ func (w *worker) startsAgain(c *container) bool {
 	return false
 }
 
-// advance starts the next containers: each init container when the one before has
-// succeeded, or is a sidecar that runs, and all others after the last one. If one has failed,
-// the pod ends.
+// advance starts the next containers: each init container after the previous one has succeeded or started as a
+// sidecar, and then all main containers. A failed init container ends the pod.
 func (w *worker) advance() {
 	for i, c := range w.containers {
 		switch {
@@ -235,7 +231,7 @@ func (w *worker) start(i int) {
 	}
 	c.start(w.pod(), w.dir)
 	if c.ended() {
-		w.settle(c)
+		w.handleExit(c)
 		return
 	}
 	if c.child == nil {
@@ -274,9 +270,9 @@ func (w *worker) endAll(code int32, reason string) {
 	}
 }
 
-// askAll sends SIGTERM only to the main processes, as a container runtime does. signalAll
-// also reaches their children. Sidecars are asked later.
-func (w *worker) askAll() {
+// terminateMainProcesses sends SIGTERM to the main processes only, as a container runtime does. signalAll also reaches their children.
+// Sidecars are signaled later.
+func (w *worker) terminateMainProcesses() {
 	for _, c := range w.containers {
 		if !c.sidecar && c.running() {
 			_ = c.child.Terminate()
@@ -292,12 +288,12 @@ func (w *worker) signalAll(sig syscall.Signal) {
 	}
 }
 
-// stopAll ends a pod whose object is gone. killAll does so when nobody waits.
+// stopAll terminates a pod whose object was deleted. killAll does so without waiting.
 func (w *worker) stopAll() {
-	w.askAll()
+	w.terminateMainProcesses()
 	for _, c := range w.containers {
 		if c.running() {
-			c.child.Stop(leastGrace)
+			c.child.Stop(minGracePeriod)
 		}
 	}
 }

@@ -16,13 +16,12 @@ import (
 
 const (
 	maxResendDelay = 500 * time.Millisecond
-	// maxCleanupTime exceeds the second for which the Job controller batches pod events, so that controller
-	// sees some terminated pods and misses others.
+	// maxCleanupTime is longer than the Job controller's one-second batch period, so that tests cover terminated pods
+	// that it sees and ones that it misses.
 	maxCleanupTime = 1500 * time.Millisecond
 )
 
-// persist tries a write until it succeeds, the pod is gone, or the runner stops. The API
-// server may be down for a while. A pod is also gone if another one has its name.
+// persist retries a write until it succeeds, the pod is deleted or replaced, or the runner stops.
 func (r *Runner) persist(running context.Context, pod *corev1.Pod, what string, write func(context.Context) error) {
 	backoff := wait.Backoff{Duration: 50 * time.Millisecond, Factor: 1.5, Jitter: 0.2, Steps: 10, Cap: time.Second}
 	told := ""
@@ -48,8 +47,8 @@ func (r *Runner) report(running context.Context, pod *corev1.Pod, status corev1.
 	}
 }
 
-// patchStatus returns the stored phase, or "" if the pod is gone. Because of the uid, it fails if the pod
-// was created again under the same name.
+// patchStatus returns the stored phase, or "" if the pod is gone. A UID precondition protects a new pod with the same
+// name.
 func (r *Runner) patchStatus(running context.Context, pod *corev1.Pod, status corev1.PodStatus) (stored corev1.PodPhase) {
 	r.persist(running, pod, "status", func(ctx context.Context) error {
 		patch, err := json.Marshal(map[string]any{
@@ -80,8 +79,7 @@ func (r *Runner) pause(running context.Context, limit time.Duration) {
 	}
 }
 
-// remove deletes the object of an ended pod, after the time that a kubelet needs for its cleanup. If it
-// stays, it has finalizers of others.
+// remove deletes a terminated pod after a simulated cleanup delay. Finalizers can keep the object.
 func (r *Runner) remove(running context.Context, pod *corev1.Pod) {
 	r.pause(running, maxCleanupTime)
 	r.persist(running, pod, "deletion", func(ctx context.Context) error {

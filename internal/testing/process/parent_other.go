@@ -4,8 +4,8 @@ package process
 
 import "syscall"
 
-// dieWithParent does nothing, because only Linux can do this. On other systems, a child
-// goes on after its parent was killed, and has to be stopped by hand.
+// dieWithParent does nothing, because only Linux supports it. Elsewhere, the child of a killed parent must be stopped
+// manually.
 func dieWithParent(*syscall.SysProcAttr) {}
 
 // EndWithParent does nothing.

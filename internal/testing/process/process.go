@@ -1,6 +1,5 @@
-// Package process runs child processes that end with the process that started them, and so
-// does everything that they start. On Linux, this works even if that process is killed by
-// SIGKILL.
+// Package process runs child processes that end, along with their descendants, when the parent does. On Linux, this
+// holds even after SIGKILL.
 package process
 
 import (
@@ -14,16 +13,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/caretaker"
 )
 
-// Process is a child process. It has a process group of its own, so a Ctrl-C in the
-// terminal doesn't reach it before its parent stops it.
+// Process is a child process in its own process group, so that Ctrl-C reaches only its parent.
 type Process struct {
 	cmd  *exec.Cmd
 	done chan struct{}
 }
 
-// Start starts cmd. Its SysProcAttr may say as which user it runs (Credential). This
-// package sets the rest of SysProcAttr, and Cancel. Write the output to files: with a pipe,
-// Done also waits for the child's own children.
+// Start starts cmd. It overwrites Cancel and all of SysProcAttr except Credential. Send output to files: with a pipe,
+// Done also waits for the child's descendants.
 func Start(cmd *exec.Cmd) (*Process, error) {
 	if err := caretaker.Watch(); err != nil {
 		return nil, err
@@ -39,8 +36,8 @@ func Start(cmd *exec.Cmd) (*Process, error) {
 	dieWithParent(cmd.SysProcAttr)
 	started := make(chan error)
 	go func() {
-		// When the thread that started the child ends, the kernel takes this for the end of
-		// the parent. So this thread must last as long as the child.
+		// The kernel sends the parent-death signal when the starting thread exits, so this thread must outlive the
+		// child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -79,7 +76,7 @@ func (p *Process) ExitCode() int {
 	return p.cmd.ProcessState.ExitCode()
 }
 
-// Signal sends sig to the child's whole process group. It is no error if the group is gone.
+// Signal sends sig to the child's process group. A missing group is not an error.
 func (p *Process) Signal(sig syscall.Signal) error {
 	err := syscall.Kill(-p.PID(), sig)
 	if errors.Is(err, syscall.ESRCH) {
@@ -88,8 +85,8 @@ func (p *Process) Signal(sig syscall.Signal) error {
 	return err
 }
 
-// Terminate sends SIGTERM to the child, but not to its children, as a container runtime
-// does. It is no error if the child is gone.
+// Terminate sends SIGTERM to the child but not its descendants, as a container runtime does. A missing child is not an
+// error.
 func (p *Process) Terminate() error {
 	err := p.cmd.Process.Signal(syscall.SIGTERM)
 	if errors.Is(err, os.ErrProcessDone) {
@@ -98,12 +95,11 @@ func (p *Process) Terminate() error {
 	return err
 }
 
-// Stop sends SIGTERM to the child's group. When the child has ended, or after the grace
-// period, it sends SIGKILL to what is left of the group. It returns when the child has
-// ended, and reports whether it did so in time.
+// Stop sends SIGTERM to the child's group, and SIGKILL once the child has exited or the grace period has passed. It
+// waits for the child, and reports whether it exited in time.
 func (p *Process) Stop(grace time.Duration) (inTime bool) {
 	_ = p.Terminate()
-	_ = p.Signal(syscall.SIGCONT) // a process that was stopped can't end before this
+	_ = p.Signal(syscall.SIGCONT) // a stopped process must continue before it can exit
 	timer := time.NewTimer(grace)
 	defer timer.Stop()
 	select {

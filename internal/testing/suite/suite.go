@@ -53,8 +53,7 @@ func setDefaults(flags *flag.FlagSet) (err error) {
 	return err
 }
 
-// MissingTool ends a test that needs something that is not installed. The test fails if the
-// environment variable CI is true, and is skipped otherwise.
+// MissingTool fails the test if the environment variable CI is true, and otherwise skips it.
 func MissingTool(tb testing.TB, tool, remedy string) {
 	tb.Helper()
 	end := tb.Skipf

@@ -1,5 +1,4 @@
-// Package temporary creates folders that are removed with their owner, even if the owner is
-// killed.
+// Package temporary creates directories that are removed when their owner exits or is killed.
 package temporary
 
 import (
@@ -14,8 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/caretaker"
 )
 
-// Folder is removed when its owner is done with it, or has ended. If its caretaker was
-// killed as well, the next owner of such a folder removes it.
+// Folder is a temporary directory that is removed when its owner exits. If the caretaker was killed too, the next call
+// of New removes it.
 type Folder struct {
 	// Path is absolute.
 	Path string
@@ -25,15 +24,14 @@ type Folder struct {
 // locks keeps the lock files reachable. The garbage collector would close, and so unlock, them.
 var locks sync.Map
 
-// making is how a folder's name begins until the folder is locked.
-const making = "new-"
+// pendingPrefix is the name prefix of a directory that is not locked yet.
+const pendingPrefix = "new-"
 
-// New creates a folder whose name begins with prefix, and removes the folders of owners
-// that were killed. Other users can open files in it, but not list it: databases run as the
-// user nobody.
+// New creates a directory with a name prefix, and removes orphaned ones. Other users can open files in it but not list
+// it, because databases run as the user nobody.
 func New(prefix string) (*Folder, error) {
-	sweep(prefix)
-	dir, err := os.MkdirTemp("", making+prefix)
+	removeOrphans(prefix)
+	dir, err := os.MkdirTemp("", pendingPrefix+prefix)
 	if err != nil {
 		return nil, fmt.Errorf("making a temporary folder: %w", err)
 	}
@@ -41,7 +39,7 @@ func New(prefix string) (*Folder, error) {
 	if err := errors.Join(err, os.Chmod(dir, 0o711)); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	path := filepath.Join(filepath.Dir(dir), strings.TrimPrefix(filepath.Base(dir), making))
+	path := filepath.Join(filepath.Dir(dir), strings.TrimPrefix(filepath.Base(dir), pendingPrefix))
 	if err := os.Rename(dir, path); err != nil {
 		return nil, errors.Join(err, lock.Close(), os.RemoveAll(dir))
 	}
@@ -52,7 +50,7 @@ func New(prefix string) (*Folder, error) {
 	return &Folder{Path: path, lock: lock}, nil
 }
 
-// Remove removes the folder. It may be called twice, and on nil.
+// Remove removes the directory. It is idempotent, and accepts a nil receiver.
 func (f *Folder) Remove() error {
 	if f == nil {
 		return nil
@@ -62,9 +60,9 @@ func (f *Folder) Remove() error {
 	return os.RemoveAll(f.Path)
 }
 
-// sweep removes the folders of owners that were killed. It ignores errors: such a folder
-// belongs to somebody else, or is removed the next time.
-func sweep(prefix string) {
+// removeOrphans removes orphaned directories. It ignores errors, because the directory belongs to another user or is retried
+// later.
+func removeOrphans(prefix string) {
 	folders, _ := filepath.Glob(filepath.Join(os.TempDir(), prefix+"*"))
 	for _, dir := range folders {
 		if lock, err := lockFolder(dir); err == nil {
@@ -74,7 +72,7 @@ func sweep(prefix string) {
 	}
 }
 
-// lockFolder locks a folder until the file is closed or this process ends.
+// lockFolder locks a directory until the file is closed or this process exits.
 func lockFolder(dir string) (*os.File, error) {
 	file, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -9,23 +9,20 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// These checks are only true while nothing fails. Each looks at the requests since a given
-// time, and returns a line for each one that breaks it.
+// These checks hold only without faults. Each returns a line per violation among the requests since a given time.
 
 const (
-	// If two requests come within sameTime, they may be in either order. The queue is
-	// ordered by the second. And a program that asks directly only comes after those that
-	// the controller has put into the queue. Package invariants checks that nobody overtakes
-	// these.
-	sameTime = prompt
-	// prompt is how long a lock may be free while somebody waits for it. Usually, it is
-	// some milliseconds. But on a busy machine, the control plane itself takes seconds.
-	prompt = 10 * time.Second
+	// Requests within orderTolerance may be served in either order, because the queue is ordered by the second, and a direct
+	// request follows only the stored waiters. Package invariants checks the stored queue.
+	orderTolerance = maxIdleTime
+	// maxIdleTime is how long a lock with waiters may stay free. It is usually milliseconds, but a busy control plane can
+	// take seconds.
+	maxIdleTime = 10 * time.Second
 )
 
-// overtaken checks that nobody who came later is granted the lock sooner. Who wants several locks lets
-// others go first, unless it goes ahead of them. Local turns have no places of their own in the queue.
-func overtaken(turns []*history.Turn, since int64) (broken []string) {
+// checkOrder checks that requests are granted in arrival order. Multi-lock requests yield unless they are moved ahead,
+// and local turns have no queue position.
+func checkOrder(turns []*history.Turn, since int64) (broken []string) {
 	for _, a := range turns {
 		if a.Asked <= since || a.With != "" || a.Local != 0 {
 			continue
@@ -34,7 +31,7 @@ func overtaken(turns []*history.Turn, since int64) (broken []string) {
 			if b.Local != 0 || history.Ahead(b.With) > 0 {
 				continue
 			}
-			if a.Lock == b.Lock && a.Granted != 0 && b.Granted != 0 && b.Asked-a.Asked > int64(sameTime) && b.Token < a.Token {
+			if a.Lock == b.Lock && a.Granted != 0 && b.Granted != 0 && b.Asked-a.Asked > int64(orderTolerance) && b.Token < a.Token {
 				broken = append(broken, fmt.Sprintf("%s: %s got it with token %d before %s with token %d, and had asked %s later",
 					a.Lock, b.Process, b.Token, a.Process, a.Token, time.Duration(b.Asked-a.Asked)))
 			}
@@ -43,9 +40,9 @@ func overtaken(turns []*history.Turn, since int64) (broken []string) {
 	return broken
 }
 
-// forgotten checks that nobody waits for a free lock, or for several that are free.
-func forgotten(turns []*history.Turn, since int64) (broken []string) {
-	each := atEachLock(turns, nil)
+// checkProgress checks that no request waits while all its locks are free.
+func checkProgress(turns []*history.Turn, since int64) (broken []string) {
+	each := turnsByLock(turns, nil)
 	for _, t := range turns {
 		locks := strings.Split(t.Lock, ",")
 		waitedUntil := max(t.Granted, t.Refused)
@@ -57,14 +54,14 @@ func forgotten(turns []*history.Turn, since int64) (broken []string) {
 			if other == t || !slices.Contains(locks, other.Lock) || other.Asked > waitedUntil {
 				continue
 			}
-			if history.Ahead(other.With) > 0 { // it may keep the lock while it waits for another one
+			if history.Ahead(other.With) > 0 { // it may reserve the lock while it waits for another
 				free = max(free, min(max(other.Granted, other.Refused), waitedUntil))
 			}
 			if other.Granted != 0 && other.Granted < waitedUntil {
 				free = max(free, other.Granted, min(other.Over(), waitedUntil))
 			}
 		}
-		if waited := time.Duration(waitedUntil - free); waited > prompt {
+		if waited := time.Duration(waitedUntil - free); waited > maxIdleTime {
 			broken = append(broken, fmt.Sprintf("%s: it was free for %s while %s waited, which got token %d (0: none)", t.Lock, waited, t.Process, t.Token))
 		}
 	}

@@ -26,16 +26,16 @@ func TestCalm_CheckerFindsViolations(t *testing.T) {
 		broken []string
 		want   int
 	}{
-		{"in order", overtaken([]*history.Turn{first, second}, s), 0},
-		{"the second comes first", overtaken([]*history.Turn{first, &hasty}, s), 1},
-		{"it did while something failed", overtaken([]*history.Turn{first, &hasty}, 12*s), 0},
-		{"the second comes first, because the first wants another lock, too", overtaken([]*history.Turn{&aside, &hasty}, s), 0},
-		{"woken when both locks are free", forgotten([]*history.Turn{first, onOther, &both}, s), 0},
-		{"woken late when both locks are free", forgotten([]*history.Turn{first, &both}, s), 1},
-		{"woken at once", forgotten([]*history.Turn{first, second}, s), 0},
-		{"woken late", forgotten([]*history.Turn{first, &slow}, s), 1},
-		{"never woken", forgotten([]*history.Turn{first, &never}, s), 1},
-		{"woken late while something failed", forgotten([]*history.Turn{first, &slow}, 14*s), 0},
+		{"in order", checkOrder([]*history.Turn{first, second}, s), 0},
+		{"the second comes first", checkOrder([]*history.Turn{first, &hasty}, s), 1},
+		{"it did while something failed", checkOrder([]*history.Turn{first, &hasty}, 12*s), 0},
+		{"the second comes first, because the first wants another lock, too", checkOrder([]*history.Turn{&aside, &hasty}, s), 0},
+		{"woken when both locks are free", checkProgress([]*history.Turn{first, onOther, &both}, s), 0},
+		{"woken late when both locks are free", checkProgress([]*history.Turn{first, &both}, s), 1},
+		{"woken at once", checkProgress([]*history.Turn{first, second}, s), 0},
+		{"woken late", checkProgress([]*history.Turn{first, &slow}, s), 1},
+		{"never woken", checkProgress([]*history.Turn{first, &never}, s), 1},
+		{"woken late while something failed", checkProgress([]*history.Turn{first, &slow}, 14*s), 0},
 	} {
 		if len(c.broken) != c.want {
 			t.Errorf("%s: found %q, want %d", c.name, c.broken, c.want)
@@ -46,7 +46,7 @@ func TestCalm_CheckerFindsViolations(t *testing.T) {
 // While nothing fails, requests come for as long as calm - settling. If that isn't longer
 // than what is allowed, the checks can't find anything.
 func TestCalm_LongEnoughToFindViolations(t *testing.T) {
-	if window := calm - settling; window < 3*sameTime || window < 3*prompt {
-		t.Errorf("turns are judged that were asked for within %s, and what is broken is what took longer than %s or %s", window, sameTime, prompt)
+	if window := calm - settling; window < 3*orderTolerance || window < 3*maxIdleTime {
+		t.Errorf("turns are judged that were asked for within %s, and what is broken is what took longer than %s or %s", window, orderTolerance, maxIdleTime)
 	}
 }

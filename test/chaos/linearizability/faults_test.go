@@ -87,8 +87,8 @@ func (s *stage) deleted(class string) fault {
 	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
 		retry(ctx, s.admin.DeleteJob)
 		return wait.PollUntilContextTimeout(context.WithoutCancel(ctx), time.Second, 2*patience, false, func(ctx context.Context) (bool, error) {
-			kept, err := s.keptForPods(ctx)
-			return err == nil && !kept, nil
+			checkRegister, err := s.keptForPods(ctx)
+			return err == nil && !checkRegister, nil
 		})
 	}}
 }

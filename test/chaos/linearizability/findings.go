@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// findings are the failed checks of one run, by what they show.
+// findings are the failed checks of one run, by category.
 type findings struct {
 	// safety has violations of exclusion, fencing or run-once, and of the order of the stored queue.
 	safety []string
-	// progress has what was left over when all work had ended.
+	// progress lists the requests and holds that remained after the run.
 	progress []string
 	// timing has missed time bounds, which a busy machine can cause.
 	timing []string

@@ -1,15 +1,13 @@
 package linearizability
 
-// guard is a part of the product that keeps faults from doing harm. Patches switch it off.
-// Then the checks must find something broken, with each class of faults that the guard is
-// for. Otherwise the checks see nothing.
+// guard is a safety mechanism of the product, with patches that disable it. With it disabled, the checks must fail for
+// each of its fault classes, which proves that they can detect a violation.
 type guard struct {
 	name    string
 	classes []string // the classes of faults that it is for
 	off     []patch
-	// progress: without this guard, something is left in the end, but nothing is broken
-	// otherwise. For other guards, what is left in the end proves nothing: the machine may
-	// only be busy.
+	// progress means that disabling the guard only leaves unfinished requests. For other guards those prove nothing,
+	// because the machine may be busy.
 	progress bool
 }
 
@@ -86,13 +84,13 @@ var guards = []guard{
 	{
 		"a revoked Job holds its lock until its pods have ended",
 		[]string{"hold revoked"},
-		[]patch{podsForgotten},
+		[]patch{ignorePodsPatch},
 		false,
 	},
 	{
 		"a Job holds its lock until its pods have ended, and not until none is active",
 		[]string{"pod deleted"},
-		[]patch{podsForgotten, {
+		[]patch{ignorePodsPatch, {
 			"internal/jobstate/jobstate.go", "\ts.Stopped, s.Started = ", "\ts.Finished = hasStartTime && job.Status.Active == 0\n\ts.Stopped, s.Started = ",
 		}},
 		false,
@@ -144,5 +142,5 @@ var guards = []guard{
 	},
 }
 
-// podsForgotten makes the controller believe that a Job's pods have always ended.
-var podsForgotten = patch{"controllers/internal/reconciler/job_pods.go", "podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {", "podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}
+// ignorePodsPatch makes the controller believe that a Job's pods have always ended.
+var ignorePodsPatch = patch{"controllers/internal/reconciler/job_pods.go", "podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {", "podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}

@@ -40,7 +40,7 @@ func missed(t *testing.T, g guard, class string, on ground) {
 			broken = run(t, scenario{ground: on, seed: chance, length: 45 * time.Second, calm: lease, patience: 15 * lease, classes: []string{class}}).all()
 		})
 		broken = slices.DeleteFunc(broken, func(b string) bool {
-			return b == noSessions || !g.progress && (strings.HasPrefix(b, stillThere) || strings.HasPrefix(b, tooLate))
+			return b == noSessions || !g.progress && (strings.HasPrefix(b, stillThere) || strings.HasPrefix(b, recoveryLimit))
 		})
 		if len(broken) > 0 {
 			t.Logf("missed: with %q and without %q %d things were broken with seed %d, the first: %s", class, g.name, len(broken), chance, broken[0])

@@ -14,12 +14,11 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// These checks are made in addition to the model. They need no search. Each returns a line
-// for everything that is broken.
+// These checks supplement the model, and need no search. Each returns a line per violation.
 
-// together checks that no two processes rely on the same lock at the same time, unless they
+// checkNoOverlap checks that no two processes rely on the same lock at the same time, unless they
 // may share it.
-func together(turns []*history.Turn, capacity map[string]int) (broken []string) {
+func checkNoOverlap(turns []*history.Turn, capacity map[string]int) (broken []string) {
 	byLock := map[string][]*history.Turn{}
 	for _, t := range turns {
 		if t.Granted != 0 && t.Over() > t.Granted {
@@ -45,7 +44,7 @@ func together(turns []*history.Turn, capacity map[string]int) (broken []string) 
 	return broken
 }
 
-// taken checks that no hold is gone while its holder may rely on it.
+// taken checks that no hold ends while its holder may still rely on it.
 func taken(turns []*history.Turn) (broken []string) {
 	for _, t := range turns {
 		if t.Gone != 0 && t.Gone < t.Until {
@@ -62,9 +61,8 @@ type entry struct {
 	value string
 }
 
-// kept checks that a register has kept what it accepted, and nothing that it refused, and
-// that the tokens of its writes never fall.
-func kept(turns []*history.Turn, registers map[string][]entry) (broken []string) {
+// checkRegister checks that a register contains exactly the accepted writes, with nondecreasing tokens.
+func checkRegister(turns []*history.Turn, registers map[string][]entry) (broken []string) {
 	before := map[string]string{} // the value before each value
 	for name, entries := range registers {
 		last := entry{}
@@ -89,9 +87,8 @@ func kept(turns []*history.Turn, registers map[string][]entry) (broken []string)
 	return broken
 }
 
-// named checks that each holder of a lock with slots got as many of them as it has permits, and
-// all if it is alone.
-func named(turns []*history.Turn, slots map[string][]string) (broken []string) {
+// checkSlots checks that each holder got one slot per permit, or all slots for an Exclusive hold.
+func checkSlots(turns []*history.Turn, slots map[string][]string) (broken []string) {
 	for _, t := range turns {
 		want := t.Permits
 		if want == 0 {
@@ -104,8 +101,7 @@ func named(turns []*history.Turn, slots map[string][]string) (broken []string) {
 	return broken
 }
 
-// once checks work that must succeed only once. If anybody was told that it is done, somebody
-// had done it. And the lock remembers it of one alone.
+// once checks that work reported as done was done, and that the lock recorded only one success.
 func once(turns []*history.Turn) (broken []string) {
 	first, noted := map[string]int64{}, map[string][]string{}
 	for _, t := range turns {
@@ -129,9 +125,9 @@ func once(turns []*history.Turn) (broken []string) {
 	return broken
 }
 
-// reported returns what the stored versions of Jobs say of work that must succeed only once, as
-// turns. A Job has no clock, so its turns are at the end of time.
-func reported(versions []invariants.Version) (turns []*history.Turn) {
+// turnsOfJobs converts the run-once results of Jobs to turns. They have no timestamps, so they are placed at the end of
+// time.
+func turnsOfJobs(versions []invariants.Version) (turns []*history.Turn) {
 	seen := map[types.UID]bool{}
 	for _, v := range versions {
 		j, ok := v.Object.(*batchv1.Job)

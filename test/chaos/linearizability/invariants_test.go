@@ -9,7 +9,7 @@ import (
 // The checker finds violations of each invariant.
 func TestInvariants_CheckerFindsViolations(t *testing.T) {
 	capacity := map[string]int{"x": 3}
-	holding := func(turns ...*history.Turn) []string { return append(together(turns, capacity), taken(turns)...) }
+	holding := func(turns ...*history.Turn) []string { return append(checkNoOverlap(turns, capacity), taken(turns)...) }
 	gone := turn("a", 0, 1, 1, 2, 5)
 	gone.Gone = 6
 	written := turn("a", 0, 4, 1, 2, 5, wrote(3, 4, "", "a1", history.Accepted))
@@ -35,24 +35,24 @@ func TestInvariants_CheckerFindsViolations(t *testing.T) {
 		{"a hold that is taken away", holding(gone), 1},
 		{"a hold that had ended", holding(until(gone, 4)), 0},
 
-		{"two in two slots", together(withSlots([]*history.Turn{using(turn("a", 1, 1, 1, 2, 5), "red"), using(turn("b", 1, 2, 3, 4, 8), "blue")}), capacity), 0},
-		{"two in one slot", together(withSlots([]*history.Turn{using(turn("a", 1, 1, 1, 2, 5), "red"), using(turn("b", 1, 2, 3, 4, 8), "red")}), capacity), 1},
-		{"a slot for each permit", named([]*history.Turn{using(turn("a", 2, 1, 1, 2, 5), "red", "blue")}, slots), 0},
-		{"too few slots", named([]*history.Turn{using(turn("a", 0, 1, 1, 2, 5), "red", "blue")}, slots), 1},
+		{"two in two slots", checkNoOverlap(withSlots([]*history.Turn{using(turn("a", 1, 1, 1, 2, 5), "red"), using(turn("b", 1, 2, 3, 4, 8), "blue")}), capacity), 0},
+		{"two in one slot", checkNoOverlap(withSlots([]*history.Turn{using(turn("a", 1, 1, 1, 2, 5), "red"), using(turn("b", 1, 2, 3, 4, 8), "red")}), capacity), 1},
+		{"a slot for each permit", checkSlots([]*history.Turn{using(turn("a", 2, 1, 1, 2, 5), "red", "blue")}, slots), 0},
+		{"too few slots", checkSlots([]*history.Turn{using(turn("a", 0, 1, 1, 2, 5), "red", "blue")}, slots), 1},
 
-		{"one with two locks, and one with another", together(atEachLock([]*history.Turn{on("x,y", turn("a", 0, 1, 1, 2, 5)), on("z", turn("b", 0, 2, 3, 4, 8))}, nil), capacity), 0},
-		{"one with two locks, and one with one of them", together(atEachLock([]*history.Turn{on("x,y", turn("a", 0, 1, 1, 2, 5)), on("y", turn("b", 0, 2, 3, 4, 8))}, nil), capacity), 1},
+		{"one with two locks, and one with another", checkNoOverlap(turnsByLock([]*history.Turn{on("x,y", turn("a", 0, 1, 1, 2, 5)), on("z", turn("b", 0, 2, 3, 4, 8))}, nil), capacity), 0},
+		{"one with two locks, and one with one of them", checkNoOverlap(turnsByLock([]*history.Turn{on("x,y", turn("a", 0, 1, 1, 2, 5)), on("y", turn("b", 0, 2, 3, 4, 8))}, nil), capacity), 1},
 
 		{"work that is done once", once([]*history.Turn{did("a", 3, 4, 0), did("b", 0, 0, 4)}), 0},
 		{"work that is done again, because nobody could know", once([]*history.Turn{did("a", 3, 0, 0), did("b", 5, 6, 0)}), 0},
 		{"work that is done twice", once([]*history.Turn{did("a", 3, 4, 0), did("b", 5, 6, 0)}), 1},
 		{"work that nobody has done", once([]*history.Turn{did("a", 3, 4, 0), did("b", 0, 0, 2)}), 1},
 
-		{"a write that is kept", kept([]*history.Turn{written}, register(entry{4, "a1"})), 0},
-		{"a write that is lost", kept([]*history.Turn{written}, register()), 1},
-		{"a write beside another", kept([]*history.Turn{written}, register(entry{4, "b1"}, entry{4, "a1"})), 1},
-		{"a refused write that is kept", kept([]*history.Turn{refused}, register(entry{4, "a1"})), 1},
-		{"a token that falls", kept(nil, register(entry{4, "a1"}, entry{3, "b1"})), 1},
+		{"a write that is kept", checkRegister([]*history.Turn{written}, register(entry{4, "a1"})), 0},
+		{"a write that is lost", checkRegister([]*history.Turn{written}, register()), 1},
+		{"a write beside another", checkRegister([]*history.Turn{written}, register(entry{4, "b1"}, entry{4, "a1"})), 1},
+		{"a refused write that is kept", checkRegister([]*history.Turn{refused}, register(entry{4, "a1"})), 1},
+		{"a token that falls", checkRegister(nil, register(entry{4, "a1"}, entry{3, "b1"})), 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if len(c.broken) != c.want {

@@ -28,15 +28,15 @@ func (s *stage) judge(t *testing.T, injected []injected, found findings) finding
 	t.Helper()
 	turns, err := history.Read(s.histories)
 	fixture.Must(t, err)
-	registers, err := s.kept(t)
+	registers, err := s.checkRegister(t)
 	fixture.Must(t, err)
 	versions, err := stored(t.Context(), s.EtcdURL(), s.namespace)
 	fixture.Must(t, err)
-	each := atEachLock(turns, slots)
+	each := turnsByLock(turns, slots)
 	checked, unordered, undecided := s.order(t, withSlots(each))
 	found.incomplete = undecided
-	found.safety = slices.Concat(unordered, together(withSlots(each), capacity), named(each, slots), taken(turns), kept(turns, registers),
-		once(append(reported(versions), turns...)), invariants.Check(versions))
+	found.safety = slices.Concat(unordered, checkNoOverlap(withSlots(each), capacity), checkSlots(each, slots), taken(turns), checkRegister(turns, registers),
+		once(append(turnsOfJobs(versions), turns...)), invariants.Check(versions))
 	classes, processes := map[string]int{}, map[string]bool{}
 	for _, i := range injected {
 		classes[i.class]++
@@ -61,7 +61,7 @@ func (s *stage) judge(t *testing.T, injected []injected, found findings) finding
 	if s.longestWrite > tooBusy {
 		t.Logf("NOT judged: who had to wait how long, and in which order: a single write took %s, more than %s, so the machine is too busy", s.longestWrite, tooBusy)
 	} else {
-		found.timing = slices.Concat(slow(works), overtaken(each, s.calmSince), forgotten(turns, s.calmSince))
+		found.timing = slices.Concat(slow(works), checkOrder(each, s.calmSince), checkProgress(turns, s.calmSince))
 	}
 	inSessions, opened := bound(versions)
 	t.Logf("%d holds were bound to %d sessions", inSessions, opened)
@@ -99,8 +99,8 @@ func (s *stage) order(t *testing.T, turns []*history.Turn) (checked int, broken,
 	return checked, broken, undecided
 }
 
-// kept returns what the registers have accepted.
-func (s *stage) kept(t *testing.T) (map[string][]entry, error) {
+// checkRegister returns what the registers have accepted.
+func (s *stage) checkRegister(t *testing.T) (map[string][]entry, error) {
 	t.Helper()
 	db, err := sql.Open("pgx", s.registers)
 	if err != nil {

@@ -11,21 +11,19 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// fault is one way in which something fails.
+// fault is one type of injected failure.
 type fault struct {
 	class   string
 	longest time.Duration
-	// inject lets something fail for a while, or until ctx ends. It returns when that works
-	// again. victim is a number that selects what fails.
+	// inject causes the failure for a period or until ctx ends, and returns after recovery. victim selects the target.
 	inject func(ctx context.Context, lasts time.Duration, victim int) error
 }
 
-// lane injects faults one after the other. Each comes once before any of them comes again.
-// Faults that must not happen at the same time are in the same lane.
+// lane injects mutually exclusive faults sequentially, each once per cycle.
 type lane struct {
-	every  time.Duration // the average time from the end of one to the next
+	every  time.Duration // the mean interval between faults
 	faults []fault
-	left   []int // the faults that come before all of them come again
+	left   []int // the remaining faults of this cycle
 }
 
 // step is the next fault of a lane.

@@ -1,8 +1,5 @@
-// Package linearizability lets many processes take turns at locks while everything fails
-// that can fail. Then it checks what they saw: there must be an order in which a lock and a
-// fenced register could have done all of it, one thing after the other.
-//
-// It is a module of its own, so that DistLock doesn't require its dependencies.
+// Package linearizability runs many lock clients under injected faults, and checks that their history is linearizable
+// against a model of a lock and a fenced register.
 package linearizability
 
 import (
@@ -11,11 +8,11 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// state is the state of a lock, or of a register, as far as their users know it.
+// state is the model's state of a lock or register.
 type state struct {
 	token   int64 // the greatest token that was granted, or that has written
 	alone   bool  // held Exclusively
-	local   int   // the process whose goroutines pass on the last hold; 0: nobody does
+	local   int   // the process whose local turns share the last hold, or 0
 	permits int   // held by Shared holds
 	value   string
 }
@@ -37,9 +34,9 @@ type write struct {
 	outcome       history.Outcome
 }
 
-// model is what locks and registers promise. There is one Exclusive hold alone, or Shared
-// ones within the capacity. Tokens rise, and those that are granted together have the same
-// one. So have local turns, which are one after the other all the same. A register refuses lower tokens. The model doesn't know how DistLock does this.
+// model specifies locks and registers, independently of DistLock's implementation. A lock has one Exclusive hold, or
+// Shared holds within its capacity. Tokens increase, except that joint grants and sequential local turns share one. A
+// register rejects lower tokens.
 var model = porcupine.Model{
 	Init: func() any { return state{} },
 	Step: func(before, operation, _ any) (legal bool, after any) {

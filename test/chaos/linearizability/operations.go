@@ -10,12 +10,11 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// operations returns what is known to have happened to each lock and to each register.
+// operations returns the known operations on each lock and register.
 //
-// A request doesn't count if nobody knows its result, or if its hold was over before its
-// holder knew of it: nobody relied on it. A hold ends as early as its holder allows, so
-// that no correct grant after it looks wrong. If nobody knows whether a write was stored,
-// it may have happened at any time after its call.
+// A request is ignored if its result is unknown, or its hold ended before the holder learned of it. A hold ends at the
+// earliest possible time, so that no correct grant appears to overlap it. A write with an unknown result may take
+// effect at any time after its call.
 func operations(turns []*history.Turn, capacity map[string]int) map[string][]porcupine.Operation {
 	all := map[string][]porcupine.Operation{}
 	processes := map[string]int{}
@@ -41,9 +40,8 @@ func operations(turns []*history.Turn, capacity map[string]int) map[string][]por
 	return all
 }
 
-// atEachLock returns the turns at each lock. Who has several locks has a turn at each of them, with
-// the same token.
-func atEachLock(turns []*history.Turn, slots map[string][]string) (all []*history.Turn) {
+// turnsByLock groups turns by lock. A multi-lock turn appears under each of its locks, with the same token.
+func turnsByLock(turns []*history.Turn, slots map[string][]string) (all []*history.Turn) {
 	for _, t := range turns {
 		if !history.Several(t.Lock) {
 			all = append(all, t)
@@ -62,8 +60,7 @@ func atEachLock(turns []*history.Turn, slots map[string][]string) (all []*histor
 	return all
 }
 
-// withSlots adds a turn at each slot to the turns at a lock that has slots. A slot is like a lock
-// of its own, which nobody shares.
+// withSlots adds a turn for each granted slot, which is checked like an exclusive lock.
 func withSlots(turns []*history.Turn) []*history.Turn {
 	all := slices.Clone(turns)
 	for _, t := range turns {

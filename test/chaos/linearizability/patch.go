@@ -23,9 +23,8 @@ var jump string
 //go:embed testdata/clock.go
 var jumpingClock string
 
-// clocks has patches with which a test can set the wall clock of a single process.
-// libfaketime can't do this to a Go program, because Go reads the clock without the C
-// library.
+// clocks are patches that let a test set the wall clock of one process. libfaketime does not work for Go, which reads
+// the clock without the C library.
 var clocks = []patch{
 	{"lock/internal/clock/jump.go", "", strings.Replace(jump, "package NAME", "package clock", 1)},
 	{"lock/internal/clock/clock.go", "now := time.Now()", "now := jumped(time.Now())"},
@@ -34,13 +33,11 @@ var clocks = []patch{
 	{"main.go", "controllers.New(clock.RealClock{})", "controllers.New(jumpingClock{clock.RealClock{}})"},
 }
 
-// always are the patches for every run. A process that got no session tries again soon, because
-// the run is over in a minute or two.
-var always = slices.Concat(clocks, []patch{{"lock/internal/session/manager.go", "retryInterval = time.Minute", "retryInterval = time.Second"}})
+// commonPatches are the patches for every run. They shorten the retry interval of sessions to fit a one-minute run.
+var commonPatches = slices.Concat(clocks, []patch{{"lock/internal/session/manager.go", "retryInterval = time.Minute", "retryInterval = time.Second"}})
 
-// overlay writes patched copies of files into dir. It returns a flag for go build, which
-// then uses them in place of the originals. If a patch doesn't fit its file any more,
-// overlay fails.
+// overlay writes patched copies of files into dir, and returns the -overlay flag for go build. It fails if a patch no
+// longer applies.
 func overlay(tree, dir string, patches []patch) (flag string, err error) {
 	files := map[string]string{}
 	for _, p := range patches {

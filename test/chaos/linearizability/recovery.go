@@ -8,33 +8,31 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// The workers have the shortest lease that is allowed, so that much happens within a
-// minute.
+// The workers use the shortest allowed lease, so that a one-minute run covers many expirations.
 const (
 	leaseSeconds = 3
 	lease        = leaseSeconds * time.Second
 )
 
-// recovery is how long after a fault a lock may be free while somebody waits for it: the
-// rest of a dead holder's lease, and the time that a control plane needs to start again.
+// recovery is how long a lock with waiters may stay free after a fault: the rest of a dead holder's lease, plus a
+// control plane restart.
 const recovery = lease + 15*time.Second
 
-// tooLate is how the report of a recovery that took longer begins.
-const tooLate = "it took too long until all locks were granted again:"
+// recoveryLimit is the prefix of the finding for a slow recovery.
+const recoveryLimit = "it took too long until all locks were granted again:"
 
-// slow checks that after each class of faults, everything works again in time.
+// slow checks the recovery time of each fault class.
 func slow(recoveries map[string]time.Duration) (broken []string) {
 	for class, took := range recoveries {
 		if took > recovery {
-			broken = append(broken, fmt.Sprintf("%s %s after %q, more than %s", tooLate, took, class, recovery))
+			broken = append(broken, fmt.Sprintf("%s %s after %q, more than %s", recoveryLimit, took, class, recovery))
 		}
 	}
 	return broken
 }
 
-// recoveries returns, for each class of faults, the longest time that a lock was free after
-// the end of a fault, although somebody had waited for it since before that. If something
-// else failed in that time, it doesn't count.
+// recoveries returns, for each fault class, the longest time that a lock with an earlier waiter stayed free after the
+// fault had ended. Periods with another fault are ignored.
 func recoveries(turns []*history.Turn, all []injected) map[string]time.Duration {
 	longest, locks := map[string]time.Duration{}, map[string]bool{}
 	for _, t := range turns {
@@ -55,10 +53,9 @@ func recoveries(turns []*history.Turn, all []injected) map[string]time.Duration 
 	return longest
 }
 
-// nextGrant returns the first grant after a given time, if its holder was waiting then. It
-// also returns since when nobody held the lock and worked. Jobs don't count: a Job is
-// granted the lock some time before its pod knows. Who waits for several locks keeps nobody from
-// using one that is free.
+// nextGrant returns the first grant after a time to a request that was already waiting, and since when the lock was
+// unused. It ignores Jobs, whose pods learn of a grant late, and waiting multi-lock requests, which don't block a free
+// lock.
 func nextGrant(turns []*history.Turn, lock string, after int64) (free, granted int64) {
 	free = after
 	var next *history.Turn
@@ -79,7 +76,7 @@ func nextGrant(turns []*history.Turn, lock string, after int64) (free, granted i
 		return 0, 0
 	}
 	for _, t := range turns {
-		if t.Lock == lock && history.Ahead(t.With) > 0 && t.Asked < next.Granted { // it may keep the lock while it waits for another one
+		if t.Lock == lock && history.Ahead(t.With) > 0 && t.Asked < next.Granted { // it may reserve the lock while it waits for another
 			free = max(free, min(max(t.Granted, t.Refused), next.Granted))
 		}
 	}

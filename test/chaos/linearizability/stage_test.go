@@ -88,7 +88,7 @@ func prepare(t *testing.T, name string, patches []patch) ground {
 	t.Helper()
 	dir := filepath.Join(cmp.Or(*built, t.TempDir()), name)
 	fixture.Must(t, os.MkdirAll(dir, 0o700))
-	flag, err := overlay(env.Root(t), dir, slices.Concat(always, patches))
+	flag, err := overlay(env.Root(t), dir, slices.Concat(commonPatches, patches))
 	fixture.Must(t, err)
 	_, err = faults.BuildController(t.Context(), dir, flag)
 	fixture.Must(t, err)

@@ -155,7 +155,7 @@ func eachNameHasItsOwnMark(t *testing.T, d *guarded) {
 	}
 }
 
-// Fault 13, as the database sees it: the holder's transaction begins before that of the
+// The holder's transaction begins before that of the
 // next holder, even with an earlier snapshot, and goes on after it.
 func aPausedHolderIsRefused(t *testing.T, d *guarded) {
 	for _, level := range append(d.levels, sql.LevelDefault) {

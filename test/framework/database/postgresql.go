@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// PostgreSQL is the folder of its programs, below a Server's Root.
+// PostgreSQL is the directory of its programs, relative to a Server's Root.
 const PostgreSQL = "usr/lib/postgresql/*/bin/"
 
-// StartPostgreSQL starts a server that ends with the test. If there is none, it skips the
-// test. It returns the data source for the driver pgx, which the caller has to import.
+// StartPostgreSQL starts a server for the duration of the test, or skips the test if none is installed. It returns a
+// data source for the pgx driver, which the caller must import.
 func StartPostgreSQL(t *testing.T) (s Server, source string) {
 	t.Helper()
 	s = New(t, PostgreSQL+"postgres")

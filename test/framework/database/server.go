@@ -20,23 +20,21 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
-// patience is how long a server may take to start or to end.
-const patience = time.Minute
+// startTimeout is how long a server may take to start or to end.
+const startTimeout = time.Minute
 
-// nobody is the user that servers run as if the tests run as root, because PostgreSQL
-// refuses root.
+// nobody is the user for servers when the tests run as root, which PostgreSQL rejects.
 const nobody = 65534
 
-// Server has the programs of a database, and a folder of its own.
+// Server is a database installation with its own data directory.
 type Server struct {
-	// Root is the folder above usr/: the system's root, or the folder into which `make
-	// databases` has unpacked.
+	// Root is the parent of usr/: the system root, or the directory of the unpacked packages.
 	Root string
 	// Dir belongs to the user that the server runs as.
 	Dir string
 }
 
-// New looks for a program, such as usr/sbin/mariadbd. If there is none, it skips the test.
+// New finds a program, such as usr/sbin/mariadbd, or skips the test.
 func New(t *testing.T, program string) Server {
 	t.Helper()
 	tree, err := assets.Root()
@@ -50,16 +48,16 @@ func New(t *testing.T, program string) Server {
 		}
 	}
 	if os.Getuid() == 0 {
-		s.handOver(t)
+		s.chownToNobody(t)
 	}
 	return s
 }
 
-// handOver makes the user nobody the owner of Root and Dir, in folders that this user can
-// enter. The source tree may be closed to other users.
-func (s *Server) handOver(t *testing.T) {
+// chownToNobody moves Root and Dir to directories that the user nobody owns, because that user may have no access to the
+// source tree.
+func (s *Server) chownToNobody(t *testing.T) {
 	t.Helper()
-	folder, err := temporary.New("database-") // only root can enter the folder of t.TempDir
+	folder, err := temporary.New("database-") // only root can enter t.TempDir
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,11 +88,10 @@ func (s *Server) handOver(t *testing.T) {
 	}
 }
 
-// Has reports whether a program is there.
+// Has reports whether a program is installed.
 func (s *Server) Has(program string) bool { return s.Glob(program) != "" }
 
-// Glob returns the last path below Root that matches the pattern. So if there are several
-// versions, it is the newest.
+// Glob returns the last path under Root that matches the pattern, which is the newest version.
 func (s *Server) Glob(pattern string) string {
 	found, _ := filepath.Glob(filepath.Join(s.Root, pattern))
 	if len(found) == 0 {
@@ -118,7 +115,7 @@ func (s *Server) Command(ctx context.Context, program string, args ...string) *e
 	return cmd
 }
 
-// Run runs a program to its end.
+// Run runs a program to completion.
 func (s *Server) Run(t *testing.T, program string, args ...string) {
 	t.Helper()
 	if out, err := s.Command(t.Context(), program, args...).CombinedOutput(); err != nil {
@@ -126,8 +123,7 @@ func (s *Server) Run(t *testing.T, program string, args ...string) {
 	}
 }
 
-// Start starts a daemon that ends with the test. It returns when a connection to the daemon
-// works.
+// Start starts a daemon for the duration of the test, and waits until it accepts connections.
 func (s *Server) Start(t *testing.T, db *sql.DB, program string, args ...string) {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
@@ -142,14 +138,14 @@ func (s *Server) Start(t *testing.T, db *sql.DB, program string, args ...string)
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if !daemon.Stop(patience) {
+		if !daemon.Stop(startTimeout) {
 			t.Errorf("%s did not end when asked to", program)
 		}
 		if said, err := os.ReadFile(log.Name()); t.Failed() {
 			t.Logf("what %s said (error %v):\n%s", program, err, said)
 		}
 	})
-	err = wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err = wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, startTimeout, true, func(ctx context.Context) (bool, error) {
 		return daemon.Exited() || db.PingContext(ctx) == nil, nil
 	})
 	if err != nil || daemon.Exited() {

@@ -26,9 +26,8 @@ func hierarchies() []string {
 	return roots
 }
 
-// makeCgroup creates a cgroup, such as enclosure/node, in which a kubelet can create
-// others.
-func makeCgroup(name string) error {
+// createCgroup creates a cgroup, such as enclosure/node, for a kubelet to manage.
+func createCgroup(name string) error {
 	for _, root := range hierarchies() {
 		dir := root
 		for part := range strings.SplitSeq(name, "/") {
@@ -43,22 +42,21 @@ func makeCgroup(name string) error {
 	return nil
 }
 
-// delegate allows the cgroups in dir to use the same controllers as dir. With cgroup v1,
-// they can do so anyway.
+// delegate enables dir's controllers for its children, which cgroup v1 does implicitly.
 func delegate(dir string) {
 	controllers, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	for controller := range strings.FieldsSeq(string(controllers)) {
-		_ = os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+controller), 0) // if one is missing, the kubelet says so
+		_ = os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+controller), 0) // the kubelet reports a missing controller
 	}
 }
 
-// dyingTimeout is how long the kernel may take to end the processes of an enclosure.
-const dyingTimeout = time.Minute
+// killTimeout is how long the kernel may take to end the processes of an enclosure.
+const killTimeout = time.Minute
 
 // removeCgroup removes a cgroup, with those in it, when its processes have ended.
 func removeCgroup(ctx context.Context, name string) error {
 	var last error
-	err := wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, dyingTimeout, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, killTimeout, true, func(context.Context) (bool, error) {
 		last = removeEmptyCgroup(name)
 		return last == nil, nil
 	})
@@ -84,8 +82,8 @@ func removeEmptyCgroup(name string) error {
 	return errors.Join(errs...)
 }
 
-// removeAbandonedCgroups removes the cgroups of enclosures whose folder is gone. The names
-// of all temporary folders begin with distlock-.
+// removeAbandonedCgroups removes the cgroups of enclosures whose directory no longer exists. Their names start with
+// distlock-.
 func removeAbandonedCgroups(ctx context.Context) {
 	for _, root := range hierarchies() {
 		found, _ := filepath.Glob(filepath.Join(root, "distlock-*"))

@@ -16,20 +16,18 @@ import (
 //go:embed enclosure.sh
 var enclosure string
 
-// Disk is a folder in an enclosure that is on a disk, and not in memory.
+// Disk is a disk-backed directory in the enclosure.
 const Disk = "/run/disk"
 
-// enclosureEnv is a variable that gives the programs in an enclosure its name.
+// enclosureEnv is the environment variable with the enclosure's name.
 const enclosureEnv = "DISTLOCK_ENCLOSURE"
 
 // Enclosed reports whether this program runs in an enclosure.
 func Enclosed() bool { return os.Getenv(enclosureEnv) != "" }
 
-// Enclose runs this program again, with the same arguments, in an enclosure: with
-// processes, mounts and a network of its own, as on another machine. All of this ends when
-// that program or this one ends, even if it is killed. A temporary folder is the disk of
-// the enclosure. Its cgroups are named after the folder. Enclose also removes the cgroups
-// of folders that are gone. Only root on Linux can call it.
+// Enclose reruns this program in an enclosure: new PID, mount and network namespaces that end when either program
+// exits or is killed. A temporary directory serves as its disk and names its cgroups. Enclose also removes orphaned
+// cgroups. It requires root on Linux.
 //
 // It returns the program's exit code. When ctx ends, the program is killed.
 func Enclose(ctx context.Context, folder string) (exitCode int, err error) {
@@ -51,8 +49,7 @@ func Enclose(ctx context.Context, folder string) (exitCode int, err error) {
 	return child.ExitCode(), removeCgroup(context.WithoutCancel(ctx), filepath.Base(folder))
 }
 
-// programs returns the folders with the programs that hack/containers.sh has unpacked, in
-// the form of PATH.
+// programs returns the directories that hack/containers.sh has unpacked, as a PATH.
 func programs() (string, error) {
 	root, err := assets.Root()
 	if err != nil {

@@ -51,7 +51,7 @@ func makeAMess() int {
 	for _, err := range []error{
 		os.WriteFile(litter, nil, 0o600),
 		os.WriteFile("/proc/sys/kernel/panic", []byte("77"), 0),
-		makeCgroup(own + "/node/pod"),
+		createCgroup(own + "/node/pod"),
 		exec.Command("sh", "-c", "ip link add mess type bridge; for c in /sys/fs/cgroup/*/"+own+"/node/pod; do echo $$ >$c/cgroup.procs; done; "+
 			"for i in $(seq 50); do setsid sh -c '"+orphan+"=1; while :; do sleep 1; done' & done").Run(),
 	} {

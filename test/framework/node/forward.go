@@ -11,8 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
-// ServeAPI makes the API server reachable for pods at the address of the Service
-// kubernetes, until this process ends. Nodes have no kube-proxy here.
+// ServeAPI forwards the address of the kubernetes Service to the API server until this process exits, in place of
+// kube-proxy.
 func ServeAPI(ctx context.Context, c *cluster.Cluster) error {
 	if out, err := exec.CommandContext(ctx, "ip", "address", "add", cluster.ServiceAddress+"/32", "dev", "lo").CombinedOutput(); err != nil {
 		return fmt.Errorf("the address of Service kubernetes: %w: %s", err, out)

@@ -2,8 +2,7 @@
 // a kubelet, a containerd and real containers. It needs Linux and root, but no container
 // engine.
 //
-// A node changes many things on a machine. So the program that starts one runs in an
-// enclosure (Enclose), and everything is gone when that ends.
+// A node modifies its host, so it must be started in an enclosure (see Enclose).
 package node
 
 import (
@@ -34,21 +33,20 @@ const readyTimeout = 2 * time.Minute
 type Node struct {
 	kubelet, containerd *cluster.Component
 
-	place   *place
+	layout  *layout
 	client  kubernetes.Interface
 	started time.Time // the kubelet
-	away    bool      // lost, or not started yet
+	lost    bool      // lost, or not started yet
 }
 
-// Start creates the nth node of a cluster, with taints, and returns when it is Ready.
-// programs is the folder with a kubelet (assets.EnsureNode). There is no Stop: a node ends
-// with its enclosure.
+// Start creates the nth node of a cluster with the given taints, and waits until it is Ready. programs is the
+// directory of the kubelet (assets.EnsureNode). The node ends with its enclosure.
 func Start(ctx context.Context, c *cluster.Cluster, programs string, n int, taints ...corev1.Taint) (*Node, error) {
-	place, err := newPlace(ctx, n, taints)
+	layout, err := newLayout(ctx, n, taints)
 	if err != nil {
 		return nil, fmt.Errorf("making node %d: %w", n, err)
 	}
-	node := &Node{place: place, away: true}
+	node := &Node{layout: layout, lost: true}
 	if err := node.prepare(c, programs); err != nil {
 		return nil, fmt.Errorf("making %s: %w", node.Name(), err)
 	}
@@ -70,16 +68,16 @@ func (n *Node) prepare(c *cluster.Cluster, programs string) (err error) {
 	if err != nil {
 		return err
 	}
-	n.containerd = cluster.NewComponent(containerd, n.place.Disk+"/containerd.log", n.containerdAnswers,
-		"--config", n.place.Run+"/containerd.toml")
-	n.kubelet = cluster.NewComponent(filepath.Join(programs, "kubelet"), n.place.Disk+"/kubelet.log", n.isReady,
-		"--config", n.place.Run+"/kubelet.yaml", "--kubeconfig", kubeconfig, "--root-dir", n.place.Disk+"/kubelet",
-		"--hostname-override", n.Name(), "--node-ip", n.place.Address)
+	n.containerd = cluster.NewComponent(containerd, n.layout.Disk+"/containerd.log", n.isContainerdReady,
+		"--config", n.layout.Run+"/containerd.toml")
+	n.kubelet = cluster.NewComponent(filepath.Join(programs, "kubelet"), n.layout.Disk+"/kubelet.log", n.isReady,
+		"--config", n.layout.Run+"/kubelet.yaml", "--kubeconfig", kubeconfig, "--root-dir", n.layout.Disk+"/kubelet",
+		"--hostname-override", n.Name(), "--node-ip", n.layout.Address)
 	return nil
 }
 
 // Name returns the name of the Node object.
-func (n *Node) Name() string { return n.place.Name }
+func (n *Node) Name() string { return n.layout.Name }
 
 // Shell runs a script as root, and returns what it prints. It sees every process of the
 // enclosure.
@@ -94,18 +92,18 @@ func (n *Node) Shell(ctx context.Context, script string) (string, error) {
 	return string(out), nil
 }
 
-// Lose kills kubelet and containerd. The processes of the containers go on.
+// Lose kills the kubelet and containerd. Containers keep running.
 func (n *Node) Lose(context.Context) error {
 	n.kubelet.Kill()
 	n.containerd.Kill()
-	n.away = true
+	n.lost = true
 	return nil
 }
 
-// Return starts again what Lose has ended, and returns when the node is Ready. If nothing
-// was lost, it does nothing: a new kubelet would say nothing for minutes.
+// Return restarts what Lose has killed, and waits until the node is Ready. Without a preceding Lose it does nothing,
+// because a new kubelet would not report for minutes.
 func (n *Node) Return(ctx context.Context) error {
-	if !n.away {
+	if !n.lost {
 		return nil
 	}
 	if err := n.containerd.Start(ctx); err != nil {
@@ -119,11 +117,11 @@ func (n *Node) Return(ctx context.Context) error {
 		last = n.kubelet.Start(ctx)
 		return last == nil, nil
 	})
-	n.away = err != nil
+	n.lost = err != nil
 	return errors.Join(err, last)
 }
 
-// isReady checks that the kubelet that runs now has said that the node is ready.
+// isReady checks that the current kubelet has reported the node as Ready.
 func (n *Node) isReady(ctx context.Context) error {
 	node, err := n.client.CoreV1().Nodes().Get(ctx, n.Name(), metav1.GetOptions{})
 	if err != nil {
@@ -142,12 +140,12 @@ func (n *Node) Load(ctx context.Context, archive string) error {
 	return n.ctr(ctx, "images", "import", archive)
 }
 
-func (n *Node) containerdAnswers(ctx context.Context) error {
+func (n *Node) isContainerdReady(ctx context.Context) error {
 	return n.ctr(ctx, "version")
 }
 
 func (n *Node) ctr(ctx context.Context, args ...string) error {
-	args = append([]string{"--address", n.place.Run + "/containerd.sock", "--namespace", "k8s.io"}, args...)
+	args = append([]string{"--address", n.layout.Run + "/containerd.sock", "--namespace", "k8s.io"}, args...)
 	if out, err := exec.CommandContext(ctx, "ctr", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: ctr %s: %w: %s", n.Name(), args[4], err, out)
 	}

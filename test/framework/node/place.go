@@ -15,31 +15,30 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// templates are filled in with a place.
+// templates are rendered with a node's layout.
 //
 //go:embed containerd.toml kubelet.yaml network.json
 var templates embed.FS
 
-// place has the parts of the enclosure that belong to one node.
-type place struct {
+// layout holds the paths and addresses of one node in the enclosure.
+type layout struct {
 	Name   string
 	Taints []corev1.Taint
-	// Run is its folder in memory. Disk is its folder for large files.
+	// Run is its in-memory directory, and Disk its directory for large files.
 	Run, Disk string
 	// Cgroup is the cgroup of its pods.
 	Cgroup string
 	// Address is the node's address on the bridge of its pods. Subnet has the addresses of
 	// the pods.
 	Address, Subnet string
-	// Plugins is the folder of the network plugins, and Sandbox the image of a pod's
-	// first container.
+	// Plugins is the directory of the network plugins, and Sandbox is the pause image.
 	Plugins, Sandbox string
 }
 
-// newPlace creates folders, configuration, cgroup and bridge.
-func newPlace(ctx context.Context, number int, taints []corev1.Taint) (*place, error) {
+// newLayout creates folders, configuration, cgroup and bridge.
+func newLayout(ctx context.Context, number int, taints []corev1.Taint) (*layout, error) {
 	name := fmt.Sprintf("node-%d", number)
-	p := &place{
+	p := &layout{
 		Name: name, Taints: taints, Run: "/run/" + name, Disk: Disk + "/" + name, Cgroup: os.Getenv(enclosureEnv) + "/" + name,
 		Address: fmt.Sprintf("10.244.%d.1", number), Subnet: fmt.Sprintf("10.244.%d.0/24", number),
 		Sandbox: SandboxImage,
@@ -59,16 +58,16 @@ func newPlace(ctx context.Context, number int, taints []corev1.Taint) (*place, e
 	if err := os.MkdirAll(p.Disk, 0o755); err != nil {
 		return nil, err
 	}
-	if err := makeCgroup(p.Cgroup); err != nil {
+	if err := createCgroup(p.Cgroup); err != nil {
 		return nil, err
 	}
-	if err := p.makeBridge(ctx); err != nil {
+	if err := p.createBridge(ctx); err != nil {
 		return nil, err
 	}
 	return p, nil
 }
 
-func (p *place) write(name, path string) error {
+func (p *layout) write(name, path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
@@ -80,10 +79,9 @@ func (p *place) write(name, path string) error {
 	return template.Must(template.ParseFS(templates, name)).Execute(file, p)
 }
 
-// makeBridge creates the bridge before the first pod does, because the kubelet listens on
-// its address. The bridge has a MAC address of its own. Otherwise it would take the lowest
-// one of its pods. When that changes, all pods lose the network for a while.
-func (p *place) makeBridge(ctx context.Context) error {
+// createBridge creates the bridge early, because the kubelet listens on its address. It gets a fixed MAC address,
+// because one inherited from a pod would change and interrupt the network.
+func (p *layout) createBridge(ctx context.Context) error {
 	for _, command := range []string{
 		"link add " + p.Name + " address 02:00:00:00:00:01 type bridge",
 		"address add " + p.Address + "/24 dev " + p.Name,
@@ -96,7 +94,7 @@ func (p *place) makeBridge(ctx context.Context) error {
 	return nil
 }
 
-// plugins returns the folder of the network plugins. They are installed or unpacked.
+// plugins returns the directory of the installed or unpacked network plugins.
 func plugins() (string, error) {
 	const installed = "/usr/lib/cni"
 	if _, err := os.Stat(filepath.Join(installed, "bridge")); err == nil {

@@ -164,7 +164,7 @@ func TestSchema_HeldStatusCannotBeRemoved(t *testing.T) {
 	}
 }
 
-// Fault 28, as far as the schema can prevent it: manifests have no status, and if one has,
+// Manifests have no status, and if one has,
 // it is ignored.
 func TestSchema_SpecWriteKeepsHolders(t *testing.T) {
 	l := heldLock(t)

@@ -121,7 +121,7 @@ func TestGuardJobs_Running(t *testing.T) {
 	}
 }
 
-// Fault 7, step by step. Each step is refused.
+// Each step is refused.
 func TestGuardJobs_TwoStepResume(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	for _, step := range []struct{ patch, want string }{

@@ -20,7 +20,6 @@ import (
 
 const heldBy = "status.holders: held by "
 
-// Fault 32.
 func TestGuardLocks_HeldLock(t *testing.T) {
 	namespace := newNamespace(t)
 	lock := heldLock(t, namespace, "job/nightly/1")
@@ -39,7 +38,7 @@ func TestGuardLocks_HeldLock(t *testing.T) {
 	expect(t, author.Delete(t.Context(), lock), "")
 }
 
-// Fault 32. To replace a lock by force is to delete it and to create it again.
+// To replace a lock by force is to delete it and to create it again.
 func TestGuardLocks_ForceReplace(t *testing.T) {
 	lock := heldLock(t, newNamespace(t), "job/nightly/1")
 	manifest := filepath.Join(t.TempDir(), "lock.yaml")

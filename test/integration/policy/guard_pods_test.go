@@ -11,7 +11,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Fault 33.
 func TestGuardPods_GatedPods(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	pod := podsOf(t, job)[0]

@@ -49,7 +49,7 @@ var sabotages = map[string]struct {
 	}, "spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock"},
 }
 
-// Fault 34. A webhook runs after every mutating policy. With IfNeeded, it runs once more
+// A webhook runs after every mutating policy. With IfNeeded, it runs once more
 // after the policies have run again. So it has the last word.
 func TestOtherAdmission_WebhookCannotUndoGate(t *testing.T) {
 	startWebhook(t)
@@ -60,7 +60,7 @@ func TestOtherAdmission_WebhookCannotUndoGate(t *testing.T) {
 	}
 }
 
-// Fault 34. The gate is not called again if it was not called before.
+// The gate is not called again if it was not called before.
 func TestOtherAdmission_WebhookAddsAnnotation(t *testing.T) {
 	startWebhook(t)
 	expect(t, author.Create(t.Context(), newJob("default", label(sabotageLabel, "annotates")), client.DryRunAll), "label the namespace with "+v1alpha1.InjectedLocksLabel+"=true")
@@ -96,7 +96,7 @@ func TestOtherAdmission_WebhookRemovesTemplateAnnotation(t *testing.T) {
 	expect(t, author.Create(t.Context(), cron, client.DryRunAll), "spec.jobTemplate.spec.template.metadata.annotations: must have")
 }
 
-// Fault 34. Mutating policies run in any order. Whichever comes last, no Job may have the
+// Mutating policies run in any order. Whichever comes last, no Job may have the
 // annotation without being gated.
 func TestOtherAdmission_MutatingPolicyCannotBypassGate(t *testing.T) {
 	env.RequireMutatingPolicies(t, controlPlane)

@@ -24,15 +24,15 @@ import (
 // its claim after a lost response.
 const AttemptAnnotation = "distlock.dev/acquired-by"
 
-// settleTimeout limits the retries that establish whether a claim exists. They continue after an interrupt.
-const settleTimeout = 20 * time.Second
+// retryTimeout limits the retries that establish whether a claim exists. They continue after an interrupt.
+const retryTimeout = 20 * time.Second
 
-// Handle names one claim. A later claim of the same name has another handle.
+// Handle identifies a claim by name and UID.
 func Handle(c *v1alpha1.LockClaim) string {
 	return c.Namespace + "/" + c.Name + "/" + string(c.UID)
 }
 
-// DeleteCommand is what a user can type to delete a claim.
+// DeleteCommand returns a kubectl command that deletes a claim.
 func DeleteCommand(namespace, claim string) string {
 	return fmt.Sprintf("kubectl delete -n %s lockclaim %s", namespace, claim)
 }
@@ -47,7 +47,7 @@ func GrantedCondition(c *v1alpha1.LockClaim) *metav1.Condition {
 func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	ctx = context.WithoutCancel(ctx)
 	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, AttemptAnnotation, "kubectl-distlock-"+string(uuid.NewUUID()))
-	err := settle(ctx, func(ctx context.Context) error { return c.Create(ctx, claim) })
+	err := retryUntilResponse(ctx, func(ctx context.Context) error { return c.Create(ctx, claim) })
 	switch {
 	case err == nil:
 		return claim, nil
@@ -72,12 +72,12 @@ func findOwnClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim
 
 func ReadClaim(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.LockClaim, error) {
 	found := &v1alpha1.LockClaim{}
-	return found, settle(ctx, func(ctx context.Context) error { return c.Get(ctx, c.Key(name), found) })
+	return found, retryUntilResponse(ctx, func(ctx context.Context) error { return c.Get(ctx, c.Key(name), found) })
 }
 
 // DeleteClaim deletes a claim by UID. It continues after ctx ends.
 func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
-	err := settle(context.WithoutCancel(ctx), func(ctx context.Context) error {
+	err := retryUntilResponse(context.WithoutCancel(ctx), func(ctx context.Context) error {
 		return c.Delete(ctx, claim, client.Preconditions{UID: &claim.UID})
 	})
 	if err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
@@ -87,11 +87,11 @@ func DeleteClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 		claim.Name, DeleteCommand(claim.Namespace, claim.Name), err)
 }
 
-// settle retries a request until the API server responds, for at most settleTimeout.
-func settle(ctx context.Context, ask func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+// retryUntilResponse retries a request until the API server responds, for at most retryTimeout.
+func retryUntilResponse(ctx context.Context, ask func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	return cli.UntilAnswered(ctx, ask)
+	return cli.RetryUntilResponse(ctx, ask)
 }
 
 // NewClaimName returns a unique name for a claim.
@@ -109,6 +109,6 @@ const ResponseTimeout = 15 * time.Second
 // ResponseWarningDelay is the delay before warning that the controller has not responded.
 const ResponseWarningDelay = 3 * time.Second
 
-// PodEnv has the uid of the pod in which this runs. In some namespaces, the claims of a pod must
-// have it in their names (config/policy/guard-claims.yaml).
+// PodEnv is the variable with the current pod's UID. Some namespaces require it in the names of a pod's claims
+// (config/policy/guard-claims.yaml).
 const PodEnv = "POD_UID"

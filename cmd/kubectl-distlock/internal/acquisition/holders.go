@@ -39,7 +39,7 @@ func blockerOf(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock) string
 	return blocker.Detail
 }
 
-// StateNow is the lockState of a lock that was not to be had.
+// StateNow reads a lock and describes why it is unavailable.
 func StateNow(ctx context.Context, c *cli.Cluster, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
@@ -104,7 +104,7 @@ func PausesOf(ctx context.Context, c *cli.Cluster, lock string) ([]*v1alpha1.Loc
 	}, c.NamespaceOption(false))
 }
 
-// WithPauseReason adds the reason to a waiter's standing if a pause holds the lock.
+// WithPauseReason adds the reason to a status if a pause holds the lock.
 func WithPauseReason(ctx context.Context, c *cli.Cluster, s WaitStatus, name string) WaitStatus {
 	if !strings.HasPrefix(s.holder, "LockClaim/"+protocol.PausePrefix) {
 		return s

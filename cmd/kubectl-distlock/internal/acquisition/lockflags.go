@@ -45,7 +45,7 @@ func (f *LockFlags) Add(cmd *cobra.Command) {
 	})
 }
 
-// Mode is nil where the lock decides.
+// Mode returns nil for the lock's default mode.
 func (f *LockFlags) Mode() *v1alpha1.Mode {
 	switch {
 	case f.Exclusive:
@@ -56,7 +56,7 @@ func (f *LockFlags) Mode() *v1alpha1.Mode {
 	return nil
 }
 
-// RequestedPermits is nil where the flag was not given.
+// RequestedPermits returns nil if the flag is unset.
 func (f *LockFlags) RequestedPermits() *int32 {
 	if f.Permits == 0 {
 		return nil

@@ -67,7 +67,7 @@ func ReportLocks(c *cli.Cluster, w *Progress, asked, owner string) {
 			mu.Lock()
 			defer mu.Unlock()
 			locks[i] = l
-			now, known := waitStatusBehind(asked, locks, owner)
+			now, known := waitStatusFor(asked, locks, owner)
 			if !known {
 				return
 			}
@@ -111,7 +111,7 @@ func (w *Progress) run() {
 		text := printable.Line(now.String())
 		if columns := supervisor.Columns(w.ErrOut); columns > 0 {
 			w.Messages.Show(cli.Cut("distlock: "+text, columns-1))
-		} else if log.IsDue(now.changeFrom(), time.Now()) {
+		} else if log.IsDue(now.changeKey(), time.Now()) {
 			w.Infof("%s", text)
 		}
 	}

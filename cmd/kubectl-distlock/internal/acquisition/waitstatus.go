@@ -21,8 +21,8 @@ type WaitStatus struct {
 	Note              string    // additional detail
 }
 
-// changeFrom returns a text that changes whenever the status is worth reporting.
-func (s WaitStatus) changeFrom() string { return fmt.Sprint(s.What, s.position, s.holder, s.Note) }
+// changeKey returns a text that changes whenever the status is worth reporting.
+func (s WaitStatus) changeKey() string { return fmt.Sprint(s.What, s.position, s.holder, s.Note) }
 
 // String puts the position first, because a narrow terminal truncates the line.
 func (s WaitStatus) String() string {
@@ -42,7 +42,7 @@ func (s WaitStatus) String() string {
 	return "waiting for " + s.What + ": " + strings.Join(facts, ", ")
 }
 
-// WaitStatusOf is how a request of package lock stands.
+// WaitStatusOf returns the status of a request of package lock.
 func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
 	s := WaitStatus{What: name, position: w.Place, waiting: w.Waiting, holder: w.HeldBy, since: w.Since}
 	switch {
@@ -54,9 +54,9 @@ func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
 	return s
 }
 
-// waitStatusBehind returns an owner's status for the first of its locks that is not free. A lock that has not been
+// waitStatusFor returns an owner's status for the first of its locks that is not free. A lock that has not been
 // observed is nil. It reports false if the status is not known yet.
-func waitStatusBehind(asked string, locks []*v1alpha1.DistLock, owner string) (s WaitStatus, known bool) {
+func waitStatusFor(asked string, locks []*v1alpha1.DistLock, owner string) (s WaitStatus, known bool) {
 	s.What = asked
 	if i := slices.IndexFunc(locks, isUnavailable); len(locks) > 1 && i >= 0 {
 		s.What, locks = locks[i].Name+", one of "+asked, locks[i:i+1]

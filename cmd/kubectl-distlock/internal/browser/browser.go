@@ -32,7 +32,7 @@ func Open(ctx context.Context, url string) (forget func()) {
 	return func() { _ = os.RemoveAll(folder) }
 }
 
-// browserCommand is what opens a file in the user's browser. It is nil where the user has no screen.
+// browserCommand returns the command that opens a file in the browser, or nil without a display.
 func browserCommand() []string {
 	switch {
 	case os.Getenv("SSH_CONNECTION") != "":

@@ -32,8 +32,7 @@ var resources = map[string][]string{
 	"Job":       {"job", "jobs"},
 }
 
-// NameOfKind returns the name of an object from an argument. That has the name alone, or is as
-// -o name prints it: distlock.distlock.dev/ledger.
+// NameOfKind lists the accepted spellings of each kind in arguments.
 func NameOfKind(kind, argument, given string) (string, error) {
 	name := given
 	if resource, after, found := strings.Cut(given, "/"); found {
@@ -45,7 +44,7 @@ func NameOfKind(kind, argument, given string) (string, error) {
 	if name == "" {
 		return "", UsageError("%s: %q is not the name of a %s; use -n to select a namespace", argument, given, kind)
 	}
-	for one := range strings.SplitSeq(name, ",") { // several locks, perhaps
+	for one := range strings.SplitSeq(name, ",") { // possibly a list of locks
 		bad := validation.IsDNS1123Subdomain(strings.TrimSpace(one))
 		if len(bad) == 0 {
 			continue

@@ -67,7 +67,7 @@ func (c *Cluster) NamespaceOption(allNamespaces bool) client.InNamespace {
 	return client.InNamespace(c.Namespace)
 }
 
-// ScopeSuffix ends a sentence about what in means.
+// ScopeSuffix returns a phrase that names the listed namespace, or "" for all namespaces.
 func (c *Cluster) ScopeSuffix(allNamespaces bool) string {
 	if allNamespaces {
 		return ""
@@ -75,7 +75,7 @@ func (c *Cluster) ScopeSuffix(allNamespaces bool) string {
 	return fmt.Sprintf(" in namespace %q", c.Namespace)
 }
 
-// NameSelector has a list find the object of this name and no other.
+// NameSelector restricts a list to one name.
 func (c *Cluster) NameSelector(name string) client.ListOption {
 	return &client.ListOptions{Namespace: c.Namespace, FieldSelector: fields.OneTermEqualSelector("metadata.name", name)}
 }

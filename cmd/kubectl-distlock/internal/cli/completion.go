@@ -41,7 +41,7 @@ func (p *Plugin) Complete(find func(ctx context.Context, c *Cluster, args []stri
 	}
 }
 
-// CompleteLocks completes the names of this many locks; -1 means any number.
+// CompleteLocks completes up to the given number of lock names, or any number for -1.
 func (p *Plugin) CompleteLocks(most int) cobra.CompletionFunc {
 	return p.Complete(func(ctx context.Context, c *Cluster, args []string) ([]string, error) {
 		if most >= 0 && len(args) >= most {

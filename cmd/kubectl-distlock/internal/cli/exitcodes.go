@@ -21,7 +21,7 @@ const (
 	ExitRunFailed = 125 // run itself failed, and the command did not run
 	ExitCannotRun = 126 // the command was found and cannot be started
 	ExitNotFound  = 127 // the command was not found
-	ExitSignal    = 128 // and the number of the signal
+	ExitSignal    = 128 // plus the signal's number
 )
 
 // ExitError is an error with an exit code. If Err is nil, nothing is printed.
@@ -46,10 +46,10 @@ func ExitWith(code int, format string, args ...any) error {
 
 func UsageError(format string, args ...any) error { return ExitWith(ExitUsage, format, args...) }
 
-// conflictingFlags reads the error of cobra for flags that exclude each other.
+// conflictingFlags matches cobra's error for mutually exclusive flags.
 var conflictingFlags = regexp.MustCompile(`none of the others can be; \[(.*)\] were all set`)
 
-// ExplainUsage adds to an error of cobra where to read more, unless that has a suggestion.
+// ExplainUsage adds a pointer to --help to a cobra error, unless the error has a suggestion.
 func ExplainUsage(err error) error {
 	text := strings.TrimSpace(err.Error())
 	if both := conflictingFlags.FindStringSubmatch(text); both != nil {

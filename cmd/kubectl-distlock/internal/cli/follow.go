@@ -18,14 +18,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
-// pollInterval is how often a lock is read that can't be watched.
+// pollInterval is how often a lock is polled without permission to watch.
 const pollInterval = 15 * time.Second
 
 // Follow calls done for each listed object and each later change, and with nil for a deletion or an empty list. It
 // returns when done reports true, the API server rejects the request, or ctx ends. It relists when a watch ends, so an
 // object can be repeated.
 func (c *Cluster) Follow(ctx context.Context, list client.ObjectList, done func(runtime.Object) bool, where ...client.ListOption) error {
-	err := UntilAnswered(ctx, func(ctx context.Context) error {
+	err := RetryUntilResponse(ctx, func(ctx context.Context) error {
 		return c.listThenWatch(ctx, list.DeepCopyObject().(client.ObjectList), done, where)
 	})
 	if err != nil && ctx.Err() != nil {
@@ -82,8 +82,8 @@ func (c *Cluster) listThenWatch(ctx context.Context, list client.ObjectList, don
 	return err
 }
 
-// UntilAnswered retries once a second until the API server responds or ctx ends. It returns the last error.
-func UntilAnswered(ctx context.Context, ask func(context.Context) error) error {
+// RetryUntilResponse retries once a second until the API server responds or ctx ends. It returns the last error.
+func RetryUntilResponse(ctx context.Context, ask func(context.Context) error) error {
 	var last error
 	_ = wait.PollUntilContextCancel(ctx, time.Second, true, func(ctx context.Context) (bool, error) {
 		last = ask(ctx)

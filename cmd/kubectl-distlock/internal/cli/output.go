@@ -84,8 +84,7 @@ func ObjectPrinter(flags *genericclioptions.PrintFlags) (printers.ResourcePrinte
 	}), nil
 }
 
-// toUnstructured returns an object in the form in which kubectl prints it. Printers of Go types
-// would round large tokens, and leave out the kind.
+// toUnstructured converts an object for printing. The typed printers would round large tokens and omit the kind.
 func toUnstructured(o runtime.Object) (*unstructured.Unstructured, error) {
 	kind, err := apiutil.GVKForObject(o, Scheme)
 	if err != nil {

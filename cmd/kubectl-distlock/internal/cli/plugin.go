@@ -24,7 +24,7 @@ type Plugin struct {
 	Stdout       io.Writer // Out without escaping
 	Messages     *Messages // diagnostics, on ErrOut
 	KubectlFlags *genericclioptions.ConfigFlags
-	Parsed       bool // the command line; errors from then on are not errors of usage
+	Parsed       bool // whether the command line is parsed; later errors are not usage errors
 	version      string
 	DryRun       string // the value of --dry-run
 }

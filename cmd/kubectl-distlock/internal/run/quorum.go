@@ -32,7 +32,7 @@ func (o *runOptions) addContexts(p *cli.Plugin, cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("contexts", p.CompleteContexts)
 }
 
-// runQuorum is run for a quorum lock.
+// runQuorum implements run with --contexts.
 func (o *runOptions) runQuorum(p *cli.Plugin, cmd *cobra.Command, args []string) error {
 	p.Parsed = true
 	for _, other := range []string{"context", "cluster", "server", "user", "token"} {

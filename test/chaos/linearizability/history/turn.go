@@ -9,28 +9,27 @@ import (
 	"strings"
 )
 
-// Turn is one request for a lock, and what became of it. Times are those of Now; 0: it did
-// not happen, or nobody knows.
+// Turn is one request for a lock, and its outcome. Times come from Now, and are 0 for an event that is absent or
+// unknown.
 type Turn struct {
 	Process string
 	Lock    string
-	With    string // all the locks that it wants, if they are several; else empty
-	Local   int    // the process whose goroutines pass one hold on; 0: they don't
-	Permits int    // the number of permits of a Shared turn; 0: it is Exclusive
+	With    string // all requested locks, if there are several
+	Local   int    // the process whose local turns share one hold, or 0
+	Permits int    // 0 for an Exclusive turn
 	Job     bool   // it belongs to a gated Job, whose pod learns of the grant when it runs
 	Slots   []string
-	Work    string // what it does must succeed only once
+	Work    string // its run-once work
 
 	Asked, Granted int64 // before the call, and after its return
 	Refused        int64 // after the return of a call that was not granted the lock
 	Token          int64
 	// Until is the last time until which the holder could rely on its hold.
 	Until int64
-	// Given is when the holder began to release the lock. Gone is when it was told that
-	// there was nothing to release.
+	// Given is when the release started. Gone is when it returned that the hold no longer existed.
 	Given, Gone int64
-	// Done is when its Work had succeeded. Noted is when it was told that the lock remembers
-	// that. Known is when it was told that the work had been done before.
+	// Done is when its Work succeeded. Noted is when the lock confirmed the record. Known is when the lock reported
+	// the work as already done.
 	Done, Noted, Known int64
 
 	Writes []Write
@@ -53,9 +52,8 @@ const (
 	Rejected
 )
 
-// Over returns the time from which another one may have the lock: the holder had begun to
-// release it, or could no longer rely on its hold. If the answer came too late, this may be
-// before Granted.
+// Over returns the earliest time at which the lock may be granted again: the start of the release, or the loss of the
+// hold. It can precede Granted if the response was late.
 func (t *Turn) Over() int64 {
 	if t.Given != 0 {
 		return min(t.Given, t.Until)
@@ -67,7 +65,7 @@ func (t *Turn) Over() int64 {
 // can be part of a file's name.
 func Slot(lock, slot string) string { return lock + "-" + slot }
 
-// Read returns the turns of all files in a folder.
+// Read returns the turns of all history files in a directory.
 func Read(dir string) ([]*Turn, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.jsonl"))
 	if err != nil {
@@ -137,7 +135,7 @@ func (t *Turn) take(e Event) {
 		switch {
 		case e.Why == Taken:
 			t.Gone = e.At
-		case e.Why == "" && t.Done != 0 && !t.Job: // a Job's own status says whether it has succeeded
+		case e.Why == "" && t.Done != 0 && !t.Job: // a Job's success comes from its status
 			t.Noted = e.At
 		}
 	}

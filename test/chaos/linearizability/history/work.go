@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Desk is the lock at which the goroutines of a process take local turns.
+// Desk is the lock that is used with local turns.
 const Desk = "desk"
 
-// IsHeldForLong reports whether all turns at a lock are long, so that its holds join sessions.
+// IsHeldForLong reports whether a lock's turns are long enough for its holds to join sessions.
 func IsHeldForLong(lock string) bool { return strings.HasPrefix(lock, "long") }
 
-// Several reports whether somebody asks for several locks. Their names are separated by commas.
+// Several reports whether a request names several locks, separated by commas.
 func Several(locks string) bool { return strings.Contains(locks, ",") }
 
-// Ahead returns by how much a request goes before others, or zero. Who wants several locks stands
-// aside for five minutes. So it would hardly get those that others want alone.
+// Ahead returns how far a request is moved ahead, or zero. Without it, a multi-lock request would yield to single
+// requests for five minutes.
 func Ahead(locks string) time.Duration {
 	if Several(locks) && strings.HasPrefix(locks, "lock") {
 		return 10 * time.Minute
@@ -24,11 +24,11 @@ func Ahead(locks string) time.Duration {
 	return 0
 }
 
-// Works is the lock under which everything is done only once.
+// Works is the lock that is used for run-once work.
 const Works = "works"
 
-// Work returns the name of the work that is to be done now under a lock, or "" if that may be
-// done again. All who ask within a few seconds are to do the same.
+// Work returns the current run-once work of a lock, or "" if it has none. Requests within a few seconds get the same
+// name.
 func Work(lock string) string {
 	if lock != Works {
 		return ""

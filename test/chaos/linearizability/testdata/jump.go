@@ -8,8 +8,8 @@ import (
 	"unsafe"
 )
 
-// jumped is t as a wall clock says it that somebody has set: by as many seconds as the
-// file WALL_CLOCK says. The monotonic clock goes on as before, so Add does not do.
+// jumped shifts the wall clock reading of t by the seconds in the file WALL_CLOCK. Add can't be used, because it also
+// shifts the monotonic reading.
 func jumped(t time.Time) time.Time {
 	text, err := os.ReadFile(os.Getenv("WALL_CLOCK"))
 	seconds, bad := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)

@@ -20,16 +20,16 @@ import (
 const workerLabel = "worker"
 
 // claim creates a LockClaim without a lease, and waits until it is granted or gives up.
-func (w *ways) claim(ctx context.Context, r request) (hold, error) {
-	return w.claimAs(ctx, r, v1alpha1.LockClaimSpec{WaitTimeoutSeconds: new(int32(longestWait / time.Second / 3))})
+func (w *clientAPIs) claim(ctx context.Context, r request) (hold, error) {
+	return w.claimAs(ctx, r, v1alpha1.LockClaimSpec{WaitTimeoutSeconds: new(int32(acquireTimeout / time.Second / 3))})
 }
 
-// claimIfFree does the same, and doesn't wait for a lock that is held.
-func (w *ways) claimIfFree(ctx context.Context, r request) (hold, error) {
+// claimIfFree is like claim, but does not wait for a held lock.
+func (w *clientAPIs) claimIfFree(ctx context.Context, r request) (hold, error) {
 	return w.claimAs(ctx, r, v1alpha1.LockClaimSpec{IfHeld: v1alpha1.SkipIfHeld})
 }
 
-func (w *ways) claimAs(ctx context.Context, r request, spec v1alpha1.LockClaimSpec) (hold, error) {
+func (w *clientAPIs) claimAs(ctx context.Context, r request, spec v1alpha1.LockClaimSpec) (hold, error) {
 	mode := v1alpha1.Exclusive
 	spec.LockName, spec.Mode = r.lock, &mode
 	c := &v1alpha1.LockClaim{
@@ -45,7 +45,7 @@ func (w *ways) claimAs(ctx context.Context, r request, spec v1alpha1.LockClaimSp
 	if ahead := history.Ahead(r.lock); ahead > 0 {
 		c.Spec.AheadSeconds = new(int32(ahead / time.Second)) //nolint:gosec // minutes
 	}
-	bounded, cancel := context.WithTimeout(ctx, longestWait)
+	bounded, cancel := context.WithTimeout(ctx, acquireTimeout)
 	defer cancel()
 	w.mine.Store(c.Name, nil)
 	h := bound{w, c}
@@ -60,9 +60,8 @@ func (w *ways) claimAs(ctx context.Context, r request, spec v1alpha1.LockClaimSp
 	return h, nil
 }
 
-// sweep deletes the claims of this worker that nobody uses. Their process was killed, or
-// their creation was answered with an error, and they were created later all the same.
-func (w *ways) sweep(ctx context.Context) {
+// sweep deletes this worker's unused claims, which remain after a kill or a creation that succeeded despite an error.
+func (w *clientAPIs) sweep(ctx context.Context) {
 	var there v1alpha1.LockClaimList
 	if w.objects.List(ctx, &there, client.InNamespace(w.namespace), client.MatchingLabels{workerLabel: w.name}) != nil {
 		return // the next call will do it
@@ -74,8 +73,7 @@ func (w *ways) sweep(ctx context.Context) {
 	}
 }
 
-// persist tries until it succeeds. A claim that is left behind would hold its lock for
-// ever.
+// persist retries until it succeeds, because a leftover claim would hold its lock forever.
 func persist(ctx context.Context, what func() error) error {
 	for {
 		err := client.IgnoreNotFound(what())
@@ -87,7 +85,7 @@ func persist(ctx context.Context, what func() error) error {
 
 // bound is the hold of a LockClaim. It lasts until the claim is deleted.
 type bound struct {
-	*ways
+	*clientAPIs
 	claimed *v1alpha1.LockClaim
 }
 
@@ -121,7 +119,7 @@ func (b bound) token() int64 { return b.claimed.Status.FencingToken }
 
 func (b bound) slots() string { return b.claimed.Status.Slot }
 
-func (b bound) sure() (until int64, ok bool) { return history.Now(), true }
+func (b bound) isValid() (until int64, ok bool) { return history.Now(), true }
 
 func (b bound) release(ctx context.Context, _ bool) string {
 	ctx = context.WithoutCancel(ctx)

@@ -12,9 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// runByPlugin becomes "kubectl distlock run", which runs this program as a Job's pod does.
-func runByPlugin(o options) error {
-	command := []string{"kubectl-distlock", "run", o.locks, "--exclusive", "--namespace=" + o.namespace, fmt.Sprint("--wait=", longestWait), fmt.Sprint("--lease=", lease)}
+// execPlugin executes "kubectl distlock run" with this program as its command.
+func execPlugin(o options) error {
+	command := []string{"kubectl-distlock", "run", o.locks, "--exclusive", "--namespace=" + o.namespace, fmt.Sprint("--wait=", acquireTimeout), fmt.Sprint("--lease=", lease)}
 	if ahead := history.Ahead(o.locks); ahead > 0 {
 		command = append(command, fmt.Sprint("--ahead=", ahead))
 	}
@@ -22,8 +22,8 @@ func runByPlugin(o options) error {
 	return syscall.Exec(o.plugin, append(command, "-plugin=", fmt.Sprint("-asked=", history.Now())), os.Environ())
 }
 
-// inJob takes the turn of a gated Job's pod, which holds the lock while it runs.
-func (w *worker) inJob(ctx context.Context, o options) error {
+// runAsJob takes the turn of a gated Job's pod, which already holds the lock.
+func (w *worker) runAsJob(ctx context.Context, o options) error {
 	token, err := strconv.ParseInt(os.Getenv(v1alpha1.TokenEnv), 10, 64)
 	if err != nil {
 		return err
@@ -46,6 +46,6 @@ func (r running) token() int64 { return int64(r) }
 
 func (r running) slots() string { return os.Getenv(v1alpha1.SlotEnv) }
 
-func (r running) sure() (until int64, ok bool) { return history.Now(), true }
+func (r running) isValid() (until int64, ok bool) { return history.Now(), true }
 
 func (r running) release(context.Context, bool) string { return "" }

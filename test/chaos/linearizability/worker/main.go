@@ -1,6 +1,5 @@
-// Command worker is one of the many processes of a run. It takes turns at locks, writes to
-// the register that each lock guards, and notes everything that it sees, until it gets
-// SIGTERM. As the container of a gated Job, or under "kubectl distlock run", it has only one turn.
+// Command worker acquires locks, writes to the register that each one guards, and records its history until SIGTERM.
+// In a gated Job or under "kubectl distlock run", it takes a single turn.
 package main
 
 import (
@@ -18,9 +17,9 @@ import (
 )
 
 const (
-	// atOnce is how many turns a worker has at the same time, with one lock.Client.
-	atOnce = 5
-	// closeTime is how long it has to end in order.
+	// concurrentTurns is the number of concurrent turns per worker, which share a lock.Client.
+	concurrentTurns = 5
+	// closeTime is how long the worker has to shut down.
 	closeTime = 8 * time.Second
 )
 
@@ -56,7 +55,7 @@ func main() {
 
 func run(o options) error {
 	if o.plugin != "" {
-		return runByPlugin(o)
+		return execPlugin(o)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -69,31 +68,31 @@ func run(o options) error {
 		if err != nil {
 			return err
 		}
-		return w.inJob(ctx, o)
+		return w.runAsJob(ctx, o)
 	}
-	ways, err := newWays(o)
+	clientAPIs, err := newClientAPIs(o)
 	if err != nil {
 		return err
 	}
 	locks := strings.Fields(o.locks)
 	var turns sync.WaitGroup
-	for i := range atOnce {
+	for i := range concurrentTurns {
 		w, err := newWorker(o, fmt.Sprintf("%s.%d", o.name, i), registers)
 		if err != nil {
 			return err
 		}
 		turns.Go(func() {
 			for ctx.Err() == nil {
-				w.take(ctx, ways, locks[w.dice.UpTo(len(locks))])
+				w.take(ctx, clientAPIs, locks[w.dice.UpTo(len(locks))])
 			}
 		})
 	}
 	for again := true; again; again = faults.Pause(ctx, time.Second) {
-		ways.sweep(ctx)
+		clientAPIs.sweep(ctx)
 	}
 	turns.Wait()
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
 	defer cancel()
-	ways.sweep(closing)
-	return ways.client.Close(closing)
+	clientAPIs.sweep(closing)
+	return clientAPIs.client.Close(closing)
 }

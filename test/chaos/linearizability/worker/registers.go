@@ -10,8 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/fence"
 )
 
-// registers has a value for each lock, in a database that refuses stale tokens. The table
-// journal has every value that was ever written.
+// registers stores a value per lock, in a database that rejects stale tokens. The table journal records every write.
 type registers struct{ db *sql.DB }
 
 func openRegisters(source string) (*registers, error) {
@@ -19,7 +18,7 @@ func openRegisters(source string) (*registers, error) {
 	if err != nil {
 		return nil, err
 	}
-	db.SetMaxIdleConns(atOnce)
+	db.SetMaxIdleConns(concurrentTurns)
 	return &registers{db}, nil
 }
 

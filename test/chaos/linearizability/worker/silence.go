@@ -10,8 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
-// silence makes watches show nothing while a file exists. All other requests are answered. So a
-// program can renew its holds, and hears nothing of what others do to them.
+// silence blocks watch events while a file exists. Other requests succeed, so a program can renew its holds without
+// seeing changes to them.
 type silence struct {
 	next http.RoundTripper
 	file string
@@ -32,7 +32,7 @@ type silentBody struct {
 	file string
 }
 
-// Read returns what has come when the silence is over.
+// Read blocks until the silence ends.
 func (b silentBody) Read(to []byte) (int, error) {
 	n, err := b.ReadCloser.Read(to)
 	for err == nil && exists(b.file) && faults.Pause(b.ctx, 20*time.Millisecond) {

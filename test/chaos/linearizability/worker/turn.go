@@ -15,34 +15,33 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// Most turns are short. Some last longer than a lease. So they are renewed, and faults can
-// hit them.
+// Most turns are short. Some outlast a lease, so that faults can affect their renewals.
 const (
 	shortPause, shortTurn = 3 * time.Millisecond, 60
 	longPause, longTurn   = 80 * time.Millisecond, 120
 )
 
-// request is what a turn asks for.
+// request describes the request of a turn.
 type request struct {
-	lock    string // its name, or those of several with commas between them
-	permits int    // 0: Exclusive
-	local   int    // the process whose goroutines pass on their hold; 0: they don't
-	work    string // must succeed only once; "": it may be done again
+	lock    string // one or more names, separated by commas
+	permits int    // 0 for Exclusive
+	local   int    // the process whose local turns share the hold, or 0
+	work    string // the run-once work, or empty
 }
 
 // hold is a hold of a lock, however it was granted.
 type hold interface {
 	token() int64
 	slots() string
-	// sure returns the time of history.Now until which the holder may rely on the hold. If
+	// isValid returns the time of history.Now until which the holder may rely on the hold. If
 	// ok is false, the holder must stop.
-	sure() (until int64, ok bool)
-	// release returns history.Taken if there was nothing to release, and "" otherwise. done
-	// says that the work that must succeed only once has succeeded.
+	isValid() (until int64, ok bool)
+	// release returns history.Taken if the hold no longer existed, and "" otherwise. done marks the run-once work as
+	// successful.
 	release(ctx context.Context, done bool) (why string)
 }
 
-// worker takes one turn after the other.
+// worker takes turns sequentially.
 type worker struct {
 	id        string
 	notes     *history.Recorder
@@ -68,22 +67,22 @@ func (w *worker) note(e history.Event) {
 	w.notes.Note(e)
 }
 
-// take takes one turn at a lock, in a random way.
-func (w *worker) take(ctx context.Context, ways *ways, lock string) {
+// take takes one turn with a random client API.
+func (w *worker) take(ctx context.Context, clientAPIs *clientAPIs, lock string) {
 	w.turn++
 	r := request{lock: lock, permits: max(0, w.dice.UpTo(5)-2), work: history.Work(lock)} // mostly Exclusive
-	acquire := ways.wait
+	acquire := clientAPIs.wait
 	switch n := w.dice.UpTo(16); {
 	case n == 4:
-		acquire = ways.claim
+		acquire = clientAPIs.claim
 	case n == 5:
-		acquire = ways.claimIfFree
+		acquire = clientAPIs.claimIfFree
 	case history.Several(lock):
-		acquire = ways.all
+		acquire = clientAPIs.all
 	case n < 4:
-		acquire = ways.try
+		acquire = clientAPIs.try
 	case lock == history.Desk:
-		r.permits, r.local, acquire = 0, os.Getpid(), ways.inTurns
+		r.permits, r.local, acquire = 0, os.Getpid(), clientAPIs.localTurns
 	}
 	if history.IsHeldForLong(lock) {
 		r.permits = 0
@@ -92,7 +91,7 @@ func (w *worker) take(ctx context.Context, ways *ways, lock string) {
 		r.permits = min(r.permits, 1) // of each
 	}
 	if r.work != "" {
-		r.permits, acquire = 0, ways.wait
+		r.permits, acquire = 0, clientAPIs.wait
 	}
 	w.note(history.Event{What: history.Asks, Lock: lock, Permits: r.permits, Local: r.local, Work: r.work})
 	h, err := acquire(ctx, r)
@@ -108,7 +107,7 @@ func (w *worker) take(ctx context.Context, ways *ways, lock string) {
 	w.use(ctx, h, r)
 }
 
-// use is a turn after the grant. It returns false if the work was not done to the end.
+// use runs a granted turn, and reports whether its work completed.
 func (w *worker) use(ctx context.Context, h hold, r request) (done bool) {
 	w.note(history.Event{What: history.Granted, Token: h.token(), Slots: h.slots()})
 	done = w.work(ctx, h, r)
@@ -121,8 +120,7 @@ func (w *worker) use(ctx context.Context, h hold, r request) (done bool) {
 	return done
 }
 
-// registers returns the registers that a holder has for itself: one for each slot, or that of
-// each lock.
+// registers returns the registers that the hold protects: one per slot, or one per lock.
 func (r request) registers(h hold) (all []string) {
 	if h.slots() != "" && !history.Several(r.lock) {
 		for slot := range strings.SplitSeq(h.slots(), ",") {
@@ -134,8 +132,8 @@ func (r request) registers(h hold) (all []string) {
 	return all
 }
 
-// work writes a few times. Mostly, it checks its hold before. If it doesn't check, or is
-// stopped after that, it may write while another one holds the lock.
+// work writes to the register a few times. It usually checks its hold first, but can still write without the lock if
+// it skips the check or is frozen after it.
 func (w *worker) work(ctx context.Context, h hold, r request) (done bool) {
 	registers, careless, pause, steps := r.registers(h), w.dice.OneIn(3), shortPause, shortTurn
 	if history.IsHeldForLong(r.lock) {
@@ -144,8 +142,8 @@ func (w *worker) work(ctx context.Context, h hold, r request) (done bool) {
 		pause, steps = longPause, longTurn
 	}
 	for step := range 1 + w.dice.UpTo(steps) {
-		until, sure := h.sure()
-		if sure {
+		until, isValid := h.isValid()
+		if isValid {
 			w.note(history.Event{What: history.Sure, Until: until})
 		} else if !careless {
 			return false

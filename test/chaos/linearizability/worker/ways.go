@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// longestWait is how long a worker waits for its turn.
-	longestWait = 30 * time.Second
-	// lease is that of several locks. For one lock, the lock says it.
+	// acquireTimeout is the timeout of an acquisition.
+	acquireTimeout = 30 * time.Second
+	// lease applies to multi-lock requests. A single lock uses its own.
 	lease = 3 * time.Second
 )
 
-// ways has the ways in which a process gets a lock.
-type ways struct {
+// clientAPIs holds the client APIs through which a process acquires locks.
+type clientAPIs struct {
 	client    *lock.Client
 	objects   client.WithWatch
 	namespace string
@@ -32,16 +32,16 @@ type ways struct {
 	mine      sync.Map // names of the claims that are in use
 }
 
-func newWays(o options) (*ways, error) {
+func newClientAPIs(o options) (*clientAPIs, error) {
 	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(clientcmd.NewDefaultClientConfigLoadingRules(), nil).ClientConfig()
 	if err != nil {
 		return nil, err
 	}
-	w := &ways{namespace: o.namespace, name: o.name}
+	w := &clientAPIs{namespace: o.namespace, name: o.name}
 	if w.objects, err = client.NewWithWatch(config, client.Options{Scheme: env.Scheme()}); err != nil {
 		return nil, err
 	}
-	// Only now: a claim without a lease is granted when its watch says so.
+	// Wrap only now, because a claim without a lease needs its watch to see the grant.
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return silence{next, o.silence} })
 	if w.client, err = lock.NewClient(config, lock.Namespace(o.namespace), lock.Sessions(o.sessions)); err != nil {
 		return nil, err
@@ -50,33 +50,33 @@ func newWays(o options) (*ways, error) {
 }
 
 // wait uses Acquire of package lock.
-func (w *ways) wait(ctx context.Context, r request) (hold, error) {
-	h, err := w.client.Acquire(ctx, r.lock, append(r.options(), lock.Wait(longestWait))...)
+func (w *clientAPIs) wait(ctx context.Context, r request) (hold, error) {
+	h, err := w.client.Acquire(ctx, r.lock, append(r.options(), lock.Wait(acquireTimeout))...)
 	return leased{h}, err
 }
 
 // try uses TryAcquire of package lock.
-func (w *ways) try(ctx context.Context, r request) (hold, error) {
+func (w *clientAPIs) try(ctx context.Context, r request) (hold, error) {
 	h, err := w.client.TryAcquire(ctx, r.lock, r.options()...)
 	return leased{h}, err
 }
 
 // all uses AcquireAll of package lock.
-func (w *ways) all(ctx context.Context, r request) (hold, error) {
-	options := []lock.Option{lock.Exclusive(), lock.Lease(lease), lock.Wait(longestWait / 3)}
+func (w *clientAPIs) all(ctx context.Context, r request) (hold, error) {
+	options := []lock.Option{lock.Exclusive(), lock.Lease(lease), lock.Wait(acquireTimeout / 3)}
 	if r.permits > 0 {
 		options[0] = lock.Shared()
 	}
 	if ahead := history.Ahead(r.lock); ahead > 0 {
-		options = append(options, lock.Ahead(ahead), lock.Wait(longestWait)) // one of them at a time is served
+		options = append(options, lock.Ahead(ahead), lock.Wait(acquireTimeout)) // one of them at a time is served
 	}
 	h, err := w.client.AcquireAll(ctx, strings.Split(r.lock, ","), options...)
 	return leased{h}, err
 }
 
-// inTurns uses Acquire of package lock with LocalTurns.
-func (w *ways) inTurns(ctx context.Context, r request) (hold, error) {
-	h, err := w.client.Acquire(ctx, r.lock, lock.LocalTurns(time.Second), lock.Wait(longestWait))
+// localTurns uses Acquire of package lock with LocalTurns.
+func (w *clientAPIs) localTurns(ctx context.Context, r request) (hold, error) {
+	h, err := w.client.Acquire(ctx, r.lock, lock.LocalTurns(time.Second), lock.Wait(acquireTimeout))
 	return leased{h}, err
 }
 
@@ -97,7 +97,7 @@ func (l leased) token() int64 { return l.h.Token() }
 
 func (l leased) slots() string { return l.h.Slot() }
 
-func (l leased) sure() (until int64, ok bool) {
+func (l leased) isValid() (until int64, ok bool) {
 	now := history.Now() // this must come before the hold is checked
 	left := time.Until(l.h.ValidUntil())
 	return now + int64(left), l.h.Context().Err() == nil && left > 0

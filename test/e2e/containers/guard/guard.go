@@ -1,5 +1,5 @@
-// Package guard finds out whether two processes on a node ever worked under the same lock
-// at the same time. It asks the kernel, and not the API.
+// Package guard detects whether two processes on a node worked under the same lock concurrently. It relies on the
+// kernel, not on the API.
 package guard
 
 import (
@@ -16,12 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// These are the notes about a process.
+// The events of a process.
 const (
-	Began   = "began"   // it began, and was alone
-	Overlap = "overlap" // it began while another one was working
-	Told    = "told"    // it was told to end
-	Ended   = "ended"   // it ended by itself; a killed process writes nothing
+	Began   = "began"   // it started without an overlap
+	Overlap = "overlap" // it started while another was working
+	Told    = "told"    // it was signaled to end
+	Ended   = "ended"   // it exited; a killed process writes nothing
 )
 
 // LogFile is the name of the log file.
@@ -42,17 +42,15 @@ type Entry struct {
 	Who string
 }
 
-// Guard is a process that is working. When it ends, even if it is killed, the kernel
-// releases its file lock.
+// Guard represents a working process. The kernel releases its file lock when it exits or is killed.
 type Guard struct {
 	dir   string
 	alone *os.File
 	entry Entry
 }
 
-// Enter begins work under a lock. All processes that do so share the folder. If another
-// process is working, Enter doesn't fail: it notes this, and both go on, as they would on a
-// real cluster.
+// Enter starts work under a lock, in a directory that all its processes share. An overlap is recorded but not
+// prevented, as on a real cluster.
 func Enter(dir, lock, who string, token int64) (*Guard, error) {
 	alone, err := os.OpenFile(filepath.Join(dir, "alone-"+lock), os.O_CREATE|os.O_RDWR, 0o666)
 	if err != nil {
@@ -70,7 +68,7 @@ func Enter(dir, lock, who string, token int64) (*Guard, error) {
 	return g, nil
 }
 
-// Note writes a line to the log. Others may write at the same time.
+// Note appends a line to the log. It is safe across processes.
 func (g *Guard) Note(what string) error {
 	var now unix.Timespec
 	if err := unix.ClockGettime(bootTime, &now); err != nil {

@@ -1,6 +1,5 @@
-// Command work runs in the containers of the end-to-end tests. Its work must not overlap
-// with that of others. In a folder of the node, it notes when it began and ended (package
-// guard).
+// Command work is the workload of the container tests. It records its start and end in a directory on the node, to
+// detect overlaps (package guard).
 //
 //	work guard        the work of a gated Job, under the lock and token of its environment
 //	work hold LOCK    a program that takes the lock itself, with package lock
@@ -26,7 +25,7 @@ func main() {
 		fail(errors.New("usage: work guard|hold [FLAG...] [LOCK]"))
 	}
 	var (
-		s     shift
+		s     workload
 		flags = flag.NewFlagSet(os.Args[1], flag.ExitOnError)
 		lease = flags.Duration("lease", 15*time.Second, "of hold")
 		deaf  = flags.Bool("deaf", false, "ignore SIGTERM")
@@ -34,9 +33,9 @@ func main() {
 		exit  = flags.Int("exit", 0, "exit code")
 	)
 	flags.StringVar(&s.dir, "dir", "/guard", "folder of the node")
-	flags.Func("for", "how long the work takes: the first run with a token, the second, …; 1s unless given", s.lasts.add)
+	flags.Func("for", "how long the work takes: the first run with a token, the second, …; 1s unless given", s.runTimes.add)
 	flags.DurationVar(&s.linger, "linger", 0, "how long it goes on after SIGTERM, or after its hold was lost")
-	flags.BoolVar(&s.eat, "eat", false, "the first run with a token eats memory until it is killed")
+	flags.BoolVar(&s.exhaustMemory, "eat", false, "the first run with a token eats memory until it is killed")
 	_ = flags.Parse(os.Args[2:]) // it exits
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -63,9 +62,8 @@ func fail(err error) {
 	os.Exit(1)
 }
 
-// gated works with the lock and the token that the gate has put into the environment. If
-// the Job was put behind its lock later, they are missing.
-func gated(ctx context.Context, s shift) error {
+// gated works under the lock and token in the environment. An adopted Job has neither.
+func gated(ctx context.Context, s workload) error {
 	var token int64
 	if text := os.Getenv(v1alpha1.TokenEnv); text != "" {
 		var err error
@@ -77,7 +75,7 @@ func gated(ctx context.Context, s shift) error {
 }
 
 // hold works while it holds a lock.
-func hold(ctx context.Context, s shift, name string, lease time.Duration) error {
+func hold(ctx context.Context, s workload, name string, lease time.Duration) error {
 	locks, err := lock.NewClient(nil)
 	if err != nil {
 		return err

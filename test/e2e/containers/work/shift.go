@@ -10,16 +10,16 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// shift is the work of one process.
-type shift struct {
-	dir    string
-	lasts  durations
-	linger time.Duration
-	eat    bool
+// workload is the work of one process.
+type workload struct {
+	dir           string
+	runTimes      durations
+	linger        time.Duration
+	exhaustMemory bool
 }
 
-// work works. It returns when the work is done, or a while after ctx has ended.
-func (s *shift) work(ctx context.Context, lock string, token int64) error {
+// work returns when the work is done, or after a delay once ctx has ended.
+func (s *workload) work(ctx context.Context, lock string, token int64) error {
 	who, err := os.Hostname()
 	if err != nil {
 		return err
@@ -32,11 +32,11 @@ func (s *shift) work(ctx context.Context, lock string, token int64) error {
 	if err != nil {
 		return err
 	}
-	if s.eat && run == 0 {
-		eat()
+	if s.exhaustMemory && run == 0 {
+		exhaustMemory()
 	}
 	select {
-	case <-time.After(s.lasts.of(run)):
+	case <-time.After(s.runTimes.of(run)):
 	case <-ctx.Done():
 		err = g.Note(guard.Told)
 		<-time.After(s.linger)
@@ -44,9 +44,8 @@ func (s *shift) work(ctx context.Context, lock string, token int64) error {
 	return errors.Join(err, g.Leave())
 }
 
-// eat uses memory until the kernel kills this process. If nothing limits it, it doesn't use
-// all memory.
-func eat() {
+// exhaustMemory allocates memory until the process is killed, up to a safety limit.
+func exhaustMemory() {
 	const piece = 1 << 20
 	for kept := [][]byte{}; len(kept) < 1<<10; {
 		b := make([]byte, piece)
@@ -57,8 +56,7 @@ func eat() {
 	}
 }
 
-// durations has the durations of the first run, the second and so on. The last one is for
-// all runs after that.
+// durations are the durations of successive runs. The last applies to all further runs.
 type durations []time.Duration
 
 func (d *durations) add(list string) error {

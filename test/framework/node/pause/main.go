@@ -1,5 +1,5 @@
-// Command pause is the first process of each pod. It keeps the pod's namespaces. If the
-// containers share a process namespace, it also waits for orphans that end.
+// Command pause is the first process of each pod, and keeps its namespaces alive. With a shared process namespace, it
+// also reaps orphans.
 package main
 
 import (
