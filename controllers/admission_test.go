@@ -37,8 +37,7 @@ func TestJobStart_RejectedByAnotherPolicy(t *testing.T) {
 	untilStarted(t, ns, "a")
 }
 
-// refuseJobUpdates creates a policy that isn't DistLock's. It refuses updates of jobs or
-// jobs/status, with the default reason Invalid.
+// refuseJobUpdates creates a third-party policy that rejects updates of jobs or jobs/status with the reason Invalid.
 func refuseJobUpdates(t *testing.T, ns, resource string) {
 	t.Helper()
 	refuseUpdates(t, jobOn(t, ns, "probe", ""), batchv1.GroupName, resource)

@@ -35,14 +35,14 @@ func (n *network) withoutHidden(req *http.Request) *http.Request {
 type steppedClock struct {
 	mu      sync.Mutex
 	ahead   time.Duration
-	stopped time.Time // what it shows while it stands still; zero: it runs
+	stopped time.Time // the frozen time; zero while the clock runs
 }
 
 func (c *steppedClock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.stopped.IsZero() {
-		c.stopped = c.stopped.Add(1) // the names of events depend on the time, so no two may be the same
+		c.stopped = c.stopped.Add(1) // event names depend on the time, and must be unique
 		return c.stopped
 	}
 	return time.Now().Add(c.ahead)

@@ -16,13 +16,11 @@ import (
 // A claim waits, acquires the lock, and hands it over when it is deleted.
 func TestClaim_Lifecycle(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	second := untilClaim(t, claimOn(t, ns, "second", "nightly", nil), v1alpha1.ReasonWaiting)
 	third := untilClaim(t, claimOn(t, ns, "third", "nightly", nil), v1alpha1.ReasonWaiting)
-	fixture.Must(t, admin.Delete(t.Context(), second)) // gives up its place
+	fixture.Must(t, admin.Delete(t.Context(), second)) // leaves the queue
 	untilQueued(t, ns, "nightly", 1)
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	third = untilClaim(t, third, v1alpha1.ReasonGranted)
@@ -36,9 +34,7 @@ func TestClaim_Lifecycle(t *testing.T) {
 // A revoked claim reports the revocation and keeps the lock until it is deleted.
 func TestRevoke_ClaimHoldsUntilDeleted(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	second := untilClaim(t, claimOn(t, ns, "second", "nightly", nil), v1alpha1.ReasonWaiting)
 	revoke(t, ns, "nightly", "claim/"+string(first.UID))
@@ -54,12 +50,10 @@ func TestRevoke_ClaimHoldsUntilDeleted(t *testing.T) {
 // A claim whose hold is gone reports the loss.
 func TestClaim_HoldLost(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonGranted)
 	h := &holder{ns: ns, lock: "nightly", lease: 3600}
-	h.takeByForce(t) // an administrator takes the lock away
+	h.takeByForce(t) // an administrator removes the hold
 	untilClaim(t, claim, v1alpha1.ReasonLost)
 }
 
@@ -84,9 +78,7 @@ func TestClaim_DeletedWhenLeaseExpires(t *testing.T) {
 // A released leased claim is not queued again before its holder deletes it.
 func TestClaim_NotRequeuedAfterRelease(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	releasedClaim(t, ns)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonGranted)
 	fixture.Must(t, admin.Delete(t.Context(), next))

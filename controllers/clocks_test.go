@@ -100,8 +100,8 @@ func TestClock_HolderJumps_Slow(t *testing.T) {
 	}
 }
 
-// Two programs start a run at every tick if they get the lock at once. Their hosts' clocks
-// differ by less than minHoldSeconds, and a run ends at once.
+// Two programs try the lock at every tick, for a run that ends immediately. Their clocks differ by less than
+// minHoldSeconds.
 func TestCooldown_SkewedSchedulersRunOnce_Slow(t *testing.T) {
 	t.Parallel()
 	const minHold = 3
@@ -126,7 +126,7 @@ func TestCooldown_SkewedSchedulersRunOnce_Slow(t *testing.T) {
 	}
 }
 
-// Jobs wait for their turn. If each ends at once, they start minHoldSeconds apart.
+// Jobs that end immediately start minHoldSeconds apart.
 func TestCooldown_SpacesShortJobs_Slow(t *testing.T) {
 	t.Parallel()
 	const minHold = 4
@@ -144,7 +144,7 @@ func TestCooldown_SpacesShortJobs_Slow(t *testing.T) {
 	}
 }
 
-// runAtOnce takes a lock and releases it at once. It fails if the lock isn't free.
+// runAtOnce acquires and releases a lock, which must be free.
 func runAtOnce(t *testing.T, ns, lock, owner string) error {
 	t.Helper()
 	h := &holder{ns: ns, lock: lock, owner: owner}

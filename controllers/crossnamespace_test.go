@@ -13,8 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// twoNamespaces returns a namespace with locks, and another one whose Jobs may want them. One
-// controller serves both.
+// twoNamespaces returns a namespace for locks and one for their Jobs, both served by one controller.
 func twoNamespaces(t *testing.T) (shared, team string) {
 	t.Helper()
 	shared, team = uncheckedNamespace(t), uncheckedNamespace(t)
@@ -55,8 +54,8 @@ func TestCrossNamespace_AllowedJob(t *testing.T) {
 	}
 }
 
-// A replica that stalls has granted the lock, and is about to say so. Meanwhile the lock does not
-// allow the namespace any more, and another replica gives it to the next one.
+// A replica stalls between a grant and its report. Meanwhile the namespace is disallowed, and another replica grants
+// the lock to the next waiter.
 func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
 	t.Parallel()
 	for kind, c := range map[string]struct {
@@ -104,7 +103,7 @@ func TestCrossNamespace_DisallowedLockIsInvisible(t *testing.T) {
 		claim := untilClaim(t, claimOn(t, team, "claim-"+lock, shared+"/"+lock, nil), v1alpha1.ReasonLockNotFound)
 		untilFailed(t, late, "WaitTimeout", "it does not exist, or does not allow this namespace")
 		untilTold(t, waits, "LockNotFound")
-		untilTold(t, jobOn(t, team, "after-"+lock, "none"), "LockNotFound") // events are stored in order, so all earlier ones are there
+		untilTold(t, jobOn(t, team, "after-"+lock, "none"), "LockNotFound") // events are stored in order, so all earlier ones exist
 		text := claim.Status.Conditions[0].Message
 		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(late), late))
 		for _, c := range late.Status.Conditions {

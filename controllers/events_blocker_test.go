@@ -37,16 +37,15 @@ func TestEvents_HolderHasNoPod(t *testing.T) {
 	}
 }
 
-// refusePods makes a namespace refuse all pods that don't meet the strictest Pod Security
-// Standard.
+// refusePods enforces the restricted Pod Security Standard in a namespace.
 func refusePods(t *testing.T, ns string) {
 	t.Helper()
 	fixture.Must(t, admin.Patch(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}},
 		client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"labels":{"pod-security.kubernetes.io/enforce":"restricted"}}}`))))
 }
 
-// At first, another pod of the Job may still be under way, as far as the controller knows.
-// Later it has seen all pods that the Job may have, and only these have to end.
+// At first the controller must allow for a late pod. Once it has observed all of the Job's pods, only those have to
+// end.
 func TestEvents_HolderDeleted_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -75,9 +74,7 @@ func TestEvents_HolderDeleted_Slow(t *testing.T) {
 // A pod that failed has been replaced. So the Job has all its pods again.
 func TestJobRelease_DeletedAfterRetry_Slow(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	setPhase(t, podOf(t, a), corev1.PodFailed)
 	pod := podOf(t, a)

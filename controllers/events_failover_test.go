@@ -68,7 +68,7 @@ func TestEvents_RecordedOnceAcrossFailover(t *testing.T) {
 	wantTold(t, c, map[string]int{"WaitingForLock": 1, "LockGranted": 1})
 }
 
-// The last event of the Job is not the one that says why it waits.
+// The Job's latest event is not the reason for its wait.
 func TestEvents_CooldownNotRepeatedByNewLeader(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -160,8 +160,8 @@ func untilToldOf(t *testing.T, o client.Object, reason, part string) *eventsv1.E
 	return nil
 }
 
-// wantTold checks how often the controller has told an object each reason. Wait for a later
-// event first: events are stored in order, so all earlier ones are then there.
+// wantTold checks the number of events per reason on an object. Events are stored in order, so wait for a later one
+// first.
 func wantTold(t *testing.T, o client.Object, want map[string]int) {
 	t.Helper()
 	var events eventsv1.EventList

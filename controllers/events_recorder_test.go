@@ -12,8 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Thousands of events at the same time would hold up all other requests to the API server,
-// such as the one that renews the leader's lease.
+// A burst of events must not starve other requests, such as the leader's lease renewal.
 func TestEvents_WrittenSequentially_Slow(t *testing.T) {
 	t.Parallel()
 	const jobs = 20

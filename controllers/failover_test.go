@@ -22,8 +22,8 @@ import (
 // failoversAtOnce is how many failovers run at the same time.
 const failoversAtOnce = 8
 
-// The controller is killed right before each of its writes, and right after each of them
-// was stored but not answered. Then another replica goes on.
+// The controller is killed before each of its writes, and after each one is stored but not acknowledged. Another
+// replica then takes over.
 func TestFailover_LeaderKilledAtEachWrite_Slow(t *testing.T) {
 	t.Parallel()
 	for _, s := range scenarios {
@@ -107,8 +107,7 @@ func (s scenario) run(t *testing.T, n int, stored bool, other otherReplica) []st
 	return writes.names()
 }
 
-// settled checks that everything has ended, and that nothing was taken from anybody by
-// mistake.
+// settled checks that all work has ended, and that no hold was ended wrongly.
 func (s scenario) settled(t *testing.T, ns string, bystander *holder) {
 	untilFree(t, ns, "nightly")
 	var jobs batchv1.JobList
@@ -186,7 +185,7 @@ func (n *network) dieAt(nth int, stored bool) *writesSent {
 	return d
 }
 
-// onlyWatchUntil holds up the writes of an instance until something has happened.
+// onlyWatchUntil blocks an instance's writes until an event occurs.
 func (n *network) onlyWatchUntil(happened <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

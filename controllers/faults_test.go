@@ -57,9 +57,7 @@ func TestFailover_ControllerRestarts(t *testing.T) {
 // Deleting a holder and twenty waiters at once leaves no hold or queue entry.
 func TestQueue_HolderAndWaitersDeleted(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	untilStarted(t, ns, jobOn(t, ns, "holder", "nightly").Name)
 	for i := range 20 {
 		jobOn(t, ns, fmt.Sprintf("waiter-%d", i), "nightly")
@@ -93,9 +91,7 @@ func TestOutage_JobsCreatedWithoutController(t *testing.T) {
 // Tokens keep increasing when the lock is deleted and recreated.
 func TestToken_IncreasesAfterRecreation(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	var last int64
 	for i := range 3 {
 		j := jobOn(t, ns, fmt.Sprintf("run-%d", i), "nightly")
@@ -210,9 +206,7 @@ func TestStaleCache_GrantConflicts(t *testing.T) {
 // Reapplying the manifests does not change the lock's status.
 func TestSpecChange_ManifestsReapplied(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	jobOn(t, ns, "a", "nightly")
 	untilStarted(t, ns, "a")
 	jobOn(t, ns, "b", "nightly")
@@ -294,7 +288,7 @@ func errOf(a, b error) error {
 	return b
 }
 
-// await receives from a channel. It fails the test if nothing comes for too long.
+// await receives from a channel, or fails the test after a timeout.
 func await[T any](t *testing.T, c <-chan T, what string) T {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -35,7 +35,7 @@ func (i *instance) stopAfter(t *testing.T, ns, lock string, ends int64) {
 	i.untilFigure(t, "distlock_releases_total", float64(ends), `lock="`+lock+`"`)
 	later := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "later-"}}
 	fixture.Must(t, admin.Create(t.Context(), later))
-	i.untilFigure(t, "distlock_holds", 0, `lock="`+later.Name+`"`) // a change is seen only after the one before it was noted for the history
+	i.untilFigure(t, "distlock_holds", 0, `lock="`+later.Name+`"`) // each change must be observed before the next
 	i.stop()
 	<-i.done
 }
@@ -62,10 +62,7 @@ func TestHistory_RecordedAndDeletedWithLock(t *testing.T) {
 	ns := namespace(t)
 	i := startLeader(t, ns)
 	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	a, pod, b := twoJobs(t, ns)
 	setPhase(t, pod, corev1.PodSucceeded)
 	setPhase(t, podOf(t, b), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
@@ -98,7 +95,7 @@ func TestHistory_LateReleaseRecordsFinishTime(t *testing.T) {
 	}
 }
 
-// While no controller is there, programs pass the lock on.
+// Programs hand the lock over during a controller outage.
 func TestHistory_GapAfterOutage(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -127,7 +124,7 @@ func TestHistory_GapAfterOutage(t *testing.T) {
 		t.Errorf("recorded: %s", got)
 	}
 
-	third := startLeader(t, ns) // nothing has happened meanwhile, so nothing is missing
+	third := startLeader(t, ns) // the lock was idle, so there is no gap
 	grant("later")
 	fixture.Must(t, h.write(t.Context(), release))
 	third.stopAfter(t, ns, "service", 1)
@@ -174,7 +171,7 @@ func TestHistory_TwoLeaders(t *testing.T) {
 	}
 }
 
-// Mostly a lock is taken, and released a while later. Both are recorded soon.
+// A grant and its later release are both recorded promptly.
 func TestHistory_EndRecordedPromptly_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// holder is a program that takes a lock by itself, and renews its hold.
+// holder is a program that acquires and renews a lock directly.
 type holder struct {
 	ns, lock, owner string
 	lease           int32
@@ -72,8 +72,7 @@ func (h *holder) write(ctx context.Context, step func(protocol.State) (protocol.
 	})
 }
 
-// renewTimes renews n times, an eighth of the lease apart. So with a lease of four seconds, a
-// machine that stands still for three costs nobody the lock.
+// renewTimes renews n times, an eighth of the lease apart, so that a four-second lease survives a three-second stall.
 func (h *holder) renewTimes(t *testing.T, n int) {
 	t.Helper()
 	tick := time.NewTicker(time.Duration(h.lease) * time.Second / 8)

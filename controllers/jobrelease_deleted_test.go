@@ -47,9 +47,7 @@ func TestJobRelease_DeletedBeforeResume(t *testing.T) {
 // The controller has seen all pods that the Job gets.
 func TestJobRelease_DeletedWithTwoPods(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = new(int32(2)), new(int32(2)) })
 	untilJob(t, ns, "a", "running with two pods", func(j *batchv1.Job) bool { return j.Status.Active == 2 })
 	b := jobOn(t, ns, "b", "nightly")

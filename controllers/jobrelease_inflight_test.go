@@ -29,18 +29,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// When the Job controller learns that a Job was suspended or deleted, it still creates the
-// pods that were under way. Here a webhook holds them up, so that no list shows them. The
-// namespace is checked at every stored version, so the test fails if one of them appears
-// beside the next Job's pod.
+// The Job controller completes in-flight pod creations after a Job is suspended or deleted. A webhook delays them
+// here, so that no list shows them. The invariant checker fails the test if one overlaps the next Job's pod.
 func TestJobRelease_PodCreationInFlight_Slow(t *testing.T) {
 	t.Parallel()
 	for name, stop := range stops {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := namespace(t)
-			startController(t, ns)
-			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+			ns := servedLock(t, "nightly")
 			reached, letGo := holdUpPods(t, ns, "a")
 			a := jobOn(t, ns, "a", "nightly")
 			b := jobOn(t, ns, "b", "nightly")
@@ -62,76 +58,47 @@ func TestJobRelease_PodCreationInFlight_Slow(t *testing.T) {
 // all pods.
 const longerThanAfterAStart = 7 * time.Second
 
-// A revoked Job keeps the lock while its second pod is being created.
-func TestJobRelease_RevokedWithSecondPodInFlight_Slow(t *testing.T) {
+// A stopped Job keeps the lock while its second pod is being created. A work queue Job has no spec.completions, and
+// gets that pod when its spec.parallelism grows.
+func TestJobRelease_SecondPodInFlight_Slow(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Completions = new(int32(2)) })
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
-	reached, letGo := holdUpPods(t, ns, "a")
-	setPhase(t, pod, corev1.PodSucceeded)
-	await(t, reached, "the second pod of a")
-	revoke(t, ns, "nightly", ownerOf(a))
-	untilJob(t, ns, "a", "suspended", suspended)
-	lookAgain(t, ns)
-	if l := untilQueued(t, ns, "nightly", 4); !heldBy(a)(l) {
-		t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
+	for name, c := range map[string]struct{ workQueue, deleted bool }{
+		"revoked": {}, "deleted": {deleted: true}, "work queue deleted": {workQueue: true, deleted: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := servedLock(t, "nightly")
+			a, pod, b := twoJobs(t, ns, func(j *batchv1.Job) {
+				if j.Spec.Parallelism = new(int32(1)); !c.workQueue {
+					j.Spec.Completions = new(int32(2))
+				}
+			})
+			reached, letGo := holdUpPods(t, ns, "a")
+			if c.workQueue {
+				fixture.Must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"parallelism":2}}`))))
+			} else {
+				setPhase(t, pod, corev1.PodSucceeded)
+			}
+			await(t, reached, "the second pod of a")
+			if c.deleted {
+				if stops["deleted"](t, a); c.workQueue {
+					setPhase(t, pod, corev1.PodFailed)
+				}
+				await(t, time.After(longerThanAfterAStart), "the end of the short wait")
+			} else {
+				stops["revoked"](t, a)
+				untilJob(t, ns, "a", "suspended", suspended)
+			}
+			if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+				t.Errorf("the lock was passed on while a pod was in flight: %+v", l.Status)
+			}
+			letGo()
+			untilStarted(t, ns, b.Name)
+		})
 	}
-	letGo()
-	untilStarted(t, ns, b.Name)
 }
 
-// As above, but the Job is deleted.
-func TestJobRelease_DeletedWithSecondPodInFlight_Slow(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Completions = new(int32(2)) })
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
-	reached, letGo := holdUpPods(t, ns, "a")
-	setPhase(t, pod, corev1.PodSucceeded)
-	await(t, reached, "the second pod of a")
-	stops["deleted"](t, a)
-	await(t, time.After(longerThanAfterAStart), "the end of the short wait")
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
-		t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
-	}
-	letGo()
-	untilStarted(t, ns, b.Name)
-}
-
-// A Job without spec.completions works off a queue. It gets as many pods as
-// spec.parallelism says, and that may grow.
-func TestJobRelease_WorkQueueDeletedWithPodInFlight_Slow(t *testing.T) {
-	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Parallelism = new(int32(1)) })
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
-	reached, letGo := holdUpPods(t, ns, "a")
-	fixture.Must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"parallelism":2}}`))))
-	await(t, reached, "the second pod of a")
-	stops["deleted"](t, a)
-	setPhase(t, pod, corev1.PodFailed)
-	await(t, time.After(longerThanAfterAStart), "the end of the short wait")
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
-		t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
-	}
-	letGo()
-	untilStarted(t, ns, b.Name)
-}
-
-// lookAgain makes the controller look at the lock several times.
+// lookAgain triggers several reconciles of the lock.
 func lookAgain(t *testing.T, ns string) {
 	t.Helper()
 	for _, name := range []string{"x", "y", "z"} {
@@ -153,9 +120,7 @@ func TestJobRelease_ParallelJobStoppedAfterResume_Slow(t *testing.T) {
 	for name, stop := range stops {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := namespace(t)
-			startController(t, ns)
-			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+			ns := servedLock(t, "nightly")
 			a := jobOn(t, ns, "wide", "nightly", wide)
 			b := jobOn(t, ns, "next", "nightly")
 			untilJob(t, ns, "wide", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })

@@ -42,9 +42,7 @@ func answer(req *http.Request, code int, o any) *http.Response {
 // they succeed.
 func TestRevoke_PodSucceedsDuringTermination(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	b := jobOn(t, ns, "b", "nightly")
@@ -60,8 +58,8 @@ func TestRevoke_PodSucceedsDuringTermination(t *testing.T) {
 	untilFree(t, ns, "nightly")
 }
 
-// The Job's own pod has failed, and another one is under way in its place. The test runs in
-// a namespace without checks, because somebody else's pod names the lock and has no hold.
+// The Job's pod has failed, and its replacement is in flight. The invariant checker is off, because an unrelated pod
+// names the lock without a hold.
 func TestJobRelease_ForeignPodWithJobLabel(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)

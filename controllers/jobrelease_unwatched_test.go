@@ -10,9 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The Job or claim behind the hold was never in the controller's cache, so no watch shows
-// its end. This happens if it was created while the watch was interrupted, and deleted
-// before the watch was back.
+// The hold's Job or claim was created and deleted during a watch outage, so no event reports its end.
 func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 	t.Parallel()
 	for name, r := range map[string]struct {
@@ -57,9 +55,7 @@ func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 // Anybody can do this while the policies are missing.
 func TestJobRelease_LockAnnotationRemoved_Slow(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods["two-at-once"](&j.Spec) })
 	pods := somePodsOf(t, a, 2)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)

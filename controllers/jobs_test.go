@@ -21,9 +21,7 @@ import (
 // Jobs run one at a time, each with its own token.
 func TestJobs_MutualExclusion(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	jobs := make([]*batchv1.Job, 5)
 	for i := range jobs {
 		jobs[i] = jobOn(t, ns, "run-"+strconv.Itoa(i), "nightly")
@@ -61,10 +59,7 @@ func TestJobRelease_DeletedJobWaitsForPod(t *testing.T) {
 			ns := namespace(t)
 			c := startController(t, ns)
 			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-			a := jobOn(t, ns, "a", "nightly")
-			pod := podOf(t, a)
-			b := jobOn(t, ns, "b", "nightly")
-			untilQueued(t, ns, "nightly", 1)
+			a, pod, b := twoJobs(t, ns)
 
 			listed := c.answers(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
 			fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(propagation)))
@@ -84,10 +79,7 @@ func TestJobRelease_ForgedCompletion(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	a, pod, b := twoJobs(t, ns)
 
 	listed := c.answers(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
 	now := metav1.Now()
@@ -110,13 +102,11 @@ func TestJobRelease_ForgedCompletion(t *testing.T) {
 // A revoked Job stops and rejoins the end of the queue.
 func TestRevoke_JobRequeuedAtEnd(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")
-	untilQueued(t, ns, "nightly", 2) // of those that come in one second, the first seen is the first served
+	untilQueued(t, ns, "nightly", 2) // within a second, the order of observation applies
 	waiting := untilClaim(t, claimOn(t, ns, "d", "nightly", nil), v1alpha1.ReasonWaiting)
 	token := untilQueued(t, ns, "nightly", 3).Status.FencingToken
 
@@ -156,8 +146,7 @@ func TestRunningWithoutLock_SuspendedAndBlocksGrants(t *testing.T) {
 	intruder := jobOn(t, ns, "intruder", "nightly")
 	untilQueued(t, ns, "nightly", 2)
 
-	// Only somebody who can use the controller's account, or delete the policies, can do
-	// this.
+	// This requires the controller's account, or deleting the policies.
 	seen, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/intruder"))
 	defer letGo()
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
@@ -225,12 +214,10 @@ func TestSemaphore_JobsUpToCapacity(t *testing.T) {
 	})
 }
 
-// People read this number, so it must not be wrong for long.
+// The count is displayed to users, so it must not stay stale.
 func TestQueue_WaiterCountConverges(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	claims := []*v1alpha1.LockClaim{untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)}
 	for i := range 30 {
 		claims = append(claims, claimOn(t, ns, fmt.Sprintf("waits-%02d", i), "nightly", nil))

@@ -29,9 +29,7 @@ func pauseJobController(t *testing.T) (goOn func()) {
 
 // A Job that is granted before it has the Suspended condition starts with its token.
 func TestJobStart_BeforeSuspendedCondition(t *testing.T) {
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	goOn := pauseJobController(t)
 	a := jobOn(t, ns, "a", "nightly")
 	held := untilLock(t, ns, "nightly", "held", heldBy(a))
@@ -88,12 +86,10 @@ func TestJobStart_RejectedResumeIsRetried(t *testing.T) {
 	}
 }
 
-// The pod template of a Job can be changed only when the Job controller has said that the
-// Job is suspended. Before, the Job can't get its next token.
+// A Job can't get its next token until the Job controller has acknowledged its suspension, because its pod template is
+// immutable until then.
 func TestRevoke_ResumedOnceTemplateIsMutable(t *testing.T) {
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	untilStarted(t, ns, "a")
@@ -175,9 +171,7 @@ func TestJobRelease_ReplacementPodPending_Slow(t *testing.T) {
 	for _, name := range []string{"indexed", "two-at-once"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := namespace(t)
-			startController(t, ns)
-			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+			ns := servedLock(t, "nightly")
 			a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods[name](&j.Spec) })
 			pods := somePodsOf(t, a, 2)
 			jobOn(t, ns, "b", "nightly")
@@ -202,9 +196,7 @@ func TestJobStart_OverridesManifestSuspend(t *testing.T) {
 	for name, value := range map[string]*bool{"true": new(true), "false": new(false)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := namespace(t)
-			startController(t, ns)
-			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+			ns := servedLock(t, "nightly")
 			first := jobOn(t, ns, "first", "nightly")
 			pod := podOf(t, first)
 			j := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Suspend = value })
@@ -218,8 +210,7 @@ func TestJobStart_OverridesManifestSuspend(t *testing.T) {
 	}
 }
 
-// somePodsOf waits until a Job has so many pods and sets them running. The Job must have no
-// others.
+// somePodsOf waits until a Job has exactly n pods, and sets them running.
 func somePodsOf(t *testing.T, j *batchv1.Job, n int) []*corev1.Pod {
 	t.Helper()
 	untilJob(t, j.Namespace, j.Name, "with its pods", func(j *batchv1.Job) bool { return int(j.Status.Active) == n })

@@ -71,9 +71,7 @@ func TestFailover_KeepsLeases_Slow(t *testing.T) {
 // A killed holder's lock is granted again after its lease has expired.
 func TestLease_HolderKilled_Slow(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "service", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "service")
 	child := startHolder(t, ns)
 	held := untilLock(t, ns, "service", "held by another process", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	token := held.Status.FencingToken
@@ -104,8 +102,7 @@ const (
 	killedLease = 4
 )
 
-// startHolder starts this test binary as a program. It takes the lock "service", and renews
-// its hold.
+// startHolder starts this test binary as a program that holds and renews the lock "service".
 func startHolder(t *testing.T, ns string) *process.Process {
 	t.Helper()
 	self, err := os.Executable()
@@ -139,7 +136,7 @@ func holdUntilKilled(ns string) int {
 	return 1
 }
 
-// The dead program had asked twice. The others must not wait for a second lease.
+// The dead program had two requests. The waiters must not wait for a second lease.
 func TestQueue_DeadWaiterAtHead(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

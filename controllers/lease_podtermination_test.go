@@ -47,17 +47,14 @@ func TestLease_EndsWhenPodTerminates(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := namespace(t)
-			startController(t, ns)
-			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+			ns := servedLock(t, "nightly")
 			pod := runningPod(t, ns)
 			hold(t, ns, pod)
 			held := untilLock(t, ns, "nightly", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 			next := claimOn(t, ns, "next", "nightly", nil)
 			untilClaim(t, next, v1alpha1.ReasonWaiting)
 
-			// Pod garbage collection does this to the pod of a lost node. Nobody knows
-			// whether the pod still runs.
+			// Pod garbage collection does this on a lost node, where the pod may still run.
 			setPhase(t, pod, corev1.PodFailed)
 			another := claimOn(t, ns, "another", "nightly", nil)
 			untilClaim(t, another, v1alpha1.ReasonWaiting)

@@ -18,8 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Somebody else's policy, or a webhook that is down, refuses the deletion of claims. The
-// claim of a dead program must not keep others from the lock for ever.
+// Admission rejects the deletion of claims. A dead program's claim must not block the lock forever.
 func TestLease_ExpiresWhenClaimDeletionFails_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -13,8 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// The controller doesn't learn what became of one of its writes, and goes on. The write was
-// stored, or is stored later, when other things may have happened.
+// The response to one of the controller's writes is lost. The write is stored immediately, or after later changes.
 func TestLostResponse_EachControllerWrite_Slow(t *testing.T) {
 	t.Parallel()
 	for _, s := range scenarios {

@@ -155,7 +155,7 @@ func TestMetrics_RunningWithoutExistingLock(t *testing.T) {
 	defer letGo()
 	patchAsController(t, j, `{"spec":{"suspend":false}}`)
 	await(t, found, "the suspension")
-	podOf(t, j) // a Job that is suspended again so soon may never get one
+	podOf(t, j) // a Job that is suspended again this soon may get no pod
 	letGo()
 	untilJob(t, ns, "orphan", "suspended", suspended)
 	c.untilFigure(t, "distlock_intruders_total", 1)

@@ -78,8 +78,7 @@ func TestPerKey_WaitersWokenByParent(t *testing.T) {
 	untilClaim(t, early, v1alpha1.ReasonGranted)
 }
 
-// awaitAnswers gives the controller time to look again at a claim that it has just answered,
-// because the answer has changed the claim.
+// awaitAnswers waits for the reconcile that the controller's own status update of a claim triggers.
 func awaitAnswers(t *testing.T, ns string) {
 	t.Helper()
 	for range 3 {
@@ -87,7 +86,7 @@ func awaitAnswers(t *testing.T, ns string) {
 	}
 }
 
-// A quota, for example, may refuse the lock. Those who want it are told, and get it later.
+// If a quota rejects the lock, its waiters get the reason, and are granted it later.
 func TestPerKey_RejectedCreationIsRetried(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -215,7 +214,7 @@ func TestPerKey_KeptWithRunOnceRecords(t *testing.T) {
 	}
 }
 
-// Somebody takes the lock just before the controller's request to delete it arrives.
+// The lock is acquired just before the controller's deletion arrives.
 func TestPerKey_UseRacesDeletion(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

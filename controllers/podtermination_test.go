@@ -23,13 +23,8 @@ import (
 // The next Job waits until the revoked Job's pod has terminated.
 func TestRevoke_NextJobWaitsForPod(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	ns := servedLock(t, "nightly")
+	a, pod, b := twoJobs(t, ns)
 
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilPod(t, pod, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
@@ -50,9 +45,7 @@ func TestRevoke_NextJobWaitsForPod(t *testing.T) {
 // Since Kubernetes 1.36, suspending a Job clears the start time that it needs to finish.
 func TestRevoke_JobFailsWhileSuspended(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) {
 		j.Spec.BackoffLimit, j.Spec.Parallelism, j.Spec.Completions = new(int32(0)), new(int32(2)), new(int32(2))
 	})
@@ -76,9 +69,7 @@ func TestRevoke_JobFailsWhileSuspended(t *testing.T) {
 // A revoked Job that fails while it is requeued finishes without the lock.
 func TestRevoke_JobFailsWhileRequeued(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = new(int32(2)), new(int32(2)) })
 	untilJob(t, ns, "a", "running", func(j *batchv1.Job) bool { return j.Status.Active == 2 })
 	setPhase(t, &podsOf(t, a)[0], corev1.PodFailed)
@@ -94,9 +85,7 @@ func TestRevoke_JobFailsWhileRequeued(t *testing.T) {
 // alive, and the next holder checks that this file is gone.
 func TestRevoke_ProcessIgnoresSIGTERM(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	dir := t.TempDir()
 	a := jobOn(t, ns, "a", "nightly", runs(
 		`[ -e end ] && exit; trap "" TERM; touch alive; while ! [ -e end ]; do sleep 0.05; done; rm alive; exit 1`, dir))
@@ -115,7 +104,7 @@ func TestRevoke_ProcessIgnoresSIGTERM(t *testing.T) {
 	untilJob(t, ns, "a", "completed: it writes no more files", completed)
 }
 
-// runs makes the pods of a Job run as real processes, in a folder.
+// runs makes a Job's pods run as processes in a directory.
 func runs(script, dir string) func(*batchv1.Job) {
 	return func(j *batchv1.Job) {
 		pod := &j.Spec.Template.Spec
@@ -128,9 +117,7 @@ func runs(script, dir string) func(*batchv1.Job) {
 // A deleted pod is not replaced before it has terminated.
 func TestPodReplacement_WaitsForTermination(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	jobOn(t, ns, "b", "nightly")
@@ -155,9 +142,7 @@ func TestPodReplacement_WaitsForTermination(t *testing.T) {
 // The test reports that the node and its pods are lost. Pod garbage collection is real.
 func TestPodReplacement_LostNode_Slow(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	lost := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "lost-" + ns}}
 	fixture.Must(t, admin.Create(t.Context(), lost))
 	t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), lost) })
@@ -232,16 +217,13 @@ func firstPodOf(t *testing.T, j *batchv1.Job) (first *corev1.Pod) {
 	return first
 }
 
-// The API server may answer a list with a limit with an empty page, although others follow.
+// A paginated list can return an empty page before the last.
 func TestJobRelease_EmptyPodListPage(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	a, pod, b := twoJobs(t, ns)
 	c.mu.Lock()
 	c.instead = func(req *http.Request) *http.Response {
 		query := req.URL.Query()

@@ -14,13 +14,8 @@ import (
 // A revocation with an old timestamp still sends the Job to the end of the queue.
 func TestRevoke_OldTimestampStillRequeuesAtEnd(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	ns := servedLock(t, "nightly")
+	a, pod, b := twoJobs(t, ns)
 	revokeAt(t, ns, ownerOf(a), time.Now().Add(-time.Hour))
 	untilJob(t, ns, "a", "suspended", suspended)
 	setPhase(t, pod, corev1.PodFailed)
@@ -30,9 +25,7 @@ func TestRevoke_OldTimestampStillRequeuesAtEnd(t *testing.T) {
 // A second revocation takes effect even if it has the same timestamp as the first.
 func TestRevoke_SecondWithSameTimestamp(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	at := time.Now().Add(time.Hour).Truncate(time.Second)
 	a := jobOn(t, ns, "a", "nightly")
 	for range 2 {
@@ -59,10 +52,7 @@ func TestRevoke_RequeuedAtEndWithSlowClock(t *testing.T) {
 	c.seconds.Add(-3600)
 	startController(t, ns, func(s *settings) { s.clock = c })
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	a, pod, b := twoJobs(t, ns)
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "suspended", suspended)
 	setPhase(t, pod, corev1.PodFailed)

@@ -16,16 +16,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// A Job is revoked, and its pod succeeds when it is told to stop, as programs do that
-// handle SIGTERM. The Job controller doesn't count this pod. So the Job has to run again
-// when it gets the lock again.
+// A revoked Job's pod handles SIGTERM and exits successfully. The Job controller doesn't count it, so the Job must run
+// again under its next hold.
 
 // A pod from a Job's earlier hold does not end its next hold.
 func TestJobRelease_PodOfEarlierHold(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	reached, letGo := holdUpPods(t, ns, "a")

@@ -34,9 +34,7 @@ func TestRevoke_RestartWithImmutableTemplate_Slow(t *testing.T) {
 		o.APIServerArgs = []string{"--feature-gates=MutableSchedulingDirectivesForSuspendedJobs=false,MutablePodResourcesForSuspendedJobs=false"}
 		o.ControllerManagerArgs = o.APIServerArgs
 	})
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := running(t, a)
 	b := jobOn(t, ns, "b", "nightly")
@@ -64,8 +62,8 @@ func useControlPlane(t *testing.T, change func(*cluster.Options)) {
 	fixture.Must(t, setUp(t.Context(), own))
 }
 
-// Kubernetes 1.36.0 and 1.36.1 refuse every change of the pod template until the Job
-// controller has said that the Job is suspended. The test does the same.
+// The test imitates Kubernetes 1.36.0 and 1.36.1, which reject pod template changes until the suspension is
+// acknowledged.
 func TestJobStart_RejectedAsTooEarly(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -83,7 +81,7 @@ func TestJobStart_RejectedAsTooEarly(t *testing.T) {
 	}
 	c.mu.Unlock()
 	a := jobOn(t, ns, "a", "nightly")
-	untilTold(t, a, "LockGranted") // this comes after the refusal
+	untilTold(t, a, "LockGranted") // this follows the rejection
 	goOn()
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	allowed.Store(true)

@@ -63,12 +63,9 @@ func TestRevoke_ResumeInFlight(t *testing.T) {
 	untilStarted(t, ns, "a")
 }
 
-// Until the Job controller has acknowledged the resume, the Job's Suspended condition says
-// nothing about pods that are under way.
+// Until the resume is acknowledged, the Suspended condition doesn't rule out in-flight pods.
 func TestRevoke_BeforeJobControllerSeesResume(t *testing.T) {
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	goOn := pauseJobController(t)
 	a := jobOn(t, ns, "a", "nightly")
 	b := jobOn(t, ns, "b", "nightly")
@@ -92,10 +89,7 @@ func TestRevoke_Idempotent(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	created := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	a, pod, b := twoJobs(t, ns)
 
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "suspended", suspended)
@@ -170,9 +164,7 @@ func holderOf(l *v1alpha1.DistLock, j *batchv1.Job) *v1alpha1.Hold {
 // A revoked Job is requeued even if it has no retries.
 func TestRevoke_JobWithoutRetries(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
 	pod := podOf(t, a)
 	revoke(t, ns, "nightly", ownerOf(a))
@@ -181,17 +173,11 @@ func TestRevoke_JobWithoutRetries(t *testing.T) {
 	untilJob(t, ns, "a", "started again", func(j *batchv1.Job) bool { return !suspended(j) && j.Status.Active == 1 })
 }
 
-// The Job controller has acknowledged the suspension, so no pod is under way when the Job
-// is deleted.
+// The suspension is acknowledged, so no pod is in flight when the Job is deleted.
 func TestJobRelease_DeletedWhileSuspended_Slow(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	ns := servedLock(t, "nightly")
+	a, pod, b := twoJobs(t, ns)
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	look(t, ns, "nightly")

@@ -14,8 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The Job is deleted while somebody else holds the lock. So it has no hold that would last
-// until its pods have ended.
+// The Job is deleted while another holds the lock, so it has no hold to cover its pods.
 func TestRunningWithoutLock_DeletedJobBlocksGrants(t *testing.T) {
 	t.Parallel()
 	for name, suspendFirst := range map[string]bool{"after it was suspended": true, "while it runs": false} {

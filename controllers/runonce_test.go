@@ -36,7 +36,7 @@ func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 	untilFree(t, ns, "migrations")
 }
 
-// Its program ends well when it is told to stop, and yet the Job has failed.
+// Its program exits successfully on SIGTERM, but the Job has failed.
 func TestRunOnce_RepeatedAfterDeadline(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -81,9 +81,7 @@ func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
 // A run-once Job is notified if its lock has no remember setting.
 func TestRunOnce_LockWithoutRemember(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "ledger")
 	jobOn(t, ns, "job", "ledger", asks(v1alpha1.OnceAnnotation, "schema-42"))
 	untilNoted(t, ns, "annotation distlock.dev/once: the lock has no spec.remember")
 }

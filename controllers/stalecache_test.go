@@ -16,8 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// A new leader's cache doesn't show the holder's Job, however long it waits: its clock is
-// set far ahead. The Job has no pod yet that a list would show.
+// A new leader's cache never shows the holder's Job, although its clock is far ahead. The Job has no pod yet.
 func TestStaleCache_HolderJobMissing(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -122,17 +121,11 @@ func TestStaleCache_HolderClaimMissing(t *testing.T) {
 	blind.kill()
 }
 
-// The namespace has everything that DistLock knows: a lock that a Job holds while another
-// Job waits, one that a claim holds while another claim waits, and one with a leased hold.
+// The namespace has every kind of hold: a Job and a claim, each with a waiter, and a leased hold.
 func TestNamespace_Deleted(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a := jobOn(t, ns, "a", "nightly")
-	pod := podOf(t, a)
-	b := jobOn(t, ns, "b", "nightly")
-	untilQueued(t, ns, "nightly", 1)
+	ns := servedLock(t, "nightly")
+	a, pod, b := twoJobs(t, ns)
 	lockIn(t, ns, "service", v1alpha1.DistLockSpec{})
 	untilClaim(t, claimOn(t, ns, "holder", "service", nil), v1alpha1.ReasonGranted)
 	untilClaim(t, claimOn(t, ns, "waiter", "service", nil), v1alpha1.ReasonWaiting)

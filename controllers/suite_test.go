@@ -33,7 +33,7 @@ const (
 	scheduler = "played"
 )
 
-// patience is the longest time that a test waits for anything.
+// patience limits every wait.
 const patience = 2 * time.Minute
 
 var (
@@ -248,4 +248,23 @@ func setUp(ctx context.Context, e *env.Env) (err error) {
 	}
 	// Pod garbage collection deletes pods on a node that doesn't exist.
 	return admin.Create(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}})
+}
+
+// servedLock returns a new namespace with a running controller and one mutex.
+func servedLock(t *testing.T, name string) string {
+	t.Helper()
+	ns := namespace(t)
+	startController(t, ns)
+	lockIn(t, ns, name, v1alpha1.DistLockSpec{})
+	return ns
+}
+
+// twoJobs creates Job a, which holds the lock "nightly" and has a pod, and Job b, which waits for it.
+func twoJobs(t *testing.T, ns string, changeA ...func(*batchv1.Job)) (a *batchv1.Job, pod *corev1.Pod, b *batchv1.Job) {
+	t.Helper()
+	a = jobOn(t, ns, "a", "nightly", changeA...)
+	pod = podOf(t, a)
+	b = jobOn(t, ns, "b", "nightly")
+	untilQueued(t, ns, "nightly", 1)
+	return a, pod, b
 }

@@ -13,9 +13,7 @@ import (
 // A superseded scheduled run is deleted and reported on its CronJob.
 func TestSupersede_ScheduledRunIsDeleted(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "ledger")
 	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
 	of, group := fromCronJob(t, ns, "cron"), asks(v1alpha1.SupersedeAnnotation, "index")
 	tick := jobOn(t, ns, "tick", "ledger", of, group, asks(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
@@ -30,9 +28,7 @@ func TestSupersede_ScheduledRunIsDeleted(t *testing.T) {
 // The successor's event shows the position that it inherited.
 func TestSupersede_EventShowsInheritedPosition(t *testing.T) {
 	t.Parallel()
-	ns := namespace(t)
-	startController(t, ns)
-	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	ns := servedLock(t, "ledger")
 	podOf(t, jobOn(t, ns, "holder", "ledger"))
 	group := asks(v1alpha1.SupersedeAnnotation, "deploy")
 	jobOn(t, ns, "old", "ledger", group)

@@ -55,9 +55,8 @@ func TestTwoLeaders_ResumeSameJob(t *testing.T) {
 	}
 }
 
-// sendTogether holds up the same write of all instances until each is about to send it. Nobody
-// sends it before begin is called. sendTogether returns the status codes of the replies, in
-// numerical order.
+// sendTogether blocks the same write of all instances until begin is called, and returns the sorted status codes of
+// the responses.
 func sendTogether(t *testing.T, all []*instance, match func(*http.Request) bool, begin func()) []int {
 	t.Helper()
 	var reached []<-chan struct{}

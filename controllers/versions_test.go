@@ -12,8 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// look makes the controller look at a lock, and returns the lock after that. It does so
-// with a claim, which is answered and then deleted.
+// look triggers a reconcile with a temporary claim, and returns the lock afterwards.
 func look(t *testing.T, ns, lock string) *v1alpha1.DistLock {
 	t.Helper()
 	c := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: lock}}
@@ -54,8 +53,7 @@ func lockVersions(t *testing.T, l *v1alpha1.DistLock, last func(*v1alpha1.DistLo
 	return versions(t, l, &v1alpha1.DistLockList{}, last)
 }
 
-// onceLock returns the first version of a lock after the given one that is as wanted. It may be
-// over by now.
+// onceLock returns the first matching version of a lock after the given one, which may no longer be current.
 func onceLock(t *testing.T, l *v1alpha1.DistLock, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
 	t.Helper()
 	all := lockVersions(t, l, wanted)

@@ -22,9 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// A watch ends, and the API server answers 410 when the controller wants to resume it.
-// Before the controller has listed the objects again, something happens that no watch will
-// show. Nothing else wakes the lock.
+// A watch ends, and resuming it fails with 410. A change happens before the relist, so no event reports it.
 func TestWatch_Expired_Slow(t *testing.T) {
 	t.Parallel()
 	t.Run("a claim is deleted meanwhile", func(t *testing.T) {
@@ -85,7 +83,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		t.Parallel()
 		ns := namespace(t)
 		c := startController(t, ns)
-		lockIn(t, ns, "other", v1alpha1.DistLockSpec{}) // a watch that has shown nothing is not resumed
+		lockIn(t, ns, "other", v1alpha1.DistLockSpec{}) // a watch without events is not resumed
 		claim := untilClaim(t, claimOn(t, ns, "early", "nightly", nil), v1alpha1.ReasonLockNotFound)
 		letGo := c.forgetWatches(t, "distlocks")
 		lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
@@ -129,7 +127,7 @@ func aPodEndsWhileTheWatchIsAway(t *testing.T, end func(*testing.T, *corev1.Pod)
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	setPhase(t, running(t, jobOn(t, ns, "before", "nightly")), corev1.PodSucceeded) // a watch that has shown nothing is not resumed
+	setPhase(t, running(t, jobOn(t, ns, "before", "nightly")), corev1.PodSucceeded) // a watch without events is not resumed
 	untilFree(t, ns, "nightly")
 	letGo := c.forgetWatches(t, "pods")
 	a := jobOn(t, ns, "a", "nightly")
@@ -167,10 +165,8 @@ func TestWatch_RelistKeepsOrder_Slow(t *testing.T) {
 	}
 }
 
-// forgetWatches ends the watches on a resource. It answers 410 Gone to the next request
-// that wants to resume one, as the API server does for a version that it has forgotten. It
-// returns when the controller is about to send the list that follows. The list is sent when
-// letGo is called.
+// forgetWatches ends the watches on a resource, and fails the next resumption with 410 Gone. It returns when the
+// controller is about to relist, and blocks that until letGo is called.
 func (n *network) forgetWatches(t *testing.T, resource string) (letGo func()) {
 	t.Helper()
 	reached, letGo := n.holdUp(func(req *http.Request) bool {

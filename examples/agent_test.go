@@ -55,7 +55,7 @@ type store struct {
 	mark int64
 }
 
-// write is one that was stored. The program waits until the test answers it.
+// write is a stored write. The program waits until the test responds.
 type write struct {
 	entry  string
 	token  int64
@@ -180,8 +180,8 @@ func TestAgentExamples_ClientKilled(t *testing.T) {
 	})
 }
 
-// The agent stands still, so nobody tells the program that its lease is over. The next one waits for
-// longer than Node's usual time limit.
+// The agent is frozen, so it can't report the end of the lease. The next program waits longer than Node's default
+// timeout.
 func TestAgentExamples_LeaseExpires(t *testing.T) {
 	inEachLanguage(t, func(t *testing.T, program []string) {
 		ns, s := testEnv.Namespace(t), newStore(t)
@@ -207,8 +207,7 @@ func TestAgentExamples_LeaseExpires(t *testing.T) {
 	})
 }
 
-// The containers run as processes here, so what the kubelet and the image would give them is put in
-// their place.
+// The containers run as processes, so the test supplies what the kubelet and the image would.
 func TestAgentExamples_SidecarJobCompletes(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		suite.MissingTool(t, "python3", "add it to PATH")

@@ -15,8 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The containers run as processes here, so what the kubelet and the image would give
-// them is put in their place: the API server and its token, a PATH, and a folder.
+// The containers run as processes, so the test supplies the API server's address and token, a PATH and a directory.
 func TestContainer_MutualExclusion(t *testing.T) {
 	ns := namespace(t, "container/lock.yaml")
 	kubectlIn(t, ns, "apply", "-f", "../config/samples/one-lock.yaml")
@@ -37,8 +36,7 @@ func TestContainer_MutualExclusion(t *testing.T) {
 	}
 }
 
-// A pod that is deleted while it works ends its program and lets the next one in at
-// once, long before its lease would end.
+// A deleted pod stops its program and hands over the lock long before its lease would expire.
 func TestContainer_ReleasesOnSIGTERM(t *testing.T) {
 	ns := namespace(t, "container/lock.yaml")
 	kubectlIn(t, ns, "patch", "distlock", "reports", "--type=merge", "-p", `{"spec":{"leaseDurationSeconds":3600}}`)

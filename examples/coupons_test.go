@@ -17,8 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Ten sellers, one of which stands still in the middle of a sale until others have
-// sold what it was about to.
+// One of ten sellers freezes during a sale until the others have sold its coupon.
 func TestCoupons_NeverOversold(t *testing.T) {
 	ns := namespace(t, "coupons/lock.yaml")
 	file := filepath.Join(t.TempDir(), "coupons.db")

@@ -22,7 +22,7 @@ import (
 
 var (
 	testEnv  *env.Env
-	programs string // folder of the examples' programs
+	programs string // the directory of the examples' binaries
 )
 
 func TestMain(m *testing.M) {

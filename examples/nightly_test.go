@@ -9,8 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Two servers start the same batch, one of them somewhat later than the other: it runs
-// once.
+// A batch that two servers start at different times runs once.
 func TestNightly_RunsOnOneServer(t *testing.T) {
 	ns := namespace(t, "nightly/lock.yaml")
 	said := make([]string, 4)

@@ -43,7 +43,7 @@ func TestShell_MutualExclusion(t *testing.T) {
 	}
 }
 
-// turns are the tokens of those that wrote to a file in turns, one begin and one end each.
+// turns returns the tokens in a file that has one begin and one end per holder.
 func turns(t *testing.T, text string) (tokens []int) {
 	t.Helper()
 	lines := strings.Split(strings.TrimSpace(text), "\n")

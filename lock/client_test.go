@@ -8,6 +8,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A client determines its default namespace.
@@ -17,9 +19,7 @@ func TestNewClient_DefaultNamespace(t *testing.T) {
 	k.Clusters["c"] = &clientcmdapi.Cluster{Server: "http://127.0.0.1:1"}
 	k.Contexts["c"] = &clientcmdapi.Context{Cluster: "c", Namespace: "of-the-context"}
 	k.CurrentContext = "c"
-	if err := clientcmd.WriteToFile(*k, path); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, clientcmd.WriteToFile(*k, path))
 	t.Setenv("KUBECONFIG", path)
 	for want, c := range map[string]struct {
 		config  *rest.Config
@@ -32,9 +32,7 @@ func TestNewClient_DefaultNamespace(t *testing.T) {
 	} {
 		t.Setenv("POD_NAMESPACE", c.env)
 		client, err := NewClient(c.config, c.options...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		if client.config.Namespace != want {
 			t.Errorf("got %q, want %q", client.config.Namespace, want)
 		}

@@ -13,17 +13,14 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
-	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/config"
-	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 	"github.com/distlock-dev/distlock/lock"
@@ -88,28 +85,7 @@ func startController(t *testing.T, ns string, configure ...func(*controllers.Rec
 	t.Helper()
 	account, err := controlPlane.ControllerConfig(t.Context())
 	fixture.Must(t, err)
-	r := controllers.New(clock.RealClock{})
-	for _, f := range configure {
-		f(r)
-	}
-	caches := r.CacheOptions()
-	caches.DefaultNamespaces = map[string]cache.Config{ns: {}}
-	m, err := ctrl.NewManager(account, ctrl.Options{
-		Scheme: env.Scheme(), Cache: caches, Client: controllers.ClientOptions(),
-		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
-		Controller: config.Controller{SkipNameValidation: new(true)},
-	})
-	fixture.Must(t, err)
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	fixture.Must(t, r.SetupWithManager(ctx, m))
-	ended := make(chan error, 1)
-	go func() { ended <- m.Start(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Errorf("the controller: %v", err)
-		}
-	})
+	inprocess.StartController(t, account, ns, configure...)
 }
 
 // program is a client and the network between it and the API server.

@@ -128,7 +128,7 @@ func TestAcquire_Interrupted(t *testing.T) {
 	}
 }
 
-// The script that started it was killed, and so nobody would release the claim.
+// The calling script was killed, so nothing would release the claim.
 func TestAcquire_OutputClosed(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
@@ -142,7 +142,7 @@ func TestAcquire_OutputClosed(t *testing.T) {
 	noClaims(t, ns)
 }
 
-// toNobody is the end of a pipe from which nobody reads any more.
+// toNobody returns the write end of a closed pipe.
 func toNobody(t *testing.T) *os.File {
 	t.Helper()
 	r, w, err := os.Pipe()

@@ -41,14 +41,14 @@ func startAgent(t *testing.T, ns string, flags ...string) *agentProcess {
 	return a
 }
 
-// answer is what a program gets. It is read while it comes.
+// answer is a streamed HTTP response.
 type answer struct {
 	*lineReader
 	status int
 	close  func() // closes the connection, as the kernel does for a program that dies
 }
 
-// ask sends a request, and returns when the answer begins.
+// ask sends a request, and returns once the response starts.
 func (a *agentProcess) ask(t *testing.T, method, path, body string) *answer {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -64,7 +64,7 @@ func (a *agentProcess) ask(t *testing.T, method, path, body string) *answer {
 	return &answer{newLineReader(response.Body), response.StatusCode, cancel}
 }
 
-// askLater is ask for an answer that the test has to bring about.
+// askLater is like ask for a response that the test must still trigger.
 func (a *agentProcess) askLater(t *testing.T, method, path, body string) <-chan *answer {
 	t.Helper()
 	later := make(chan *answer, 1)
@@ -72,7 +72,7 @@ func (a *agentProcess) askLater(t *testing.T, method, path, body string) <-chan 
 	return later
 }
 
-// wants fails unless the answer has a status, and a line with some texts. It returns that line.
+// wants checks the response's status, and returns its line that contains the given texts.
 func (r *answer) wants(t *testing.T, status int, texts ...string) string {
 	t.Helper()
 	if r.status != status {
@@ -212,8 +212,7 @@ func TestAgent_RepeatedRelease_Slow(t *testing.T) {
 	a.leavesNothing(t, ns)
 }
 
-// No packet of the agent reaches the API server any more. The controller says when the lease is
-// over.
+// The agent is partitioned from the API server, and the controller expires its lease.
 func TestAgent_ReportsLossBeforeExpiry_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
@@ -241,7 +240,7 @@ func TestAgent_ReportsLossBeforeExpiry_Slow(t *testing.T) {
 	_ = a.Process.Kill() // it could not release anything
 }
 
-// The lock passes on when the program has stopped, and not when it is told to.
+// The lock is handed over when the program has stopped, not when it is signaled.
 func TestAgent_RevokedClientKeepsLockUntilStopped(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)

@@ -47,7 +47,7 @@ func TestArguments_InvalidValue(t *testing.T) {
 	distlock(t, "none-such", "describe", "ledger").ends(t, cli.ExitNoLock, `namespace "none-such" does not exist`)
 }
 
-// What list, waiting, acquire and kubectl get print with -o name, and what people type.
+// Names are accepted as -o name prints them, and in their short forms.
 func TestArguments_PrintedNamesAccepted(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
@@ -82,7 +82,7 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 	}
 }
 
-// One that is not there keeps none of the others from being served.
+// A missing lock does not affect the other arguments.
 func TestArguments_OneInvalidName(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)

@@ -40,7 +40,7 @@ func TestDescribe_HoldersQueueAndEvents(t *testing.T) {
 	var out string
 	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		out = distlock(t, ns, "describe", "ledger").ok(t).out //nolint:contextcheck // it has the test's
-		return strings.Contains(out, "WaitingForLock"), nil   // events come after the write that they tell of
+		return strings.Contains(out, "WaitingForLock"), nil   // events follow the write that they report
 	})
 	if err != nil {
 		t.Fatalf("the events never showed; prints\n%s", out)

@@ -32,7 +32,7 @@ func TestHolderName_Readable(t *testing.T) {
 	for _, arguments := range [][]string{{"revoke", "ledger"}, {"revoke", "ledger", name}} {
 		distlock(t, ns, arguments...).ends(t, cli.ExitUsage, "OWNER", l.Status.Holders[0].Owner, l.Status.Holders[1].Owner)
 	}
-	fixture.Must(t, one.namespaceOption.Close())
+	fixture.Must(t, one.stdin.Close())
 	one.exits(t, 1)
 	untilHeld(t, ns)
 	distlock(t, ns, "revoke", "ledger", name).ends(t, 0, "revoked the hold of "+name)

@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Nothing is asked here: without a kubeconfig there is nobody to ask.
+// Without a kubeconfig, no request is sent.
 func TestKubeconfig_Missing(t *testing.T) {
 	missing, empty := filepath.Join(t.TempDir(), "missing"), filepath.Join(t.TempDir(), "empty")
 	fixture.Must(t, os.WriteFile(empty, nil, 0o600))

@@ -7,7 +7,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 )
 
-// There is no such lock, which nobody gets to know: the API server is not asked.
+// Invalid flags are reported before any request, even if the lock does not exist.
 func TestLockFlags_SameErrorsInRunAndAcquire(t *testing.T) {
 	for given, rule := range map[string]string{
 		"--permits 0":       "must be from 1 to 1000000",
@@ -22,7 +22,7 @@ func TestLockFlags_SameErrorsInRunAndAcquire(t *testing.T) {
 	}
 }
 
-// Everybody with permits would get in.
+// Permits would admit every holder.
 func TestLockFlags_PermitsWithoutCapacity(t *testing.T) {
 	ns := ledger(t)
 	for _, line := range []string{"run ledger --permits 2 -- true", "acquire ledger --permits 2"} {

@@ -37,7 +37,7 @@ import (
 // process.
 const asPluginEnv = "DISTLOCK_TEST_AS_PLUGIN"
 
-// patience is how long anything may take that a test waits for.
+// patience limits every wait.
 const patience = 2 * time.Minute
 
 var (

@@ -51,7 +51,7 @@ func TestMultiLock_WaitingJobShowsHolder(t *testing.T) {
 	}
 }
 
-// A Job that has waited for long keeps what it gets.
+// A Job that has waited long enough reserves its locks.
 func TestMultiLock_ReservationDescribed(t *testing.T) {
 	t.Parallel()
 	ns, first := heldLedger(t)

@@ -31,7 +31,7 @@ func TestPerKey_AcquiredLikeAnyLock(t *testing.T) {
 	}
 	distlock(t, ns, "run", "order.7", "--", "true").ends(t, cli.ExitNoLock, `"order.7"`)
 	distlock(t, ns, "acquire", "order.7").ends(t, cli.ExitNoLock, `"order.7"`)
-	distlock(t, ns, "describe", "orders.7").ends(t, cli.ExitNoLock, `"orders.7"`) // to look at a lock makes none
+	distlock(t, ns, "describe", "orders.7").ends(t, cli.ExitNoLock, `"orders.7"`) // describe does not create a key
 	var locks v1alpha1.DistLockList
 	fixture.Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
 	if len(locks.Items) != 7 {

@@ -30,8 +30,7 @@ func heldLedger(t *testing.T) (ns string, first *v1alpha1.LockClaim) {
 	return ns, first
 }
 
-// untilTold runs a command line that waits, and ends it when it has said each of some texts as an error: the controller
-// has to answer before that.
+// untilTold runs a waiting command until its standard error contains all the given texts.
 func untilTold(t *testing.T, ns string, args []string, said ...string) result {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), patience)

@@ -11,8 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// proxy is the way to the API server, which can be cut: from then on nothing gets
-// through, and nobody is told.
+// proxy forwards to the API server until it is cut, and then drops all traffic silently.
 type proxy struct {
 	url string
 	l   net.Listener
@@ -98,7 +97,7 @@ func (p *proxy) cut() {
 	p.off = true
 }
 
-// mend lets everything through again. Connections from before have lost something, so they end.
+// mend restores forwarding, and closes the connections that lost data.
 func (p *proxy) mend() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -59,8 +59,8 @@ func TestRaise_NeverLowersToken(t *testing.T) {
 	distlock(t, ns, "raise", "ledger", "-A").ends(t, cli.ExitUsage, "--all-namespaces")
 }
 
-// highLock makes a lock that has, or gets, a large token. It goes with the test: the
-// tokens of all locks decide how far others are raised.
+// highLock creates a lock with a large token, and deletes it after the test, because it affects how far all locks are
+// raised.
 func highLock(t *testing.T, ns, name string, token int64) {
 	t.Helper()
 	l := lockIn(t, ns, name)
@@ -69,7 +69,7 @@ func highLock(t *testing.T, ns, name string, token int64) {
 	t.Cleanup(func() { fixture.Must(t, admin.Delete(context.WithoutCancel(t.Context()), l)) })
 }
 
-// It raises those of other tests, too, so none may run beside it.
+// It raises the locks of other tests too, so it must not run in parallel.
 func TestRaise_AllToCurrentTime(t *testing.T) {
 	ns, other := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -111,9 +111,8 @@ func TestRaise_DryRun(t *testing.T) {
 	}
 }
 
-// On some clusters resourceVersions, and so tokens, are times of a finer unit. A lock
-// that came from there tells for all; those that were never granted, or were created again,
-// do not know.
+// On some clusters tokens are timestamps with a finer unit. One such lock determines the unit for all, including new
+// ones.
 func TestRaise_DetectsTimeUnit(t *testing.T) {
 	for name, c := range map[string]struct {
 		greatest int64

@@ -14,7 +14,7 @@ import (
 
 func metaName(ns, name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: ns, Name: name} }
 
-// acquire takes a lock and returns what release wants.
+// acquire acquires a lock, and returns the argument for release.
 func acquire(t *testing.T, ns, lock, claim string) string {
 	t.Helper()
 	out := distlock(t, ns, "acquire", lock, "--claim", claim).ok(t).out
@@ -83,7 +83,7 @@ func TestRelease_BriefOutage(t *testing.T) {
 	fixture.Must(t, err)
 	address := l.Addr().String()
 	refused := make(chan struct{})
-	go func() { // the first is sent away, and the next ones find nobody
+	go func() { // the first request is rejected, and later ones can't connect
 		defer close(refused)
 		if conn, err := l.Accept(); err == nil {
 			_ = conn.Close()

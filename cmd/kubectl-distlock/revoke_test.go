@@ -36,8 +36,7 @@ func TestRevoke_JobHandsOver(t *testing.T) {
 	})
 }
 
-// The order stays: each stored version of the pod that was told to end is seen,
-// and the hold is there until the pod's kubelet said that it has ended.
+// The hold remains in every stored version until the kubelet reports that the pod has ended.
 func TestRevoke_NowShortensGracePeriod(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)

@@ -27,8 +27,8 @@ import (
 type running struct {
 	*exec.Cmd
 	*lineReader
-	errs            *bytes.Buffer
-	namespaceOption io.Closer // its standard input, from which nothing comes
+	errs  *bytes.Buffer
+	stdin io.Closer // its standard input, which stays empty
 }
 
 func start(t *testing.T, cmd *exec.Cmd) *running {
@@ -40,7 +40,7 @@ func start(t *testing.T, cmd *exec.Cmd) *running {
 	in, err := cmd.StdinPipe()
 	fixture.Must(t, err)
 	errs, _ := cmd.Stderr.(*bytes.Buffer)
-	run := &running{Cmd: cmd, lineReader: newLineReader(r), errs: errs, namespaceOption: in}
+	run := &running{Cmd: cmd, lineReader: newLineReader(r), errs: errs, stdin: in}
 	cmd.WaitDelay = patience
 	fixture.Must(t, cmd.Start())
 	fixture.Must(t, w.Close())
@@ -107,7 +107,7 @@ func TestRun_TokenAndExitCode(t *testing.T) {
 	t.Setenv("DISTLOCK_FENCING_TOKEN", "stale")
 	r := startRun(t, ns, `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN"; read go; exit 7`)
 	h := untilHeld(t, ns).Status.Holders[0]
-	fixture.Must(t, r.namespaceOption.Close())
+	fixture.Must(t, r.stdin.Close())
 	if out := r.exits(t, 7); out != "ledger "+acquisition.TokenText(h) {
 		t.Errorf("the command finds %q, want ledger %d", out, h.FencingToken)
 	}
@@ -242,7 +242,7 @@ func TestRun_IgnoredSignalsStayIgnored(t *testing.T) {
 	r := start(t, cmd)
 	r.group(t)
 	fixture.Must(t, r.Process.Signal(syscall.SIGHUP))
-	fixture.Must(t, r.namespaceOption.Close())
+	fixture.Must(t, r.stdin.Close())
 	if out := r.exits(t, 3); !strings.Contains(out, "still here") {
 		t.Errorf("printed %q", out)
 	}
@@ -266,8 +266,7 @@ func TestRun_RevokedCommandExits(t *testing.T) {
 	freeAgain(t, ns)
 }
 
-// The hold is there until nothing of the group runs any more, and that is before
-// the lease ends by itself.
+// The hold is released after the whole process group has ended, and before the lease expires.
 func TestRun_RevokedCommandIgnoresSIGTERM_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
@@ -295,7 +294,7 @@ func TestRun_GraceLimitsRevokedCommand(t *testing.T) {
 	freeAgain(t, ns)
 }
 
-// Somebody takes the hold away; another one may have it at once.
+// The hold is removed by force, so the lock can be granted again immediately.
 func TestRun_HoldRemoved(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
@@ -313,8 +312,7 @@ func TestRun_HoldRemoved(t *testing.T) {
 	freeAgain(t, ns)
 }
 
-// No packet of run reaches the API server any more. When the controller says that
-// the lease is over, nothing of the command runs.
+// run is partitioned from the API server. The command has ended by the time the controller expires the lease.
 func TestRun_RenewalFails_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
@@ -362,8 +360,7 @@ func TestRun_StopsBackgroundProcesses(t *testing.T) {
 	freeAgain(t, ns)
 }
 
-// A claim of one that is killed stays until its lease is over: of that the
-// controller takes care.
+// The controller deletes the claim of a killed process when its lease expires.
 func TestRun_CommandDiesWithRun_Slow(t *testing.T) {
 	t.Parallel()
 	if unix.Prctl(unix.PR_GET_PDEATHSIG, 0, 0, 0, 0) == unix.ENOSYS {
@@ -389,7 +386,7 @@ func TestRun_SharedMode(t *testing.T) {
 	distlock(t, ns, "run", "ledger", "--no-wait", "--permits", "2", "--", "true").ends(t, cli.ExitHeld)
 	distlock(t, ns, "run", "ledger", "--no-wait", "--exclusive", "--", "true").ends(t, cli.ExitHeld)
 	distlock(t, ns, "run", "ledger", "--no-wait", "--shared", "--", "true").ok(t)
-	fixture.Must(t, one.namespaceOption.Close())
+	fixture.Must(t, one.stdin.Close())
 	one.exits(t, 1)
 	freeAgain(t, ns)
 }

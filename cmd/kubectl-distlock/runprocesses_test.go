@@ -41,7 +41,7 @@ func TestRun_IgnoresDaemons(t *testing.T) {
 	r := startRun(t, ns, `setsid sh -c 'echo "daemon $$"; exec sleep 60' >&1 &
 		read go; exit 4`)
 	daemon := strings.TrimPrefix(r.until(t, "daemon "), "daemon ")
-	fixture.Must(t, r.namespaceOption.Close()) // it has its session by now
+	fixture.Must(t, r.stdin.Close()) // it has its session by now
 	freeAgain(t, ns)
 	group := groupOf(t, daemon)
 	if !supervisor.GroupRuns(group) {
@@ -51,7 +51,7 @@ func TestRun_IgnoresDaemons(t *testing.T) {
 	r.exits(t, 4)
 }
 
-// What run says of a command that it stops may find nobody who reads it.
+// run stops its command even if its standard error is closed.
 func TestRun_StopsCommandWhenOutputIsBlocked_Slow(t *testing.T) {
 	for name, errs := range map[string]func(*testing.T) *os.File{"nobody any more": toNobody, "nobody at the moment": toAFullPipe} {
 		t.Run(name, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestRun_ExitsPromptlyDuringOutage_Slow(t *testing.T) {
 	r.group(t)
 	p.cut()
 	began := time.Now()
-	fixture.Must(t, r.namespaceOption.Close())
+	fixture.Must(t, r.stdin.Close())
 	r.exits(t, 5)
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("it ended after %s", took)

@@ -135,7 +135,7 @@ func TestTerminal_CtrlZAndFg(t *testing.T) {
 	freeAgain(t, ns)
 }
 
-// While run is stopped nobody renews. It must not go on after the lease.
+// A stopped run does not renew, so its command must not resume after the lease has expired.
 func TestTerminal_StoppedPastLease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)

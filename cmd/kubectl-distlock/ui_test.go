@@ -25,8 +25,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// openUI starts kubectl distlock ui, and opens its page. The tests that do so are not parallel: beside
-// a browser, the others would miss their leases.
+// openUI starts kubectl distlock ui, and opens its page. Its tests are not parallel, because a browser would make
+// others miss their leases.
 func openUI(t *testing.T, ns string, flags ...string) (*browser.Page, *running) {
 	t.Helper()
 	b := browser.Start(t)
@@ -34,8 +34,7 @@ func openUI(t *testing.T, ns string, flags ...string) (*browser.Page, *running) 
 	return b.Open(t, u.until(t, "http://127.0.0.1:")), u
 }
 
-// tabTo presses Tab until the focus is on something with this text or label, as somebody without a
-// mouse does.
+// tabTo presses Tab until the focused element has the given text or label.
 func tabTo(t *testing.T, p *browser.Page, text string) {
 	t.Helper()
 	var seen []string
@@ -120,7 +119,7 @@ func TestUI_WaitTimeOfFinishedJob_Slow(t *testing.T) {
 	p.Capture(t, "answer")
 }
 
-// Whoever has the page's address without the secret gets nothing.
+// The page's address without the secret reveals nothing.
 func TestUI_SecretNotLeaked_Slow(t *testing.T) {
 	ns := ledger(t)
 	b := browser.Start(t)

@@ -22,8 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// On a control plane of its own, from which DistLock is taken away piece by piece:
-// as long as one is left, nothing is resumed.
+// DistLock is removed piece by piece from a dedicated control plane. Nothing is resumed while a piece remains.
 func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	t.Parallel()
 	env.RequireMutatingPolicies(t, testEnv.Cluster)

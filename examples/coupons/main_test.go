@@ -6,23 +6,19 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The one that stood still wakes up when its successor has looked at the stock, and has
-// not written yet.
+// The frozen seller resumes after its successor has read the stock, and before that one writes.
 func TestCoupons_FrozenSeller(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "coupons.db")
 	first, next := &seller{name: "first"}, &seller{name: "next"}
 	for _, s := range []*seller{first, next} {
 		db, err := open(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		t.Cleanup(func() { _ = db.Close() })
 		s.db = db
-		if err := s.prepare(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, s.prepare(t.Context()))
 	}
 	stoodStill, goOn, ended := make(chan struct{}), make(chan struct{}), make(chan error)
 	first.afterRead = func() { close(stoodStill); <-goOn }
@@ -30,16 +26,12 @@ func TestCoupons_FrozenSeller(t *testing.T) {
 	<-stoodStill
 	var late error
 	next.afterRead = func() { close(goOn); late = <-ended }
-	if err := next.sell(t.Context(), 8); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, next.sell(t.Context(), 8))
 	if !errors.Is(late, fence.ErrStaleToken) {
 		t.Errorf("the late one's sale ends with %v", late)
 	}
 	var sales, coupons int
-	if err := next.db.QueryRowContext(t.Context(), "SELECT count(*), count(DISTINCT coupon) FROM sales").Scan(&sales, &coupons); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, next.db.QueryRowContext(t.Context(), "SELECT count(*), count(DISTINCT coupon) FROM sales").Scan(&sales, &coupons))
 	if sales != batch || coupons != batch {
 		t.Errorf("%d sales of %d coupons, want %d of each", sales, coupons, batch)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/go-co-op/gocron/v2"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
 
@@ -20,9 +21,7 @@ func TestLocker_SkewedReplicas(t *testing.T) {
 		var runs atomic.Int32
 		for range 3 {
 			scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(Locker{Locks: cluster.Client(), Parent: "cron"}))
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			defer scheduler.Shutdown()
 			if _, err := scheduler.NewJob(gocron.DurationJob(time.Minute), gocron.NewTask(func() { runs.Add(1) }), gocron.WithName("Send invoices")); err != nil {
 				t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/pressly/goose/v3"
 	_ "modernc.org/sqlite"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 	"github.com/distlock-dev/distlock/lock/locktest"
 )
@@ -33,14 +34,10 @@ func TestMigrate_InterruptedByRevoke(t *testing.T) {
 		results := make(chan error)
 		for range 4 {
 			db, err := sql.Open("sqlite", file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			defer db.Close()
 			migrations, err := goose.NewProvider(goose.DialectSQLite3, db, nil, goose.WithGoMigrations(goose.NewGoMigration(1, createTable, nil)))
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			go func() { results <- Up(t.Context(), cluster.Client(), "schema", migrations) }()
 		}
 		for _, want := range []error{lock.ErrRevoked, nil, nil, nil} {

@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
@@ -30,13 +31,9 @@ func TestUp_RepeatedAndSupervisorKilled_Slow(t *testing.T) {
 	t.Parallel()
 	p := stateDir(filepath.Join(t.TempDir(), "local"))
 	t.Cleanup(func() { _ = down(context.WithoutCancel(t.Context()), p) })
-	if err := up(t.Context(), p); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, up(t.Context(), p))
 	first := supervisorOf(t, p)
-	if err := up(t.Context(), p); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, up(t.Context(), p))
 	if again := supervisorOf(t, p); again != first {
 		t.Errorf("a second up started another supervisor: %d, then %d", first, again)
 	}
@@ -44,22 +41,16 @@ func TestUp_RepeatedAndSupervisorKilled_Slow(t *testing.T) {
 		t.Error(err)
 	}
 
-	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, syscall.Kill(first, syscall.SIGKILL))
 	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
 		pid, err := p.supervisor()
 		return pid == 0, err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if err := status(t.Context(), p); err == nil {
 		t.Error("status says that it runs")
 	}
-	if err := down(t.Context(), p); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, down(t.Context(), p))
 	wantNothingLeft(t, p)
 	if err := down(t.Context(), p); err != nil {
 		t.Errorf("a second down: %v", err)
@@ -70,12 +61,8 @@ func TestUp_RepeatedAndSupervisorKilled_Slow(t *testing.T) {
 func TestDown_RunningControlPlane(t *testing.T) {
 	t.Parallel()
 	p := stateDir(filepath.Join(t.TempDir(), "local"))
-	if err := up(t.Context(), p); err != nil {
-		t.Fatal(err)
-	}
-	if err := down(t.Context(), p); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, up(t.Context(), p))
+	fixture.Must(t, down(t.Context(), p))
 	wantNothingLeft(t, p)
 }
 
@@ -95,12 +82,8 @@ func TestUp_FailureShowsReason(t *testing.T) {
 func TestDown_KeepsForeignFiles(t *testing.T) {
 	dir := t.TempDir()
 	precious := filepath.Join(dir, "precious")
-	if err := os.WriteFile(precious, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := down(t.Context(), stateDir(dir)); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.WriteFile(precious, nil, 0o600))
+	fixture.Must(t, down(t.Context(), stateDir(dir)))
 	if _, err := os.Stat(precious); err != nil {
 		t.Error(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing/iotest"
 )
 
-// Otherwise those that wait for a lock would take the connection over which its holder gives it back.
+// Otherwise waiters could take the connection that the holder needs for its release.
 func TestRelease_ConnectionAlwaysAvailable(t *testing.T) {
 	t.Parallel()
 	a := &Agent{}

@@ -9,15 +9,14 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/internal/loopback"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Otherwise anybody on this machine could take all connections, and keep them.
+// Otherwise any local process could exhaust the connections.
 func TestRequest_Incomplete_Slow(t *testing.T) {
 	t.Parallel()
 	listener, err := loopback.Listen(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- (&Agent{Secret: "a secret of this test"}).Serve(ctx, listener) }()
@@ -28,9 +27,7 @@ func TestRequest_Incomplete_Slow(t *testing.T) {
 	connections := map[string]net.Conn{}
 	for sent := range answers {
 		c, err := net.Dial("tcp", listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		if _, err := c.Write([]byte(sent)); err != nil {
 			t.Fatal(err)
 		}

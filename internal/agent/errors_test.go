@@ -8,17 +8,16 @@ import (
 
 	"k8s.io/client-go/rest"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock"
 )
 
 // Only an error in the client's request is reported as a bad request.
 func TestErrors_BadRequestOnlyForClientInput(t *testing.T) {
-	server := httptest.NewServer(http.NotFoundHandler()) // nothing is asked of it
+	server := httptest.NewServer(http.NotFoundHandler()) // it gets no requests
 	defer server.Close()
 	locks, err := lock.NewClient(&rest.Config{Host: server.URL}, lock.Namespace("default"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	_, bad := locks.Acquire(t.Context(), "ledger", lock.Lease(1))
 	for err, want := range map[error]int{
 		bad:                                   http.StatusBadRequest,

@@ -6,15 +6,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Only the socket's owner can open it.
 func TestListen_SocketPermissions(t *testing.T) {
 	path := filepath.Join(shortDir(t), "socket")
 	killed, err := ListenOnSocket(t.Context(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, error %v", info.Mode(), err)
 	}
@@ -23,9 +23,7 @@ func TestListen_SocketPermissions(t *testing.T) {
 	}
 	_ = killed.(*socketListener).Listener.Close() // the socket is still there, as after SIGKILL
 	next, err := ListenOnSocket(t.Context(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	defer func() { _ = next.Close() }()
 	if c, err := net.Dial("unix", path); err != nil {
 		t.Error(err)
@@ -44,9 +42,7 @@ func TestListen_KeepsSuccessorSocket(t *testing.T) {
 	var old net.Listener
 	for range 2 {
 		l, err := ListenOnSocket(t.Context(), path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		if old == nil {
 			_ = l.Close()
 			old = l
@@ -66,21 +62,17 @@ func TestListen_KeepsSuccessorSocket(t *testing.T) {
 // A path that is too long for a socket is rejected.
 func TestListen_PathTooLong(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), strings.Repeat("long", 25))
-	if err := os.Mkdir(folder, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.Mkdir(folder, 0o700))
 	if _, err := ListenOnSocket(t.Context(), filepath.Join(folder, "s")); err == nil || !strings.Contains(err.Error(), "at most 89 characters") {
 		t.Errorf("error %v", err)
 	}
 }
 
-// shortDir is a new folder. The path of t.TempDir may be too long for a socket.
+// shortDir returns a new directory whose path, unlike that of t.TempDir, is short enough for a socket.
 func shortDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "distlock") //nolint:usetesting // see above
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	return dir
 }
@@ -88,9 +80,7 @@ func shortDir(t *testing.T) string {
 // A file that is not a socket is not removed.
 func TestListen_KeepsRegularFile(t *testing.T) {
 	path := filepath.Join(shortDir(t), "notes")
-	if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.WriteFile(path, []byte("mine"), 0o600))
 	if _, err := ListenOnSocket(t.Context(), path); err == nil || !strings.Contains(err.Error(), "is not a socket") {
 		t.Errorf("error %v", err)
 	}

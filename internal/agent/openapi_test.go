@@ -11,6 +11,8 @@ import (
 
 	openapiv3 "github.com/google/gnostic-models/openapiv3"
 	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The OpenAPI description matches what the agent serves.
@@ -26,9 +28,7 @@ func TestOpenAPI_MatchesHandlers(t *testing.T) {
 			} `json:"schemas"`
 		} `json:"components"`
 	}
-	if err := yaml.Unmarshal(openapi, &description); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, yaml.Unmarshal(openapi, &description))
 	served := 0
 	for path, operations := range description.Paths {
 		for method := range operations {

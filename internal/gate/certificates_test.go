@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
@@ -68,8 +69,6 @@ func TestCertificates_InvalidSecretIsReplaced(t *testing.T) {
 func made(t *testing.T) certificates {
 	t.Helper()
 	cs, err := certificates(nil).renewed(usual, "distlock-system")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return cs
 }

@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/config/policy"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // What the policies make of Jobs, test/integration/policy tests on a real API server.
@@ -26,9 +27,7 @@ func TestEvaluate_MatchConditions(t *testing.T) {
 			job.Annotations = map[string]string{"distlock.dev/lock": lock}
 		}
 		raw, err := json.Marshal(job)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		changed, err := gate.admit(t.Context(), &admissionv1.AdmissionRequest{
 			Kind:      metav1.GroupVersionKind{Group: "batch", Version: "v1", Kind: "Job"},
 			Resource:  metav1.GroupVersionResource{Group: "batch", Version: "v1", Resource: "jobs"},
@@ -46,9 +45,7 @@ func TestEvaluate_MatchConditions(t *testing.T) {
 // A policy that the webhook cannot evaluate is rejected.
 func TestEvaluate_UnsupportedPolicy(t *testing.T) {
 	policies, err := policy.Mutating("distlock-system")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	p := policies[0].DeepCopy()
 	p.Spec.Mutations[0] = admissionregistrationv1.Mutation{PatchType: admissionregistrationv1.PatchTypeApplyConfiguration}
 	if _, err := compile(p); err == nil || !strings.Contains(err.Error(), "only JSONPatch") {
@@ -64,15 +61,11 @@ func TestEvaluate_UnsupportedPolicy(t *testing.T) {
 func compiled(t *testing.T, name string) *evaluator {
 	t.Helper()
 	policies, err := policy.Mutating("distlock-system")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	for _, p := range policies {
 		if p.Name == name {
 			e, err := compile(p)
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			return e
 		}
 	}

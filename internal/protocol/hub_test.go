@@ -75,7 +75,7 @@ func TestHub_SharedHoldNeedsRecentToken(t *testing.T) {
 	}
 }
 
-// Programs write locks themselves. They must not take one that another cluster may hold.
+// Programs write locks directly, and must not acquire one that another cluster may hold.
 func TestHub_NoDirectAcquisition(t *testing.T) {
 	s := newServer(100, ofHub).read()
 	if next, err := s.Acquire(exclusive("a"), noon); err == nil || len(next.Status.Holders) > 0 {

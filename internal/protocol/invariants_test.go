@@ -14,14 +14,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// world is a lock, and everybody who may write it. Each actor decides from the version that
-// it last read. It learns of other writes only by a conflict, or when it reads again. At
-// every write, the server's judge checks exclusion and fencing. The order is checked with
-// line.
+// world is a lock and its writers. Each decides from the version that it last read, and learns of other writes only by
+// a conflict or a new read. The server checks exclusion and fencing at every write, and line is the reference for the
+// order.
 type world struct {
 	*server
 	views  [4]protocol.State
-	line   []protocol.Request // those that wait, in the order in which they came
+	line   []protocol.Request // the waiters in arrival order
 	second int                // the API server's clock; in each second, one request joins
 	names  int
 	ended  []string // the work that succeeds under the holds that the next write ends
@@ -84,8 +83,8 @@ func drawSpec(t *rapid.T) v1alpha1.DistLockSpec {
 	return spec
 }
 
-// changeSpec changes the lock's spec. While it is held, the API server refuses to give it slots
-// or a memory, or to take them away.
+// changeSpec changes the lock's spec. The API server rejects adding or removing slots or remember while the lock is
+// held.
 func (w *world) changeSpec(t *rapid.T) {
 	spec := drawSpec(t)
 	same := (spec.Slots == nil) == (w.lock.Spec.Slots == nil) && (spec.Remember == 0) == (w.lock.Spec.Remember == 0)
@@ -155,7 +154,7 @@ func (w *world) runUngated(t *rapid.T) {
 	}
 }
 
-// acquire is called by somebody new, or by a waiter that tries before it is its turn.
+// acquire is a direct attempt by a new client, or by a waiter out of turn.
 func (w *world) acquire(t *rapid.T) {
 	i, waiter := w.actor(t), w.drawWaiter(t)
 	if len(w.line) > 0 && rapid.Bool().Draw(t, "one that waits") {
@@ -261,8 +260,7 @@ func (w *world) open(t *rapid.T) {
 	w.write(t, i, w.views[i].EndCooldown())
 }
 
-// control is a decision of a controller. It knows who waits, from live reads. What it knows
-// of the holds is random.
+// control is a controller's decision, with exact knowledge of the waiters and random facts about the holds.
 func (w *world) control(t *rapid.T) {
 	i := w.actor(t)
 	before := w.views[i]

@@ -7,10 +7,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// serve computes, without the code under test, who must be granted the lock (rules: order,
-// progress): the first in line while they fit, and nobody behind the first that doesn't. A
-// request for more permits than the lock has is not in line. Those leave that don't wait, or
-// whose work is done, unless they run already.
+// serve is the reference model for grants (rules: order, progress): waiters are granted in order until one doesn't
+// fit. Requests over capacity are skipped. Try-locks and requests whose work is done leave, unless they are running.
 func serve(spec v1alpha1.DistLockSpec, st v1alpha1.DistLockStatus, line []protocol.Request) (served []string, waiting []v1alpha1.Waiter, left []protocol.Request) {
 	capacity := 1 << 30
 	if spec.Capacity != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// town has some locks, and programs that want one or several of them. Two controllers write for
-// them, one lock at a time, and others may write in between.
+// town has several locks, and programs that request one or more. Two controllers write for them one lock at a time,
+// interleaved with other writes.
 type town struct {
 	locks   []*server
 	version int64
@@ -118,7 +118,7 @@ func (w *town) write(t *rapid.T, i int, next protocol.State) bool {
 	return err == nil
 }
 
-// step makes a controller decide about a group, or make its next write for it.
+// step makes a controller plan for a group, or perform its next write.
 func (w *town) step(t *rapid.T) {
 	groups := slices.Concat(w.waiting, w.late)
 	if len(groups) == 0 {
@@ -138,8 +138,7 @@ func (w *town) step(t *rapid.T) {
 	}
 }
 
-// decide makes a plan for a group, if there is something to write. A group that has all its locks
-// begins to work.
+// decide plans the writes for a group. A group that holds all its locks starts working.
 func (w *town) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 	var states []protocol.State
 	for _, i := range g.locks {
@@ -168,8 +167,7 @@ func (w *town) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 	}
 }
 
-// reserve puts the first group into the stored queue of one of its locks, as the controller does
-// with one that has waited for long. Whoever releases that lock grants it.
+// reserve queues the first group for one of its locks, as the controller does after a long wait.
 func (w *town) reserve(t *rapid.T) {
 	if len(w.waiting) == 0 {
 		return

@@ -11,9 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Two controllers take turns. They first saw the requests of one second in different
-// orders. What one has stored, the other must keep. And an earlier second always comes
-// before a later one.
+// Two controllers that observed one second's requests in different orders take turns. Each must keep the order that
+// the other has stored, and earlier seconds always come first.
 func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{server: newServer(100, v1alpha1.DistLockSpec{})}
@@ -56,8 +55,7 @@ func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 	})
 }
 
-// checkTurns compares the order before a decision with the one after it. It also removes
-// those that were granted the lock from the line.
+// checkTurns compares the order before and after a decision, and removes the granted requests from the line.
 func (w *world) checkTurns(t *rapid.T, before []v1alpha1.Waiter, e protocol.Effects) {
 	joined := map[string]time.Time{}
 	for _, r := range w.line {

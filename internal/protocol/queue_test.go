@@ -12,8 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// ask returns a request that joined so many seconds after noon. seen is its place in the
-// order in which the observer first saw the requests.
+// ask returns a request that joined the given seconds after noon. seen is its observation order.
 func ask(w v1alpha1.Waiter, second int, seen int64) protocol.Request {
 	return protocol.Request{Waiter: w, Since: noon.Add(time.Duration(second) * time.Second), FirstVersion: seen}
 }
@@ -24,7 +23,7 @@ func running(r protocol.Request) protocol.Request {
 	return r
 }
 
-// ahead returns the request of somebody who is served as if it had come earlier.
+// ahead returns a request that is moved ahead in the queue.
 func ahead(d time.Duration, r protocol.Request) protocol.Request {
 	r.Ahead = d
 	return r
@@ -213,8 +212,7 @@ func TestQueue_WrittenOnlyIfOutdated(t *testing.T) {
 	}
 }
 
-// People who read the number should soon see the right one. But the lock must not be
-// written for each of hundreds that come.
+// The count must be corrected soon, but without a write for each of hundreds of arrivals.
 func TestQueue_WaiterCountIsRateLimited(t *testing.T) {
 	s := heldBy("h")
 	s.Status.Queue, s.Status.Waiting = waiters("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7"), 8

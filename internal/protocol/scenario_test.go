@@ -147,8 +147,8 @@ func semaphore(capacity int32) v1alpha1.DistLockSpec {
 	return v1alpha1.DistLockSpec{Capacity: &capacity}
 }
 
-// show returns a status as one line: holds with their tokens (= Exclusive, ~ Shared, x
-// permits, ! revoked), then < and the queue, and for how long the lock is closed.
+// show formats a status as one line: the holds with their tokens (= Exclusive, ~ Shared, x permits, ! revoked), then <
+// and the queue, then the cooldown.
 func show(st v1alpha1.DistLockStatus) string {
 	var parts []string
 	for _, h := range st.Holders {

@@ -21,7 +21,7 @@ var errConflict = errors.New("conflict")
 // stores.
 type server struct {
 	version int64
-	lock    *v1alpha1.DistLock // nil: there is none
+	lock    *v1alpha1.DistLock // nil if it does not exist
 	judge   evaluateHold
 }
 
@@ -97,7 +97,7 @@ func stored(spec v1alpha1.DistLockSpec, status v1alpha1.DistLockStatus, version 
 // between.
 type evaluateHold struct {
 	highest int64 // the greatest token that was ever granted
-	raised  bool  // an administrator has raised the token, so tokens may be greater than versions
+	raised  bool  // the token was raised, and may exceed the version
 }
 
 func (j *evaluateHold) stored(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus, version int64) error {
@@ -156,8 +156,7 @@ func (j *evaluateHold) stored(spec v1alpha1.DistLockSpec, before, after v1alpha1
 	return nil
 }
 
-// judgeSlots checks that nobody shares a slot, that everybody has enough, and that they keep
-// them.
+// judgeSlots checks that slots are exclusive, sufficient and stable.
 func judgeSlots(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus) error {
 	has, names := map[string]int{}, map[string]bool{}
 	for _, held := range after.Slots {

@@ -24,7 +24,7 @@ type sighting struct {
 	first, changed time.Duration
 }
 
-// see notes a version, and returns what the observer knows then.
+// see records a version, and returns the observer's facts.
 func (e *observer) see(st v1alpha1.DistLockStatus, now time.Duration) protocol.Observed {
 	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}}
 	before := e.holds

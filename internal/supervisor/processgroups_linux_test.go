@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Each process of this group starts the next one, and ends. If a look missed one, run would release the lock while the
@@ -16,9 +18,7 @@ func TestProcessGroup_RunsUntilLastProcessExits(t *testing.T) {
 	const next = `if [ $2 = 0 ]; then echo >"$1"; else sh -c "$0" "$0" "$1" $(($2 - 1)) & fi`
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", next, next, done, "100")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, cmd.Start())
 	looks := 0
 	for GroupRuns(cmd.Process.Pid) {
 		looks++

@@ -44,7 +44,7 @@ func holdOf(job string, token int64, since int) v1alpha1.Hold {
 	return v1alpha1.Hold{Owner: protocol.JobOwner(job, uid), Mode: v1alpha1.Exclusive, FencingToken: token, Ref: protocol.JobRef(job, uid), AcquireTime: metav1.NewMicroTime(at(since).Time)}
 }
 
-// job makes a Job that came, was started and has ended at these minutes; 0: it was not, or has not.
+// job returns a Job that was created, started and ended at the given minutes, where 0 means never.
 func job(name string, token int64, came, started, ended int) batchv1.Job {
 	j := batchv1.Job{ObjectMeta: metav1.ObjectMeta{
 		Namespace: "billing", Name: name, UID: types.UID("uid-of-" + name), CreationTimestamp: at(came),

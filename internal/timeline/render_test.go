@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 var start = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
@@ -36,9 +38,7 @@ func night() Timeline {
 func printed(t *testing.T, render func(io.Writer) error) string {
 	t.Helper()
 	var b bytes.Buffer
-	if err := render(&b); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, render(&b))
 	return b.String()
 }
 
@@ -105,9 +105,7 @@ func TestRender_SVGHasDescription(t *testing.T) {
 		}
 	}
 	if file := os.Getenv("DISTLOCK_TEST_SVG"); file != "" {
-		if err := os.WriteFile(file, []byte(svg), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.WriteFile(file, []byte(svg), 0o600))
 	}
 }
 

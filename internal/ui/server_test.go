@@ -21,7 +21,7 @@ func (nothing) Details(context.Context, string, string, string) (*Details, error
 }
 func (nothing) Revoke(_ context.Context, h HoldRef) (string, error) { return "revoked " + h.Owner, nil }
 
-// Only a page that knows the secret gets data.
+// Only a page with the secret gets data.
 func TestServer_RequiresSecret(t *testing.T) {
 	stopped, stop := context.WithCancel(t.Context())
 	stop() // so a view is sent once

@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Two clusters run concurrently, and stopping them leaves nothing behind.
@@ -38,9 +39,7 @@ func TestCluster_TwoConcurrently(t *testing.T) {
 	if err := first.Wait(t.Context()); err == nil || !strings.Contains(err.Error(), "kube-controller-manager has ended") {
 		t.Errorf("after its end: got error %v", err)
 	}
-	if err := first.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, first.Stop())
 	if _, err := os.Stat(first.Dir()); !os.IsNotExist(err) {
 		t.Errorf("the temporary folder is still there: error %v", err)
 	}
@@ -66,9 +65,7 @@ func TestCluster_RestartKeepsData(t *testing.T) {
 	}
 	c.Etcd.Kill()
 	for _, part := range []*cluster.Component{c.Etcd, c.APIServer} {
-		if err := part.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, part.Start(t.Context()))
 	}
 	if _, err := get(t, c, "kept"); err != nil {
 		t.Error(err)
@@ -80,9 +77,7 @@ func TestCluster_FirstRevision(t *testing.T) {
 	c := start(t, cluster.Options{NoControllerManager: true, NoPods: true, FirstRevision: cluster.Nanoseconds})
 	makeConfigMap(t, c, "first")
 	first, err := get(t, c, "first")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if v, err := strconv.ParseInt(first.ResourceVersion, 10, 64); err != nil || v <= cluster.Nanoseconds || v > cluster.Nanoseconds+1_000_000 {
 		t.Errorf("the resourceVersion is %s", first.ResourceVersion)
 	}
@@ -93,9 +88,7 @@ func TestCluster_ServicesHaveLocalAddresses(t *testing.T) {
 	service, err := clientset.CoreV1().Services(metav1.NamespaceDefault).Create(t.Context(), &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "webhook-"}, Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 443}}},
 	}, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if ip := net.ParseIP(service.Spec.ClusterIP); !ip.IsLoopback() {
 		t.Errorf("a Service has the address %s", service.Spec.ClusterIP)
 	}
@@ -104,17 +97,13 @@ func TestCluster_ServicesHaveLocalAddresses(t *testing.T) {
 // A suspended API server does not respond until it resumes.
 func TestCluster_SuspendedAPIServer(t *testing.T) {
 	c := shared.Cluster
-	if err := c.APIServer.Pause(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, c.APIServer.Pause())
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := clientFor(t, c.Config()).Discovery().RESTClient().Get().AbsPath("/readyz").Do(ctx).Error(); ctx.Err() == nil {
 		t.Errorf("it answered: %v", err)
 	}
-	if err := c.APIServer.Resume(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, c.APIServer.Resume())
 	if err := c.APIServer.Start(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -125,15 +114,11 @@ func TestCluster_ServiceAccountPermissions(t *testing.T) {
 	t.Parallel()
 	c := shared.Cluster
 	config, err := c.ServiceAccountConfig(t.Context(), "default", "default")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	wantIdentity(t, config, "system:serviceaccount:default:default")
 
 	path, err := c.ServiceAccountKubeconfig(t.Context(), "default", "default")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if config, err = clientcmd.BuildConfigFromFlags("", path); err != nil {
 		t.Fatal(err)
 	}
@@ -178,9 +163,7 @@ func TestCluster_NamespaceDeletion(t *testing.T) {
 	if _, err := api.Pods("gone").Create(t.Context(), pod, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := api.Namespaces().Delete(t.Context(), "gone", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, api.Namespaces().Delete(t.Context(), "gone", metav1.DeleteOptions{}))
 	err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		_, err := api.Namespaces().Get(ctx, "gone", metav1.GetOptions{})
 		return apierrors.IsNotFound(err), nil
@@ -208,9 +191,7 @@ func TestCluster_FailedStart(t *testing.T) {
 func start(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
 	c, err := cluster.Start(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	t.Cleanup(func() {
 		if err := c.Stop(); err != nil {
 			t.Error(err)
@@ -222,9 +203,7 @@ func start(t *testing.T, o cluster.Options) *cluster.Cluster {
 func clientFor(t *testing.T, config *rest.Config) kubernetes.Interface {
 	t.Helper()
 	c, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return c
 }
 
@@ -232,9 +211,7 @@ func makeConfigMap(t *testing.T, c *cluster.Cluster, name string) {
 	t.Helper()
 	_, err := clientFor(t, c.Config()).CoreV1().ConfigMaps("default").
 		Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 }
 
 func get(t *testing.T, c *cluster.Cluster, name string) (*corev1.ConfigMap, error) {
@@ -246,9 +223,7 @@ func wantIdentity(t *testing.T, config *rest.Config, want string) {
 	t.Helper()
 	review, err := clientFor(t, config).AuthenticationV1().SelfSubjectReviews().
 		Create(t.Context(), &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if got := review.Status.UserInfo.Username; got != want {
 		t.Errorf("acts as %s, want %s", got, want)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 var (
@@ -43,9 +44,7 @@ func TestEnv_PoliciesInEffect(t *testing.T) {
 			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work"}},
 		}}},
 	}
-	if err := shared.Client().Create(t.Context(), job, client.DryRunAll); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, shared.Client().Create(t.Context(), job, client.DryRunAll))
 	if !ptr.Deref(job.Spec.Suspend, false) {
 		t.Error("the Job was not gated")
 	}
@@ -59,13 +58,9 @@ func TestEnv_PoliciesInEffect(t *testing.T) {
 // The controller acts under its own service account.
 func TestEnv_ControllerUsesOwnAccount(t *testing.T) {
 	config, err := shared.ControllerConfig(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	c, err := client.NewWithWatch(config, client.Options{Scheme: env.Scheme()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if err := c.List(t.Context(), &v1alpha1.LockClaimList{}); err != nil {
 		t.Error(err)
 	}

@@ -18,6 +18,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The runner sends a phase again that admission has changed, as a kubelet does.
@@ -53,9 +55,7 @@ func TestPodRunner_ResendsAChangedPhase(t *testing.T) {
 			}},
 		}},
 	}, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	count := func(phase corev1.PodPhase) int {
 		mu.Lock()
 		defer mu.Unlock()
@@ -66,8 +66,6 @@ func TestPodRunner_ResendsAChangedPhase(t *testing.T) {
 		_, err := clientset.CoreV1().Pods(pod.Namespace).Patch(ctx, pod.Name, types.MergePatchType, []byte("{}"), metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}}, "status")
 		return count(corev1.PodRunning) > 0, err
 	})
-	if err := os.WriteFile(done, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.WriteFile(done, nil, 0o600))
 	eventually(t, "Succeeded was sent twice", func(context.Context) (bool, error) { return count(corev1.PodSucceeded) == 2, nil })
 }

@@ -17,6 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A command runs with its environment and succeeds.
@@ -222,9 +224,7 @@ func TestPodRunner_Logs(t *testing.T) {
 		out, err := shared.Kubectl(t.Context(), "logs", "-f", pod.Name)
 		followed <- fmt.Sprint(string(out), err)
 	}()
-	if err := os.WriteFile(filepath.Join(filepath.Dir(shared.Pods.LogFile(pod, "main")), "go"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.WriteFile(filepath.Join(filepath.Dir(shared.Pods.LogFile(pod, "main")), "go"), nil, 0o600))
 	if got := <-followed; got != "one\ntwo\nthree\n<nil>" {
 		t.Errorf("followed: %q", got)
 	}
@@ -246,9 +246,7 @@ func TestPodRunner_JobCompletes(t *testing.T) {
 		},
 	}
 	job, err := clientset.BatchV1().Jobs("default").Create(t.Context(), job, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	eventually(t, "the Job is complete", func(ctx context.Context) (bool, error) {
 		job, err = clientset.BatchV1().Jobs("default").Get(ctx, job.Name, metav1.GetOptions{})
 		return err == nil && job.Status.CompletionTime != nil, err
@@ -277,9 +275,7 @@ func run(t *testing.T, c corev1.Container, change ...func(*corev1.Pod)) *corev1.
 		f(pod)
 	}
 	pod, err := clientset.CoreV1().Pods("default").Create(t.Context(), pod, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return pod
 }
 
@@ -300,9 +296,7 @@ func setPhase(t *testing.T, pod *corev1.Pod, phase corev1.PodPhase) {
 func patch(t *testing.T, pod *corev1.Pod, change map[string]any, subresources ...string) {
 	t.Helper()
 	raw, err := json.Marshal(change)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if _, err := clientset.CoreV1().Pods(pod.Namespace).Patch(t.Context(), pod.Name, types.MergePatchType, raw, metav1.PatchOptions{}, subresources...); err != nil {
 		t.Fatal(err)
 	}
@@ -310,9 +304,7 @@ func patch(t *testing.T, pod *corev1.Pod, change map[string]any, subresources ..
 
 func deletePod(t *testing.T, pod *corev1.Pod, grace int64) {
 	t.Helper()
-	if err := clientset.CoreV1().Pods(pod.Namespace).Delete(t.Context(), pod.Name, metav1.DeleteOptions{GracePeriodSeconds: &grace}); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, clientset.CoreV1().Pods(pod.Namespace).Delete(t.Context(), pod.Name, metav1.DeleteOptions{GracePeriodSeconds: &grace}))
 }
 
 func ended(p *corev1.Pod) bool {

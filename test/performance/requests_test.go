@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Only the controller's own requests are read.
@@ -19,9 +21,7 @@ func TestRequests_OnlyFromController(t *testing.T) {
 		`I0730 12:00:04.000000    7 controller.go:1] a line about manager/`,
 	}, "\n")
 	all, err := parseRequests(strings.NewReader(log), program)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	want := []string{"PUT distlocks/status", "LIST pods", "PATCH jobs (422)", "WATCH jobs", "PUT leases"}
 	if len(all) != len(want) {
 		t.Fatalf("got %d requests, want %d: %v", len(all), len(want), all)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Putting a table into the page is repeatable.
@@ -28,9 +30,7 @@ func TestTable_PutIsIdempotent(t *testing.T) {
 // The performance page has a marker for each table.
 func TestTable_PageHasEachMarker(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/performance.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	for _, name := range append([]string{"machine"}, documented...) {
 		if _, err := replaceSection(string(page), name, ""); err != nil {
 			t.Error(err)

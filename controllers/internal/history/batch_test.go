@@ -136,7 +136,7 @@ func TestHistory_NoDuplicates(t *testing.T) {
 	want(t, h, "a Released 1m, b Released 1m")
 }
 
-// A replica has summed up turns of which another one has stored a part.
+// One replica has merged turns of which another has stored some.
 func TestHistory_PartialSummaryIsGap(t *testing.T) {
 	w, h, b, other := newLock(t), &v1alpha1.LockHistory{}, &batch{}, &batch{}
 	for i := range 10 * maxPending {

@@ -18,26 +18,21 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // One replica gives up a claim that waits. Before its request arrives, the hub grants the lock, and another
 // replica renews the claim and starts the Job.
 func TestHub_LateClaimDeletion(t *testing.T) {
 	scheme := runtime.NewScheme()
-	if err := v1alpha1.AddToScheme(scheme); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, v1alpha1.AddToScheme(scheme))
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "east", Name: "first", UID: "1"}}
 	h := &Hub{Name: "main", Namespace: "east", client: fake.NewClientBuilder().WithScheme(scheme).WithObjects(claim).Build()}
 	key := client.ObjectKeyFromObject(claim)
 	waits := &v1alpha1.LockClaim{}
-	if err := h.client.Get(t.Context(), key, waits); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, h.client.Get(t.Context(), key, waits))
 	used, err := h.Renew(t.Context(), claim.Name, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if err := h.Delete(t.Context(), waits); err != nil {
 		t.Error(err)
 	}
@@ -49,13 +44,10 @@ func TestHub_LateClaimDeletion(t *testing.T) {
 	}
 }
 
-// The API server drops fields that its LockClaims don't have yet. That is an answer: other locks must not
-// wait for this hub as for one that is silent.
+// A hub with an old CRD drops fields. That counts as a response, so other locks must not treat the hub as unreachable.
 func TestHub_OlderVersion(t *testing.T) {
 	scheme := runtime.NewScheme()
-	if err := v1alpha1.AddToScheme(scheme); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, v1alpha1.AddToScheme(scheme))
 	older := interceptor.Funcs{Create: func(ctx context.Context, c client.WithWatch, o client.Object, opts ...client.CreateOption) error {
 		o.(*v1alpha1.LockClaim).Spec.RenewSeconds = nil
 		return c.Create(ctx, o, opts...)
@@ -98,14 +90,10 @@ func TestHub_UnavailableAfterDelay(t *testing.T) {
 // An invalid kubeconfig is a fault of the installation. A misspelled hub name is not.
 func TestReachable_UnusableKubeconfig(t *testing.T) {
 	scheme, dir := runtime.NewScheme(), t.TempDir()
-	if err := v1alpha1.AddToScheme(scheme); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, v1alpha1.AddToScheme(scheme))
 	hubs, locks := New(t.Context(), dir, nil, nil, nil), fake.NewClientBuilder().WithScheme(scheme)
 	for _, file := range []string{"invalid", "ca.crt"} {
-		if err := os.WriteFile(filepath.Join(dir, file), []byte("not a kubeconfig"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, file), []byte("not a kubeconfig"), 0o600))
 		if _, err := hubs.Get(file); err == nil {
 			t.Fatalf("%s was accepted", file)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // docRow is a row of the table in docs/reference/metrics.md: metric, type, labels, meaning.
@@ -24,9 +25,7 @@ var docRow = regexp.MustCompile("(?m)^\\| `(distlock_[a-z_]+)` \\| (gauge|counte
 // The metrics reference lists every metric with its type and labels.
 func TestMetrics_Documented(t *testing.T) {
 	docs, err := os.ReadFile("../../../docs/reference/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	documented := map[string]string{}
 	for _, row := range docRow.FindAllStringSubmatch(string(docs), -1) {
 		documented[row[1]] = row[2] + strings.ReplaceAll(strings.ReplaceAll(strings.TrimRight(row[3], " "), ",", ""), "`", "")
@@ -82,13 +81,12 @@ func TestMetrics_BoundedSeriesPerLock(t *testing.T) {
 		}
 		return n
 	}
-	if got := count(1001) - count(1); got != 1000*16 {
-		t.Errorf("1,000 locks more have %d series more, want 16 for each", got)
+	if got := count(1001) - count(1); got != 1000*17 {
+		t.Errorf("1,000 locks more have %d series more, want 17 for each", got)
 	}
 }
 
-// A scrape must not hold up the controller. So only this copy is made while the figures are
-// locked.
+// A scrape must not block the controller, so only this copy is made under the mutex.
 func BenchmarkScrapeOfAThousandLocks(b *testing.B) {
 	m := busy(1000)
 	registry := prometheus.NewRegistry()
@@ -111,17 +109,18 @@ func BenchmarkRowsOfAThousandLocks(b *testing.B) {
 
 func leads(yes bool) func() bool { return func() bool { return yes } }
 
-// busy returns the figures of a leader with so many locks in one namespace. Each lock is
-// held, closed and waited for.
+// busy returns a leader's collector with n locks, each held, in cooldown and with a waiter.
 func busy(locks int) *Collector {
 	m := New(clock.RealClock{}, leads(true))
 	m.SetMissingPolicies(0)
 	m.Hubs = func() map[string]bool { return map[string]bool{"main": true} }
 	m.SetMissingLock(types.NamespacedName{Namespace: "billing", Name: "ledgr"}, 1)
+	m.SetProblem(types.NamespacedName{Namespace: "billing", Name: "ledger"}, UnknownHub, true)
 	m.Keys = func() (int, int) { return 1, 2 }
 	now := metav1.NewMicroTime(time.Now())
 	for i := range locks {
 		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "busy", Name: fmt.Sprintf("lock-%d", i), UID: types.UID(fmt.Sprintf("lock-%d", i))}}
+		l.Annotations = map[string]string{v1alpha1.AlertAfterAnnotation: "1h"}
 		claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{UID: types.UID(fmt.Sprintf("claim-%d", i))}}
 		m.objectAdded(claim, false)
 		for token := range int64(2) {
@@ -140,12 +139,8 @@ func busy(locks int) *Collector {
 func gather(t *testing.T, c prometheus.Collector) []*dto.MetricFamily {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
-	if err := registry.Register(c); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, registry.Register(c))
 	families, err := registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return families
 }

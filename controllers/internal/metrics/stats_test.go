@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// A Job whose hold was revoked gets the lock again at once if nobody else waits. It has not waited while it held it.
+// A revoked Job that is granted the lock again immediately has not waited during its first hold.
 func TestMetrics_WaitTimeOnReacquisition(t *testing.T) {
 	came := time.Now()
 	clk := testclock.NewFakePassiveClock(came)

@@ -105,8 +105,7 @@ func sayTheSame[T any, O interface {
 	}
 }
 
-// fewValues returns functions that fill fields with a few values that mean something here.
-// So each thing that is read of an object comes out in more than one way.
+// fewValues returns fuzz functions that pick from a few meaningful values, so that every derived fact varies.
 func fewValues() []any {
 	annotations := append(slices.Clone(v1alpha1.RequestAnnotations), v1alpha1.TokenAnnotation, v1alpha1.QueuedAtAnnotation, v1alpha1.RevokedTokenAnnotation)
 	return []any{

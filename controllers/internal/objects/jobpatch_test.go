@@ -9,7 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-// Otherwise a patch that came too late would be reported as refused by somebody's policy.
+// Otherwise a stale patch would be reported as an admission rejection.
 func TestJobPatch_ConditionsChanged(t *testing.T) {
 	before, now := &batchv1.Job{}, &batchv1.Job{}
 	if !objects.SameForPatch(before, now) {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Every field that no schema bounds is filled with large values. A lock's spec and status are bounded by its schema.
@@ -83,9 +84,7 @@ func TestTrim_Job(t *testing.T) {
 func TestStrip_LockSchemaLimit(t *testing.T) {
 	data, err := os.ReadFile("../../../config/crd/bases/distlock.dev_distlocks.yaml")
 	var crd apiextensionsv1.CustomResourceDefinition
-	if err := errors.Join(err, yaml.Unmarshal(data, &crd)); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, errors.Join(err, yaml.Unmarshal(data, &crd)))
 	root := crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties
 	if size := maxJSONSize(t, "spec", root["spec"]) + maxJSONSize(t, "status", root["status"]) + objects.MaxCachedObject; size > objects.MaxCachedLock {
 		t.Errorf("a lock can have %d KiB", size>>10)

@@ -9,7 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 )
 
-// The hold is revoked, and people are told so, after its Job is gone.
+// The revocation is reported after the Job was deleted.
 func TestEvents_ForgottenWithHold(t *testing.T) {
 	r := New(&Cluster{Clock: clock.RealClock{}})
 	held := &v1alpha1.DistLock{}

@@ -71,7 +71,7 @@ func (g *generator) injectFault() {
 	case w.hub != nil && g.use("partition", 0.2):
 		longest := 15 * time.Minute
 		if g.used.Has("lostAfter") && g.enabled.Has("once") {
-			longest = 4 * time.Minute // a hub that gives up on a member can't know what the member has finished
+			longest = 4 * time.Minute // a hub can't know the work of a member that it has expired
 		}
 		w.partition(w.upTo(pick(w, 20*time.Second, longest)))
 	case len(victims) == 0:

@@ -23,8 +23,8 @@ var features = append([]string{
 // reordering lists the features under which a waiter can legitimately lose its position.
 var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
 
-// races lists the features that make writes overtake each other. Some schedules use little else, because
-// any unrelated write makes a late one conflict, which hides its effect.
+// races lists the features that reorder writes. Some schedules use little else, because an unrelated write makes a
+// late one conflict and hides its effect.
 var races = []string{"multi-lock", "raise", "late-write", "rival"}
 
 // jobRequests lists the features that interact with a Job's outcome. Some schedules have only Jobs, and

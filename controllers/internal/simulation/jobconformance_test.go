@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // jobStep is an operation of a user or a kubelet. Pod operations apply to the first pod, by index and age,
@@ -64,9 +65,7 @@ var jobScripts = map[string]struct {
 // The model and the real Job controller reach the same state after each step of each script.
 func TestJobControllerModel_Conformance_Slow(t *testing.T) {
 	e, err := env.Start(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	t.Cleanup(func() {
 		if err := e.Stop(); err != nil {
 			t.Error(err)
@@ -74,9 +73,7 @@ func TestJobControllerModel_Conformance_Slow(t *testing.T) {
 	})
 	keepsStartTime := must(e.NeedsWebhook()) // both changed in Kubernetes 1.36
 	for _, o := range blockingPolicy() {
-		if err := e.Client().Create(t.Context(), o); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, e.Client().Create(t.Context(), o))
 	}
 	var scripts sync.WaitGroup
 	for name, script := range jobScripts {

@@ -11,8 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// delayRollback makes the leader acquire a, lose b to a program, and send a release of a that
-// arrives after the given delay. Meanwhile the other replica starts the returned request.
+// delayRollback makes the leader acquire a, lose b to a program, and release a after the given delay. Meanwhile the
+// other replica starts the returned request.
 func delayRollback(w *world, kind requestKind, delay time.Duration) *request {
 	w.withLocks(spec{}, "a", "b")
 	w.local.raise("a", 1_000_000)

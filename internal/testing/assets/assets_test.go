@@ -13,9 +13,11 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// fakeFolder makes a folder of scripts in place of the binaries.
+// fakeFolder creates a directory of scripts that replace the binaries.
 func fakeFolder(t *testing.T, version string, names ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -31,9 +33,7 @@ func fakeFolder(t *testing.T, version string, names ...string) string {
 
 func writeScript(t *testing.T, path, script string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.WriteFile(path, []byte(script), 0o755))
 }
 
 // A complete KUBEBUILDER_ASSETS directory is used.
@@ -95,9 +95,7 @@ func TestCache_DirectoryPerVersion(t *testing.T) {
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
 	for _, minor := range []string{"1.32", "1.33", "1.34", "1.35"} {
 		what, err := candidates(minor)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		c, err := openCache(what[0])
 		if err != nil || !strings.HasPrefix(filepath.Base(c.folder()), "v"+minor+".") {
 			t.Errorf("%s: folder %v, error %v", minor, c, err)
@@ -129,9 +127,7 @@ func TestCache_PartialDirectory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := fakeFolder(t, "v1.37.2", Names...)
-			if err := spoil(filepath.Join(dir, "kubectl")); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, spoil(filepath.Join(dir, "kubectl")))
 			if missing := Missing(dir); len(missing) != 1 || missing[0] != "kubectl" {
 				t.Errorf("got %v missing", missing)
 			}
@@ -139,16 +135,13 @@ func TestCache_PartialDirectory(t *testing.T) {
 	}
 }
 
-// Every test needs the control plane, and only a few need the programs of a node. So
-// neither waits for the other, and a change of one doesn't build the other again.
+// The control plane and the node programs are cached separately, so neither delays or rebuilds the other.
 func TestNode_OwnDirectory(t *testing.T) {
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
 	folders := map[string]bool{}
 	for _, what := range []programs{controlPlane, node} {
 		c, err := openCache(what)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		folders[c.folder()], folders[filepath.Dir(c.folder())] = true, true
 	}
 	if len(folders) != 4 {
@@ -175,9 +168,7 @@ func TestNode_Downloaded(t *testing.T) {
 	t.Cleanup(func() { releases = before })
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
 	folder, err := EnsureNode(t.Context(), Options{From: []Source{FromDownload}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if missing := node.missing(folder); missing != nil {
 		t.Errorf("without %v", missing)
 	}
@@ -201,9 +192,7 @@ func TestVersion_FromGoMod(t *testing.T) {
 func TestInstall_ConcurrentRuns(t *testing.T) {
 	c := testCache(t)
 	unlock, err := c.lock(t.Context(), io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	waits, lastReport := io.Pipe()
 	locked := make(chan error)
 	go func() {
@@ -226,9 +215,7 @@ func TestInstall_ConcurrentRuns(t *testing.T) {
 func TestInstall_FailureLeavesNothing(t *testing.T) {
 	c := testCache(t)
 	c.source = t.TempDir() // there is nothing to build here
-	if err := os.MkdirAll(filepath.Dir(c.folder()), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.MkdirAll(filepath.Dir(c.folder()), 0o755))
 	if err := c.fill(t.Context(), FromModules, io.Discard); err == nil {
 		t.Error("building nothing succeeded")
 	}
@@ -336,8 +323,6 @@ func testCache(t *testing.T) *cache {
 	t.Helper()
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
 	c, err := openCache(controlPlane)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return c
 }

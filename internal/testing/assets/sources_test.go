@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // offline simulates a machine without release downloads or Go, with a cached etcd. The
@@ -41,9 +43,7 @@ func seedCache(t *testing.T, what programs) string {
 	if err == nil {
 		err = os.CopyFS(c.folder(), os.DirFS(fakeFolder(t, c.version, what.names...)))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return c.folder()
 }
 

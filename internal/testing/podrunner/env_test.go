@@ -6,6 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Variables are expanded as in Kubernetes.
@@ -43,9 +45,7 @@ func TestEnv_DownwardAPI(t *testing.T) {
 	}
 	container.Env = append(container.Env, corev1.EnvVar{Name: "LATER", Value: "in $(metadata.name)"})
 	got, err := environment(pod, container)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	want["LATER"] = "in pod"
 	for name, value := range want {
 		if got[name] != value {

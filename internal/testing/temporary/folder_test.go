@@ -6,25 +6,21 @@ import (
 	"runtime"
 	"testing"
 	"weak"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Only the directories of killed owners are swept.
 func TestFolder_SweptOnlyIfOwnerDied(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	owned, err := New("ours-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	abandoned, foreign := filepath.Join(os.TempDir(), "ours-abandoned"), filepath.Join(os.TempDir(), "theirs")
 	for _, dir := range []string{abandoned, foreign} {
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.Mkdir(dir, 0o700))
 	}
 	next, err := New("ours-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	for dir, want := range map[string]bool{abandoned: false, foreign: true, owned.Path: true, next.Path: true} {
 		if _, err := os.Stat(dir); (err == nil) != want {
 			t.Errorf("%s: there %t, want %t", filepath.Base(dir), err == nil, want)
@@ -44,9 +40,7 @@ func TestFolder_SweptOnlyIfOwnerDied(t *testing.T) {
 func TestFolder_SurvivesGarbageCollection(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	folder, err := New("kept-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	lock := weak.Make(folder.lock)
 	runtime.GC()
 	if lock.Value() == nil {

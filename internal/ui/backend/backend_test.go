@@ -63,7 +63,7 @@ func TestBackend_NoController(t *testing.T) {
 	for name, c := range map[string]struct {
 		status v1alpha1.DistLockStatus
 		object any
-		want   string // empty: nothing shows that no controller runs
+		want   string // empty if there is no sign of a missing controller
 	}{
 		"a Job without a place":          {v1alpha1.DistLockStatus{}, job(), "Job/nightly has not been queued"},
 		"a new Job":                      {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.CreationTimestamp = justNow }), ""},

@@ -78,7 +78,7 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 	p.Until(t, "!document.body.innerText.includes('ui -A')")
 }
 
-// The locks come from no API server: it would need minutes for so many.
+// The locks are faked, because an API server would need minutes for so many.
 func TestPage_FiveThousandChangingLocks_Slow(t *testing.T) {
 	b := storedBoard()
 	p := openBoard(t, browser.Start(t), b)

@@ -10,6 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // inDir is a directory of a service account with a token and a namespace.
@@ -18,9 +20,7 @@ func inDir(t *testing.T, claims string) string {
 	dir := t.TempDir()
 	token := "header." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".signature\n"
 	for name, text := range map[string]string{"token": token, "namespace": "mounted\n"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	return dir
 }

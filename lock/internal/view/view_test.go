@@ -8,6 +8,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/lock/internal/clock"
 )
 
@@ -25,9 +26,7 @@ func version(resourceVersion, owner string, token int64, renewed time.Time) *v1a
 func expires(t *testing.T, v *View, l *v1alpha1.DistLock) bool {
 	t.Helper()
 	s, err := protocol.StateOf(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	next, stale := v.ExpireOrOpen(s)
 	if (stale != nil) != next.Differs(s) {
 		t.Errorf("expired %+v, and the lock is %+v", stale, next.Status)
@@ -80,9 +79,7 @@ func TestView_CooldownEndsAfterObservedDuration(t *testing.T) {
 	v.Observe(closed)
 	opens := func(l *v1alpha1.DistLock) bool {
 		s, err := protocol.StateOf(l)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		next, _ := v.ExpireOrOpen(s)
 		return next.Status.ClosedSeconds == 0
 	}

@@ -39,7 +39,7 @@ func TestHub_TwoNamesForOneHub(t *testing.T) {
 		}
 	}
 	asks := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(waits))
-	third := jobIn(t, east, ns, "third", work(dir, "third")) // so the lock is looked at again
+	third := jobIn(t, east, ns, "third", work(dir, "third")) // triggers another reconcile
 	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(third))
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "second", runs)
@@ -52,7 +52,7 @@ func TestHub_TwoNamesForOneHub(t *testing.T) {
 	untilNothingIsLeft(t, ns)
 }
 
-// Who sets a capacity in the clusters, and forgets it in the hub, must not find that all work at once.
+// A capacity that is set in the members but not at the hub must not let all holders run at once.
 func TestHub_CapacityOnlyInMember(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{Capacity: ptr.To[int32](3)}), t.TempDir()

@@ -34,10 +34,10 @@ var (
 // jobsInEach is how many Jobs each cluster has in one run.
 const jobsInEach = 8
 
-// workEnv makes the test's own binary the work of a Job, in a folder that all Jobs of a run share.
+// workEnv makes the test binary act as a Job's workload, in a directory that all Jobs share.
 const workEnv = "DISTLOCK_TEST_FLEET"
 
-// workIn notes the fencing token of a Job. If another Job works at the same time, it notes that, too.
+// workIn records a Job's fencing token, and any overlap with another Job.
 func workIn(dir string) int {
 	signal.Ignore(syscall.SIGTERM) // a Job that is stopped may take its time
 	busy, err := os.OpenFile(filepath.Join(dir, "busy"), os.O_CREATE|os.O_RDWR, 0o600)
@@ -141,7 +141,7 @@ func revoke(ctx context.Context, c *fleet.Cluster, ns string) bool {
 		l.Status.Holders[0].Owner, time.Now().UTC().Format(metav1.RFC3339Micro)))) == nil
 }
 
-// judge checks what the Jobs have noted, and returns how many turns there were.
+// judge checks the Jobs' records, and returns the number of turns.
 func judge(t *testing.T, log string) int {
 	t.Helper()
 	content, err := os.ReadFile(log)

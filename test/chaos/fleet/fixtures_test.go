@@ -42,8 +42,8 @@ func shared(t *testing.T, atHub, here v1alpha1.DistLockSpec) string {
 	return ns
 }
 
-// work is a command that fails if another one works in the same folder at the same time. It ends when
-// there is a file with its name.
+// work returns a command that fails if it overlaps another in the same directory. It ends when a file with its name
+// exists.
 func work(dir, name string) []string {
 	return []string{"sh", "-c", fmt.Sprintf("cd %s && mkdir busy && until [ -e %s ]; do sleep .05; done; rmdir busy", dir, name)}
 }
@@ -123,8 +123,7 @@ func untilTold(t *testing.T, c *fleet.Cluster, ns, text string) {
 	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool { return strings.Contains(e.Note, text) })
 }
 
-// untilToldWhy waits until a Job is told why it waits. It is told once, so if its hub took too long to answer just then,
-// it hears of that instead.
+// untilToldWhy waits for a Job's one event about its wait, which may report a slow hub instead.
 func untilToldWhy(t *testing.T, c *fleet.Cluster, ns, text string) {
 	t.Helper()
 	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {

@@ -88,7 +88,7 @@ func TestHub_MutualExclusion(t *testing.T) {
 	untilNothingIsLeft(t, ns)
 }
 
-// The Job controller takes a while to say that a Job is complete. Until then, the Job could be started again.
+// The Job controller marks a Job as complete after a delay, during which it could be started again.
 func TestHub_PromptHandover(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
@@ -155,7 +155,7 @@ func TestHub_RevokeStopsMemberJob(t *testing.T) {
 	}
 }
 
-// Nothing else looks at the lock: nobody in the cluster waits for it.
+// The lock has no local waiter, so nothing else triggers a reconcile.
 func TestHub_NewKubeconfigCatchesUp(t *testing.T) {
 	// not parallel: other locks would have the kubeconfig read
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
@@ -224,7 +224,7 @@ func TestHub_MemberClaim(t *testing.T) {
 	finish(t, dir, "second")
 }
 
-// A program at the hub hands over to a cluster's claim, and the hold is revoked before the claim is told of it.
+// A program at the hub hands over to a member's claim, and the hold is revoked before the claim's status is updated.
 func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 	// not parallel: it stops the hub's controller
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
@@ -252,8 +252,7 @@ func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 	untilNothingIsLeft(t, ns)
 }
 
-// Another replica may be about to start such a Job. Its claim must not go to anybody else before it is sure
-// that the Job has ended.
+// Another replica may be about to start such a Job, so its claim must be kept until the Job has certainly ended.
 func TestHub_JobThatCannotGiveUpKeepsPosition(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()

@@ -102,7 +102,7 @@ func TestHub_RunOnceWithoutHubController(t *testing.T) {
 	untilNothingIsLeft(t, ns)
 }
 
-// Nothing but the lock of its cluster knows then that the work has succeeded.
+// Only the member's lock then records the work's success.
 func TestHub_RunOnceClaimDeletedDuringOutage(t *testing.T) {
 	// not parallel: it cuts off a cluster
 	ns := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{})

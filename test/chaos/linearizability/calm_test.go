@@ -43,8 +43,7 @@ func TestCalm_CheckerFindsViolations(t *testing.T) {
 	}
 }
 
-// While nothing fails, requests come for as long as calm - settling. If that isn't longer
-// than what is allowed, the checks can't find anything.
+// Requests arrive for calm - settling without faults. The checks are vacuous unless that exceeds their bounds.
 func TestCalm_LongEnoughToFindViolations(t *testing.T) {
 	if window := calm - settling; window < 3*orderTolerance || window < 3*maxIdleTime {
 		t.Errorf("turns are judged that were asked for within %s, and what is broken is what took longer than %s or %s", window, orderTolerance, maxIdleTime)

@@ -109,7 +109,7 @@ func (s *stage) keptForPods(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// killed sends SIGKILL to a program. It comes back a second later, as another process.
+// killed sends SIGKILL to a program, which restarts a second later.
 func killed(class string, programs []*faults.Program) fault {
 	return fault{class, 1, func(_ context.Context, _ time.Duration, victim int) error {
 		programs[victim%len(programs)].Kill()
@@ -117,7 +117,7 @@ func killed(class string, programs []*faults.Program) fault {
 	}}
 }
 
-// frozen stops so many programs at the same time, and lets them go on.
+// frozen suspends n programs at once, and resumes them.
 func frozen(class string, longest time.Duration, programs []*faults.Program, n int) fault {
 	return fault{class, longest, func(ctx context.Context, lasts time.Duration, victim int) error {
 		var all sync.WaitGroup
@@ -129,8 +129,7 @@ func frozen(class string, longest time.Duration, programs []*faults.Program, n i
 	}}
 }
 
-// set changes the wall clocks of so many programs, each time by one hour more, ahead or
-// back, and then sets them right.
+// set shifts the wall clocks of n programs by increasing hours in either direction, and then restores them.
 func (s *stage) set(class string, programs []*faults.Program, n int) fault {
 	return fault{class, 8 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
 		hours, until := []int{1, -1}[victim/len(programs)%2], time.Now().Add(lasts)
@@ -148,10 +147,10 @@ func (s *stage) set(class string, programs []*faults.Program, n int) fault {
 	}}
 }
 
-// clockOf returns the file that says how far the wall clock of a program is off.
+// clockOf returns the file with a program's clock offset.
 func (s *stage) clockOf(program string) string { return filepath.Join(s.Dir(), "clock-"+program) }
 
-// leading lets one more controller act, which doesn't ask whether another one leads.
+// leading runs an extra controller without leader election.
 func leading(class string, replica *faults.Replica) fault {
 	return fault{class, 15 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		ctx, cancel := context.WithTimeout(ctx, lasts)
@@ -160,7 +159,7 @@ func leading(class string, replica *faults.Replica) fault {
 	}}
 }
 
-// away kills one group of parts of the control plane, and starts them again a while later.
+// away kills one group of control plane components, and restarts them later.
 func away(class string, groups ...[]*cluster.Component) fault {
 	return fault{class, 5 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
 		group := groups[victim%len(groups)]

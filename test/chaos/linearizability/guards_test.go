@@ -31,7 +31,7 @@ func TestEachGuard_RemovalIsDetected(t *testing.T) {
 	}
 }
 
-// missed runs with a guard switched off until something is broken. This takes some luck.
+// missed repeats a run with a guard disabled until a check fails.
 func missed(t *testing.T, g guard, class string, on ground) {
 	t.Helper()
 	for chance := *seed; chance < *seed+*seeds; chance++ {

@@ -20,7 +20,7 @@ import (
 func (s *stage) createJobs(ctx context.Context, d *faults.Dice) {
 	for n := 1; faults.Pause(ctx, d.Duration(4*time.Second)); n++ {
 		job := s.job(fmt.Sprint("job", n), asked[d.UpTo(len(asked))], max(0, d.UpTo(4)-2), d)
-		for ctx.Err() == nil && s.Client().Create(ctx, job) != nil { // the API server may be away
+		for ctx.Err() == nil && s.Client().Create(ctx, job) != nil { // the API server may be down
 			faults.Pause(ctx, 200*time.Millisecond)
 			job.ResourceVersion = ""
 		}

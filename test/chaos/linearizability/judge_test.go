@@ -19,8 +19,7 @@ import (
 // thinking is how long the check may search for an order.
 const thinking = 5 * time.Minute
 
-// tooBusy is how long a single write may take. If one takes longer, the machine is so busy
-// that waiting says nothing about DistLock.
+// tooBusy is the write latency above which the machine is too busy for timing checks.
 const tooBusy = 2 * time.Second
 
 // judge adds everything that is broken to found, and prints a summary.

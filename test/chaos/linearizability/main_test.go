@@ -14,8 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
-// ownMounts is a variable that says that the process has mounts of its own. They are gone
-// when it ends, even if it is killed.
+// ownMounts is the variable that marks a process with a private mount namespace.
 const ownMounts = "TEST_HAS_OWN_MOUNTS"
 
 func TestMain(m *testing.M) {
@@ -26,8 +25,8 @@ func TestMain(m *testing.M) {
 	os.Exit(runWithOwnMounts(m))
 }
 
-// runWithOwnMounts runs this program again. Its files are in a folder of this process. Here
-// they are no mounts, so this process can remove them.
+// runWithOwnMounts reruns this program in a mount namespace. Its files are in a directory that this process can
+// remove.
 func runWithOwnMounts(m *testing.M) int {
 	folder, err := temporary.New("distlock-faults-")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// turn returns a turn with these times. Until is far away, unless a test sets it.
+// turn returns a turn with the given times. Until defaults to the far future.
 func turn(process string, permits int, token, asked, granted, given int64, writes ...history.Write) *history.Turn {
 	return &history.Turn{
 		Process: process, Lock: "x", Permits: permits, Token: token,

@@ -23,8 +23,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
-// peers is the network between the members of etcd, from which a test can cut off one of
-// them. Each member has the address of a proxy here, and says its own name in a header.
+// peers is the network between etcd members, which a test can partition. Each member is reached through a proxy, and
+// identifies itself in a header.
 type peers struct {
 	members []member
 	proxies []*httptest.Server
@@ -66,7 +66,7 @@ func newPeers(ctx context.Context, n int) (*peers, error) {
 	return p, nil
 }
 
-// between returns a context that ends when ctx does, or when one of two members is cut off.
+// between returns a context that also ends when either member is partitioned.
 func (p *peers) between(ctx context.Context, a, b int) (context.Context, context.CancelFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

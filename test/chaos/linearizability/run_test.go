@@ -35,12 +35,10 @@ var (
 )
 
 const (
-	// calm is how long the processes go on by default when nothing fails any more. After
-	// settling, all effects of faults are over: the leases of dead holders have run out,
-	// and a controller leads.
+	// calm is the default duration of the fault-free phase. After settling, the leases of dead holders have expired,
+	// and a controller is the leader.
 	calm, settling = time.Minute, 25 * time.Second
-	// patience is the longest time until nothing of them is left. A lock is kept for a
-	// minute for the pods of a deleted Job.
+	// patience limits the final cleanup. A deleted Job can keep its lock for a minute.
 	patience = 2 * time.Minute
 )
 
@@ -81,7 +79,7 @@ func (sc scenario) lanes(s *stage) (lanes []*lane) {
 	for _, l := range s.lanes() {
 		if !slices.Contains(sc.classes, "") {
 			l.faults = slices.DeleteFunc(l.faults, func(f fault) bool { return !slices.Contains(sc.classes, f.class) })
-			l.every = min(l.every, lease) // there are fewer faults, so they can come more often
+			l.every = min(l.every, lease) // fewer fault classes can be injected more often
 		}
 		one.faults = append(one.faults, l.faults...)
 		if len(l.faults) > 0 {

@@ -19,7 +19,7 @@ import (
 // sessions is the lock that has a lock for each worker's session.
 const sessions = "sessions"
 
-// noSessions is the report of a run that says nothing about sessions.
+// noSessions is the finding for a run in which no hold joined a session.
 const noSessions = "no hold was bound to a session, so sessions were not tested"
 
 // heldForLong are locks for sessions: only a hold that is renewed joins one. Each worker wants two.
@@ -45,9 +45,8 @@ func bound(versions []invariants.Version) (holds, sessions int) {
 	return len(owners), len(refs)
 }
 
-// silent is a fault that begins when a hold is bound to a session. All such holds are revoked, and
-// the watches of all workers with sessions show nothing. So the holders don't hear of it, and must
-// stop all the same.
+// silent is a fault that revokes all holds in sessions while their workers' watches are blocked. The holders must stop
+// without seeing the revocation.
 func (s *stage) silent(class string) fault {
 	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, _ int) error {
 		retry(ctx, func(ctx context.Context) error {

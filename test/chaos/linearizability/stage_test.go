@@ -32,8 +32,8 @@ import (
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
-// capacity has the capacity of each lock; 0: none. slots has the slots of those that have some.
-// several are locks that are wanted together. asked is all that the workers ask for.
+// capacity and slots configure each lock. several lists the multi-lock requests, and asked all requests of the
+// workers.
 var (
 	capacity = map[string]int{"pool": 3, "pair": 2, "many": 8, "devices": 3, history.Works: 0, history.Desk: 0}
 	slots    = map[string][]string{"devices": {"red", "green", "blue"}}
@@ -46,7 +46,7 @@ func init() {
 		capacity[fmt.Sprint("lock", i)] = 0
 	}
 	asked = append(slices.Sorted(maps.Keys(capacity)), several...)
-	for _, name := range append([]string{"disk", "network", "tape", sessions}, heldForLong...) { // not all want one of these alone
+	for _, name := range append([]string{"disk", "network", "tape", sessions}, heldForLong...) { // some of these are never requested alone
 		capacity[name] = 0
 	}
 }
@@ -226,8 +226,7 @@ func (s *stage) addWorkers(ctx context.Context) error {
 	return nil
 }
 
-// kubeconfig writes a kubeconfig with the address of the link to one of the API servers, in
-// turn.
+// kubeconfig writes a kubeconfig for the next API server's link, round-robin.
 func (s *stage) kubeconfig(direct, copied string, i int) error {
 	i %= len(s.links)
 	return s.proxies[i].Kubeconfig(direct, copied, s.links[i].Listen)

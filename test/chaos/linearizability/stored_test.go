@@ -44,7 +44,7 @@ func storedOf(ctx context.Context, c *clientv3.Client, prefix string) ([]invaria
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { // etcd says how far a watch has come, but not while it is behind
+	go func() { // etcd sends progress notifications only to a watch that has caught up
 		for faults.Pause(ctx, 50*time.Millisecond) {
 			_ = c.RequestProgress(ctx)
 		}

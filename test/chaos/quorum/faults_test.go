@@ -19,9 +19,8 @@ var (
 	trouble = flag.Duration("quorum.trouble", 15*time.Second, "how long clusters and programs fail in each run")
 )
 
-// Programs at three sites share a lock over three clusters, while links are cut, API servers are killed, and the programs
-// are frozen and killed. They must never hold it at the same time, tokens must rise, and each must get its turn when all is
-// well again.
+// Programs at three sites share a quorum lock while links are cut, API servers are killed, and programs are frozen and
+// killed. Holds must never overlap, tokens must increase, and each program must get the lock after the faults end.
 func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 	// not parallel: it kills API servers
 	for seed := range *seeds {
@@ -99,7 +98,7 @@ func makeTrouble(t *testing.T, programs []*program, dice *faults.Dice) string {
 			fixture.Must(t, members[i].APIServer.Start(t.Context()))
 		case 6:
 			silences++
-			fixture.Must(t, members[i].APIServer.Pause()) // it takes connections, and does not answer
+			fixture.Must(t, members[i].APIServer.Pause()) // it accepts connections but does not respond
 			faults.Pause(ctx, dice.Duration(2*lease))
 			fixture.Must(t, members[i].APIServer.Resume())
 		}

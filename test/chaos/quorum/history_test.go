@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// held is a time for which a program believed to hold the lock, in nanoseconds since 1970. All programs have the same clock.
+// held is a period in which a program relied on its hold, in Unix nanoseconds on a shared clock.
 type held struct{ token, from, until int64 }
 
-// judge returns what is wrong with the notes of all programs, and how many holds there were.
+// judge returns the violations in all programs' records, and the number of holds.
 func judge(notes ...string) (wrong []string, turns int) {
 	var all []held
 	for _, of := range notes {
@@ -21,7 +21,7 @@ func judge(notes ...string) (wrong []string, turns int) {
 			switch n, _ := fmt.Sscanf(line, "held %d %d %d", &h.token, &h.from, &h.until); {
 			case strings.HasPrefix(line, "refused"):
 				wrong = append(wrong, "while it held the lock, the resource had seen a later token: "+strings.TrimSpace(line))
-			case n < 3: // cut off when the program was killed, or an error
+			case n < 3: // truncated by a kill, or an error
 			case h.until <= h.from: // it stood still until its hold was over
 			default:
 				if at, ok := mine[h.token]; ok {

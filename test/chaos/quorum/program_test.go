@@ -18,9 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// With this variable the test binary is a program that takes a lock over all clusters again and again. The variable is the
-// folder in which all programs of a test write to one resource. Their arguments are the name of the lock, the file for
-// their notes, and the kubeconfigs.
+// With this variable, the test binary repeatedly acquires a quorum lock. Its value is the directory of the shared
+// resource. The arguments are the lock's name, the record file, and the kubeconfigs.
 const programVariable = "DISTLOCK_TEST_QUORUM"
 
 // lease is short, so that it often runs out.
@@ -45,7 +44,7 @@ func runProgram(dir string) error {
 	}
 }
 
-// worker notes for how long it holds the lock, by what its hold says, and writes to a resource meanwhile.
+// worker writes to a resource under the lock, and records how long its hold was valid.
 type worker struct {
 	resource string
 	log      *os.File
@@ -131,7 +130,7 @@ func (p *program) start(t *testing.T) {
 	fixture.Must(t, err)
 }
 
-// notes returns what the program has noted.
+// notes returns the program's records.
 func (p *program) notes(t *testing.T) string {
 	t.Helper()
 	content, err := os.ReadFile(p.log)
@@ -142,7 +141,7 @@ func (p *program) notes(t *testing.T) string {
 	return string(content)
 }
 
-// turns is how often the program has held the lock.
+// turns returns the number of the program's holds.
 func (p *program) turns(t *testing.T) int {
 	t.Helper()
 	held := map[string]bool{}

@@ -168,7 +168,7 @@ func TestQuorum_RevokeInOneCluster(t *testing.T) {
 	until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
 }
 
-// Somebody may take the lock in one cluster alone. That costs the others one cluster, and no more.
+// A hold in one cluster alone costs the quorum only that cluster.
 func TestQuorum_MinorityHolderDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	name, q, other := newLock(t), newSite(t).quorum(t), newSite(t).quorum(t)

@@ -36,14 +36,13 @@ func (c *member) restore(t *testing.T, backup string) {
 
 func (c *member) data() string { return filepath.Join(c.Dir(), "etcd") }
 
-// This is a limit, and not a promise: docs/advanced/quorum.md says what to do before such a cluster comes back. If this test fails,
-// because a restore is found out by itself, change that page.
+// This documents a limitation (see docs/advanced/quorum.md). If restores become detectable, update that page.
 func TestQuorum_RestoreWithoutProcedure(t *testing.T) {
 	// not parallel: it restores a cluster
 	name, here, there := newLock(t), newSite(t), newSite(t)
 	backup := members[1].backUp(t)
 	here.links[2].Cut(true)
-	first := acquire(t, here.quorum(t), name, lock.Lease(time.Hour)) // so long that it does not ask meanwhile
+	first := acquire(t, here.quorum(t), name, lock.Lease(time.Hour)) // long enough that it does not renew meanwhile
 	members[1].restore(t, backup)
 	there.links[0].Cut(true)
 	second := acquire(t, there.quorum(t), name)

@@ -1,5 +1,5 @@
-// Package quorum_test takes a lock over three clusters, while they are cut off, restarted and restored. The programs
-// that take it are processes, which are frozen and killed.
+// Package quorum_test runs a quorum lock over three clusters that are partitioned, restarted and restored, with client
+// processes that are frozen and killed.
 package quorum_test
 
 import (
@@ -30,7 +30,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// patience is how long anything may take that a test waits for.
+// patience limits every wait.
 const patience = 3 * time.Minute
 
 // members are the clusters. DistLock runs in each of them.
@@ -143,7 +143,7 @@ func (c *member) read(t *testing.T, name string) *v1alpha1.DistLock {
 // until waits until something is so.
 var until = fixture.Poller{Interval: 50 * time.Millisecond, Timeout: patience}.Until
 
-// site is a place where programs run, with a link to each cluster.
+// site is a location for programs, with a link to each cluster.
 type site struct {
 	links       [3]*fleet.Link
 	kubeconfigs [3]string

@@ -15,24 +15,20 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/config"
-	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 )
 
 const (
 	patience = 2 * time.Minute
-	// lease is longer than a restart takes on a busy machine. If a lease ended while nobody
-	// can renew it, the holder would rightly lose its hold.
+	// lease outlasts a restart on a busy machine, during which the holder can't renew.
 	lease = 120
 	node  = "played"
 )
@@ -69,9 +65,7 @@ func TestOutage_APIServerRestarts(t *testing.T) {
 			before := untilLock(t, ns, "program", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 
 			end(controlPlane.APIServer)
-			if err := controlPlane.APIServer.Start(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
 
 			// This happens before all watches are back.
 			fixture.Must(t, controlPlane.Client().Delete(t.Context(), claims[0]))
@@ -94,21 +88,7 @@ func startController(t *testing.T) {
 	t.Helper()
 	cfg, err := controlPlane.ControllerConfig(t.Context())
 	fixture.Must(t, err)
-	r := controllers.New(clock.RealClock{})
-	mgr, err := ctrl.NewManager(cfg, ctrl.Options{
-		Scheme: env.Scheme(), Cache: r.CacheOptions(), Client: controllers.ClientOptions(),
-		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
-		Controller: config.Controller{SkipNameValidation: new(true)},
-	})
-	fixture.Must(t, err)
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	fixture.Must(t, r.SetupWithManager(ctx, mgr))
-	done := make(chan error)
-	go func() { done <- mgr.Start(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		fixture.Must(t, <-done)
-	})
+	inprocess.StartController(t, cfg, "")
 }
 
 func create(t *testing.T, o client.Object) {
@@ -134,7 +114,7 @@ func jobOn(t *testing.T, ns, name string) {
 	})
 }
 
-// takeLeased takes a lock as a program does.
+// takeLeased acquires a leased hold.
 func takeLeased(t *testing.T, ns, name string) {
 	t.Helper()
 	l := untilLock(t, ns, name, func(*v1alpha1.DistLock) bool { return true })
@@ -146,8 +126,7 @@ func takeLeased(t *testing.T, ns, name string) {
 	fixture.Must(t, controlPlane.Client().Status().Update(t.Context(), l))
 }
 
-// untilLock reads a lock again and again until it is as wanted. A watch would end with the
-// API server.
+// untilLock polls a lock until it matches, because a watch would end with the API server.
 func untilLock(t *testing.T, ns, name string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
 	t.Helper()
 	l := &v1alpha1.DistLock{}

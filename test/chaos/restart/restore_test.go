@@ -50,7 +50,7 @@ func whileStopped(t *testing.T, do func(data string)) {
 	fixture.Must(t, controlPlane.ControllerManager.Start(t.Context()))
 }
 
-// turn takes a lock and releases it. It returns the token.
+// turn acquires and releases a lock, and returns the token.
 func turn(t *testing.T, ns, name string) int64 {
 	t.Helper()
 	takeLeased(t, ns, name)

@@ -22,8 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-// The API server doesn't answer the controller's lists and watches, as if it had just gone
-// away.
+// The API server stops responding to the controller's lists and watches.
 func TestShutdown_BeforeCacheSync(t *testing.T) {
 	binary := env.BuildController(t)
 	kubeconfig, err := controlPlane.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
@@ -39,7 +38,7 @@ func TestShutdown_BeforeCacheSync(t *testing.T) {
 	fixture.Must(t, err)
 	account, err := client.New(config, client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	eventually(t, func(ctx context.Context) (bool, error) { // its rights are gone a moment later
+	eventually(t, func(ctx context.Context) (bool, error) { // its permissions end asynchronously
 		return apierrors.IsForbidden(account.List(ctx, &v1alpha1.DistLockList{})), nil
 	}, func() any { return "it may still list locks" })
 	log := filepath.Join(t.TempDir(), "log")

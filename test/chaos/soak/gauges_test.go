@@ -22,8 +22,8 @@ const (
 	// remarkable is how long a lock has no new grant, while somebody waits, until its state
 	// is logged.
 	remarkable = 45 * time.Second
-	// stuckAfter is how long a lock may have no new grant while somebody waits. A failover
-	// takes about 17 s. If a Job's pod fails, its next one starts after about 10 s.
+	// stuckAfter is how long a lock with waiters may go without a grant. A failover takes about 17 s, and a failed pod
+	// is replaced after about 10 s.
 	stuckAfter = 3 * time.Minute
 )
 

@@ -1,5 +1,5 @@
-// Package soak runs the controller for a long time while everything fails that can fail.
-// Package invariants checks the result, and knows nothing of the controller.
+// Package soak runs the controller for a long time under injected faults. Package invariants checks the result
+// independently.
 package soak
 
 import (
@@ -24,6 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -40,7 +41,7 @@ var (
 const (
 	// cutting is the average time between two cuts of all connections.
 	cutting = 45 * time.Second
-	// patience is the longest time to wait for anything at the end.
+	// patience limits the final waits.
 	patience = 5 * time.Minute
 )
 
@@ -54,7 +55,7 @@ type soak struct {
 	workload  workload
 	admin     *faults.Admin
 	proxies   []*faults.Proxy   // one for the replicas that may lead, and one for the standby
-	replicas  []*faults.Replica // two that may lead, and one that never does and so is never killed
+	replicas  []*faults.Replica // two candidates for leader, and a standby that is never killed
 	gauges    *gauges
 	tally     *tally
 	broken    []string
@@ -67,17 +68,13 @@ type soak struct {
 func TestSoak_InvariantsUnderFaults(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	s, err := newSoak(t.Context(), env.BuildController(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	t.Cleanup(func() {
 		if err := s.stop(); err != nil {
 			t.Error(err)
 		}
 	})
-	if err := s.run(t); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, s.run(t))
 	s.judge(t)
 }
 

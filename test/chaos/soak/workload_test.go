@@ -58,9 +58,8 @@ func (w workload) lock(i int) *v1alpha1.DistLock {
 
 func lockName(i int) string { return fmt.Sprintf("lock-%d", i) }
 
-// cronJob returns CronJob number i. Some want their lock exclusively, some have several
-// pods, some try again after a failure, some don't wait long, some share the work of a
-// minute, and some want two locks.
+// cronJob returns the ith CronJob. They vary in mode, parallelism, retries, timeouts, run-once work and number of
+// locks.
 func (w workload) cronJob(i int) *batchv1.CronJob {
 	lock, nth := i%w.locks, i/w.locks
 	job := batchv1.JobSpec{

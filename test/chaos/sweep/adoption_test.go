@@ -68,7 +68,7 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 	}
 	s.untilEvent(v1alpha1.ControllerNamespace, "ServiceAccount", v1alpha1.ControllerServiceAccount, "PoliciesSound", "")
 
-	// Each gets its turn. Package invariants checks that it is alone then.
+	// Each is granted in turn, and package invariants checks for overlaps.
 	for left := []*batchv1.Job{first, second, waiting}; len(left) > 0; {
 		var holder int
 		until(s, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "ledger"}}, "held by one that has not been yet", func(l *v1alpha1.DistLock) bool {
@@ -103,8 +103,8 @@ func handedDown(c *batchv1.CronJob) bool {
 	return jobspec.CopiedRequest(&c.Spec.JobTemplate.Spec)[v1alpha1.LockAnnotation] == c.Annotations[v1alpha1.LockAnnotation]
 }
 
-// The Jobs come first, then the policies, and then the controller. A gated Job that waits
-// must not get the lock beside a Job that nobody knows of.
+// The Jobs are created before the policies, and the controller starts last. A gated waiter must not overlap an ungated
+// Job.
 func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
 	s := newStage(t, shared)
 	s.deletePolicies()
@@ -113,7 +113,7 @@ func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
 	cron := s.cron("cron", "ledger", func(c *batchv1.CronJob) {
 		c.Spec.JobTemplate.Annotations = map[string]string{v1alpha1.LockAnnotation: "another"}
 	})
-	for i := range 510 { // this is more than one page of a list, and they come before the others
+	for i := range 510 { // more than one page, sorted before the others
 		s.worker(fmt.Sprintf("foreign-%03d", i), "", paused)
 	}
 	s.job("ungated", "running", running)
@@ -135,7 +135,7 @@ func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
 	}
 }
 
-// Nobody is granted a lock before the sweep has ended, however long that takes.
+// No lock is granted before the scan has ended, however long it takes.
 func TestAdoption_NoGrantsDuringSweep(t *testing.T) {
 	s := newStage(t, shared)
 	s.deletePolicies()
@@ -214,9 +214,7 @@ type roundTripper func(*http.Request) (*http.Response, error)
 // RoundTrip implements http.RoundTripper.
 func (f roundTripper) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
 
-// One Job and one CronJob can't be changed by anybody. This must not hold up other locks,
-// or keep other Jobs from being put behind theirs. And the controller must try these two
-// again.
+// One Job and one CronJob can't be updated. They must be retried, and must not block other locks or adoptions.
 func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 	s := newStage(t, shared)
 	s.deletePolicies()

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,10 +32,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
-	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-// patience is the longest time that a test waits for anything.
+// patience limits every wait.
 const patience = 2 * time.Minute
 
 var shared *env.Env
@@ -172,8 +170,8 @@ func (s stage) end(j *batchv1.Job) {
 	fixture.Must(s.t, s.Client().Delete(s.t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationForeground)))
 }
 
-// webhookThatIsDown returns a webhook that never answers. So the API server refuses each
-// write to a Job or CronJob in the namespace with these labels.
+// webhookThatIsDown returns a webhook that never responds, so that writes to Jobs and CronJobs with the given labels
+// are rejected.
 func (s stage) webhookThatIsDown(labels map[string]string) client.Object {
 	s.t.Helper()
 	w := &admissionregistrationv1.ValidatingWebhookConfiguration{
@@ -224,8 +222,7 @@ func (s stage) untilEvent(namespace, kind, name, reason, note string) {
 	}
 }
 
-// deletePolicies deletes the policies, and returns when nothing is gated any more. After
-// the test, they are there again.
+// deletePolicies deletes the policies until the test ends, and returns once the gate is off.
 func (s stage) deletePolicies() {
 	s.t.Helper()
 	s.t.Cleanup(func() {
@@ -264,32 +261,18 @@ func (s stage) kubectl(args ...string) string {
 
 // manager is the controller as users run it: its program, with its service account.
 type manager struct {
-	t     *testing.T
-	log   string
-	probe string
+	t      *testing.T
+	logged func() string
+	probe  string
 }
 
 func (s stage) startManager() manager {
 	t := s.t
 	t.Helper()
-	dir := t.TempDir()
 	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(t, err)
-	m := manager{t: t, log: filepath.Join(dir, "log"), probe: freeAddress(t)}
-	log, err := os.Create(m.log)
-	fixture.Must(t, err)
-	defer func() { _ = log.Close() }() // the process has its own copy
-	cmd := exec.Command(env.BuildController(t), "--leader-elect", "--health-probe-bind-address="+m.probe)
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
-	cmd.Stdout, cmd.Stderr = log, log
-	p, err := process.Start(cmd)
-	fixture.Must(t, err)
-	t.Cleanup(func() {
-		p.Stop(10 * time.Second)
-		if t.Failed() {
-			t.Logf("the controller's log:\n%s", m.logged())
-		}
-	})
+	m := manager{t: t, probe: freeAddress(t)}
+	_, m.logged = fixture.StartController(t, env.BuildController(t), kubeconfig, "--health-probe-bind-address="+m.probe)
 	return m
 }
 
@@ -301,16 +284,7 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func (m manager) logged() string {
-	text, err := os.ReadFile(m.log)
-	if err != nil {
-		return err.Error()
-	}
-	return string(text)
-}
-
-// untilReadyz waits for an answer of one of the manager's readiness checks. "" stands for
-// all of them.
+// untilReadyz waits for the result of one readiness check, or of all for "".
 func (m manager) untilReadyz(check string, code int, body string) {
 	m.t.Helper()
 	last := ""

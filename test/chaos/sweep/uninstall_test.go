@@ -51,7 +51,7 @@ func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 // requests notes what the controller does about Jobs without a lock.
 type requests struct {
 	next  http.RoundTripper
-	asked chan struct{} // gets a value when the controller asks whether there are locks at all
+	asked chan struct{} // signaled when the controller checks whether the CRD exists
 	wrote chan string
 }
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -27,7 +26,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
 const patience = time.Minute
@@ -167,21 +165,8 @@ func (s stage) startController(namespace string) (stop func()) {
 	s.t.Helper()
 	kubeconfig, err := s.ServiceAccountKubeconfig(s.t.Context(), namespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(s.t, err)
-	log, err := os.Create(filepath.Join(s.t.TempDir(), "log"))
-	fixture.Must(s.t, err)
-	defer func() { _ = log.Close() }() // the process has its own copy
-	cmd := exec.Command(env.BuildController(s.t), "--leader-elect", "--health-probe-bind-address=0")
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
-	cmd.Stdout, cmd.Stderr = log, log
-	p, err := process.Start(cmd)
-	fixture.Must(s.t, err)
-	s.t.Cleanup(func() {
-		p.Kill()
-		if text, err := os.ReadFile(log.Name()); s.t.Failed() {
-			s.t.Logf("the controller's log (error %v):\n%s", err, text)
-		}
-	})
-	return func() { p.Stop(10 * time.Second) }
+	p, _ := fixture.StartController(s.t, env.BuildController(s.t), kubeconfig)
+	return func() { p.Stop(fixture.StopTimeout) }
 }
 
 func token(j *batchv1.Job) int64 {

@@ -18,7 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Some templates are made by hand. With the default values, they must say the same as config/.
+// With the default values, the handwritten templates must match config/.
 func TestChart_MatchesManifests(t *testing.T) {
 	helm := env.Helm(t, nil)
 	for version, file := range map[string]string{"v1.36.1": "install.yaml", "v1.35.9-gke.1": "install-older.yaml"} {

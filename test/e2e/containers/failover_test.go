@@ -25,9 +25,8 @@ import (
 // all the time lock it for reading.
 var managers sync.RWMutex
 
-// election is how long nobody may lead after a leader was killed. A standby looks every 2
-// to 4.4 s. So it may see the last renewal that late. It counts 15 s from then, and may
-// look that late again. The rest is for a busy machine.
+// election is the longest time without a leader after a kill: a 15 s lease, plus two standby polls of up to 4.4 s,
+// plus a margin for a busy machine.
 const election = 15*time.Second + 2*4400*time.Millisecond + 6*time.Second
 
 // When the leader is killed, no hold expires and another replica soon leads.

@@ -16,8 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// These are the sellers of examples/coupons, each in a pod of its own. One of them stops
-// its own process in the middle of a sale. It goes on when others have had the lock.
+// The sellers of examples/coupons run in separate pods. One freezes during a sale until others have held the lock.
 func TestFence_RejectsFrozenProcess(t *testing.T) {
 	s := newStage(t)
 	s.account()
@@ -62,7 +61,7 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 	}
 }
 
-// database returns a copy of a database in the folder, when nobody has it open any more.
+// database returns a copy of a database once no process has it open.
 func (s *stage) database(name string) *sql.DB {
 	s.Helper()
 	text, err := s.on.Shell(s.Context(), "base64 "+filepath.Join(s.dir, name))

@@ -30,8 +30,7 @@ import (
 // image has static Go programs and little else, like distroless/static.
 type image struct {
 	name string
-	// programs has the packages of its programs, relative to the top of the tree, by their
-	// path in the image.
+	// programs maps paths in the image to their packages, relative to the root.
 	programs map[string]string
 	config   v1.Config
 }

@@ -30,7 +30,7 @@ func TestUninstall_AndReinstallInAnyOrder(t *testing.T) {
 		t.Errorf("listed as waiting: %q, want only the waiter", out)
 	}
 	shell(t, "cd "+dir+"\n"+env.Commands(t, "docs/getting-started/install.md", "resume"))
-	s.until(1, guard.Ended, "waiter") // beside the other one, because there is no lock any more
+	s.until(1, guard.Ended, "waiter") // they overlap, because the lock is gone
 	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.until(1, guard.Began, "holder").Who)) != 1 {
 		t.Errorf("a Job that ran did not simply go on: %s", text(log))
 	}

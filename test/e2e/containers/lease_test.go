@@ -13,16 +13,15 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// long is a lease for which no test waits. If somebody gets the lock sooner, the lease was
-// not the reason. If a test does wait for a lease, it is the default one, which holders can
-// renew in time on a busy machine, too.
+// long is a lease that no test waits for, so an earlier grant proves another cause. Tests that wait for an expiry use
+// the default lease.
 const (
 	long  = "-lease=5m"
 	lease = v1alpha1.DefaultLeaseSeconds * time.Second
 )
 
-// The program releases its lock when it is told to end. If it doesn't, its kubelet reports
-// that it has ended. The pod is soon gone, so a controller must lead at that time.
+// A program releases its lock on SIGTERM. Otherwise the kubelet's report ends the hold, which requires a leader before
+// the pod is removed.
 func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
 	t.Parallel()
 	for name, flags := range map[string][]string{
@@ -69,9 +68,8 @@ func TestLease_EndsWhenKilledPodTerminates(t *testing.T) {
 	}
 }
 
-// A process that is started in place of a holder must wait until the lease is over, like
-// everybody else. This is true for another container of the pod, and for another pod with
-// the same name.
+// A replacement process waits for the old lease like any other, whether it runs in the same pod or in a new pod of the
+// same name.
 func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 	t.Parallel()
 	flags := []string{"-for=10m"}
@@ -100,7 +98,7 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 		pod := s.holder("same", "ledger", flags)
 		first := s.until(1, guard.Began, "same")
 		killed := s.signal("KILL", "same")
-		s.must(c.Delete(t.Context(), pod, client.GracePeriodSeconds(0))) // by force, so nobody learns how it ended
+		s.must(c.Delete(t.Context(), pod, client.GracePeriodSeconds(0))) // by force, so its end is never reported
 		s.holder("same", "ledger", flags)
 		isNot(s, first, s.until(2, guard.Began, "same"), killed)
 	})

@@ -8,7 +8,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// said returns the log of a pod's container, or "" if there is none yet.
+// said returns a container's log, or "" if there is none yet.
 func (s *stage) said(p *corev1.Pod) string {
 	s.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", testSite.Kubeconfig())

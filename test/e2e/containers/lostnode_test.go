@@ -40,8 +40,7 @@ func (s *stage) lose() {
 	s.must(s.on.Lose(s.Context()))
 }
 
-// Nobody knows what runs on a node that doesn't answer. So the lock waits, even if the pod
-// is told to end, and even if its process has ended.
+// The pods of an unreachable node may still run, so the lock stays held even after they are deleted and have exited.
 func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	s := onSecondNode(t)
 	for _, name := range []string{"stays", "evicted", "finishes"} {
@@ -84,10 +83,8 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	}
 }
 
-// If somebody deletes the pods of a lost node by force, or the Node object, this says that
-// nothing runs there. If that is wrong, two processes run at the same time. If the hold was
-// revoked before, they have different tokens. A pod that replaces another one of its own
-// Job has the same token.
+// Force-deleting a lost node's pods or its Node asserts that nothing runs there. If that is wrong, two processes
+// overlap. Their tokens differ if the hold was revoked first, but not if one pod replaces another of the same Job.
 func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	s := onSecondNode(t)
 	s.lock("revoked")

@@ -39,8 +39,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// run runs the tests on kind, if Docker answers. Otherwise it runs this program again in an
-// enclosure, where the tests have nodes of their own.
+// run runs the tests on kind if Docker is available, and otherwise on nodes in an enclosure.
 func run(m *testing.M) (code int, err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

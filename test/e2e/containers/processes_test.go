@@ -10,6 +10,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -51,7 +52,7 @@ func (s *stage) until(n int, what, who string) guard.Entry {
 	return found[n-1]
 }
 
-// eventually asks again and again. It is for things that no watch shows.
+// eventually polls a condition that no watch reports.
 func (s *stage) eventually(isSo func() bool) bool {
 	s.Helper()
 	return wait.PollUntilContextTimeout(s.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
@@ -90,9 +91,7 @@ func processes(t *testing.T, on node, environment ...string) []string {
 		script += " && grep -qzxF '" + e + "' $e 2>/dev/null"
 	}
 	out, err := on.Shell(t.Context(), script+" && echo $e; done | cut -d/ -f3")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return strings.Fields(out)
 }
 

@@ -49,8 +49,7 @@ func TestRun_ExitCode(t *testing.T) {
 	s.wantExitCode(killed, 128+9)
 }
 
-// A pod is deleted. The command gets SIGTERM, and the time that it needs. Only then the
-// lock is released, and this happens at once.
+// When its pod is deleted, the command gets SIGTERM and time to finish. The lock is released immediately afterwards.
 func TestRun_ForwardsSIGTERM(t *testing.T) {
 	s := newStage(t)
 	s.account()

@@ -16,10 +16,10 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// install loads the images in a folder onto the nodes, and installs DistLock on the
-// cluster, as the README says.
+// install loads the images in a directory onto the nodes, and installs DistLock as the README describes.
 func install(ctx context.Context, folder string) error {
 	archives, err := filepath.Glob(filepath.Join(folder, "*.tar"))
 	if err != nil {
@@ -62,8 +62,7 @@ func followREADME(ctx context.Context, folder string) error {
 	return nil
 }
 
-// administrate runs commands in a folder, as an administrator of the cluster who has
-// kubectl. It returns what they print.
+// administrate runs shell commands as the cluster's administrator, and returns their output.
 func administrate(ctx context.Context, folder, commands string) (string, error) {
 	programs, err := assets.Find(ctx)
 	if err != nil {
@@ -84,9 +83,7 @@ func administrate(ctx context.Context, folder, commands string) (string, error) 
 func namespace(t *testing.T) string {
 	t.Helper()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
-	if err := c.Create(t.Context(), ns); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, c.Create(t.Context(), ns))
 	t.Cleanup(func() {
 		if err := c.Delete(context.WithoutCancel(t.Context()), ns); client.IgnoreNotFound(err) != nil {
 			t.Error(err)

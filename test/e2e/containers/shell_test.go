@@ -3,6 +3,8 @@ package containers
 import (
 	"path/filepath"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // shell runs commands at the top of the source tree, as an administrator of the cluster who
@@ -10,8 +12,6 @@ import (
 func shell(t *testing.T, script string) string {
 	t.Helper()
 	out, err := administrate(t.Context(), filepath.Join("..", "..", ".."), script)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return out
 }

@@ -21,8 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-// patience is the longest time that a test waits for anything. A CronJob may have to be due
-// three times, once a minute.
+// patience limits every wait, and covers three ticks of a CronJob.
 const patience = 5 * time.Minute
 
 // stage is a namespace, and a folder in which its containers work. Every stored version in
@@ -61,8 +60,8 @@ func lawlessStage(t *testing.T, nodes ...node) *stage {
 	return s
 }
 
-// clear waits until the namespace, which is being deleted, is gone, and removes the folder.
-// It doesn't wait for processes that ignore SIGTERM.
+// clear waits for the namespace's deletion, and removes the directory. It doesn't wait for processes that ignore
+// SIGTERM.
 func (s *stage) clear() {
 	ctx := context.WithoutCancel(s.Context())
 	if s.ns == "" {

@@ -12,9 +12,10 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// patience is the longest time that a test waits for anything.
+// patience limits every wait.
 const patience = time.Minute
 
 // guarded is a database, and what the tests must know about it.
@@ -52,18 +53,14 @@ func (d *guarded) prepare(t *testing.T) *guarded {
 	for _, ddl := range tables {
 		d.exec(t, ddl)
 	}
-	if err := d.CreateTable(t.Context(), d.DB); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, d.CreateTable(t.Context(), d.DB))
 	return d
 }
 
 func (d *guarded) begin(t *testing.T, level sql.IsolationLevel) *sql.Tx {
 	t.Helper()
 	tx, err := d.BeginTx(t.Context(), &sql.TxOptions{Isolation: level})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = tx.Rollback() })
 	return tx
 }
@@ -129,27 +126,21 @@ func (d *guarded) write(ctx context.Context, tx *sql.Tx, resource string, token 
 func (d *guarded) journal(t *testing.T, resource string) []int64 {
 	t.Helper()
 	rows, err := d.QueryContext(t.Context(), d.bind("SELECT n, token FROM journal WHERE resource = ? ORDER BY n"), resource)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	defer func() { _ = rows.Close() }()
 	var tokens []int64
 	for rows.Next() {
 		var n, token int64
-		if err := rows.Scan(&n, &token); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, rows.Scan(&n, &token))
 		if tokens = append(tokens, token); n != int64(len(tokens)) {
 			t.Errorf("the %d. write has the number %d", len(tokens), n)
 		}
 	}
-	if err := rows.Err(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, rows.Err())
 	return tokens
 }
 
-// bind replaces the place holders by those of the database.
+// bind converts placeholders to the database's syntax.
 func (d *guarded) bind(statement string) string {
 	for i := 1; d.Dialect == fence.PostgreSQL && strings.Contains(statement, "?"); i++ {
 		statement = strings.Replace(statement, "?", fmt.Sprintf("$%d", i), 1)

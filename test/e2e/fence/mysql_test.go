@@ -12,6 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
@@ -39,24 +40,19 @@ func TestFence_MariaDB(t *testing.T) {
 			t.Run("a shell script does the same", func(t *testing.T) {
 				home := t.TempDir() // with the client's options, as a user has them
 				options := "[client]\nuser=root\nsocket=" + socket + "\n[mysql]\ndatabase=" + name + "\n"
-				if err := os.WriteFile(filepath.Join(home, ".my.cnf"), []byte(options), 0o600); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, os.WriteFile(filepath.Join(home, ".my.cnf"), []byte(options), 0o600))
 				theScriptOfThePage(t, s, db, "update", "usr/bin/mariadb", "HOME="+home)
 			})
 		})
 	}
 }
 
-// truncateOpensTheFence shows a limit: TRUNCATE commits the transaction, so what follows is
-// not guarded.
+// truncateOpensTheFence shows a limitation: TRUNCATE commits the transaction, so later statements are not fenced.
 func truncateOpensTheFence(t *testing.T, d *guarded) {
 	const resource = "truncated"
 	d.newAccount(t, resource)
 	tx := d.begin(t, sql.LevelDefault)
-	if err := d.Advance(t.Context(), tx, resource, 5); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, d.Advance(t.Context(), tx, resource, 5))
 	if _, err := tx.ExecContext(t.Context(), "TRUNCATE TABLE aside"); err != nil {
 		t.Fatal(err)
 	}
@@ -69,9 +65,7 @@ func truncateOpensTheFence(t *testing.T, d *guarded) {
 func open(t *testing.T, socket, name, params string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("mysql", "root@unix("+socket+")/"+name+"?"+params)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return db
 }
 

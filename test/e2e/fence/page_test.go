@@ -11,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/fence"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
@@ -19,13 +20,9 @@ import (
 func page(t *testing.T) string {
 	t.Helper()
 	tree, err := assets.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	text, err := os.ReadFile(filepath.Join(tree, "docs", "tasks", "fencing.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return string(text)
 }
 

@@ -11,6 +11,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver
 
 	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
@@ -18,9 +19,7 @@ import (
 func TestFence_PostgreSQL(t *testing.T) {
 	s, source := database.StartPostgreSQL(t)
 	pool, err := sql.Open("pgx", source)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	db := (&guarded{
 		Dialect: fence.PostgreSQL, DB: pool,
 		levels:    []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable},
@@ -43,9 +42,7 @@ func postgresTransient(err error) bool {
 func withPgx(t *testing.T, db *guarded, source string) {
 	ctx := t.Context()
 	conn, err := pgx.Connect(ctx, source)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	defer func() { _ = conn.Close(ctx) }()
 	db.passes(t, "pgx", 7)
 	for _, token := range []int64{6, 7, 9, 8} {

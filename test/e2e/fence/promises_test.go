@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // promises has what is true on every database.
@@ -47,7 +48,7 @@ func aLowerTokenIsRefused(t *testing.T, d *guarded) {
 		{7, 7, false}, // the first token of all
 		{7, 7, false},
 		{6, 7, true},
-		{7, 7, false}, // a refusal changes nothing
+		{7, 7, false}, // a rejection changes nothing
 		{9, 9, false},
 		{8, 9, true},
 		{1, 9, true},
@@ -84,9 +85,7 @@ func aRefusedTransactionCannotBeCommitted(t *testing.T, d *guarded) {
 	d.passes(t, resource, 5)
 	for _, token := range []int64{4, 0} { // a stale token, and an invalid one
 		tx := d.begin(t, sql.LevelDefault)
-		if err := d.write(t.Context(), tx, resource, token); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, d.write(t.Context(), tx, resource, token))
 		if err := d.Advance(t.Context(), tx, resource, token); err == nil {
 			t.Errorf("token %d passed", token)
 		}
@@ -106,12 +105,8 @@ func aRollbackLeavesTheMark(t *testing.T, d *guarded) {
 			d.passes(t, resource, mark)
 		}
 		tx := d.begin(t, sql.LevelDefault)
-		if err := d.Advance(t.Context(), tx, resource, 9); err != nil {
-			t.Fatal(err)
-		}
-		if err := tx.Rollback(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, d.Advance(t.Context(), tx, resource, 9))
+		fixture.Must(t, tx.Rollback())
 		if got := d.mark(t, resource); got != mark {
 			t.Errorf("the mark is %d, want %d", got, mark)
 		}
@@ -179,14 +174,10 @@ func pauses(t *testing.T, d *guarded, level sql.IsolationLevel, earlier int64, s
 	holder := d.begin(t, level)
 	if snapshot {
 		var n int
-		if err := holder.QueryRowContext(t.Context(), "SELECT count(*) FROM aside").Scan(&n); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, holder.QueryRowContext(t.Context(), "SELECT count(*) FROM aside").Scan(&n))
 	}
 	successor := d.begin(t, level)
-	if err := errors.Join(d.Advance(t.Context(), successor, resource, 6), d.write(t.Context(), successor, resource, 6), successor.Commit()); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, errors.Join(d.Advance(t.Context(), successor, resource, 6), d.write(t.Context(), successor, resource, 6), successor.Commit()))
 	err := d.Advance(t.Context(), holder, resource, 5)
 	if !errors.Is(err, fence.ErrStaleToken) && (err == nil || !d.transient(err)) {
 		t.Errorf("the paused holder got %v", err)
@@ -210,9 +201,7 @@ func theSuccessorWaits(t *testing.T, d *guarded) {
 				d.passes(t, resource, earlier)
 			}
 			holder := d.begin(t, sql.LevelDefault)
-			if err := d.Advance(t.Context(), holder, resource, 5); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, d.Advance(t.Context(), holder, resource, 5))
 			impatient, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()
 			if err := d.Advance(impatient, d.begin(t, sql.LevelDefault), resource, 6); err == nil || errors.Is(err, fence.ErrStaleToken) {

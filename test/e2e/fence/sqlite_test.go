@@ -10,6 +10,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/distlock-dev/distlock/fence"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // By default, a transaction is deferred: it becomes a writer with its first write.
@@ -32,9 +33,7 @@ func TestFence_SQLiteOtherModes(t *testing.T) {
 func openSQLite(t *testing.T, params string) *guarded {
 	t.Helper()
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "db")+"?_pragma=synchronous(OFF)&"+params)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return (&guarded{Dialect: fence.SQLite, DB: db, oneWriter: true, transient: sqliteTransient}).prepare(t)
 }
 

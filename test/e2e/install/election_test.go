@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Each answer of the API server says in which queue the request has waited.
+// Each response names the priority level of its request.
 func TestElection_NotDelayedByOtherRequests(t *testing.T) {
 	schema := &flowcontrolv1.FlowSchema{}
 	fixture.Must(t, testEnv.Client().Get(t.Context(), client.ObjectKey{Name: "distlock-leader-election"}, schema))

@@ -52,8 +52,7 @@ func TestInstall_OtherNamespace(t *testing.T) {
 
 }
 
-// untilRights waits until the controller's service account in a namespace has its rights, or has
-// none any more. A change of them takes effect a moment after it is stored.
+// untilRights waits until the controller's permissions in a namespace are granted or withdrawn.
 func untilRights(t *testing.T, namespace string, want bool) {
 	t.Helper()
 	config, err := testEnv.ServiceAccountConfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
@@ -72,20 +71,7 @@ func startController(t *testing.T, namespace string) (controller *process.Proces
 	t.Helper()
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(t, err)
-	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	fixture.Must(t, err)
-	cmd := exec.Command(env.BuildController(t), "--leader-elect", "--health-probe-bind-address=0")
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
-	cmd.Stdout, cmd.Stderr = file, file
-	controller, err = process.Start(cmd)
-	fixture.Must(t, err)
-	fixture.Must(t, file.Close())
-	t.Cleanup(controller.Kill)
-	log = func() string {
-		text, err := os.ReadFile(file.Name())
-		fixture.Must(t, err)
-		return string(text)
-	}
+	controller, log = fixture.StartController(t, env.BuildController(t), kubeconfig)
 	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
 		return controller.Exited() || strings.Contains(log(), "uccessfully acquired lease"), nil
 	}))

@@ -111,7 +111,7 @@ func create(t *testing.T, o client.Object) {
 	fixture.Must(t, testEnv.Client().Create(t.Context(), o))
 }
 
-// get waits until a Job is as wanted.
+// get waits until a Job satisfies a condition.
 func get(t *testing.T, ns, name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	t.Helper()
 	j := &batchv1.Job{}

@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -29,7 +28,6 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
-	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
 // patience is long enough for a second write of a lock's history, a minute after the first.
@@ -39,9 +37,8 @@ const patience = 100 * time.Second
 const auditPolicy = `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": [
 	{"level": "Metadata", "users": ["` + v1alpha1.ControllerUser + `"]}, {"level": "None"}]}`
 
-// The controller does everything that it can do. None of its requests may be refused, and
-// it must have used each of its rights. If the controller gets a new feature, add it to
-// this test.
+// The test exercises every feature of the controller. No request may be denied, and every permission must be used. Add
+// new features here.
 func TestControllerRole_LeastPrivilege(t *testing.T) {
 	dir := t.TempDir()
 	policy, log := filepath.Join(dir, "policy"), filepath.Join(dir, "log")
@@ -117,7 +114,7 @@ END
 	t.Logf("used:\n%s", strings.Join(slices.Sorted(maps.Keys(used)), "\n"))
 }
 
-// until reads the log until the used rights are as wanted, or until it gives up.
+// until polls the audit log until the used permissions satisfy a condition, or it times out.
 func until(t *testing.T, log string, wanted func(used map[string]bool) bool) (used map[string]bool) {
 	t.Helper()
 	_ = wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, patience, true, func(context.Context) (bool, error) {
@@ -157,25 +154,11 @@ func startController(t *testing.T, e *env.Env) string {
 	fixture.Must(t, err)
 	fixture.Must(t, listener.Close())
 	address := listener.Addr().String()
-	cmd := exec.Command(env.BuildController(t), "--leader-elect", "--health-probe-bind-address=0", "--metrics-bind-address="+address)
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	fixture.Must(t, err)
-	defer func() { _ = log.Close() }() // the process has its own copy
-	cmd.Stdout, cmd.Stderr = log, log
-	p, err := process.Start(cmd)
-	fixture.Must(t, err)
-	t.Cleanup(func() {
-		p.Stop(10 * time.Second)
-		if text, err := os.ReadFile(log.Name()); t.Failed() {
-			t.Logf("the controller's log (error %v):\n%s", err, text)
-		}
-	})
+	fixture.StartController(t, env.BuildController(t), kubeconfig, "--metrics-bind-address="+address)
 	return address
 }
 
-// scrape asks for metrics as somebody who may not read them. So the controller has to ask
-// who this is, and what they may do.
+// scrape requests the metrics as an unauthorized user, which makes the controller review the token and its access.
 func scrape(t *testing.T, e *env.Env, ns, address string) {
 	t.Helper()
 	config, err := e.ServiceAccountConfig(t.Context(), ns, "default")
@@ -192,8 +175,7 @@ func scrape(t *testing.T, e *env.Env, ns, address string) {
 	}
 }
 
-// rights returns the rights of the roles that the controller is bound to, each as "ROLE:
-// VERB GROUP/RESOURCE".
+// rights returns the permissions of the controller's roles, each as "ROLE: VERB GROUP/RESOURCE".
 func rights(t *testing.T, e *env.Env) []string {
 	t.Helper()
 	var (
@@ -246,8 +228,7 @@ type auditEvent struct {
 
 var allowedBy = regexp.MustCompile(`of (?:Cluster)?Role "([^"]*)"`)
 
-// usedRights returns the rights that the controller has used, according to the audit log,
-// in the same form. If a request was refused, the test fails.
+// usedRights returns the permissions in the audit log, in the same form. A denied request fails the test.
 func usedRights(t *testing.T, log string) map[string]bool {
 	t.Helper()
 	text, err := os.ReadFile(log)
@@ -272,10 +253,8 @@ func usedRights(t *testing.T, log string) map[string]bool {
 	return used
 }
 
-// needed reports whether a right was used. The right to watch may also need the right to
-// list: some API servers don't begin a watch with the objects that are there, and are asked
-// for a list first. The controller deletes a lock only when nobody has used it for an hour.
-// TestPerKey_IdleLockIsDeleted in controllers needs that right.
+// needed reports whether a permission was used. A watch also needs list on API servers that can't stream initial
+// objects. Deleting a lock takes an idle hour, and is covered by TestPerKey_IdleLockIsDeleted in controllers.
 func needed(used map[string]bool, right string) bool {
 	return used[right] || used[strings.Replace(right, ": list ", ": watch ", 1)] || right == "distlock-manager-role: delete distlock.dev/distlocks"
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // These are the commands of docs/getting-started/install.md. The repository's URL leads to a copy of this
@@ -43,7 +44,7 @@ func main() { _, _ = lock.NewClient(nil) }
 	})
 }
 
-// user is a user with a home folder, and with settings of git and Go that nobody else has.
+// user has its own home directory and git and Go settings.
 type user struct {
 	home      string
 	variables []string
@@ -52,9 +53,7 @@ type user struct {
 func newUser(t *testing.T) user {
 	t.Helper()
 	programs, err := assets.Find(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	home := t.TempDir()
 	ours := strings.Split(run(t, env.Root(t), nil, "go env GOCACHE GOMODCACHE GOPROXY; echo $PATH"), "\n")
 	return user{home: home, variables: []string{

@@ -70,7 +70,7 @@ type stage struct {
 	*release
 	admin     client.WithWatch
 	namespace string
-	dir       string // the folder with the files that make Jobs and commands end
+	dir       string // the directory of the files that end Jobs and commands
 }
 
 // Holders and waiters survive an upgrade.
@@ -119,7 +119,7 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 		t.Errorf("the token went from %d to %d", before.Status.FencingToken, last.Status.FencingToken)
 	}
 
-	// This goes from an old program to a new one, and back.
+	// The lock passes from an old program to a new one, and back.
 	two := make(chan int64)
 	go func() { two <- s.newProgram(t, "new-holder") }()
 	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
@@ -139,7 +139,7 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 	}
 }
 
-// The first release starts a Job that holds its lock. It doesn't know that a Job may want several.
+// The first release starts any Job that holds its lock, because it predates multi-lock requests.
 func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	s := newStage(t, firstRelease)
@@ -175,7 +175,7 @@ func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 	})
 }
 
-// Helm takes over what kubectl has installed, while the old controller goes on.
+// Helm adopts a kubectl installation while the old controller keeps running.
 func TestUpgrade_HelmAdoptsFirstVersion(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	env.Helm(t, nil) // or the test ends here

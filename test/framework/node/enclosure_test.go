@@ -16,11 +16,11 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
-// enclosing is a variable that makes this program start an enclosure, for the test that
-// kills it.
+// enclosing is the variable that makes this program start an enclosure, for the test that kills it.
 const enclosing = "DISTLOCK_TEST_ENCLOSING"
 
 // This is the orphan's command line, and what it writes.
@@ -71,9 +71,7 @@ func makeAMess() int {
 func TestEnclosure_CleansUp(t *testing.T) {
 	needRoot(t)
 	folder, err := temporary.New("distlock-test-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	code, err := Enclose(t.Context(), folder.Path)
 	err = errors.Join(err, folder.Remove())
 	if code != 3 || err != nil {
@@ -89,9 +87,7 @@ func TestEnclosure_CleansUpWhenAbandoned(t *testing.T) {
 	needRoot(t)
 	t.Setenv(enclosing, "1") // with this, it would go on for ever
 	folder, err := temporary.New("distlock-test-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() {
@@ -107,9 +103,7 @@ func TestEnclosure_CleansUpWhenAbandoned(t *testing.T) {
 		}
 		return false, err
 	}
-	if err := wait.PollUntilContextTimeout(t.Context(), time.Millisecond, time.Minute, true, busy); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), time.Millisecond, time.Minute, true, busy))
 	cancel()
 	if err := errors.Join(<-ended, folder.Remove()); err != nil {
 		t.Error(err)
@@ -125,20 +119,14 @@ func TestEnclosure_CleansUpKilledPredecessor(t *testing.T) {
 	killed := exec.CommandContext(t.Context(), os.Args[0])
 	killed.Env = append(os.Environ(), enclosing+"=1")
 	out, err := killed.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := killed.Start(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
+	fixture.Must(t, killed.Start())
 	line, err := bufio.NewReader(out).ReadString('\n')
 	name := strings.TrimSpace(line)
 	if err != nil || !strings.HasPrefix(name, "distlock-test-") {
 		t.Fatalf("it said %q: %v", line, err)
 	}
-	if err := killed.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, killed.Process.Kill())
 	_ = killed.Wait()
 	TestEnclosure_CleansUp(t)
 	err = wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {

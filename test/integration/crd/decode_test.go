@@ -19,6 +19,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const (
@@ -50,9 +51,7 @@ func TestSchemas_AcceptOnlyWhatGoDecodes(t *testing.T) {
 				return o
 			}
 			stored := parse()
-			if err := admin.Create(ctx, stored); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, admin.Create(ctx, stored))
 			rapid.Check(t, func(t *rapid.T) {
 				for range 5 {
 					o := parse()
@@ -98,9 +97,7 @@ func schemaOf(t *testing.T, resource string) *apiextensionsv1.JSONSchemaProps {
 	t.Helper()
 	crd := &apiextensionsv1.CustomResourceDefinition{}
 	text, err := os.ReadFile(filepath.Join(env.Root(t), "config/crd/bases/distlock.dev_"+resource+".yaml"))
-	if err := errors.Join(err, yaml.Unmarshal(text, crd)); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, errors.Join(err, yaml.Unmarshal(text, crd)))
 	return crd.Spec.Versions[0].Schema.OpenAPIV3Schema
 }
 

@@ -25,7 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-// admin makes the writes. The API server refuses only what the schema forbids.
+// admin writes as an administrator, so only the schema can reject a write.
 var admin client.Client
 
 func TestMain(m *testing.M) {
@@ -58,8 +58,7 @@ func write(ctx context.Context, l *v1alpha1.DistLock, st v1alpha1.DistLockStatus
 	return broken(err)
 }
 
-// broken returns the rules that an API server's refusal names. It recognizes them by the
-// messages of the schema's rules, or by those of its bounds.
+// broken returns the rules that a rejection names, by their messages.
 func broken(err error) ([]string, error) {
 	var refused apierrors.APIStatus
 	if !errors.As(err, &refused) || !apierrors.IsInvalid(err) || refused.Status().Details == nil {

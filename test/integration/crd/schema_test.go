@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // object returns an object as a user would write it.
@@ -105,9 +106,7 @@ func TestSchema_InvalidSpec(t *testing.T) {
 func TestSchema_DefaultLease(t *testing.T) {
 	u := object("DistLock", nil)
 	delete(u.Object, "spec")
-	if err := admin.Create(t.Context(), u, client.DryRunAll); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Create(t.Context(), u, client.DryRunAll))
 	if got, _, err := unstructured.NestedInt64(u.Object, "spec", "leaseDurationSeconds"); err != nil || got != v1alpha1.DefaultLeaseSeconds {
 		t.Errorf("%d seconds, error %v", got, err)
 	}
@@ -116,9 +115,7 @@ func TestSchema_DefaultLease(t *testing.T) {
 // A LockClaim's spec is immutable.
 func TestSchema_ClaimSpecImmutable(t *testing.T) {
 	claim := object("LockClaim", spec{"lockName": "l", "mode": "Shared"})
-	if err := admin.Create(t.Context(), claim); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Create(t.Context(), claim))
 	for _, patch := range []string{
 		`{"spec":{"lockName":"other"}}`, `{"spec":{"mode":"Exclusive"}}`, `{"spec":{"mode":null}}`,
 		`{"spec":{"permits":1}}`, `{"spec":{"leaseDurationSeconds":15}}`,
@@ -135,9 +132,7 @@ func TestSchema_ClaimSpecImmutable(t *testing.T) {
 
 func heldLock(t *testing.T) *v1alpha1.DistLock {
 	l, err := newLock(t.Context(), v1alpha1.DistLockSpec{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if rules, err := write(t.Context(), l, status(7, x("a", 7))); err != nil || rules != nil {
 		t.Fatal(err, rules)
 	}
@@ -170,13 +165,9 @@ func TestSchema_SpecWriteKeepsHolders(t *testing.T) {
 	l := heldLock(t)
 	bare := &v1alpha1.DistLock{ObjectMeta: l.ObjectMeta, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(4)), LeaseDurationSeconds: 30}}
 	bare.Status = status(99, x("thief", 99))
-	if err := admin.Update(t.Context(), bare); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Update(t.Context(), bare))
 	var got v1alpha1.DistLock
-	if err := admin.Get(t.Context(), client.ObjectKeyFromObject(l), &got); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), &got))
 	if *got.Spec.Capacity != 4 || got.Status.FencingToken != 7 || len(got.Status.Holders) != 1 || got.Status.Holders[0].Owner != "a" {
 		t.Errorf("%+v", got.Status)
 	}
@@ -186,9 +177,7 @@ func TestSchema_SpecWriteKeepsHolders(t *testing.T) {
 func TestSchema_CreatedWithoutHolds(t *testing.T) {
 	l := &v1alpha1.DistLock{Status: status(99, x("thief", 99))}
 	l.Namespace, l.Name = "default", fmt.Sprintf("thief-%d", locks.Add(1))
-	if err := admin.Create(t.Context(), l); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Create(t.Context(), l))
 	if l.Status.FencingToken != 0 || len(l.Status.Holders) != 0 {
 		t.Errorf("%+v", l.Status)
 	}

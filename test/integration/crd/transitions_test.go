@@ -12,6 +12,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 func specOf(capacity, remember int32, slots ...string) v1alpha1.DistLockSpec {
@@ -48,9 +49,7 @@ func TestTransitions_APIServer(t *testing.T) {
 	for _, c := range table {
 		t.Run(c.name, func(t *testing.T) {
 			l, err := newLock(t.Context(), specOf(c.capacity, c.remember, c.slots...))
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			for _, st := range c.history {
 				if rules, err := write(t.Context(), l, st); err != nil || rules != nil {
 					t.Fatalf("the history is not legal: %v %q", err, rules)
@@ -58,9 +57,7 @@ func TestTransitions_APIServer(t *testing.T) {
 			}
 			if c.later != nil {
 				l.Spec.Capacity = c.later
-				if err := admin.Update(t.Context(), l); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, admin.Update(t.Context(), l))
 			}
 			var want []string
 			if c.want != nil {
@@ -92,13 +89,9 @@ var laws = []error{
 // The schema has no rules other than the invariants.
 func TestTransitions_SchemaHasNoOtherRules(t *testing.T) {
 	raw, err := os.ReadFile("../../../config/crd/bases/distlock.dev_distlocks.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	var crd apiextensionsv1.CustomResourceDefinition
-	if err := yaml.UnmarshalStrict(raw, &crd); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, yaml.UnmarshalStrict(raw, &crd))
 	got := rulesOf(*crd.Spec.Versions[0].Schema.OpenAPIV3Schema)
 	var want []string
 	for _, law := range laws {
@@ -133,9 +126,7 @@ func rulesOf(schema apiextensionsv1.JSONSchemaProps) (messages []string) {
 // Otherwise those who hold it would have no slot, or too many would hold it.
 func TestTransitions_HeldLockKeepsSlots(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if rules, err := write(t.Context(), l, knowing(status(7, s("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
@@ -148,9 +139,7 @@ func TestTransitions_HeldLockKeepsSlots(t *testing.T) {
 // Otherwise what is done now would not be remembered.
 func TestTransitions_HeldLockKeepsRemember(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if rules, err := write(t.Context(), l, knowing(status(7, x("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
@@ -171,9 +160,7 @@ func TestTransitions_HeldLockKeepsRemember(t *testing.T) {
 // Repeatedly renewing 256 holds stays within the API server's limits.
 func TestTransitions_RenewalCostWith256Holds_Slow(t *testing.T) {
 	l, err := newLock(t.Context(), v1alpha1.DistLockSpec{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	reversed := many(0, 256, 7, renewed(2))
 	slices.Reverse(reversed)
 	for i, c := range []struct {
@@ -191,9 +178,7 @@ func TestTransitions_RenewalCostWith256Holds_Slow(t *testing.T) {
 		{status(9, append(many(1, 256, 8), x("a", 9))...), protocol.ErrNotExclusive},
 	} {
 		rules, err := write(t.Context(), l, c.write)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		rules = slices.Compact(rules)
 		if c.want == nil && rules != nil || c.want != nil && !slices.Equal(rules, []string{c.want.Error()}) {
 			t.Errorf("write %d breaks %q, want %v", i+1, rules, c.want)
@@ -204,9 +189,7 @@ func TestTransitions_RenewalCostWith256Holds_Slow(t *testing.T) {
 // Otherwise two clusters could hold it.
 func TestTransitions_HeldLockKeepsHub(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 0))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	if rules, err := write(t.Context(), l, knowing(status(7, x("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}

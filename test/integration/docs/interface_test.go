@@ -14,6 +14,7 @@ import (
 
 	"github.com/distlock-dev/distlock/controllers"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const golden = "testdata/interface.golden"
@@ -37,9 +38,7 @@ func TestInterface_NamesAreStable(t *testing.T) {
 	pinned := matches(read(t, golden), `^.+$`, "$0")
 	if *update {
 		pinned = slices.Compact(slices.Sorted(slices.Values(append(pinned, current...))))
-		if err := os.WriteFile(golden, []byte(strings.Join(pinned, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.WriteFile(golden, []byte(strings.Join(pinned, "\n")+"\n"), 0o644))
 	}
 	for _, line := range pinned {
 		if !slices.Contains(current, line) {

@@ -1,6 +1,5 @@
-// Package docs checks the pages in docs/: every event and alert has its section, links lead
-// somewhere, and the commands do what the text around them says. It runs them on a real
-// control plane with the real controller.
+// Package docs checks that every event and alert is documented, that links resolve, and that documented commands work
+// on a real control plane.
 package docs
 
 import (
@@ -15,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-// patience is the longest time that a test waits for anything.
+// patience limits every wait.
 const patience = time.Minute
 
 var testEnv *env.Env

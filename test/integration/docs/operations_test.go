@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The documented steps release a stuck lock.
@@ -87,9 +88,7 @@ func TestOperations_RaiseAllTokens(t *testing.T) {
 		shell(t, ns, raise)
 		for _, name := range []string{"ledger", "reports"} {
 			l := &v1alpha1.DistLock{}
-			if err := testEnv.Client().Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, testEnv.Client().Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l))
 			if got := l.Status.FencingToken; got < before || got > time.Now().UnixMilli() {
 				t.Errorf("the token of %s is %d, and was raised after %d", name, got, before)
 			}
@@ -110,13 +109,10 @@ func untilNoOtherLocks(t *testing.T, ns string) {
 		err := testEnv.Client().List(ctx, locks)
 		return !slices.ContainsFunc(locks.Items, func(l v1alpha1.DistLock) bool { return l.Namespace != ns }), err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 }
 
-// The locks come from a cluster whose resourceVersions are nanoseconds. One of them was
-// granted for the first time after the backup, so the backup has none of its tokens.
+// The locks come from a cluster with nanosecond resourceVersions. One was first granted after the backup.
 func TestOperations_RaiseLargeTokens(t *testing.T) {
 	ns := namespace(t, lock, strings.ReplaceAll(lock, "ledger", "reports"))
 	t.Cleanup(func() { // how far other locks are raised depends on this one
@@ -130,9 +126,7 @@ func TestOperations_RaiseLargeTokens(t *testing.T) {
 	shell(t, ns, env.Commands(t, "docs/operations/backup.md", "raise"))
 	for _, name := range []string{"ledger", "reports"} {
 		l := &v1alpha1.DistLock{}
-		if err := testEnv.Client().Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, testEnv.Client().Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, l))
 		if got := l.Status.FencingToken; got < before || got > time.Now().UnixNano() {
 			t.Errorf("the token of %s is %d, and was raised after %d", name, got, before)
 		}

@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const operations = "docs/operations.md"
@@ -40,9 +41,7 @@ func TestRunbook_EveryAlert(t *testing.T) {
 			} `json:"groups"`
 		} `json:"spec"`
 	}
-	if err := yaml.Unmarshal([]byte(read(t, path(t, "config/prometheus/rules.yaml"))), &manifest); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, yaml.Unmarshal([]byte(read(t, path(t, "config/prometheus/rules.yaml"))), &manifest))
 	var alerts []string
 	for _, g := range manifest.Spec.Groups {
 		for _, r := range g.Rules {
@@ -132,9 +131,7 @@ func anchor(heading string) string {
 func pages(t *testing.T) []string {
 	t.Helper()
 	all, err := filepath.Glob(path(t, "docs/*/*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return append(all, path(t, operations), path(t, "README.md"), path(t, "CONTRIBUTING.md"), path(t, "CHANGELOG.md"), path(t, "SECURITY.md"))
 }
 
@@ -146,8 +143,6 @@ func path(t *testing.T, file string) string {
 func read(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return string(text)
 }

@@ -123,8 +123,7 @@ func TestRBAC_ExampleRoleListsByName(t *testing.T) {
 	}
 }
 
-// wantAccess asks the API server until it answers as wanted, because a role takes effect a
-// moment after it is stored.
+// wantAccess polls until the access review matches, because roles take effect asynchronously.
 func wantAccess(t *testing.T, ns, user string, want access) {
 	t.Helper()
 	review := &authorizationv1.SubjectAccessReview{}

@@ -8,14 +8,13 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // No controller runs, so every Job that is put behind its lock waits.
 func TestRecipes_JobsAreGated(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "recipes.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	manifests := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	if len(manifests) < 7 {
 		t.Fatalf("there are only %d recipes", len(manifests))

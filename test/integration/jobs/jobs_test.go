@@ -1,5 +1,4 @@
-// Package jobs tests what must work on every supported version of Kubernetes, with the
-// controller's own program. `make compat` runs it on each of them.
+// Package jobs tests the controller binary on every supported Kubernetes version. See `make compat`.
 package jobs
 
 import (
@@ -143,7 +142,7 @@ func TestJobs_VariablesForEachLockType(t *testing.T) {
 	}
 }
 
-// Somebody has applied config/default to an older Kubernetes, which refuses a part of it.
+// config/default was applied to an older Kubernetes, which rejects part of it.
 func TestInstall_WrongGateReported_Slow(t *testing.T) {
 	older, err := testEnv.NeedsWebhook()
 	fixture.Must(t, err)
@@ -159,8 +158,7 @@ func TestInstall_WrongGateReported_Slow(t *testing.T) {
 	})
 	fixture.Must(t, testEnv.Install(t.Context(), env.Root(t)))
 	fixture.Must(t, testEnv.AwaitGate(t.Context()))
-	// After the folder is applied again, the gate still works, because the manifests don't
-	// say which certificates to trust.
+	// The gate survives reapplying the manifests, because they contain no CA bundle.
 	fixture.Must(t, testEnv.Install(t.Context(), env.Root(t)))
 	jobOn(t, testEnv.Namespace(t), "job", "true")
 }
@@ -178,7 +176,7 @@ func TestController_LogsReadiness(t *testing.T) {
 	jobOn(t, testEnv.Namespace(t), "job", "true")
 }
 
-// If there is trouble with the controller, people want to pause their CronJobs.
+// CronJobs can be suspended while the controller is down.
 func TestCronJobs_SuspendWithoutController(t *testing.T) {
 	testEnv.RunController(t)
 	fixture.Must(t, testEnv.AwaitGate(t.Context()))

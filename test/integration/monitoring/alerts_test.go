@@ -59,8 +59,7 @@ func TestAlerts_FireOnlyWhenExpected_Slow(t *testing.T) {
 	}
 }
 
-// findPromtool returns the promtool in PATH, or the one that `make test-tools` has put into
-// bin/.
+// findPromtool returns promtool from the PATH or from bin/.
 func findPromtool(t *testing.T) string {
 	t.Helper()
 	path, err := exec.LookPath("promtool")

@@ -31,7 +31,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-// patience is the longest time that a test waits for anything: a start, RBAC, a new leader.
+// patience limits every wait.
 const patience = 2 * time.Minute
 
 // The leader's metrics are served to authorized clients.
@@ -171,8 +171,8 @@ func (m *manager) get(ctx context.Context, token string) (code int, body []byte,
 	return resp.StatusCode, body, err
 }
 
-// until scrapes until the metrics are as wanted. A refusal may only mean that the
-// permission has not taken effect yet.
+// until scrapes until the metrics satisfy a condition. It retries a denial, because permissions take effect
+// asynchronously.
 func (m *manager) until(t *testing.T, token, what string, wanted func(scrape) bool) scrape {
 	t.Helper()
 	var s scrape

@@ -12,11 +12,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// requests has what a user may ask for. It is the same for a Job, for a CronJob that is
-// annotated in its jobTemplate, and for a CronJob that is annotated in its own metadata. A
-// refusal must begin with the path of the field.
+// requests lists valid and invalid requests. Each is checked on a Job, and in both places on a CronJob. A rejection
+// must start with the field's path.
 var requests = []struct {
 	name  string
 	edits []edit
@@ -171,19 +171,15 @@ func TestCheckRequest_CronJobMetadata(t *testing.T) {
 // A CronJob is validated again when it changes.
 func TestCheckRequest_CronJobUpdate(t *testing.T) {
 	cron := newCronJob(newNamespace(t), locked)
-	if err := author.Create(t.Context(), cron); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), cron))
 	cron.Spec.JobTemplate.Annotations["distlock.dev/mode"] = "together"
 	expect(t, author.Update(t.Context(), cron), "spec.jobTemplate."+wrong("mode", "together", "must be Exclusive or Shared"))
 }
 
-// A CronJob may have had an annotation without a value for long. It must go on making Jobs.
+// A CronJob with an empty annotation must keep creating Jobs.
 func TestCheckRequest_ExistingEmptyAnnotation(t *testing.T) {
 	cron := newCronJob(newNamespace(t), annotate("b", ""))
-	if err := author.Create(t.Context(), cron); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), cron))
 	cron.Spec.JobTemplate.Annotations[v1alpha1.LockAnnotation] = "a"
 	expect(t, author.Update(t.Context(), cron, client.DryRunAll), "")
 	cron.Spec.JobTemplate.Annotations["c"] = ""

@@ -119,13 +119,9 @@ func TestReapply_CronJob(t *testing.T) {
 	var generations []int64
 	for range 3 {
 		o := &unstructured.Unstructured{}
-		if err := o.UnmarshalJSON([]byte(manifest)); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, o.UnmarshalJSON([]byte(manifest)))
 		o.SetNamespace(namespace)
-		if err := author.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("gitops")); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, author.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("gitops")))
 		jobs, _, _ := unstructured.NestedStringMap(o.Object, "spec", "jobTemplate", "spec", "template", "metadata", "annotations")
 		if jobs["cronjob.distlock.dev/lock"] != "a" {
 			t.Fatalf("the pod template's annotations are %v", jobs)
@@ -203,18 +199,14 @@ func TestCheckCronJobs_ReplaceRejected(t *testing.T) {
 	t.Run("a change to it later", func(t *testing.T) {
 		cron := newCronJob(newNamespace(t))
 		onCron(cron)
-		if err := author.Create(t.Context(), cron); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, author.Create(t.Context(), cron))
 		cron.Spec.ConcurrencyPolicy = batchv1.ReplaceConcurrent
 		expect(t, author.Update(t.Context(), cron), want)
 	})
 	t.Run("the annotation on a CronJob that has it", func(t *testing.T) {
 		cron := newCronJob(newNamespace(t))
 		cron.Spec.ConcurrencyPolicy = batchv1.ReplaceConcurrent
-		if err := author.Create(t.Context(), cron); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, author.Create(t.Context(), cron))
 		onCron(cron)
 		expect(t, author.Update(t.Context(), cron), want)
 	})
@@ -226,12 +218,8 @@ func TestCheckCronJobs_BeingDeleted(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	cron.Finalizers = []string{"example.com/hold"}
 	cron.Annotations = annotations{"distlock.dev/lock": "a"}
-	if err := author.Create(t.Context(), cron); err != nil {
-		t.Fatal(err)
-	}
-	if err := author.Delete(t.Context(), cron); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), cron))
+	fixture.Must(t, author.Delete(t.Context(), cron))
 	// This is invalid in two ways.
 	patch := `{"metadata": {"annotations": {"distlock.dev/unknown": ""}}, "spec": {"concurrencyPolicy": "Replace"}}`
 	if err := author.Patch(t.Context(), cron, client.RawPatch(types.MergePatchType, []byte(patch))); err != nil {
@@ -246,9 +234,7 @@ func TestCheckCronJobs_BeingDeleted(t *testing.T) {
 func TestGuardCronJobs_StatusWrite(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	cron.Annotations = annotations{"distlock.dev/lock": "a"}
-	if err := author.Create(t.Context(), cron); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), cron))
 	for _, r := range []struct{ name, patch, want string }{
 		{"taken off", `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, "metadata.annotations: the distlock.dev/ annotations cannot be changed through cronjobs/status"},
 		{"changed", `{"metadata": {"annotations": {"distlock.dev/lock": "b"}}}`, "metadata.annotations: the distlock.dev/ annotations cannot be changed through cronjobs/status"},

@@ -59,9 +59,7 @@ func TestGateJobs_Annotated(t *testing.T) {
 	} {
 		t.Run(r.name, func(t *testing.T) {
 			job := newJob("default", append(r.edits, locked)...)
-			if err := author.Create(t.Context(), job, client.DryRunAll); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 			if missing := gateMissing(job); missing != nil {
 				t.Errorf("lacks %s", strings.Join(missing, ", "))
 			}
@@ -75,9 +73,7 @@ func TestGateJobs_Annotated(t *testing.T) {
 // A Job without the annotation is unchanged.
 func TestGateJobs_NotAnnotated(t *testing.T) {
 	job := newJob("default", initContainer(corev1.EnvVar{Name: "A", Value: "a"}))
-	if err := author.Create(t.Context(), job, client.DryRunAll); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	want := newJob("default", initContainer(corev1.EnvVar{Name: "A", Value: "a"}))
 	if !equality.Semantic.DeepEqual(job.Labels, want.Labels) || len(job.Annotations)+len(job.Spec.Template.Annotations) != 0 {
 		t.Errorf("labels %v, annotations %v and %v", job.Labels, job.Annotations, job.Spec.Template.Annotations)
@@ -95,13 +91,9 @@ func TestGateJobs_NotAnnotated(t *testing.T) {
 func TestGateJobs_ExportedJob(t *testing.T) {
 	first := newJob(newNamespace(t), locked, mode("Shared"), permits("2"), initContainer(),
 		variables(corev1.EnvVar{Name: "A", Value: "$(DISTLOCK_NAME)"}))
-	if err := author.Create(t.Context(), first); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), first))
 	again := exported(first)
-	if err := author.Create(t.Context(), again, client.DryRunAll); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), again, client.DryRunAll))
 	if got, want := exported(again), exported(first); !equality.Semantic.DeepEqual(got, want) {
 		t.Errorf("created again as\n%+v\nwas\n%+v", got, want)
 	}
@@ -134,9 +126,7 @@ func TestGateJobs_HugeJob_Slow(t *testing.T) {
 		}
 	})
 	job := newJob("default", locked, huge)
-	if err := author.Create(t.Context(), job, client.DryRunAll); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if missing := gateMissing(job); missing != nil {
 		t.Errorf("lacks %s", strings.Join(missing, ", "))
 	}

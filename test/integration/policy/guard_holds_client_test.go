@@ -8,17 +8,11 @@ import (
 	"testing"
 
 	"k8s.io/client-go/rest"
-	"k8s.io/utils/clock"
-	ctrl "sigs.k8s.io/controller-runtime"
-	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/config"
-	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers"
-	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/fixture/inprocess"
 	locks "github.com/distlock-dev/distlock/lock"
 )
 
@@ -43,28 +37,10 @@ func startController(t *testing.T, namespace string) {
 	t.Helper()
 	account := rest.CopyConfig(adminConfig)
 	account.Impersonate.UserName = v1alpha1.ControllerUser
-	r := controllers.New(clock.RealClock{})
-	caches := r.CacheOptions()
-	caches.DefaultNamespaces = map[string]cache.Config{namespace: {}}
-	m, err := ctrl.NewManager(account, ctrl.Options{
-		Scheme: env.Scheme(), Cache: caches, Client: controllers.ClientOptions(),
-		Metrics: metricsserver.Options{BindAddress: "0"}, HealthProbeBindAddress: "0",
-		Controller: config.Controller{SkipNameValidation: new(true)},
-	})
-	fixture.Must(t, err)
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	fixture.Must(t, r.SetupWithManager(ctx, m))
-	ended := make(chan error, 1)
-	go func() { ended <- m.Start(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Errorf("the controller: %v", err)
-		}
-	})
+	inprocess.StartController(t, account, namespace)
 }
 
-// asked returns what a program got that asks for a lock in the background.
+// asked acquires a lock in the background, and returns the result.
 func asked(t *testing.T, p *locks.Client, name string, options ...locks.Option) <-chan *locks.Hold {
 	t.Helper()
 	got := make(chan *locks.Hold, 1)
@@ -80,12 +56,12 @@ func asked(t *testing.T, p *locks.Client, name string, options ...locks.Option) 
 	return got
 }
 
-// releaseNext waits for the hold of a program that was asked for it, and releases it.
+// releaseNext waits for a background acquisition, and releases its hold.
 func releaseNext(t *testing.T, got <-chan *locks.Hold) {
 	t.Helper()
 	h := <-got
 	if h == nil {
-		t.FailNow() // asked has said why
+		t.FailNow() // asked has reported the error
 	}
 	fixture.Must(t, h.Release(t.Context()))
 }
@@ -131,8 +107,7 @@ func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
 	fixture.Must(t, another.Release(t.Context()))
 }
 
-// refusals returns a channel that gets something when a write of a lock is refused to the
-// caller. Call it before program.
+// refusals returns a channel that receives each denied write of a lock. Call it before program.
 func (c *caller) refusals() <-chan struct{} {
 	refused := make(chan struct{}, 1)
 	c.config.Wrap(func(next http.RoundTripper) http.RoundTripper {
@@ -154,8 +129,8 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// A program may not end the hold of a dead one here. It goes on waiting, and the controller
-// ends it. Until then, the program takes what is free beside the dead holder.
+// A program may not expire a dead holder here, so it waits for the controller. Meanwhile it can use the remaining
+// capacity.
 func TestGuardHolds_ControllerExpiresDeadHolders_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, dead := newCaller(t, ns, "me", holder), newCaller(t, ns, "dead", holder)
@@ -181,8 +156,8 @@ func TestGuardHolds_ControllerExpiresDeadHolders_Slow(t *testing.T) {
 	releaseNext(t, waiting)
 }
 
-// Only the controller says which claims there are. So a program whose claim is not in the
-// queue yet does not take the lock by it.
+// Only the controller adds claims to the queue, so a program can't acquire the lock with a claim that is not queued
+// yet.
 func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)

@@ -15,8 +15,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// byHand is the name that kubectl patch gives itself. If others change the fields that
-// DistLock owns, these are put back, and nothing is refused: see reapply_test.go.
+// byHand is the field manager of kubectl patch. Changes by other managers are reverted instead of rejected: see
+// reapply_test.go.
 const byHand = client.FieldOwner("kubectl-patch")
 
 // change is a merge patch of a Job, or of its status subresource, by hand.
@@ -48,8 +48,7 @@ const (
 	replacement  = "spec.podReplacementPolicy: must remain Failed"
 )
 
-// guarded has changes that are refused for a Job that waits, and for one that runs. Faults
-// 7 and 33.
+// guarded lists the changes that are rejected for both a waiting and a running Job.
 var guarded = []change{
 	{"its lock is taken off", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
 	{"its lock is taken off through its status", true, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
@@ -131,9 +130,7 @@ func TestGuardJobs_TwoStepResume(t *testing.T) {
 	} {
 		expect(t, author.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(step.patch)), byHand), step.want)
 	}
-	if err := author.Get(t.Context(), client.ObjectKeyFromObject(job), job); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Get(t.Context(), client.ObjectKeyFromObject(job), job))
 	if missing := gateMissing(job); missing != nil {
 		t.Errorf("lacks %v", missing)
 	}
@@ -145,9 +142,7 @@ func TestGuardJobs_TwoStepResume(t *testing.T) {
 // Only the controller can put a Job behind a lock later.
 func TestGuardJobs_AnnotationOnlyAtCreation(t *testing.T) {
 	job := newJob(newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) }))
-	if err := author.Create(t.Context(), job); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), job))
 	for _, c := range []change{
 		{"the annotation is added", false, `{"metadata": {"annotations": {"distlock.dev/lock": "nightly"}}}`, "metadata.annotations[distlock.dev/lock]: " + onlyAtBirth},
 		{"the label is added", false, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]: " + onlyAtBirth},
@@ -167,9 +162,7 @@ func TestGuardJobs_AnnotationOnlyAtCreation(t *testing.T) {
 // its lock.
 func TestGuardJobs_BeforeAdoption(t *testing.T) {
 	job := newJob(newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) }))
-	if err := author.Create(t.Context(), job); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), job))
 	annotation := client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"distlock.dev/lock": "nightly"}}}`))
 	fixture.Must(t, author.Status().Patch(t.Context(), job, annotation)) // no policy sees this write
 	for _, c := range []change{
@@ -236,21 +229,16 @@ func TestGuardJobs_FinishedJobExempt(t *testing.T) {
 func TestGuardJobs_CompleteConditionFalse(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	said := `{"status": {"conditions": [{"type": "Complete", "status": "False"}, {"type": "Failed", "status": "Unknown"}]}}`
-	if err := author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(said))); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(said))))
 	change{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsOur}.try(t, author, job)
 }
 
-// A finished Job is not guarded. Somebody who can write jobs/status can mark a waiting Job
-// as complete. That is safe: the API server doesn't let anybody undo it, and the Job
-// controller doesn't start the Job.
+// A finished Job is not guarded. Marking a waiting Job as complete is safe, because it is irreversible and the Job
+// never starts.
 func TestGuardJobs_ForgedCompletionNeverRuns(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	called := `{"status": {"conditions": [{"type": "Complete", "status": "True"}, {"type": "SuccessCriteriaMet", "status": "True"}], "startTime": "2026-01-01T00:00:00Z", "completionTime": "2026-01-01T00:00:00Z"}}`
-	if err := author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(called))); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(called))))
 	patchAs(t, author, job, `{"metadata": {"annotations": {"distlock.dev/lock": null}, "labels": {"distlock.dev/gated": null}}, "spec": {"suspend": false}}`)
 	for _, back := range []string{
 		`{"status": {"conditions": null, "startTime": null, "completionTime": null}}`,
@@ -271,9 +259,7 @@ func TestGuardJobs_ForgedCompletionNeverRuns(t *testing.T) {
 func waitingJob(t *testing.T, namespace string, edits ...edit) *batchv1.Job {
 	t.Helper()
 	job := newJob(namespace, append(edits, locked)...)
-	if err := author.Create(t.Context(), job); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), job))
 	return job
 }
 
@@ -312,17 +298,13 @@ func awaitJob(t *testing.T, job *batchv1.Job, what string, is func() bool) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 }
 
 func podsOf(t *testing.T, job *batchv1.Job) []corev1.Pod {
 	t.Helper()
 	pods, err := listPods(t.Context(), job)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return pods
 }
 
@@ -334,7 +316,5 @@ func listPods(ctx context.Context, job *batchv1.Job) ([]corev1.Pod, error) {
 
 func patchAs(t *testing.T, as client.Client, o client.Object, patch string) {
 	t.Helper()
-	if err := as.Patch(t.Context(), o, client.RawPatch(types.MergePatchType, []byte(patch))); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, as.Patch(t.Context(), o, client.RawPatch(types.MergePatchType, []byte(patch))))
 }

@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 const heldBy = "status.holders: held by "
@@ -32,9 +33,7 @@ func TestGuardLocks_HeldLock(t *testing.T) {
 	}
 
 	lock.Status.Holders = nil
-	if err := admin.Status().Update(t.Context(), lock); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 	expect(t, author.Delete(t.Context(), lock), "")
 }
 
@@ -42,9 +41,7 @@ func TestGuardLocks_HeldLock(t *testing.T) {
 func TestGuardLocks_ForceReplace(t *testing.T) {
 	lock := heldLock(t, newNamespace(t), "job/nightly/1")
 	manifest := filepath.Join(t.TempDir(), "lock.yaml")
-	if err := os.WriteFile(manifest, []byte("---\n{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: "+lock.Name+"}}"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.WriteFile(manifest, []byte("---\n{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: "+lock.Name+"}}"), 0o600))
 	_, err := controlPlane.Kubectl(t.Context(), "replace", "--force", "--namespace", lock.Namespace, "-f", manifest)
 	expect(t, err, heldBy+"job/nightly/1")
 	again := newLock(lock.Namespace, lock.Name)
@@ -63,9 +60,7 @@ func TestGuardLocks_MessageNamesOneHolder(t *testing.T) {
 func TestGuardLocks_FreeLock(t *testing.T) {
 	namespace := newNamespace(t)
 	for _, name := range []string{"a", "b"} {
-		if err := author.Create(t.Context(), newLock(namespace, name)); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, author.Create(t.Context(), newLock(namespace, name)))
 	}
 	expect(t, author.Delete(t.Context(), newLock(namespace, "a")), "")
 	expect(t, author.DeleteAllOf(t.Context(), &v1alpha1.DistLock{}, client.InNamespace(namespace)), "")
@@ -81,9 +76,7 @@ func TestGuardLocks_NamespaceDeletion(t *testing.T) {
 	}))
 	waitingJob(t, namespace)
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}
-	if err := author.Delete(t.Context(), ns); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Delete(t.Context(), ns))
 	err := eventually(t.Context(), func(ctx context.Context) error {
 		err := admin.Get(ctx, client.ObjectKeyFromObject(ns), ns)
 		switch {
@@ -117,8 +110,6 @@ func heldLock(t *testing.T, namespace string, owners ...string) *v1alpha1.DistLo
 			Owner: o, Mode: v1alpha1.Shared, Permits: 1, FencingToken: 1, AcquireTime: now, RenewTime: now,
 		})
 	}
-	if err := errors.Join(err, admin.Status().Update(t.Context(), lock)); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, errors.Join(err, admin.Status().Update(t.Context(), lock)))
 	return lock
 }

@@ -40,9 +40,7 @@ func TestGuardPods_GatedPods(t *testing.T) {
 // A pod cannot be made part of a gated Job later.
 func TestGuardPods_CannotBecomeGated(t *testing.T) {
 	pod := newPod(newNamespace(t))
-	if err := author.Create(t.Context(), pod); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), pod))
 	for _, c := range []change{
 		{"the label is added", false, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]"},
 		{"the label is added through its status", true, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]"},

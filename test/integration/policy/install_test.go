@@ -24,8 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// byWebhook: Kubernetes has no mutating policies, so the controller serves the gate as a
-// webhook.
+// byWebhook is true if Kubernetes has no mutating policies.
 var byWebhook bool
 
 const (
@@ -33,9 +32,8 @@ const (
 	crdFolder    = "../../../config/crd/bases"
 )
 
-// install applies the policies in the worst order: the last of the kustomization first,
-// each binding before its policy, and the CRDs at the end. If the gate is a webhook, its
-// configuration comes before all others. install returns when everything is in effect.
+// install applies the manifests in the worst order: reversed, each binding before its policy, any webhook first and
+// the CRDs last. It returns when they are in effect.
 func install(ctx context.Context) error {
 	var err error
 	if byWebhook, err = controlPlane.NeedsWebhook(); err != nil {
@@ -119,13 +117,9 @@ func manifests(file string) ([]*unstructured.Unstructured, error) {
 // The kustomization lists every policy file.
 func TestInstall_KustomizationListsEveryFile(t *testing.T) {
 	listed, err := policyFiles()
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	found, err := filepath.Glob(filepath.Join(policyFolder, "*.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	for _, f := range found {
 		if filepath.Base(f) != "kustomization.yaml" && !slices.Contains(listed, f) {
 			t.Errorf("%s is not in the kustomization", f)
@@ -133,8 +127,7 @@ func TestInstall_KustomizationListsEveryFile(t *testing.T) {
 	}
 }
 
-// harmless has the policies that guard nothing. If one of them is missing, another one
-// refuses the same, or it makes no difference.
+// harmless lists the policies whose absence another policy covers, or that guard nothing.
 var harmless = []string{"distlock-keep-jobs", "distlock-warn-jobs", "distlock-warn-workloads", "distlock-gate-job-status", "distlock-gate-pod-status", "distlock-gate-late-jobs", "distlock-guard-bindings"}
 
 func failurePolicyOf(policy string) admissionregistrationv1.FailurePolicyType {

@@ -24,9 +24,7 @@ func TestGatedJob_CompletesWithToken(t *testing.T) {
 	const name, container = "nightly", "main"
 	job := newJob(newNamespace(t), locked, command("sh", "-c", `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN $MINE"`),
 		variables(corev1.EnvVar{Name: "MINE", Value: "$(DISTLOCK_FENCING_TOKEN)"}))
-	if err := author.Create(t.Context(), job); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, author.Create(t.Context(), job))
 	awaitJob(t, job, "is suspended", func() bool { return isTrue(job, batchv1.JobSuspended) })
 	if pods := podsOf(t, job); len(pods) != 0 {
 		t.Fatalf("%d pods before the grant", len(pods))
@@ -61,9 +59,7 @@ func TestGatedJob_GarbageCollected(t *testing.T) {
 	for _, policy := range []metav1.DeletionPropagation{metav1.DeletePropagationForeground, metav1.DeletePropagationBackground} {
 		t.Run(string(policy), func(t *testing.T) {
 			job := runningJob(t, newNamespace(t))
-			if err := author.Delete(t.Context(), job, client.PropagationPolicy(policy)); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, author.Delete(t.Context(), job, client.PropagationPolicy(policy)))
 			err := eventually(t.Context(), func(ctx context.Context) error {
 				if err := admin.Get(ctx, client.ObjectKeyFromObject(job), job); !apierrors.IsNotFound(err) {
 					return cmp.Or(err, errors.New("the Job is still there"))

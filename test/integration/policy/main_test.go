@@ -1,8 +1,7 @@
 // Package policy tests config/policy: the real manifests in a real API server. The test's
 // user has all permissions, but the policies make no exception for this user.
 //
-// Most rows create or change something as a dry run. This runs all admission plugins, and
-// stores nothing.
+// Most rows use a dry run, which runs all admission plugins.
 package policy
 
 import (
@@ -24,13 +23,13 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
 const (
 	authorUser = "ada"
-	// patience is the longest time that a test waits for anything: for a policy to take
-	// effect, or for a controller of the control plane.
+	// patience limits every wait.
 	patience = time.Minute
 )
 
@@ -95,8 +94,7 @@ func clientWith(as rest.ImpersonationConfig, warnings rest.WarningHandlerWithCon
 	return client.New(cfg, client.Options{Scheme: env.Scheme()})
 }
 
-// grantEverything makes users cluster administrators, so that RBAC refuses nothing before
-// the policies see it.
+// grantEverything makes users cluster administrators, so that only the policies can reject their requests.
 func grantEverything(ctx context.Context, users ...string) error {
 	binding := &rbacv1.ClusterRoleBinding{
 		RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "cluster-admin"},
@@ -128,8 +126,6 @@ func newNamespace(t *testing.T) string {
 	t.Helper()
 	ns := &corev1.Namespace{}
 	ns.GenerateName = "policy-"
-	if err := admin.Create(t.Context(), ns); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Create(t.Context(), ns))
 	return ns.Name
 }

@@ -78,8 +78,7 @@ func spec(change func(*batchv1.JobSpec)) edit {
 	return func(t *batchv1.JobTemplateSpec) { change(&t.Spec) }
 }
 
-// expect checks that err is a refusal that contains want or, if want is empty, that it is
-// nil.
+// expect checks that err contains want, or is nil if want is empty.
 func expect(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {

@@ -29,8 +29,7 @@ import (
 // sabotageLabel is a label of a Job or CronJob. It says what the webhook does to it.
 const sabotageLabel = "example.com/sabotage"
 
-// sabotages has changes that others may make after the gate, and the refusal that each must
-// cause.
+// sabotages lists mutations that may follow the gate, and the rejection that each must cause.
 var sabotages = map[string]struct {
 	job  func(*batchv1.Job)
 	want string
@@ -139,14 +138,10 @@ func startPolicy(t *testing.T, name, mutation, reinvocation string) {
 {apiVersion: admissionregistration.k8s.io/v1, kind: MutatingAdmissionPolicyBinding, metadata: {name: %[1]s}, spec: {policyName: %[1]s}}`
 	for m := range strings.SplitSeq(fmt.Sprintf(manifests, name, reinvocation, mutation), "---") {
 		o := &unstructured.Unstructured{}
-		if err := yaml.Unmarshal([]byte(m), o); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, yaml.Unmarshal([]byte(m), o))
 		create(t, o)
 	}
-	if err := controlPlane.AwaitPolicies(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, controlPlane.AwaitPolicies(t.Context()))
 }
 
 // startWebhook serves a mutating webhook for objects with sabotageLabel, and returns when
@@ -183,16 +178,12 @@ func startWebhook(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 }
 
 func create(t *testing.T, o client.Object) {
 	t.Helper()
-	if err := admin.Create(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Create(t.Context(), o))
 	t.Cleanup(func() {
 		if err := admin.Delete(context.WithoutCancel(t.Context()), o); err != nil {
 			t.Error(err)

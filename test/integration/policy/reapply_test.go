@@ -93,13 +93,9 @@ type applier struct {
 func newApplier(t *testing.T, manifest string) applier {
 	t.Helper()
 	folder, err := assets.Find(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	a := applier{namespace: newNamespace(t), file: filepath.Join(t.TempDir(), "job.yaml"), binary: filepath.Join(folder, "kubectl")}
-	if err := os.WriteFile(a.file, []byte(manifest), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.WriteFile(a.file, []byte(manifest), 0o600))
 	return a
 }
 
@@ -121,14 +117,12 @@ func (a applier) kubectl(t *testing.T, args ...string) string {
 func (a applier) job(t *testing.T) *batchv1.Job {
 	t.Helper()
 	job := &batchv1.Job{}
-	if err := admin.Get(t.Context(), client.ObjectKey{Namespace: a.namespace, Name: "again"}, job); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: a.namespace, Name: "again"}, job))
 	return job
 }
 
-// again applies the file in every way, twice, and checks that nothing changes. The Job controller must have nothing
-// left to write: kubectl diff would show that, too.
+// again applies the file twice in every way, and checks that nothing changes. The Job controller must be idle, or
+// kubectl diff would show its writes.
 func (a applier) again(t *testing.T, phase string, suspended bool) {
 	t.Helper()
 	before := a.job(t)
@@ -146,18 +140,14 @@ func (a applier) again(t *testing.T, phase string, suspended bool) {
 	}
 }
 
-// This is a program, or a tool with a button, that doesn't say its name.
+// A client without a field manager.
 func TestWarnJobs_ResumeAttempt(t *testing.T) {
 	said := &warnings{}
 	somebody, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, said)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	job := waitingJob(t, newNamespace(t))
 	start := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"suspend": false}}`))
-	if err := somebody.Patch(t.Context(), job, start); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, somebody.Patch(t.Context(), job, start))
 	if !*job.Spec.Suspend || !strings.Contains(strings.Join(said.all(), ""), "is waiting for DistLock nightly") {
 		t.Errorf("suspend is %v, and it was said: %q", *job.Spec.Suspend, said.all())
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// patience is the longest time that a test waits for anything.
+// patience limits every wait.
 const patience = 2 * time.Minute
 
 var (

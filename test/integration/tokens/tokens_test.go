@@ -117,8 +117,7 @@ func TestLargeToken_FenceRejectsPredecessor(t *testing.T) {
 	fixture.Must(t, write(h.Token()+1))
 }
 
-// An old version of DistLock doesn't know tokens above 2^53. So it releases the lock, and
-// grants it to nobody.
+// An old version can't handle tokens above 2^53, so it releases the lock without granting it.
 func TestLargeToken_OlderClientReleases(t *testing.T) {
 	testEnv.RunController(t)
 	ns := ledgerIn(t)
@@ -166,8 +165,8 @@ func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 	fixture.Must(t, tryUntil(t, other, func(err error) bool { return err == nil }))
 }
 
-// tryUntil takes and releases the lock reports until the result is as wanted. A changed
-// schema takes effect a moment after it is stored.
+// tryUntil acquires and releases the lock "reports" until the result matches, because schema changes take effect
+// asynchronously.
 func tryUntil(t *testing.T, c *lock.Client, wanted func(error) bool) (last error) {
 	t.Helper()
 	if err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {

@@ -3,6 +3,8 @@ package cli
 import (
 	"bytes"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The progress line is truncated to the terminal's width.
@@ -21,9 +23,7 @@ func TestProgress_MessageReplacesLine(t *testing.T) {
 	m.Show("waiting")
 	m.Show("waiting")
 	_, err := m.Write([]byte("Warning: deprecated\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	m.Show("")
 	if want := "\r\x1b[Jwaiting\r\r\x1b[JWarning: deprecated\n"; screen.String() != want {
 		t.Errorf("writes %q, want %q", screen.String(), want)

@@ -5,15 +5,15 @@ import (
 	"path/filepath"
 	"reflect"
 	"testing"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // A process's log is parsed into its waits and holds.
 func TestTurns_ParsedFromLog(t *testing.T) {
 	dir := t.TempDir()
 	r, err := NewRecorder(dir, "a")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	for _, e := range []Event{
 		{At: 1, Turn: 1, What: Asks, Lock: "x", Permits: 2},
 		{At: 2, Turn: 1, What: Refused, Why: "held"},
@@ -39,9 +39,7 @@ func TestTurns_ParsedFromLog(t *testing.T) {
 		r.Note(e)
 	}
 	got, err := Read(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	want := []*Turn{
 		{Process: "a-1", Lock: "x", Permits: 2, Asked: 1, Refused: 2},
 		{Process: "a-1", Lock: "y", Asked: 3, Granted: 4, Token: 7, Slots: []string{"red", "blue"}, Until: 9, Given: 12, Gone: 13, Writes: []Write{
@@ -64,9 +62,7 @@ func TestTurns_OnlyLastLineMayBeTruncated(t *testing.T) {
 		"{\"turn\":1,\"what\":\"asks\"}\n{\"turn\n{\"turn\":1,\"what\":\"refused\"}\n": false,
 	} {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, "a-1.jsonl"), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.WriteFile(filepath.Join(dir, "a-1.jsonl"), []byte(text), 0o600))
 		if _, err := Read(dir); (err == nil) != fine {
 			t.Errorf("%q: %v", text, err)
 		}
