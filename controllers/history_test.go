@@ -62,7 +62,7 @@ func TestHistory_RecordedAndDeletedWithLock(t *testing.T) {
 	ns := namespace(t)
 	i := startLeader(t, ns)
 	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	a, pod, b := twoJobs(t, ns)
+	_, pod, b := twoJobs(t, ns)
 	setPhase(t, pod, corev1.PodSucceeded)
 	setPhase(t, podOf(t, b), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")

@@ -125,7 +125,7 @@ func TestStaleCache_HolderClaimMissing(t *testing.T) {
 func TestNamespace_Deleted(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
-	a, pod, b := twoJobs(t, ns)
+	_, pod, b := twoJobs(t, ns)
 	lockIn(t, ns, "service", v1alpha1.DistLockSpec{})
 	untilClaim(t, claimOn(t, ns, "holder", "service", nil), v1alpha1.ReasonGranted)
 	untilClaim(t, claimOn(t, ns, "waiter", "service", nil), v1alpha1.ReasonWaiting)

@@ -74,17 +74,8 @@ func lockIn(t *testing.T, ns, name string, spec v1alpha1.DistLockSpec) *v1alpha1
 // jobOn creates a Job that names a lock; "" stands for none.
 func jobOn(t *testing.T, ns, name, lock string, change ...func(*batchv1.Job)) *batchv1.Job {
 	t.Helper()
-	j := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			SchedulerName: scheduler,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work"}},
-		}}},
-	}
-	if lock != "" {
-		j.Annotations = map[string]string{v1alpha1.LockAnnotation: lock}
-	}
+	j := fixture.Job(ns, name, lock)
+	j.Spec.Template.Spec.SchedulerName = scheduler
 	for _, f := range change {
 		f(j)
 	}

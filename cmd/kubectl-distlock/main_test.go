@@ -15,7 +15,6 @@ import (
 
 	"github.com/go-logr/logr"
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -166,13 +165,8 @@ func claimOn(t *testing.T, ns, name, lock string, change ...func(*v1alpha1.LockC
 // jobOn creates a Job behind a lock, whose pod runs a shell script.
 func jobOn(t *testing.T, ns, name, lock, script string, grace int64, change ...func(*batchv1.Job)) *batchv1.Job {
 	t.Helper()
-	j := &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: lock}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: &grace,
-			Containers: []corev1.Container{{Name: "main", Image: "example.com/work", Command: []string{"sh", "-c", script}}},
-		}}},
-	}
+	j := fixture.Job(ns, name, lock, "sh", "-c", script)
+	j.Spec.Template.Spec.TerminationGracePeriodSeconds = &grace
 	for _, f := range change {
 		f(j)
 	}

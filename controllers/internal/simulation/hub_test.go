@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"context"
 	"fmt"
 	"reflect"
 	"strings"
@@ -226,5 +227,39 @@ func TestHub_DuplicateClaimForFinishedWork(t *testing.T) {
 		w.runFor(time.Minute)
 		duplicate.Status, duplicate.Annotations[v1alpha1.DoneAnnotation] = v1alpha1.LockClaimStatus{}, "true"
 		must(w.hub.create("late", duplicate))
+	})
+}
+
+// unreadable fails each read of the objects with one name.
+type unreadable struct {
+	client.Client
+	name string
+}
+
+func (u unreadable) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+	if key.Name == u.name {
+		return errConnection
+	}
+	return u.Client.Get(ctx, key, o, opts...)
+}
+
+// A holder's hub claim is renewed although every reconcile fails to read a waiter.
+func TestHub_RenewalWhileWaiterIsUnreadable(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.withHubLock(spec{})
+		w.local.editSpec("a", func(s *spec) { s.Hub.LostAfterSeconds = new(int32(60)) })
+		w.local.start(request{kind: job, locks: "a", duration: 30 * time.Minute})
+		remote := w.hub.submit(request{kind: claim, locks: "a"})
+		waiter := w.local.submit(request{kind: job, locks: "a"})
+		w.runFor(time.Second)
+		for _, r := range w.local.replicas {
+			r.engine.Client = unreadable{r.engine.Client, waiter.object.GetName()}
+		}
+		if w.runUntil(20*time.Minute, remote.started) {
+			w.failf("the hub has granted the lock while the holder is running")
+		}
+		for _, r := range w.local.replicas {
+			r.engine.Client = r.engine.Client.(unreadable).Client
+		}
 	})
 }

@@ -105,13 +105,7 @@ func claimOn(t *testing.T, ns, name, lock string) *v1alpha1.LockClaim {
 
 func jobOn(t *testing.T, ns, name string) {
 	t.Helper()
-	create(t, &batchv1.Job{
-		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "job"}},
-		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work"}},
-		}}},
-	})
+	create(t, fixture.Job(ns, name, "job"))
 }
 
 // takeLeased acquires a leased hold.

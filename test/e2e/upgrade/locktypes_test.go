@@ -221,14 +221,7 @@ func (s *stage) stored(t *testing.T) map[string][]any {
 // until reads an object until a condition on it holds.
 func (s *stage) until(t *testing.T, o client.Object, condition func() bool) {
 	t.Helper()
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
-		err := s.admin.Get(ctx, client.ObjectKeyFromObject(o), o)
-		return err == nil && condition(), client.IgnoreNotFound(err)
-	})
-	if err != nil {
-		o.SetManagedFields(nil)
-		t.Fatalf("waiting for %s: %v; last seen: %+v", o.GetName(), err, o)
-	}
+	fixture.Await(t, s.admin, patience, o, "as expected", func(client.Object) bool { return condition() })
 }
 
 // tokenOf returns a Job's fencing token, or 0 before its first grant.

@@ -1,4 +1,4 @@
-package sweep
+package adoption
 
 import (
 	"context"

@@ -1,6 +1,6 @@
-// Package sweep deletes DistLock's policies and CRDs while a controller runs, and installs
+// Package adoption deletes DistLock's policies and CRDs while a controller runs, and installs
 // them again.
-package sweep
+package adoption
 
 import (
 	"context"
@@ -116,14 +116,7 @@ func (s stage) create(o client.Object) {
 // until reads an object again and again until it is as wanted.
 func until[T client.Object](s stage, o T, what string, wanted func(T) bool) T {
 	s.t.Helper()
-	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
-		err := s.Client().Get(ctx, client.ObjectKeyFromObject(o), o)
-		return err == nil && wanted(o), client.IgnoreNotFound(err)
-	})
-	if err != nil {
-		s.t.Fatalf("%T %s: never %s: %v; last seen as %+v", o, o.GetName(), what, err, o)
-	}
-	return o
+	return fixture.Await(s.t, s.Client(), patience, o, what, wanted)
 }
 
 func (s stage) job(name, what string, wanted func(*batchv1.Job) bool) *batchv1.Job {
