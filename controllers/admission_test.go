@@ -25,27 +25,27 @@ func TestJobStart_RejectedByAnotherPolicy(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
-	refuseJobUpdates(t, ns, "jobs")
+	rejectJobUpdates(t, ns, "jobs")
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	j := jobOn(t, ns, "a", "nightly")
 	untilLock(t, ns, "nightly", "held", heldBy(j))
 	untilEvent(t, ns, "JobUpdateRefused")
-	if n, ok := c.figure(t, "distlock_refused_job_updates_total", nil); !ok || n < 1 {
+	if n, ok := c.metricValue(t, "distlock_refused_job_updates_total", nil); !ok || n < 1 {
 		t.Errorf("%v refusals are counted", n)
 	}
 	fixture.Must(t, admin.Delete(t.Context(), &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
 	untilStarted(t, ns, "a")
 }
 
-// refuseJobUpdates creates a third-party policy that rejects updates of jobs or jobs/status with the reason Invalid.
-func refuseJobUpdates(t *testing.T, ns, resource string) {
+// rejectJobUpdates creates a third-party policy that rejects updates of jobs or jobs/status with the reason Invalid.
+func rejectJobUpdates(t *testing.T, ns, resource string) {
 	t.Helper()
-	refuseUpdates(t, jobOn(t, ns, "probe", ""), batchv1.GroupName, resource)
+	rejectUpdates(t, jobOn(t, ns, "probe", ""), batchv1.GroupName, resource)
 }
 
-// refuseUpdates installs a policy that rejects the updates of a resource in the probe's namespace, until
+// rejectUpdates installs a policy that rejects the updates of a resource in the probe's namespace, until
 // the returned function is called.
-func refuseUpdates(t *testing.T, probe client.Object, group, resource string) (allow func()) {
+func rejectUpdates(t *testing.T, probe client.Object, group, resource string) (allow func()) {
 	t.Helper()
 	ns := probe.GetNamespace()
 	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{
@@ -73,7 +73,7 @@ func refuseUpdates(t *testing.T, probe client.Object, group, resource string) (a
 		fixture.Must(t, admin.Create(t.Context(), o))
 		t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), o) })
 	}
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		var err error
 		if _, status := strings.CutSuffix(resource, "/status"); status {
 			err = admin.Status().Patch(ctx, probe, client.RawPatch(types.MergePatchType, []byte(`{"status":{"ready":0}}`)), client.DryRunAll)

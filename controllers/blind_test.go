@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// blindTo makes a controller whose caches lack some objects, as if these had not arrived
+// hideFromCache makes a controller whose caches lack some objects, as if these had not arrived
 // yet. hidden has their names, by resource. The controller can still read them by name.
-func blindTo(hidden map[string]string) func(*settings) {
+func hideFromCache(hidden map[string]string) func(*settings) {
 	return func(s *settings) { s.hidden = hidden }
 }
 

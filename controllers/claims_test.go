@@ -53,7 +53,7 @@ func TestClaim_HoldLost(t *testing.T) {
 	ns := servedLock(t, "nightly")
 	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonGranted)
 	h := &holder{ns: ns, lock: "nightly", lease: 3600}
-	h.takeByForce(t) // an administrator removes the hold
+	h.removeHold(t) // an administrator removes the hold
 	untilClaim(t, claim, v1alpha1.ReasonLost)
 }
 
@@ -64,7 +64,7 @@ func TestClaim_DeletedWhenLeaseExpires(t *testing.T) {
 	startController(t, ns)
 	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	claim := claimOn(t, ns, "killed", "nightly", new(int32(3)))
-	held := onceLock(t, lock, heldByClaim(claim))
+	held := firstLockVersion(t, lock, heldByClaim(claim))
 	eventsSince(t, claim, &v1alpha1.LockClaimList{}, func(e watch.Event) bool { return e.Type == watch.Deleted })
 	l := untilFree(t, ns, "nightly")
 	if l.Status.FencingToken != held.Status.FencingToken {
@@ -93,11 +93,11 @@ func TestClaim_DeletedIfLeftAfterRelease(t *testing.T) {
 	startController(t, ns, readsClock(clk))
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	claim := releasedClaim(t, ns)
-	look(t, ns, "nightly")
+	reconcileAndGet(t, ns, "nightly")
 	// The holder has some time to delete the claim itself.
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
 	clk.step(time.Minute)
-	look(t, ns, "nightly")
+	reconcileAndGet(t, ns, "nightly")
 	eventsSince(t, claim, &v1alpha1.LockClaimList{}, func(e watch.Event) bool { return e.Type == watch.Deleted }, client.MatchingFields{"metadata.name": claim.Name})
 }
 

@@ -61,7 +61,7 @@ func TestClock_ControllerJumps_Slow(t *testing.T) {
 			startController(t, ns, func(s *settings) { s.clock = c })
 			lock := lockIn(t, ns, "service", v1alpha1.DistLockSpec{LockDelaySeconds: 3})
 			holder := &holder{ns: ns, lock: "service", lease: 4}
-			holder.takeByForce(t)
+			holder.removeHold(t)
 			next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
 
 			c.goOn()
@@ -70,7 +70,7 @@ func TestClock_ControllerJumps_Slow(t *testing.T) {
 			begun := time.Now()
 			holder.renewTimes(t, 1) // its last renewal; the controller has seen it when this returns
 			c.seconds.Add(hour)
-			onceLock(t, lock, isClosed) // after the expiry
+			firstLockVersion(t, lock, inCooldown) // after the expiry
 			c.seconds.Add(hour)
 			untilClaim(t, next, v1alpha1.ReasonGranted)
 			inTime(t, time.Since(begun), expiresAfter(4)+3*time.Second)
@@ -113,7 +113,7 @@ func TestCooldown_SkewedSchedulersRunOnce_Slow(t *testing.T) {
 		clk.stop() // the late one comes before the lock is open again
 		var results []error
 		for _, scheduler := range order {
-			results = append(results, runAtOnce(t, ns, "tick", scheduler))
+			results = append(results, acquireAndRelease(t, ns, "tick", scheduler))
 		}
 		clk.goOn()
 		if results[0] != nil || !errors.Is(results[1], protocol.ErrCooldown) {
@@ -136,7 +136,7 @@ func TestCooldown_SpacesShortJobs_Slow(t *testing.T) {
 	begun := time.Now()
 	east, west := jobOn(t, ns, "east", "nightly"), jobOn(t, ns, "west", "nightly")
 	setPhase(t, running(t, east), corev1.PodSucceeded)
-	untilLock(t, ns, "nightly", "closed", isClosed)
+	untilLock(t, ns, "nightly", "closed", inCooldown)
 	clk.goOn()
 	untilStarted(t, ns, west.Name)
 	if d := time.Since(begun); d < minHold*time.Second {
@@ -144,8 +144,8 @@ func TestCooldown_SpacesShortJobs_Slow(t *testing.T) {
 	}
 }
 
-// runAtOnce acquires and releases a lock, which must be free.
-func runAtOnce(t *testing.T, ns, lock, owner string) error {
+// acquireAndRelease acquires and releases a lock, which must be free.
+func acquireAndRelease(t *testing.T, ns, lock, owner string) error {
 	t.Helper()
 	h := &holder{ns: ns, lock: lock, owner: owner}
 	err := h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
@@ -169,7 +169,7 @@ func TestRunOnce_AlreadyDoneWithSkewedClock(t *testing.T) {
 	c.seconds.Store(3600)
 	startController(t, ns, func(s *settings) { s.clock = c })
 	lockIn(t, ns, "migrations", v1alpha1.DistLockSpec{Remember: 10})
-	once := asks(v1alpha1.OnceAnnotation, "schema-42")
+	once := withRequest(v1alpha1.OnceAnnotation, "schema-42")
 	setPhase(t, podOf(t, jobOn(t, ns, "first", "migrations", once)), corev1.PodSucceeded)
 	untilJob(t, ns, jobOn(t, ns, "second", "migrations", once).Name, "complete", completed)
 }

@@ -32,7 +32,7 @@ func TestCrossNamespace_AllowedJob(t *testing.T) {
 	second := jobOn(t, team, "second", name)
 	untilQueued(t, shared, "ledger", 1)
 	claim := untilClaim(t, claimOn(t, team, "claim", name, nil), v1alpha1.ReasonWaiting)
-	untilNoted(t, team, "Waiting for DistLock "+name+": the lock is held")
+	awaitRecorded(t, team, "Waiting for DistLock "+name+": the lock is held")
 	setPhase(t, pod, corev1.PodSucceeded)
 	pod = podOf(t, second)
 	if pod.Annotations[v1alpha1.LockAnnotation] != name {
@@ -47,7 +47,7 @@ func TestCrossNamespace_AllowedJob(t *testing.T) {
 	fixture.Must(t, admin.Delete(t.Context(), claim))
 	setPhase(t, podOf(t, third), corev1.PodSucceeded)
 	untilFree(t, shared, "ledger")
-	for _, said := range notesIn(t, team) {
+	for _, said := range eventMessages(t, team) {
 		if strings.Contains(said, "first") || strings.Contains(said, "third") {
 			t.Errorf("the other namespace learns who holds the lock: %s", said)
 		}
@@ -70,8 +70,8 @@ func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
 			shared, team := uncheckedNamespace(t), uncheckedNamespace(t)
 			both := func(s *settings) { s.others = []string{team} }
 			stalls := startController(t, shared, both)
-			reached, letGo := stalls.holdUp(c.starts)
-			t.Cleanup(letGo)
+			reached, unblock := stalls.block(c.starts)
+			t.Cleanup(unblock)
 			l := lockIn(t, shared, "ledger", v1alpha1.DistLockSpec{AllowedNamespaces: []string{team}})
 			c.ask(t, team, shared+"/ledger")
 			await(t, reached, "its start")
@@ -82,7 +82,7 @@ func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
 			startController(t, shared, both)
 			podOf(t, next)
 			answer := stalls.answers(c.starts)
-			letGo()
+			unblock()
 			if code := await(t, answer, "an answer"); code == http.StatusOK {
 				t.Error("it was started beside the next one")
 			}
@@ -90,27 +90,27 @@ func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
 	}
 }
 
-// Otherwise somebody could find out which locks there are.
+// Otherwise the message would reveal which locks exist.
 func TestCrossNamespace_DisallowedLockIsInvisible(t *testing.T) {
 	t.Parallel()
 	shared, team := twoNamespaces(t)
 	lockIn(t, shared, "private", v1alpha1.DistLockSpec{AllowedNamespaces: []string{"somebody-else"}})
 	said := map[string]string{}
 	for _, lock := range []string{"private", "missing"} {
-		timeout, skips := asks(v1alpha1.WaitTimeoutAnnotation, "2s"), asks(v1alpha1.IfHeldAnnotation, "Skip")
+		timeout, skips := withRequest(v1alpha1.WaitTimeoutAnnotation, "2s"), withRequest(v1alpha1.IfHeldAnnotation, "Skip")
 		waits := jobOn(t, team, "waits-"+lock, shared+"/"+lock, skips)
 		late := jobOn(t, team, "late-"+lock, shared+"/"+lock, timeout)
 		claim := untilClaim(t, claimOn(t, team, "claim-"+lock, shared+"/"+lock, nil), v1alpha1.ReasonLockNotFound)
 		untilFailed(t, late, "WaitTimeout", "it does not exist, or does not allow this namespace")
-		untilTold(t, waits, "LockNotFound")
-		untilTold(t, jobOn(t, team, "after-"+lock, "none"), "LockNotFound") // events are stored in order, so all earlier ones exist
+		awaitEvent(t, waits, "LockNotFound")
+		awaitEvent(t, jobOn(t, team, "after-"+lock, "none"), "LockNotFound") // events are stored in order, so all earlier ones exist
 		text := claim.Status.Conditions[0].Message
 		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(late), late))
 		for _, c := range late.Status.Conditions {
 			text += "\n" + c.Reason + ": " + c.Message
 		}
-		for _, note := range notesIn(t, team) {
-			if strings.Contains(note, "/"+lock+":") && !strings.Contains(text, note) { // late may have failed before it could be told
+		for _, note := range eventMessages(t, team) {
+			if strings.Contains(note, "/"+lock+":") && !strings.Contains(text, note) { // late may have failed before its event
 				text += "\n" + note
 			}
 		}
@@ -129,7 +129,7 @@ func TestCrossNamespace_DisallowedLockIsInvisible(t *testing.T) {
 	untilStarted(t, team, "waits-private")
 }
 
-func notesIn(t *testing.T, ns string) (notes []string) {
+func eventMessages(t *testing.T, ns string) (notes []string) {
 	t.Helper()
 	var list eventsv1.EventList
 	fixture.Must(t, admin.List(t.Context(), &list, client.InNamespace(ns)))
@@ -148,7 +148,7 @@ func TestCrossNamespace_RunOnceRecordsAreInvisible(t *testing.T) {
 	l := lockIn(t, shared, "private", v1alpha1.DistLockSpec{Remember: 3, AllowedNamespaces: []string{"somebody-else"}})
 	l.Status.Done = []string{"schema-42"}
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
-	job := jobOn(t, team, "asks", shared+"/private", asks(v1alpha1.OnceAnnotation, "schema-42"), asks(v1alpha1.WaitTimeoutAnnotation, "2s"))
+	job := jobOn(t, team, "asks", shared+"/private", withRequest(v1alpha1.OnceAnnotation, "schema-42"), withRequest(v1alpha1.WaitTimeoutAnnotation, "2s"))
 	untilFailed(t, job, "WaitTimeout", "it does not exist, or does not allow this namespace")
 }
 

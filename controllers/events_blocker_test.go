@@ -15,30 +15,29 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The Job holds the lock and can't work. People see this on the lock, and on the Jobs that
-// wait.
+// The Job holds the lock but can't run. Events on the lock and its waiters report that.
 func TestEvents_HolderHasNoPod(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
-	refusePods(t, ns)
+	rejectPods(t, ns)
 	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	a := jobOn(t, ns, "a", "nightly")
 	untilLock(t, ns, "nightly", "held by a", heldBy(a))
 	b := jobOn(t, ns, "b", "nightly")
 	for _, o := range []client.Object{b, l} {
-		if said := untilTold(t, o, "LockHeldUp").Note; !strings.Contains(said, ownerOf(a)) || !strings.Contains(said, "violates PodSecurity") {
+		if said := awaitEvent(t, o, "LockHeldUp").Note; !strings.Contains(said, ownerOf(a)) || !strings.Contains(said, "violates PodSecurity") {
 			t.Errorf("%s is told %q", o.GetName(), said)
 		}
 	}
-	c.untilFigure(t, "distlock_waiting_for", 1, `reason="start"`)
-	if said := untilTold(t, jobOn(t, ns, "c", "nightly"), "WaitingForLock").Note; !strings.Contains(said, "violates PodSecurity") {
+	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="start"`)
+	if said := awaitEvent(t, jobOn(t, ns, "c", "nightly"), "WaitingForLock").Note; !strings.Contains(said, "violates PodSecurity") {
 		t.Errorf("who comes later is told %q", said)
 	}
 }
 
-// refusePods enforces the restricted Pod Security Standard in a namespace.
-func refusePods(t *testing.T, ns string) {
+// rejectPods enforces the restricted Pod Security Standard in a namespace.
+func rejectPods(t *testing.T, ns string) {
 	t.Helper()
 	fixture.Must(t, admin.Patch(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}},
 		client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"labels":{"pod-security.kubernetes.io/enforce":"restricted"}}}`))))
@@ -58,15 +57,15 @@ func TestEvents_HolderDeleted_Slow(t *testing.T) {
 	deleteJob(t, a, metav1.DeletePropagationBackground)
 	deleted := time.Now()
 	for _, o := range []client.Object{l, b} {
-		said := untilTold(t, o, "LockHeldUp").Note
+		said := awaitEvent(t, o, "LockHeldUp").Note
 		_, until, _ := strings.Cut(said, "the Job was deleted, but a pod might still be created until ")
 		end, err := time.Parse(time.RFC3339, strings.SplitN(until, " ", 2)[0])
 		if left := end.Sub(deleted); err != nil || left < 50*time.Second || left > 70*time.Second {
 			t.Errorf("%s is told %q, %v after the deletion", o.GetName(), said, left)
 		}
 	}
-	untilToldOf(t, b, "LockHeldUp", "its pod "+pod.Name+" has not terminated")
-	c.untilFigure(t, "distlock_waiting_for", 1, `reason="pods"`)
+	awaitEventContaining(t, b, "LockHeldUp", "its pod "+pod.Name+" has not terminated")
+	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="pods"`)
 	setPhase(t, pod, corev1.PodFailed)
 	startedShortly(t, b, time.Now())
 }

@@ -27,14 +27,14 @@ func TestEvents_WaitingNotRepeatedByNewLeader(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
 	a := jobOn(t, ns, "a", "nightly")
-	untilTold(t, a, "WaitingForLock")
+	awaitEvent(t, a, "WaitingForLock")
 	c.kill()
 	startController(t, ns)
 	b := jobOn(t, ns, "b", "nightly")
-	if e := untilTold(t, b, "WaitingForLock"); e.Note == "" || e.Related == nil || e.Related.Name != "nightly" {
+	if e := awaitEvent(t, b, "WaitingForLock"); e.Note == "" || e.Related == nil || e.Related.Name != "nightly" {
 		t.Errorf("event %+v", e)
 	}
-	wantTold(t, a, map[string]int{"WaitingForLock": 1})
+	expectEventCounts(t, a, map[string]int{"WaitingForLock": 1})
 }
 
 // Both replicas work all the time. One of them does the other's work before it leads.
@@ -48,8 +48,8 @@ func TestEvents_RecordedOnceAcrossFailover(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly")
 	pod := running(t, a)
 	b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")
-	untilTold(t, b, "WaitingForLock")
-	untilTold(t, c, "WaitingForLock")
+	awaitEvent(t, b, "WaitingForLock")
+	awaitEvent(t, c, "WaitingForLock")
 	leader.kill()
 	setPhase(t, pod, corev1.PodSucceeded)
 	running(t, b)
@@ -58,14 +58,14 @@ func TestEvents_RecordedOnceAcrossFailover(t *testing.T) {
 	pod = running(t, c)
 	d := jobOn(t, ns, "d", "nightly")
 	election.won.Store(true)
-	untilTold(t, d, "WaitingForLock")
+	awaitEvent(t, d, "WaitingForLock")
 	setPhase(t, pod, corev1.PodSucceeded)
 	setPhase(t, running(t, b), corev1.PodSucceeded)
-	untilTold(t, d, "LockGranted")
-	wantTold(t, l, map[string]int{"LockRevoked": 1})
-	wantTold(t, a, map[string]int{"LockGranted": 1})
-	wantTold(t, b, map[string]int{"WaitingForLock": 2, "LockGranted": 2, "LockRevoked": 1})
-	wantTold(t, c, map[string]int{"WaitingForLock": 1, "LockGranted": 1})
+	awaitEvent(t, d, "LockGranted")
+	expectEventCounts(t, l, map[string]int{"LockRevoked": 1})
+	expectEventCounts(t, a, map[string]int{"LockGranted": 1})
+	expectEventCounts(t, b, map[string]int{"WaitingForLock": 2, "LockGranted": 2, "LockRevoked": 1})
+	expectEventCounts(t, c, map[string]int{"WaitingForLock": 1, "LockGranted": 1})
 }
 
 // The Job's latest event is not the reason for its wait.
@@ -76,13 +76,13 @@ func TestEvents_CooldownNotRepeatedByNewLeader(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	a := jobOn(t, ns, "a", "nightly")
-	untilTold(t, a, "WaitingForLock")
+	awaitEvent(t, a, "WaitingForLock")
 	fixture.Must(t, admin.Delete(t.Context(), first))
-	untilTold(t, a, "LockClosed")
+	awaitEvent(t, a, "LockClosed")
 	c.kill()
 	startController(t, ns)
-	untilTold(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
-	wantTold(t, a, map[string]int{"WaitingForLock": 1, "LockClosed": 1})
+	awaitEvent(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
+	expectEventCounts(t, a, map[string]int{"WaitingForLock": 1, "LockClosed": 1})
 }
 
 // A new leader does not repeat the event for a revoked claim.
@@ -93,14 +93,14 @@ func TestEvents_RevocationNotRepeatedByNewLeader(t *testing.T) {
 	l := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	claim := untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
 	revoke(t, ns, "nightly", "claim/"+string(claim.UID))
-	untilTold(t, l, "LockRevoked")
+	awaitEvent(t, l, "LockRevoked")
 	c.kill()
 	startController(t, ns)
-	untilTold(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
-	wantTold(t, l, map[string]int{"LockRevoked": 1})
+	awaitEvent(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
+	expectEventCounts(t, l, map[string]int{"LockRevoked": 1})
 }
 
-// The two reasons must not replace each other, or both would be told again and again.
+// The two reasons must not replace each other, or both would repeat.
 func TestEvents_BadRequestAndRunningWithoutLock(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
@@ -109,18 +109,18 @@ func TestEvents_BadRequestAndRunningWithoutLock(t *testing.T) {
 	untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
 	a := jobOn(t, ns, "a", "nightly")
 	untilQueued(t, ns, "nightly", 1)
-	found, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/a"))
-	defer letGo()
+	found, unblock := c.block(writes(http.MethodPatch, "/jobs/a"))
+	defer unblock()
 	patchAsController(t, a, `{"metadata":{"annotations":{"distlock.dev/rejected":"distlock.dev/mode: none"}},"spec":{"suspend":false}}`)
 	await(t, found, "the suspension")
 	pod := podOf(t, a)
-	letGo()
-	untilTold(t, a, "BadLockRequest")
+	unblock()
+	awaitEvent(t, a, "BadLockRequest")
 	for range 3 {
-		look(t, ns, "nightly")
+		reconcileAndGet(t, ns, "nightly")
 	}
-	untilTold(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
-	wantTold(t, a, map[string]int{"WaitingForLock": 1, "RunningWithoutLock": 1, "BadLockRequest": 1})
+	awaitEvent(t, jobOn(t, ns, "b", "nightly"), "WaitingForLock")
+	expectEventCounts(t, a, map[string]int{"WaitingForLock": 1, "RunningWithoutLock": 1, "BadLockRequest": 1})
 	setPhase(t, pod, corev1.PodFailed)
 }
 
@@ -134,19 +134,19 @@ func TestEvents_GrantByApplication(t *testing.T) {
 	untilQueued(t, ns, "ledger", 1)
 	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Release(h.owner, h.token, 0, time.Now()) }))
 	token := untilLock(t, ns, "ledger", "passed on", heldBy(next)).Status.FencingToken
-	untilToldOf(t, next, "LockGranted", fmt.Sprintf("Holds DistLock ledger with fencing token %d", token))
+	awaitEventContaining(t, next, "LockGranted", fmt.Sprintf("Holds DistLock ledger with fencing token %d", token))
 }
 
-// untilTold waits for an event about an object.
-func untilTold(t *testing.T, o client.Object, reason string) *eventsv1.Event {
+// awaitEvent waits for an event about an object.
+func awaitEvent(t *testing.T, o client.Object, reason string) *eventsv1.Event {
 	t.Helper()
-	return untilToldOf(t, o, reason, "")
+	return awaitEventContaining(t, o, reason, "")
 }
 
-// untilToldOf waits for an event about an object whose note contains a text.
-func untilToldOf(t *testing.T, o client.Object, reason, part string) *eventsv1.Event {
+// awaitEventContaining waits for an event about an object whose note contains a text.
+func awaitEventContaining(t *testing.T, o client.Object, reason, part string) *eventsv1.Event {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := admin.Watch(ctx, &eventsv1.EventList{}, client.InNamespace(o.GetNamespace()), client.MatchingFields{"regarding.uid": string(o.GetUID())})
 	fixture.Must(t, err)
@@ -160,9 +160,9 @@ func untilToldOf(t *testing.T, o client.Object, reason, part string) *eventsv1.E
 	return nil
 }
 
-// wantTold checks the number of events per reason on an object. Events are stored in order, so wait for a later one
+// expectEventCounts checks the number of events per reason on an object. Events are stored in order, so wait for a later one
 // first.
-func wantTold(t *testing.T, o client.Object, want map[string]int) {
+func expectEventCounts(t *testing.T, o client.Object, want map[string]int) {
 	t.Helper()
 	var events eventsv1.EventList
 	fixture.Must(t, admin.List(t.Context(), &events, client.InNamespace(o.GetNamespace()),

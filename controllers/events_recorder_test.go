@@ -22,13 +22,13 @@ func TestEvents_WrittenSequentially_Slow(t *testing.T) {
 	untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
 	var under atomic.Int32
 	event := writes(http.MethodPost, "/events")
-	first, letGo := c.holdUp(func(req *http.Request) bool {
+	first, unblock := c.block(func(req *http.Request) bool {
 		if event(req) {
 			under.Add(1)
 		}
 		return event(req)
 	})
-	defer letGo()
+	defer unblock()
 	var waiting []*batchv1.Job
 	for i := range jobs {
 		waiting = append(waiting, jobOn(t, ns, fmt.Sprint("job-", i), "nightly"))
@@ -38,9 +38,9 @@ func TestEvents_WrittenSequentially_Slow(t *testing.T) {
 	if n := under.Load(); n != 1 {
 		t.Errorf("%d events under way at a time", n)
 	}
-	letGo()
+	unblock()
 	for _, job := range waiting {
-		untilTold(t, job, "WaitingForLock")
+		awaitEvent(t, job, "WaitingForLock")
 	}
 }
 
@@ -54,21 +54,21 @@ func TestEvents_NotRepeatedWhileLoading(t *testing.T) {
 		lockIn(t, ns, name, v1alpha1.DistLockSpec{})
 		untilClaim(t, claimOn(t, ns, "holder-"+name, name, nil), v1alpha1.ReasonGranted)
 		job := jobOn(t, ns, "waits-for-"+name, name)
-		untilTold(t, job, "WaitingForLock")
+		awaitEvent(t, job, "WaitingForLock")
 		waiting = append(waiting, job)
 	}
 	c.kill()
 	next := newController(t, ns)
-	reads, letGo := next.holdUp(func(req *http.Request) bool {
+	reads, unblock := next.block(func(req *http.Request) bool {
 		return req.Method == http.MethodGet && strings.HasSuffix(req.URL.Path, "/events")
 	})
-	defer letGo()
+	defer unblock()
 	next.start(t)
 	await(t, reads, "the reading")
-	awaitAnswer(t, ns) // by now it has looked at both locks
-	letGo()
-	untilTold(t, jobOn(t, ns, "last", "a"), "WaitingForLock")
+	awaitResponse(t, ns) // by now it has looked at both locks
+	unblock()
+	awaitEvent(t, jobOn(t, ns, "last", "a"), "WaitingForLock")
 	for _, job := range waiting {
-		wantTold(t, job, map[string]int{"WaitingForLock": 1})
+		expectEventCounts(t, job, map[string]int{"WaitingForLock": 1})
 	}
 }

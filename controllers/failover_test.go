@@ -19,8 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// failoversAtOnce is how many failovers run at the same time.
-const failoversAtOnce = 8
+// concurrentFailovers is how many failovers run at the same time.
+const concurrentFailovers = 8
 
 // The controller is killed before each of its writes, and after each one is stored but not acknowledged. Another
 // replica then takes over.
@@ -33,7 +33,7 @@ func TestFailover_LeaderKilledAtEachWrite_Slow(t *testing.T) {
 			t.Run("killed nowhere", func(t *testing.T) { sent = s.run(t, 0, false, startsLater) })
 			var runs sync.WaitGroup
 			defer runs.Wait()
-			limit := make(chan struct{}, failoversAtOnce)
+			limit := make(chan struct{}, concurrentFailovers)
 			for i, write := range sent {
 				for _, stored := range []bool{false, true} {
 					n, when, other := i+1, "before", others[i%len(others)]
@@ -77,10 +77,10 @@ func (s scenario) run(t *testing.T, n int, stored bool, other otherReplica) []st
 		s.arrange(t, ns)
 	}
 	leader := newController(t, ns)
-	writes := leader.dieAt(n, stored)
+	writes := leader.killAt(n, stored)
 	standby, election := newStandby(t, ns)
 	if other != startsLater {
-		standby.onlyWatchUntil(writes.dead)
+		standby.blockWritesUntil(writes.dead)
 		standby.start(t)
 	}
 	leader.start(t)
@@ -160,9 +160,9 @@ func (d *writesSent) add(req *http.Request) int {
 	return len(d.sent)
 }
 
-// dieAt cuts the network for ever at the n-th write: before the write is sent or, if stored
-// is true, after it was stored but before the answer arrives. For 0, it never does.
-func (n *network) dieAt(nth int, stored bool) *writesSent {
+// killAt cuts the network permanently at the nth write: before it is sent or, if stored is true, before its response.
+// 0 disables it.
+func (n *network) killAt(nth int, stored bool) *writesSent {
 	d := &writesSent{dead: make(chan struct{})}
 	die := sync.OnceFunc(func() { n.cut(); close(d.dead) })
 	var last atomic.Pointer[http.Request]
@@ -185,8 +185,8 @@ func (n *network) dieAt(nth int, stored bool) *writesSent {
 	return d
 }
 
-// onlyWatchUntil blocks an instance's writes until an event occurs.
-func (n *network) onlyWatchUntil(happened <-chan struct{}) {
+// blockWritesUntil blocks an instance's writes until an event occurs.
+func (n *network) blockWritesUntil(happened <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.hooks = append(n.hooks, func(req *http.Request) {

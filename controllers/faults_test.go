@@ -114,13 +114,13 @@ func TestLease_RenewalRacesExpiry(t *testing.T) {
 		c := startController(t, ns, readsClock(clk))
 		holder := newHolder(t, ns, "service", 3)
 		put := writes(http.MethodPut, "/distlocks/service/status")
-		reached, letGo := c.holdUp(put)
-		defer letGo()
+		reached, unblock := c.block(put)
+		defer unblock()
 		await(t, reached, "the expiry") // it is decided, and not written yet
 		clk.stop()                      // so the hold does not expire after this renewal
 		fixture.Must(t, holder.renew(t.Context()))
 		answered := c.answers(put)
-		letGo()
+		unblock()
 		if code := await(t, answered, "the answer to the expiry"); code != http.StatusConflict {
 			t.Errorf("the expiry was answered %d", code)
 		}
@@ -171,7 +171,7 @@ func TestLease_RenewalRacesExpiry(t *testing.T) {
 				t.Fatalf("two holds: %+v", l.Status)
 			}
 			if holder.owner == "next" {
-				holder.takeByForce(t)
+				holder.removeHold(t)
 			}
 		}
 	})
@@ -183,14 +183,14 @@ func TestStaleCache_GrantConflicts(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	reached, letGo := c.holdUp(writes(http.MethodPut, "/distlocks/nightly/status"))
-	defer letGo()
+	reached, unblock := c.block(writes(http.MethodPut, "/distlocks/nightly/status"))
+	defer unblock()
 	late := jobOn(t, ns, "late", "nightly")
 	await(t, reached, "the grant") // it was decided from a cache that shows a free lock
 	holder := &holder{ns: ns, lock: "nightly", lease: 3600}
-	holder.takeByForce(t)
+	holder.removeHold(t)
 	answered := c.answers(writes(http.MethodPut, "/distlocks/nightly/status"))
-	letGo()
+	unblock()
 	if code := await(t, answered, "the answer to the grant"); code != http.StatusConflict {
 		t.Errorf("the grant was answered %d", code)
 	}
@@ -252,8 +252,8 @@ func TestSpecChange_StalledResumeArrivesLate(t *testing.T) {
 	ns := namespace(t)
 	stalled := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	reached, letGo := stalled.holdUp(writes(http.MethodPatch, "/jobs/j1"))
-	defer letGo()
+	reached, unblock := stalled.block(writes(http.MethodPatch, "/jobs/j1"))
+	defer unblock()
 	j1 := jobOn(t, ns, "j1", "nightly")
 	await(t, reached, "the resume of j1")
 
@@ -266,7 +266,7 @@ func TestSpecChange_StalledResumeArrivesLate(t *testing.T) {
 	was := untilJob(t, ns, "j1", "suspended", suspended)
 
 	answered := stalled.answers(writes(http.MethodPatch, "/jobs/j1"))
-	letGo()
+	unblock()
 	if code := await(t, answered, "the late resume"); code != http.StatusUnprocessableEntity {
 		t.Errorf("the late resume was answered %d", code)
 	}
@@ -291,7 +291,7 @@ func errOf(a, b error) error {
 // await receives from a channel, or fails the test after a timeout.
 func await[T any](t *testing.T, c <-chan T, what string) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	select {
 	case v := <-c:

@@ -46,7 +46,7 @@ func TestReconciler_StructLiteral(t *testing.T) {
 	go func() { stopped <- mgr.Start(t.Context()) }()
 	t.Cleanup(func() { fixture.Must(t, <-stopped) })
 
-	awaitAnswer(t, ns.Name)
+	awaitResponse(t, ns.Name)
 	await(t, r.Elected, "the election")
 	if !r.Leads() || wrapped.statusWrites.Load() == 0 {
 		t.Errorf("leads: %t, writes through the Client field: %d; want a leader that uses the field", r.Leads(), wrapped.statusWrites.Load())

@@ -29,13 +29,13 @@ func startLeader(t *testing.T, ns string) *instance {
 	return i
 }
 
-// stopAfter ends the controller as SIGTERM does, when it has seen so many holds of a lock end.
+// stopAfter stops the controller gracefully once it has observed n holds end.
 func (i *instance) stopAfter(t *testing.T, ns, lock string, ends int64) {
 	t.Helper()
-	i.untilFigure(t, "distlock_releases_total", float64(ends), `lock="`+lock+`"`)
+	i.awaitMetric(t, "distlock_releases_total", float64(ends), `lock="`+lock+`"`)
 	later := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "later-"}}
 	fixture.Must(t, admin.Create(t.Context(), later))
-	i.untilFigure(t, "distlock_holds", 0, `lock="`+later.Name+`"`) // each change must be observed before the next
+	i.awaitMetric(t, "distlock_holds", 0, `lock="`+later.Name+`"`) // each change must be observed before the next
 	i.stop()
 	<-i.done
 }
@@ -72,7 +72,7 @@ func TestHistory_RecordedAndDeletedWithLock(t *testing.T) {
 		t.Errorf("recorded: %s", got)
 	}
 	fixture.Must(t, admin.Delete(t.Context(), l))
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := admin.Get(ctx, client.ObjectKeyFromObject(h), h)
 		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
 	}))
@@ -85,7 +85,7 @@ func TestHistory_LateReleaseRecordsFinishTime(t *testing.T) {
 	i := startController(t, ns, func(s *settings) { s.clock = c })
 	await(t, i.mgr.Elected(), "the election")
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{Remember: 1})
-	pod := podOf(t, jobOn(t, ns, "a", "nightly", asks(v1alpha1.OnceAnnotation, "w"))) // holds the lock until it is Complete
+	pod := podOf(t, jobOn(t, ns, "a", "nightly", withRequest(v1alpha1.OnceAnnotation, "w"))) // holds the lock until it is Complete
 	untilHistory(t, ns, "nightly", "Job/a Holding")
 	c.seconds.Add(600)
 	setPhase(t, pod, corev1.PodSucceeded)
@@ -213,7 +213,7 @@ func TestHistory_PendingWriteAfterLeadershipEnds(t *testing.T) {
 	for n := range locks {
 		newHolder(t, ns, fmt.Sprint("service-", n), 3600)
 	}
-	i.untilFigure(t, "distlock_grants_total", 1, fmt.Sprintf(`lock="service-%d"`, locks-1))
+	i.awaitMetric(t, "distlock_grants_total", 1, fmt.Sprintf(`lock="service-%d"`, locks-1))
 	i.stop()
 	<-i.done
 	written := &v1alpha1.LockHistoryList{}
@@ -238,7 +238,7 @@ func TestHistory_BusyLockIsRateLimited_Slow(t *testing.T) {
 	i.mu.Unlock()
 	h := newHolder(t, ns, "service", 3600)
 	turns := int64(1)
-	take := func() { h.takeByForce(t); turns++ }
+	take := func() { h.removeHold(t); turns++ }
 	for writes.Load() == 0 {
 		take()
 	}

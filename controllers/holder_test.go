@@ -28,12 +28,12 @@ func newHolder(t *testing.T, ns, lock string, leaseSeconds int32) *holder {
 	t.Helper()
 	lockIn(t, ns, lock, v1alpha1.DistLockSpec{LeaseDurationSeconds: leaseSeconds})
 	h := &holder{ns: ns, lock: lock, lease: leaseSeconds}
-	h.takeByForce(t)
+	h.removeHold(t)
 	return h
 }
 
-// takeByForce ends every hold of the lock, and then takes it under a fixed name.
-func (h *holder) takeByForce(t *testing.T) {
+// removeHold ends every hold of the lock, and then takes it under a fixed name.
+func (h *holder) removeHold(t *testing.T) {
 	t.Helper()
 	fixture.Must(t, h.take(t.Context()))
 }
@@ -120,7 +120,7 @@ func stop(t *testing.T, ns, job string) {
 			setPhase(t, &p, corev1.PodFailed)
 		}
 	}
-	if j.Status.Active > 0 { // if nobody else waits, the Job may run again by now
+	if j.Status.Active > 0 { // without other waiters, the Job may be running again
 		versions(t, j, &batchv1.JobList{}, func(j *batchv1.Job) bool { return j.Status.Active == 0 })
 	}
 }

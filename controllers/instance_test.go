@@ -50,7 +50,7 @@ func startController(t *testing.T, ns string, change ...func(*settings)) *instan
 	t.Helper()
 	i := newController(t, ns, change...)
 	i.start(t)
-	awaitAnswer(t, ns)
+	awaitResponse(t, ns)
 	return i
 }
 
@@ -99,9 +99,9 @@ func (i *instance) start(t *testing.T) {
 	}()
 }
 
-// awaitAnswer waits until a controller works in the namespace. What is created after that,
+// awaitResponse waits until a controller works in the namespace. What is created after that,
 // it sees in the order of creation.
-func awaitAnswer(t *testing.T, ns string) {
+func awaitResponse(t *testing.T, ns string) {
 	t.Helper()
 	asked := &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "started-"},
@@ -188,9 +188,9 @@ func (n *network) isCut() bool {
 	return n.off
 }
 
-// holdUp stops the first request that matches before it is sent, and then closes reached.
-// The request is sent when letGo is called.
-func (n *network) holdUp(match func(*http.Request) bool) (reached <-chan struct{}, letGo func()) {
+// block stops the first request that matches before it is sent, and then closes reached.
+// The request is sent when unblock is called.
+func (n *network) block(match func(*http.Request) bool) (reached <-chan struct{}, unblock func()) {
 	at, free := make(chan struct{}), make(chan struct{})
 	var first atomic.Bool
 	n.mu.Lock()

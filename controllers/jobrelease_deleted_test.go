@@ -31,14 +31,14 @@ func TestJobRelease_DeletedBeforeResume(t *testing.T) {
 			ns := namespace(t)
 			c := startController(t, ns)
 			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-			reached, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/a"))
-			defer letGo()
+			reached, unblock := c.block(writes(http.MethodPatch, "/jobs/a"))
+			defer unblock()
 			a := jobOn(t, ns, "a", "nightly")
 			await(t, reached, "the resume")
 			b := jobOn(t, ns, "b", "nightly")
 			deleteJob(t, a, propagation)
 			deleted := time.Now()
-			letGo()
+			unblock()
 			startedShortly(t, b, deleted)
 		})
 	}
@@ -65,8 +65,8 @@ func TestJobRelease_GrantedAfterDeletion(t *testing.T) {
 	program := newHolder(t, ns, "nightly", 3600)
 	a, b := jobOn(t, ns, "a", "nightly"), jobOn(t, ns, "b", "nightly")
 	untilQueued(t, ns, "nightly", 2)
-	reached, letGo := c.holdUp(writes(http.MethodPut, "/distlocks/nightly/status"))
-	defer letGo()
+	reached, unblock := c.block(writes(http.MethodPut, "/distlocks/nightly/status"))
+	defer unblock()
 	deleteJob(t, a, metav1.DeletePropagationBackground)
 	await(t, reached, "the queue without a")
 	fixture.Must(t, program.write(t.Context(), func(s protocol.State) (protocol.State, error) {
@@ -76,7 +76,7 @@ func TestJobRelease_GrantedAfterDeletion(t *testing.T) {
 		t.Fatalf("held by %+v, want a", l.Status.Holders)
 	}
 	released := time.Now()
-	letGo()
+	unblock()
 	startedShortly(t, b, released)
 }
 

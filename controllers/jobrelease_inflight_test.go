@@ -37,26 +37,26 @@ func TestJobRelease_PodCreationInFlight_Slow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ns := servedLock(t, "nightly")
-			reached, letGo := holdUpPods(t, ns, "a")
+			reached, unblock := blockPodCreation(t, ns, "a")
 			a := jobOn(t, ns, "a", "nightly")
 			b := jobOn(t, ns, "b", "nightly")
 			await(t, reached, "a pod of a")
 			stop(t, a)
-			lookAgain(t, ns)
+			triggerReconciles(t, ns)
 			if l := untilQueued(t, ns, "nightly", 4); !heldBy(a)(l) {
 				t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
 			}
-			await(t, time.After(longerThanAfterAStart), "the end of the short wait")
-			letGo()
+			await(t, time.After(podCreationDelay), "the end of the short wait")
+			unblock()
 			untilStarted(t, ns, b.Name)
 		})
 	}
 }
 
-// longerThanAfterAStart is how long a busy Job controller's rate limiter may hold up a pod.
+// podCreationDelay is how long a busy Job controller's rate limiter may hold up a pod.
 // It is longer than the controller waits after the deletion of a Job of which it has seen
 // all pods.
-const longerThanAfterAStart = 7 * time.Second
+const podCreationDelay = 7 * time.Second
 
 // A stopped Job keeps the lock while its second pod is being created. A work queue Job has no spec.completions, and
 // gets that pod when its spec.parallelism grows.
@@ -73,7 +73,7 @@ func TestJobRelease_SecondPodInFlight_Slow(t *testing.T) {
 					j.Spec.Completions = new(int32(2))
 				}
 			})
-			reached, letGo := holdUpPods(t, ns, "a")
+			reached, unblock := blockPodCreation(t, ns, "a")
 			if c.workQueue {
 				fixture.Must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"parallelism":2}}`))))
 			} else {
@@ -84,22 +84,22 @@ func TestJobRelease_SecondPodInFlight_Slow(t *testing.T) {
 				if stops["deleted"](t, a); c.workQueue {
 					setPhase(t, pod, corev1.PodFailed)
 				}
-				await(t, time.After(longerThanAfterAStart), "the end of the short wait")
+				await(t, time.After(podCreationDelay), "the end of the short wait")
 			} else {
 				stops["revoked"](t, a)
 				untilJob(t, ns, "a", "suspended", suspended)
 			}
-			if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+			if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 				t.Errorf("the lock was passed on while a pod was in flight: %+v", l.Status)
 			}
-			letGo()
+			unblock()
 			untilStarted(t, ns, b.Name)
 		})
 	}
 }
 
-// lookAgain triggers several reconciles of the lock.
-func lookAgain(t *testing.T, ns string) {
+// triggerReconciles triggers several reconciles of the lock.
+func triggerReconciles(t *testing.T, ns string) {
 	t.Helper()
 	for _, name := range []string{"x", "y", "z"} {
 		untilClaim(t, claimOn(t, ns, name, "nightly", nil), v1alpha1.ReasonWaiting)
@@ -134,12 +134,12 @@ func TestJobRelease_ParallelJobStoppedAfterResume_Slow(t *testing.T) {
 	}
 }
 
-// holdUpPods holds up the creation of a Job's pods in the API server, by an admission
-// webhook, until letGo is called.
-func holdUpPods(t *testing.T, ns, job string) (reached <-chan struct{}, letGo func()) {
+// blockPodCreation holds up the creation of a Job's pods in the API server, by an admission
+// webhook, until unblock is called.
+func blockPodCreation(t *testing.T, ns, job string) (reached <-chan struct{}, unblock func()) {
 	t.Helper()
 	at, free := make(chan struct{}), make(chan struct{})
-	letGo = sync.OnceFunc(func() { close(free) })
+	unblock = sync.OnceFunc(func() { close(free) })
 	var once sync.Once
 	var inEffect atomic.Bool
 	certPEM, keyPEM, err := cert.GenerateSelfSignedCertKey("127.0.0.1", []net.IP{net.IPv4(127, 0, 0, 1)}, nil)
@@ -165,7 +165,7 @@ func holdUpPods(t *testing.T, ns, job string) (reached <-chan struct{}, letGo fu
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	t.Cleanup(letGo)
+	t.Cleanup(unblock)
 	webhook := &admissionregistrationv1.ValidatingWebhookConfiguration{
 		ObjectMeta: metav1.ObjectMeta{Name: ns},
 		Webhooks: []admissionregistrationv1.ValidatingWebhook{{
@@ -184,12 +184,12 @@ func holdUpPods(t *testing.T, ns, job string) (reached <-chan struct{}, letGo fu
 	}
 	fixture.Must(t, admin.Create(t.Context(), webhook))
 	t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), webhook) })
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		probe := &corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe", Labels: map[string]string{batchv1.JobNameLabel: job}},
 			Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "main", Image: "example.com/work"}}},
 		}
 		return inEffect.Load(), admin.Create(ctx, probe, client.DryRunAll)
 	}))
-	return at, letGo
+	return at, unblock
 }

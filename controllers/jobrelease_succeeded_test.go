@@ -82,14 +82,14 @@ func TestJobRelease_ForeignPodWithJobLabel(t *testing.T) {
 	foreign.Spec.NodeName = node
 	fixture.Must(t, admin.Create(t.Context(), foreign))
 	setPhase(t, foreign, corev1.PodSucceeded)
-	reached, letGo := holdUpPods(t, ns, "a")
-	defer letGo()
+	reached, unblock := blockPodCreation(t, ns, "a")
+	defer unblock()
 	setPhase(t, pod, corev1.PodFailed)
 	await(t, reached, "the pod in the failed one's place")
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Errorf("the hold ended while a pod was under way: %+v", l.Status)
 	}
-	letGo()
+	unblock()
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
 	untilClaim(t, next, v1alpha1.ReasonGranted)
 }

@@ -43,7 +43,7 @@ func holderAndWaiter(t *testing.T, change ...func(*batchv1.Job)) (a *batchv1.Job
 func expectStillHeld(t *testing.T, job *batchv1.Job) {
 	t.Helper()
 	for range 2 { // the second decision follows every event that preceded the first
-		if l := look(t, job.Namespace, "nightly"); !heldBy(job)(l) {
+		if l := reconcileAndGet(t, job.Namespace, "nightly"); !heldBy(job)(l) {
 			t.Fatalf("the hold of %s has ended: %+v", job.Name, l.Status)
 		}
 	}
@@ -66,7 +66,7 @@ func patchObject(t *testing.T, o client.Object, patch string) {
 func TestJobRelease_WaitsForTheJobsCondition(t *testing.T) {
 	t.Parallel()
 	a, pod, _ := holderAndWaiter(t)
-	allow := refuseUpdates(t, a, batchv1.GroupName, "jobs/status")
+	allow := rejectUpdates(t, a, batchv1.GroupName, "jobs/status")
 	setPhase(t, pod, corev1.PodSucceeded)
 	expectStillHeld(t, a)
 	allow()
@@ -101,7 +101,7 @@ func TestJobRelease_FailedPodReportsSuccess(t *testing.T) {
 func TestJobRelease_FinalizerCannotBeRemoved_Slow(t *testing.T) {
 	t.Parallel()
 	a, pod, _ := holderAndWaiter(t, func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
-	refuseUpdates(t, pod.DeepCopy(), corev1.GroupName, "pods")
+	rejectUpdates(t, pod.DeepCopy(), corev1.GroupName, "pods")
 	setPhase(t, pod, corev1.PodFailed)
 	reported := func(ctx context.Context) (bool, error) {
 		var events eventsv1.EventList
@@ -110,9 +110,9 @@ func TestJobRelease_FinalizerCannotBeRemoved_Slow(t *testing.T) {
 			return e.Reason == "LockHeldUp" && strings.Contains(e.Note, batchv1.JobTrackingFinalizer)
 		}), err
 	}
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, patience, true, reported))
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, waitTimeout, true, reported))
 	revoke(t, a.Namespace, "nightly", ownerOf(a))
-	if l := look(t, a.Namespace, "nightly"); heldBy(a)(l) {
+	if l := reconcileAndGet(t, a.Namespace, "nightly"); heldBy(a)(l) {
 		t.Errorf("the revoked Job keeps the lock: %+v", l.Status)
 	}
 }
@@ -132,7 +132,7 @@ func TestRevoke_AfterTheWorkHasEnded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a, pod, _ := holderAndWaiter(t, runsOnce("schema-42"))
-			allow := refuseUpdates(t, a, batchv1.GroupName, "jobs/status")
+			allow := rejectUpdates(t, a, batchv1.GroupName, "jobs/status")
 			setStatus(t, pod, c.phase, exited)
 			if c.phase == corev1.PodRunning {
 				allow()

@@ -28,7 +28,7 @@ func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 		}},
 		"a Job that completes": {map[string]string{"jobs": "holder"}, func(t *testing.T, ns string) func() {
 			holder := jobOn(t, ns, "holder", "nightly", func(j *batchv1.Job) { manyPods["two-at-once"](&j.Spec) })
-			pods := somePodsOf(t, holder, 2)
+			pods := runningPodsOf(t, holder, 2)
 			return func() {
 				for _, p := range pods {
 					setPhase(t, p, corev1.PodSucceeded)
@@ -44,23 +44,23 @@ func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 			end := r.hold(t, ns)
 			next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
 			first.kill()
-			startController(t, ns, blindTo(r.hidden))
-			look(t, ns, "nightly")
+			startController(t, ns, hideFromCache(r.hidden))
+			reconcileAndGet(t, ns, "nightly")
 			end()
 			untilClaim(t, next, v1alpha1.ReasonGranted)
 		})
 	}
 }
 
-// Anybody can do this while the policies are missing.
+// Any user can do this while the policies are missing.
 func TestJobRelease_LockAnnotationRemoved_Slow(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods["two-at-once"](&j.Spec) })
-	pods := somePodsOf(t, a, 2)
+	pods := runningPodsOf(t, a, 2)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
 	patchAsController(t, a, `{"metadata":{"annotations":{"distlock.dev/lock":null}}}`)
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on while the pods were there: %+v", l.Status)
 	}
 	for _, p := range pods {

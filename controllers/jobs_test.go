@@ -147,17 +147,17 @@ func TestRunningWithoutLock_SuspendedAndBlocksGrants(t *testing.T) {
 	untilQueued(t, ns, "nightly", 2)
 
 	// This requires the controller's account, or deleting the policies.
-	seen, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/intruder"))
-	defer letGo()
+	seen, unblock := c.block(writes(http.MethodPatch, "/jobs/intruder"))
+	defer unblock()
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
 	fixture.Must(t, err)
 	fixture.Must(t, asController.Patch(t.Context(), intruder, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"suspend":false}}`))))
 	await(t, seen, "the suspension")
 	pod := podOf(t, intruder)
-	letGo()
+	unblock()
 	untilEvent(t, ns, "RunningWithoutLock")
 	untilJob(t, ns, "intruder", "suspended again", suspended)
-	c.untilFigure(t, "distlock_intruders_total", 1)
+	c.awaitMetric(t, "distlock_intruders_total", 1)
 
 	setPhase(t, holderPod, corev1.PodSucceeded)
 	drained := untilLock(t, ns, "nightly", "held by the intruder", heldBy(intruder))

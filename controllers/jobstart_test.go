@@ -49,15 +49,15 @@ func TestJobStart_ConcurrentStatusWrite(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	reached, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/a"))
-	defer letGo()
+	reached, unblock := c.block(writes(http.MethodPatch, "/jobs/a"))
+	defer unblock()
 	jobOn(t, ns, "a", "nightly")
 	await(t, reached, "the resume")
 	now := untilJob(t, ns, "a", "suspended for the Job controller", isStopped)
 	now.Status.Conditions = append(now.Status.Conditions, batchv1.JobCondition{Type: "Written", Status: corev1.ConditionTrue})
 	fixture.Must(t, admin.Status().Update(t.Context(), now)) // another write, so that there is one after the controller has read the Job
 	answered := c.answers(writes(http.MethodPatch, "/jobs/a"))
-	letGo()
+	unblock()
 	if code := await(t, answered, "the answer to the resume"); code != http.StatusOK {
 		t.Errorf("the resume was answered %d", code)
 	}
@@ -70,14 +70,14 @@ func TestJobStart_RejectedResumeIsRetried(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	reached, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/a"))
-	defer letGo()
+	reached, unblock := c.block(writes(http.MethodPatch, "/jobs/a"))
+	defer unblock()
 	a := jobOn(t, ns, "a", "nightly")
 	await(t, reached, "the resume")
 	held := getLock(t, ns, "nightly")
 	fixture.Must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"cronjob.kubernetes.io/instantiate":"manual"}}}`))))
 	answered := c.answers(writes(http.MethodPatch, "/jobs/a"))
-	letGo()
+	unblock()
 	if code := await(t, answered, "the answer to the resume"); code != http.StatusUnprocessableEntity {
 		t.Errorf("the resume was answered %d", code)
 	}
@@ -104,7 +104,7 @@ func TestRevoke_ResumedOnceTemplateIsMutable(t *testing.T) {
 	if err := asController.Patch(t.Context(), a.DeepCopy(), client.RawPatch(types.MergePatchType, token)); !apierrors.IsInvalid(err) {
 		t.Fatalf("a change of the template: %v, want Invalid", err)
 	}
-	held := look(t, ns, "nightly")
+	held := reconcileAndGet(t, ns, "nightly")
 	if !heldBy(a)(held) || held.Status.Holders[0].RevokeTime == nil {
 		t.Fatalf("the hold ended although the Job controller does not know of the suspension: %+v", held.Status)
 	}
@@ -143,7 +143,7 @@ func TestJobRelease_OneOfSeveralPodsSucceeds(t *testing.T) {
 	for name, kind := range manyPods {
 		lockIn(t, ns, name, v1alpha1.DistLockSpec{})
 		jobs[name] = jobOn(t, ns, name, name, func(j *batchv1.Job) { kind(&j.Spec) })
-		pods[name] = somePodsOf(t, jobs[name], int(ptr.Deref(jobs[name].Spec.Parallelism, 1)))
+		pods[name] = runningPodsOf(t, jobs[name], int(ptr.Deref(jobs[name].Spec.Parallelism, 1)))
 	}
 	goOn := pauseJobController(t)
 	for name, j := range jobs {
@@ -155,7 +155,7 @@ func TestJobRelease_OneOfSeveralPodsSucceeds(t *testing.T) {
 				setPhase(t, p, corev1.PodFailed)
 			}
 		}
-		if l := look(t, ns, name); !heldBy(j)(l) || tokenIn(l) != tokenIn(before) {
+		if l := reconcileAndGet(t, ns, name); !heldBy(j)(l) || tokenIn(l) != tokenIn(before) {
 			t.Errorf("%s: the hold ended before the Job did: %+v", name, l.Status)
 		}
 	}
@@ -173,17 +173,17 @@ func TestJobRelease_ReplacementPodPending_Slow(t *testing.T) {
 			t.Parallel()
 			ns := servedLock(t, "nightly")
 			a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods[name](&j.Spec) })
-			pods := somePodsOf(t, a, 2)
+			pods := runningPodsOf(t, a, 2)
 			jobOn(t, ns, "b", "nightly")
 			before := untilQueued(t, ns, "nightly", 1)
-			reached, letGo := holdUpPods(t, ns, "a")
+			reached, unblock := blockPodCreation(t, ns, "a")
 			setPhase(t, pods[0], corev1.PodFailed)
 			setPhase(t, pods[1], corev1.PodSucceeded)
 			await(t, reached, "the pod in the failed one's place")
-			if l := look(t, ns, "nightly"); !heldBy(a)(l) || tokenIn(l) != tokenIn(before) {
+			if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) || tokenIn(l) != tokenIn(before) {
 				t.Errorf("the hold ended while a pod was to be replaced: %+v", l.Status)
 			}
-			letGo()
+			unblock()
 			setPhase(t, podOf(t, a), corev1.PodSucceeded)
 			untilStarted(t, ns, "b")
 		})
@@ -210,8 +210,8 @@ func TestJobStart_OverridesManifestSuspend(t *testing.T) {
 	}
 }
 
-// somePodsOf waits until a Job has exactly n pods, and sets them running.
-func somePodsOf(t *testing.T, j *batchv1.Job, n int) []*corev1.Pod {
+// runningPodsOf waits until a Job has exactly n pods, and sets them running.
+func runningPodsOf(t *testing.T, j *batchv1.Job, n int) []*corev1.Pod {
 	t.Helper()
 	untilJob(t, j.Namespace, j.Name, "with its pods", func(j *batchv1.Job) bool { return int(j.Status.Active) == n })
 	var pods []*corev1.Pod

@@ -68,7 +68,7 @@ func TestLease_EndsWhenPodTerminates(t *testing.T) {
 	}
 }
 
-// runningPod creates a pod that belongs to nobody, and runs on the test's node.
+// runningPod creates an ownerless pod on the test's node.
 func runningPod(t *testing.T, ns string) *corev1.Pod {
 	t.Helper()
 	pod := &corev1.Pod{

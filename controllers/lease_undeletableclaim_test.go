@@ -24,13 +24,13 @@ func TestLease_ExpiresWhenClaimDeletionFails_Slow(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
 	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	refuseClaimDeletions(t, ns)
+	rejectClaimDeletions(t, ns)
 	dead := claimOn(t, ns, "dead", "nightly", new(int32(3)))
-	onceLock(t, lock, heldByClaim(dead))
+	firstLockVersion(t, lock, heldByClaim(dead))
 	jobOn(t, ns, "a", "nightly")
 	untilStarted(t, ns, "a")
 
-	// Trying it again each time would fail for ever, and delay everybody.
+	// Retrying it would fail forever, and delay other requests.
 	tried := c.answers(func(req *http.Request) bool { return req.Method == http.MethodDelete })
 	untilClaim(t, claimOn(t, ns, "b", "nightly", nil), v1alpha1.ReasonWaiting)
 	untilClaim(t, claimOn(t, ns, "c", "nightly", nil), v1alpha1.ReasonWaiting)
@@ -41,7 +41,7 @@ func TestLease_ExpiresWhenClaimDeletionFails_Slow(t *testing.T) {
 	}
 }
 
-func refuseClaimDeletions(t *testing.T, ns string) {
+func rejectClaimDeletions(t *testing.T, ns string) {
 	t.Helper()
 	probe := claimOn(t, ns, "probe", "there-is-none", nil)
 	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{
@@ -73,7 +73,7 @@ func refuseClaimDeletions(t *testing.T, ns string) {
 		_ = admin.Delete(context.WithoutCancel(t.Context()), binding)
 		_ = admin.Delete(context.WithoutCancel(t.Context()), policy)
 	})
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := admin.Delete(ctx, probe.DeepCopy(), client.DryRunAll)
 		return apierrors.IsInvalid(err) || apierrors.IsForbidden(err), nil
 	}))
@@ -90,7 +90,7 @@ func TestLease_ExpiresWhenClaimHasFinalizer(t *testing.T) {
 		Spec:       v1alpha1.LockClaimSpec{LockName: "nightly", LeaseDurationSeconds: new(int32(3))},
 	}
 	fixture.Must(t, admin.Create(t.Context(), claim))
-	onceLock(t, lock, heldByClaim(claim))
+	firstLockVersion(t, lock, heldByClaim(claim))
 	untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonGranted)
 	fixture.Must(t, admin.Patch(t.Context(), claim, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"finalizers":null}}`))))
 }

@@ -23,7 +23,7 @@ func TestLostResponse_EachControllerWrite_Slow(t *testing.T) {
 			t.Run("none", func(t *testing.T) { sent = s.runWithout(t, 0, 0) })
 			var runs sync.WaitGroup
 			defer runs.Wait()
-			limit := make(chan struct{}, failoversAtOnce)
+			limit := make(chan struct{}, concurrentFailovers)
 			for i, write := range sent {
 				for _, late := range []time.Duration{0, time.Second} {
 					runs.Go(func() {
@@ -51,16 +51,16 @@ func (s scenario) runWithout(t *testing.T, nth int, late time.Duration) []string
 		s.arrange(t, ns)
 	}
 	c := newController(t, ns)
-	writes := c.loseReply(nth, late)
+	writes := c.dropResponse(nth, late)
 	c.start(t)
 	s.play(t, ns)
 	s.settled(t, ns, bystander)
 	return writes.names()
 }
 
-// loseReply answers the n-th write with an error, and sends the write late by the given
+// dropResponse answers the n-th write with an error, and sends the write late by the given
 // time.
-func (n *network) loseReply(nth int, late time.Duration) *writesSent {
+func (n *network) dropResponse(nth int, late time.Duration) *writesSent {
 	d := &writesSent{}
 	n.mu.Lock()
 	defer n.mu.Unlock()

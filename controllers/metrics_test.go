@@ -26,26 +26,26 @@ func TestMetrics_GrantsAndEndsByAnyWriter(t *testing.T) {
 	c := startController(t, ns)
 	const lock = `lock="nightly"`
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	c.untilFigure(t, "distlock_holds", 0, lock) // the watch has begun
+	c.awaitMetric(t, "distlock_holds", 0, lock) // the watch has begun
 	h := &holder{ns: ns, lock: "nightly", lease: 4}
-	h.takeByForce(t)
-	c.untilFigure(t, "distlock_grants_total", 1, lock)
-	c.untilFigure(t, "distlock_holds", 1, lock)
+	h.removeHold(t)
+	c.awaitMetric(t, "distlock_grants_total", 1, lock)
+	c.awaitMetric(t, "distlock_holds", 1, lock)
 	h.renewTimes(t, 10) // for longer than the lease
 	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 		return s.Release(h.owner, h.token, time.Minute, time.Now())
 	}))
-	c.untilFigure(t, "distlock_releases_total", 1, lock)
-	c.untilFigure(t, "distlock_holds", 0, lock)
-	c.noFigure(t, "distlock_held_since_timestamp_seconds", lock)
-	c.untilFigure(t, "distlock_expiries_total", 0, lock)
+	c.awaitMetric(t, "distlock_releases_total", 1, lock)
+	c.awaitMetric(t, "distlock_holds", 0, lock)
+	c.expectNoMetric(t, "distlock_held_since_timestamp_seconds", lock)
+	c.awaitMetric(t, "distlock_expiries_total", 0, lock)
 
-	h.takeByForce(t)
-	c.untilFigure(t, "distlock_grants_total", 2, lock)
-	c.untilFigure(t, "distlock_expiries_total", 1, lock)
-	c.untilFigure(t, "distlock_releases_total", 1, lock)
-	c.untilFigure(t, "distlock_hold_seconds", 2)
-	c.untilFigure(t, "distlock_revocations_total", 0, lock, `reason="admin"`)
+	h.removeHold(t)
+	c.awaitMetric(t, "distlock_grants_total", 2, lock)
+	c.awaitMetric(t, "distlock_expiries_total", 1, lock)
+	c.awaitMetric(t, "distlock_releases_total", 1, lock)
+	c.awaitMetric(t, "distlock_hold_seconds", 2)
+	c.awaitMetric(t, "distlock_revocations_total", 0, lock, `reason="admin"`)
 }
 
 // Revocations are counted by their cause.
@@ -55,16 +55,16 @@ func TestMetrics_RevocationsByCause(t *testing.T) {
 	c := startController(t, ns)
 	lockIn(t, ns, "short", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(1))})
 	untilClaim(t, claimOn(t, ns, "late", "short", nil), v1alpha1.ReasonRevoked)
-	c.untilFigure(t, "distlock_revocations_total", 1, `lock="short"`, `reason="maxHold"`)
-	c.untilFigure(t, "distlock_revocations_total", 0, `lock="short"`, `reason="admin"`)
+	c.awaitMetric(t, "distlock_revocations_total", 1, `lock="short"`, `reason="maxHold"`)
+	c.awaitMetric(t, "distlock_revocations_total", 0, `lock="short"`, `reason="admin"`)
 
 	lockIn(t, ns, "long", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(3600))})
 	claim := untilClaim(t, claimOn(t, ns, "asked", "long", nil), v1alpha1.ReasonGranted)
 	revoke(t, ns, "long", "claim/"+string(claim.UID))
 	untilClaim(t, claim, v1alpha1.ReasonRevoked)
-	c.untilFigure(t, "distlock_revocations_total", 1, `lock="long"`, `reason="admin"`)
-	c.untilFigure(t, "distlock_revocations_total", 0, `lock="long"`, `reason="maxHold"`)
-	c.untilFigure(t, "distlock_revocations_total", 0, `lock="long"`, `reason="job"`)
+	c.awaitMetric(t, "distlock_revocations_total", 1, `lock="long"`, `reason="admin"`)
+	c.awaitMetric(t, "distlock_revocations_total", 0, `lock="long"`, `reason="maxHold"`)
+	c.awaitMetric(t, "distlock_revocations_total", 0, `lock="long"`, `reason="job"`)
 }
 
 // Waiters are counted and their wait time is measured.
@@ -77,30 +77,30 @@ func TestMetrics_WaitersAndWaitTime(t *testing.T) {
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	j := jobOn(t, ns, "next", "nightly")
 	untilClaim(t, claimOn(t, ns, "last", "nightly", nil), v1alpha1.ReasonWaiting)
-	c.untilFigure(t, "distlock_waiting", 2, lock)
-	c.untilFigure(t, "distlock_waiting_since_timestamp_seconds", float64(j.CreationTimestamp.Unix()), lock)
-	c.untilFigure(t, "distlock_wait_seconds", 1)
+	c.awaitMetric(t, "distlock_waiting", 2, lock)
+	c.awaitMetric(t, "distlock_waiting_since_timestamp_seconds", float64(j.CreationTimestamp.Unix()), lock)
+	c.awaitMetric(t, "distlock_wait_seconds", 1)
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilStarted(t, ns, j.Name)
-	c.untilFigure(t, "distlock_waiting", 1, lock)
-	c.untilFigure(t, "distlock_wait_seconds", 2)
+	c.awaitMetric(t, "distlock_waiting", 1, lock)
+	c.awaitMetric(t, "distlock_wait_seconds", 2)
 	for i := range 2 * v1alpha1.MaxQueue { // more than the lock stores
 		claimOn(t, ns, "more-"+strconv.Itoa(i), "nightly", new(int32(60)))
 	}
-	c.untilFigure(t, "distlock_waiting", 1+2*v1alpha1.MaxQueue, lock)
+	c.awaitMetric(t, "distlock_waiting", 1+2*v1alpha1.MaxQueue, lock)
 
 	// A claim that is older than the controller has waited since its creation. Grants
 	// before the controller's start are not counted.
 	clk := &steppedClock{}
 	clk.step(time.Hour)
 	later := startController(t, ns, readsClock(clk))
-	later.untilFigure(t, "distlock_waiting", 1+2*v1alpha1.MaxQueue, lock)
-	later.untilFigure(t, "distlock_holds", 1, lock)
-	later.untilFigure(t, "distlock_grants_total", 0, lock)
-	later.noFigure(t, "distlock_wait_seconds")
+	later.awaitMetric(t, "distlock_waiting", 1+2*v1alpha1.MaxQueue, lock)
+	later.awaitMetric(t, "distlock_holds", 1, lock)
+	later.awaitMetric(t, "distlock_grants_total", 0, lock)
+	later.expectNoMetric(t, "distlock_wait_seconds")
 	setPhase(t, podOf(t, j), corev1.PodSucceeded)
-	later.untilFigure(t, "distlock_wait_seconds", 1)
-	if sum, ok := later.figure(t, "distlock_wait_seconds_sum", nil); !ok || sum < 3600 {
+	later.awaitMetric(t, "distlock_wait_seconds", 1)
+	if sum, ok := later.metricValue(t, "distlock_wait_seconds_sum", nil); !ok || sum < 3600 {
 		t.Errorf("one that has waited for an hour by the controller's clock has waited for %v seconds", sum)
 	}
 }
@@ -115,11 +115,11 @@ func TestMetrics_DeletedLock(t *testing.T) {
 	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonGranted)
 	fixture.Must(t, admin.Delete(t.Context(), claim))
 	untilFree(t, ns, "nightly")
-	c.untilFigure(t, "distlock_hold_seconds", 1)
+	c.awaitMetric(t, "distlock_hold_seconds", 1)
 	fixture.Must(t, admin.Delete(t.Context(), l))
 	c.untilNoSeries(t, `lock="nightly"`)
-	c.untilFigure(t, "distlock_holds", 0, `lock="other"`)
-	c.untilFigure(t, "distlock_hold_seconds", 1)
+	c.awaitMetric(t, "distlock_holds", 0, `lock="other"`)
+	c.awaitMetric(t, "distlock_hold_seconds", 1)
 	fixture.Must(t, admin.Delete(t.Context(), other))
 	c.untilNoSeries(t, `namespace="`+ns+`"`)
 }
@@ -130,17 +130,17 @@ func TestMetrics_Conflicts(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{Capacity: new(int32(2))})
-	c.untilFigure(t, "distlock_conflicts_total", 0)
-	reached, letGo := c.holdUp(writes(http.MethodPut, "/distlocks/nightly/status"))
+	c.awaitMetric(t, "distlock_conflicts_total", 0)
+	reached, unblock := c.block(writes(http.MethodPut, "/distlocks/nightly/status"))
 	claim := claimOn(t, ns, "claim", "nightly", nil)
 	await(t, reached, "the grant")
 	h := &holder{ns: ns, lock: "nightly"}
 	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 		return s.Grant(protocol.NewWaiter(s.Spec, "program", nil, nil, new(int32(60)), nil), time.Now())
 	}))
-	letGo()
+	unblock()
 	untilClaim(t, claim, v1alpha1.ReasonGranted)
-	c.untilFigure(t, "distlock_conflicts_total", 1)
+	c.awaitMetric(t, "distlock_conflicts_total", 1)
 }
 
 // A Job that is running although its lock does not exist is counted.
@@ -150,20 +150,20 @@ func TestMetrics_RunningWithoutExistingLock(t *testing.T) {
 	c := startController(t, ns)
 	j := jobOn(t, ns, "orphan", "nightly")
 	untilEvent(t, ns, "LockNotFound")
-	c.untilFigure(t, "distlock_intruders_total", 0)
-	found, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/orphan"))
-	defer letGo()
+	c.awaitMetric(t, "distlock_intruders_total", 0)
+	found, unblock := c.block(writes(http.MethodPatch, "/jobs/orphan"))
+	defer unblock()
 	patchAsController(t, j, `{"spec":{"suspend":false}}`)
 	await(t, found, "the suspension")
 	podOf(t, j) // a Job that is suspended again this soon may get no pod
-	letGo()
+	unblock()
 	untilJob(t, ns, "orphan", "suspended", suspended)
-	c.untilFigure(t, "distlock_intruders_total", 1)
+	c.awaitMetric(t, "distlock_intruders_total", 1)
 }
 
-// figures returns what a scrape shows, by name and labels. For a histogram, it has the
+// scrapeMetrics returns what a scrape shows, by name and labels. For a histogram, it has the
 // count and, under another name, the sum.
-func (i *instance) figures(t *testing.T) map[string]float64 {
+func (i *instance) scrapeMetrics(t *testing.T) map[string]float64 {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
 	fixture.Must(t, registry.Register(i.metrics))
@@ -187,10 +187,10 @@ func (i *instance) figures(t *testing.T) map[string]float64 {
 	return shown
 }
 
-// figure returns a metric that has these labels, and perhaps others.
-func (i *instance) figure(t *testing.T, name string, labels []string) (float64, bool) {
+// metricValue returns a metric that has these labels, and perhaps others.
+func (i *instance) metricValue(t *testing.T, name string, labels []string) (float64, bool) {
 	t.Helper()
-	for series, v := range i.figures(t) {
+	for series, v := range i.scrapeMetrics(t) {
 		if !strings.HasPrefix(series, name+"{") {
 			continue
 		}
@@ -201,20 +201,20 @@ func (i *instance) figure(t *testing.T, name string, labels []string) (float64, 
 	return 0, false
 }
 
-func (i *instance) untilFigure(t *testing.T, name string, want float64, labels ...string) {
+func (i *instance) awaitMetric(t *testing.T, name string, want float64, labels ...string) {
 	t.Helper()
-	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, patience, true, func(context.Context) (bool, error) {
-		got, ok := i.figure(t, name, labels)
+	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+		got, ok := i.metricValue(t, name, labels)
 		return ok && got == want, nil
 	})
 	if err != nil {
-		t.Fatalf("%s %v is never %v: %v", name, labels, want, i.figures(t))
+		t.Fatalf("%s %v is never %v: %v", name, labels, want, i.scrapeMetrics(t))
 	}
 }
 
-func (i *instance) noFigure(t *testing.T, name string, labels ...string) {
+func (i *instance) expectNoMetric(t *testing.T, name string, labels ...string) {
 	t.Helper()
-	if got, ok := i.figure(t, name, labels); ok {
+	if got, ok := i.metricValue(t, name, labels); ok {
 		t.Errorf("%s %v is %v, want none", name, labels, got)
 	}
 }
@@ -222,8 +222,8 @@ func (i *instance) noFigure(t *testing.T, name string, labels ...string) {
 func (i *instance) untilNoSeries(t *testing.T, label string) {
 	t.Helper()
 	var left []string
-	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, patience, true, func(context.Context) (bool, error) {
-		left = slices.DeleteFunc(slices.Collect(maps.Keys(i.figures(t))), func(s string) bool { return !strings.Contains(s, label) })
+	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+		left = slices.DeleteFunc(slices.Collect(maps.Keys(i.scrapeMetrics(t))), func(s string) bool { return !strings.Contains(s, label) })
 		return len(left) == 0, nil
 	})
 	if err != nil {

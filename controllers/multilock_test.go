@@ -39,7 +39,7 @@ func TestMultiLock_JobAllOrNone(t *testing.T) {
 	lockIn(t, ns, "network", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	disk := podOf(t, jobOn(t, ns, "disk", "disk"))
 	both := jobOn(t, ns, "both", "disk,network")
-	untilNoted(t, ns, "Waiting until DistLocks disk,network are free at the same time; disk: held by job/disk/")
+	awaitRecorded(t, ns, "Waiting until DistLocks disk,network are free at the same time; disk: held by job/disk/")
 	l := &v1alpha1.DistLock{}
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "network"}, l))
 	if len(l.Status.Holders)+len(l.Status.Queue) > 0 {
@@ -64,7 +64,7 @@ func TestMultiLock_JobAllOrNone(t *testing.T) {
 func workWith(t *testing.T, ns, lock string) {
 	t.Helper()
 	works := &batchv1.Job{}
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		l := untilLock(t, ns, lock, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }) //nolint:contextcheck // it uses the context of t
 		err := admin.Get(ctx, client.ObjectKey{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}, works)
 		return err == nil && !suspended(works), err // a partial acquisition is rolled back without starting its Job
@@ -129,13 +129,13 @@ func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
 	lockIn(t, ns, "a", v1alpha1.DistLockSpec{})
 	lockIn(t, ns, "b", v1alpha1.DistLockSpec{})
 	a, b := podOf(t, jobOn(t, ns, "on-a", "a")), podOf(t, jobOn(t, ns, "on-b", "b"))
-	jobOn(t, ns, "lost", "a,missing", asks(v1alpha1.AheadAnnotation, "30m"))
+	jobOn(t, ns, "lost", "a,missing", withRequest(v1alpha1.AheadAnnotation, "30m"))
 	lockIn(t, ns, "far", v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main"}})
-	jobOn(t, ns, "in-vain", "a,far", asks(v1alpha1.AheadAnnotation, "40m"))
-	both := jobOn(t, ns, "both", "a,b", asks(v1alpha1.AheadAnnotation, "20m"))
-	jobOn(t, ns, "rival", "b,a", asks(v1alpha1.AheadAnnotation, "10m"))
+	jobOn(t, ns, "in-vain", "a,far", withRequest(v1alpha1.AheadAnnotation, "40m"))
+	both := jobOn(t, ns, "both", "a,b", withRequest(v1alpha1.AheadAnnotation, "20m"))
+	jobOn(t, ns, "rival", "b,a", withRequest(v1alpha1.AheadAnnotation, "10m"))
 	jobOn(t, ns, "next", "a")
-	untilNoted(t, ns, "Can't acquire DistLock far: it is granted by hub main and can't be part of a multi-lock request")
+	awaitRecorded(t, ns, "Can't acquire DistLock far: it is granted by hub main and can't be part of a multi-lock request")
 	untilLock(t, ns, "a", "reserved", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Queue) == 2 && l.Status.Queue[0].Owner == ownerOf(both)
 	})
@@ -149,7 +149,7 @@ func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
 	if pods := podsOf(t, both); len(pods) > 0 {
 		t.Errorf("it runs with one of two locks: %s", pods[0].Name)
 	}
-	if told := untilTold(t, both, "WaitingForLock"); strings.Contains(told.Note, "place 0") {
+	if told := awaitEvent(t, both, "WaitingForLock"); strings.Contains(told.Note, "place 0") {
 		t.Errorf("it is told %q", told.Note)
 	}
 	setPhase(t, b, corev1.PodSucceeded)
@@ -184,7 +184,7 @@ func TestMultiLock_UnsatisfiableRequestReservesNothing(t *testing.T) {
 	c := lockIn(t, ns, "c", v1alpha1.DistLockSpec{})
 	a := podOf(t, jobOn(t, ns, "on-a", "a"))
 	podOf(t, jobOn(t, ns, "on-b", "b"))
-	three := jobOn(t, ns, "three", "a,b,c", asks(v1alpha1.AheadAnnotation, "20m"))
+	three := jobOn(t, ns, "three", "a,b,c", withRequest(v1alpha1.AheadAnnotation, "20m"))
 	untilQueued(t, ns, "a", 1)
 	setPhase(t, a, corev1.PodSucceeded)
 	untilLock(t, ns, "a", "kept", heldBy(three))

@@ -31,7 +31,7 @@ func TestPerKey_JobsSerializedByKey(t *testing.T) {
 	pod := podOf(t, first)
 	again := jobOn(t, ns, "again", "orders.4711")
 	untilQueued(t, ns, "orders.4711", 1)
-	setPhase(t, podOf(t, jobOn(t, ns, "other", "orders.4712")), corev1.PodSucceeded) // beside the first
+	setPhase(t, podOf(t, jobOn(t, ns, "other", "orders.4712")), corev1.PodSucceeded) // concurrently with the first
 	setPhase(t, podOf(t, jobOn(t, ns, "all", "orders")), corev1.PodSucceeded)        // the parent is a lock as any other
 	if l := getLock(t, ns, "orders.4711"); !heldBy(first)(l) || l.Spec.PerKey || *l.Spec.MaxHoldSeconds != 3600 {
 		t.Errorf("the lock for the key is %+v", l)
@@ -48,9 +48,9 @@ func TestPerKey_MisspelledParent(t *testing.T) {
 	startController(t, ns)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	lockIn(t, ns, "customers", v1alpha1.DistLockSpec{})
-	untilToldOf(t, jobOn(t, ns, "misspelt", "order.4711"), "LockNotFound", "Did you mean orders.4711?")
-	untilToldOf(t, jobOn(t, ns, "two-dots", "orders.eu.4711"), "LockNotFound", "its key can't contain a dot")
-	untilToldOf(t, jobOn(t, ns, "not-per-key", "customers.7"), "LockNotFound", "set spec.perKey of DistLock customers")
+	awaitEventContaining(t, jobOn(t, ns, "misspelt", "order.4711"), "LockNotFound", "Did you mean orders.4711?")
+	awaitEventContaining(t, jobOn(t, ns, "two-dots", "orders.eu.4711"), "LockNotFound", "its key can't contain a dot")
+	awaitEventContaining(t, jobOn(t, ns, "not-per-key", "customers.7"), "LockNotFound", "set spec.perKey of DistLock customers")
 	claim := untilClaim(t, claimOn(t, ns, "claim", "customers.8", nil), v1alpha1.ReasonLockNotFound)
 	if said := claim.Status.Conditions[0].Message; !strings.Contains(said, "set spec.perKey of DistLock customers") {
 		t.Errorf("the claim is told %q", said)
@@ -68,21 +68,21 @@ func TestPerKey_WaitersWokenByParent(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	early := untilClaim(t, claimOn(t, ns, "early", "orders.4711", nil), v1alpha1.ReasonLockNotFound)
-	awaitAnswers(t, ns)
+	awaitReconciles(t, ns)
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	untilClaim(t, early, v1alpha1.ReasonGranted)
 	customers := lockIn(t, ns, "customers", v1alpha1.DistLockSpec{})
 	early = untilClaim(t, claimOn(t, ns, "customer", "customers.7", nil), v1alpha1.ReasonLockNotFound)
-	awaitAnswers(t, ns)
+	awaitReconciles(t, ns)
 	fixture.Must(t, admin.Patch(t.Context(), customers, client.RawPatch("application/merge-patch+json", []byte(`{"spec": {"perKey": true}}`))))
 	untilClaim(t, early, v1alpha1.ReasonGranted)
 }
 
-// awaitAnswers waits for the reconcile that the controller's own status update of a claim triggers.
-func awaitAnswers(t *testing.T, ns string) {
+// awaitReconciles waits for the reconcile that the controller's own status update of a claim triggers.
+func awaitReconciles(t *testing.T, ns string) {
 	t.Helper()
 	for range 3 {
-		awaitAnswer(t, ns)
+		awaitResponse(t, ns)
 	}
 }
 
@@ -99,13 +99,13 @@ func TestPerKey_RejectedCreationIsRetried(t *testing.T) {
 	fixture.Must(t, admin.Create(t.Context(), quota))
 	quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: quota.Spec.Hard} // no controller of quotas runs here
 	fixture.Must(t, admin.Status().Update(t.Context(), quota))
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		probe := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "probe"}}
 		err := admin.Create(ctx, probe, client.DryRunAll)
 		return apierrors.IsForbidden(err), nil // it takes effect a moment later
 	}))
 	job := jobOn(t, ns, "job", "orders.4711")
-	untilToldOf(t, job, "LockNotFound", "exceeded quota")
+	awaitEventContaining(t, job, "LockNotFound", "exceeded quota")
 	fixture.Must(t, admin.Delete(t.Context(), quota))
 	setPhase(t, podOf(t, job), corev1.PodSucceeded)
 }
@@ -176,7 +176,7 @@ func TestPerKey_IdleLockIsDeleted(t *testing.T) {
 	if _, after := k.use("orders.4711"); after <= token {
 		t.Errorf("token %d after %d", after, token)
 	}
-	getLock(t, k.ns, "orders") // nobody has used this one either
+	getLock(t, k.ns, "orders") // also unused
 }
 
 // After a restore, an administrator raises the tokens.
@@ -203,13 +203,13 @@ func TestPerKey_TokensAfterParentRaised(t *testing.T) {
 func TestPerKey_KeptWithRunOnceRecords(t *testing.T) {
 	t.Parallel()
 	k := newKeyedLocks(t, namespace(t), v1alpha1.DistLockSpec{Remember: 5})
-	job, _ := k.use("orders.4711", asks(v1alpha1.OnceAnnotation, "invoice"))
+	job, _ := k.use("orders.4711", withRequest(v1alpha1.OnceAnnotation, "invoice"))
 	before := getLock(t, k.ns, "orders.4711")
 	other, _ := k.use("orders.4712")
 	k.pass(time.Hour, job)
 	k.pass(0, other)
 	untilDeleted(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
-	if now := look(t, k.ns, "orders.4711"); now.UID != before.UID || len(now.Status.Done) != 1 {
+	if now := reconcileAndGet(t, k.ns, "orders.4711"); now.UID != before.UID || len(now.Status.Done) != 1 {
 		t.Errorf("the lock is %+v", now)
 	}
 }
@@ -222,14 +222,14 @@ func TestPerKey_UseRacesDeletion(t *testing.T) {
 	c := startController(t, ns, func(s *settings) { s.clock = k.clock })
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	job, _ := k.use("orders.4711")
-	reached, letGo := c.holdUp(writes("DELETE", "/distlocks/"))
-	defer letGo()
+	reached, unblock := c.block(writes("DELETE", "/distlocks/"))
+	defer unblock()
 	deleted := c.answers(writes("DELETE", "/distlocks/"))
 	k.pass(time.Hour, job)
 	<-reached
 	user := &holder{ns: ns, lock: "orders.4711", lease: 15}
-	user.takeByForce(t)
-	letGo()
+	user.removeHold(t)
+	unblock()
 	if code := <-deleted; code != 409 {
 		t.Errorf("the deletion is answered %d", code)
 	}

@@ -30,7 +30,7 @@ func TestRevoke_NextJobWaitsForPod(t *testing.T) {
 	untilPod(t, pod, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	for range 3 {
-		if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+		if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 			t.Fatalf("the lock was passed on while the pod of a was terminating: %+v", l.Status)
 		}
 	}
@@ -60,7 +60,7 @@ func TestRevoke_JobFailsWhileSuspended(t *testing.T) {
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	setPhase(t, evicted, corev1.PodFailed)
 	untilJob(t, ns, "a", "failing", func(j *batchv1.Job) bool { return j.Status.Failed > 0 })
-	look(t, ns, "nightly")
+	reconcileAndGet(t, ns, "nightly")
 	setPhase(t, slow, corev1.PodFailed)
 	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil })
 	untilFree(t, ns, "nightly")
@@ -96,7 +96,7 @@ func TestRevoke_ProcessIgnoresSIGTERM(t *testing.T) {
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilPod(t, pod, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on while the process of a ran: %+v", l.Status)
 	}
 	fixture.Must(t, os.WriteFile(filepath.Join(dir, "end"), nil, 0o600))
@@ -122,7 +122,7 @@ func TestPodReplacement_WaitsForTermination(t *testing.T) {
 	pod := podOf(t, a)
 	jobOn(t, ns, "b", "nightly")
 	held := untilQueued(t, ns, "nightly", 1)
-	ungated := jobOn(t, ns, "ungated", "") // the pod of an ungated Job is replaced as soon as it is told to end
+	ungated := jobOn(t, ns, "ungated", "") // an ungated Job's pod is replaced as soon as it is terminating
 	ungatedPod := podOf(t, ungated)
 
 	fixture.Must(t, admin.Delete(t.Context(), pod))
@@ -134,7 +134,7 @@ func TestPodReplacement_WaitsForTermination(t *testing.T) {
 	}
 	setPhase(t, pod, corev1.PodFailed)
 	untilJob(t, ns, "a", "between two pods", func(j *batchv1.Job) bool { return j.Status.Failed == 1 })
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) || l.Status.FencingToken != held.Status.FencingToken {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) || l.Status.FencingToken != held.Status.FencingToken {
 		t.Errorf("held by %+v, want a with the token it had: %d", l.Status.Holders, held.Status.FencingToken)
 	}
 }
@@ -155,20 +155,20 @@ func TestPodReplacement_LostNode_Slow(t *testing.T) {
 	fixture.Must(t, admin.Status().Update(t.Context(), lost))
 	fixture.Must(t, admin.Delete(t.Context(), first)) // as the eviction from a lost node does
 	untilJob(t, ns, "a", "known to have a pod that terminates", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Terminating, 0) == 1 })
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on: %+v", l.Status)
 	}
 	lost.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeOutOfService, Effect: corev1.TaintEffectNoExecute}}
 	fixture.Must(t, admin.Update(t.Context(), lost))
 	second := podOf(t, a) // there is a second pod because pod garbage collection has called the first one Failed
-	theyNeverRanTogether(t, a, first, second)
+	expectNoOverlap(t, a, first, second)
 	setPhase(t, second, corev1.PodSucceeded)
 	untilStarted(t, ns, b.Name)
 }
 
-// theyNeverRanTogether checks that at every stored version up to now, at most one of a
+// expectNoOverlap checks that at every stored version up to now, at most one of a
 // Job's pods could run.
-func theyNeverRanTogether(t *testing.T, j *batchv1.Job, first, second *corev1.Pod) {
+func expectNoOverlap(t *testing.T, j *batchv1.Job, first, second *corev1.Pod) {
 	t.Helper()
 	alive := map[types.UID]bool{}
 	ended := false
@@ -242,7 +242,7 @@ func TestJobRelease_EmptyPodListPage(t *testing.T) {
 	c.mu.Unlock()
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Errorf("the lock was passed on while the pod was there: %+v", l.Status)
 	}
 	setPhase(t, pod, corev1.PodFailed)

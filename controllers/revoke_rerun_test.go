@@ -25,13 +25,13 @@ func TestJobRelease_PodOfEarlierHold(t *testing.T) {
 	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
 	pod := podOf(t, untilStarted(t, ns, "a"))
-	reached, letGo := holdUpPods(t, ns, "a")
-	endWellWhenRevoked(t, a, pod) // the kubelet doesn't remove the pod for a while
+	reached, unblock := blockPodCreation(t, ns, "a")
+	succeedWhenRevoked(t, a, pod) // the kubelet doesn't remove the pod for a while
 	await(t, reached, "the pod of the second run")
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Errorf("the hold ended while a pod was under way: %+v", l.Status)
 	}
-	letGo()
+	unblock()
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
 }
@@ -46,7 +46,7 @@ func TestRevoke_SuspensionObservedLate(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	second := startController(t, ns)
-	look(t, ns, "nightly")
+	reconcileAndGet(t, ns, "nightly")
 	second.gate("jobs").Lock()
 	var seen atomic.Bool
 	second.mu.Lock()
@@ -62,10 +62,10 @@ func TestRevoke_SuspensionObservedLate(t *testing.T) {
 	revoke(t, ns, "nightly", ownerOf(a))
 	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	first.kill()
-	listed, letGo := second.holdUp(func(req *http.Request) bool {
+	listed, unblock := second.block(func(req *http.Request) bool {
 		return strings.HasSuffix(req.URL.Path, "/pods") && strings.Contains(req.URL.Query().Get("fieldSelector"), "status.phase!=")
 	})
-	defer letGo()
+	defer unblock()
 	setPhase(t, pod, corev1.PodSucceeded)
 	await(t, listed, "the look for pods")
 	untilJob(t, ns, "a", "stopped, without pods", func(j *batchv1.Job) bool {
@@ -76,14 +76,14 @@ func TestRevoke_SuspensionObservedLate(t *testing.T) {
 	jobOn(t, ns, "after", "other")
 	see()
 	untilStarted(t, ns, "after") // so all earlier changes of Jobs have been seen, too
-	letGo()
+	unblock()
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
 }
 
-// endWellWhenRevoked revokes a Job's hold, and makes its pod succeed while the Job is being
+// succeedWhenRevoked revokes a Job's hold, and makes its pod succeed while the Job is being
 // stopped.
-func endWellWhenRevoked(t *testing.T, j *batchv1.Job, pod *corev1.Pod) {
+func succeedWhenRevoked(t *testing.T, j *batchv1.Job, pod *corev1.Pod) {
 	t.Helper()
 	revoke(t, j.Namespace, "nightly", ownerOf(j))
 	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })

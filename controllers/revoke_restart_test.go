@@ -45,8 +45,8 @@ func TestRevoke_RestartWithImmutableTemplate_Slow(t *testing.T) {
 	setPhase(t, running(t, b), corev1.PodSucceeded)
 	setPhase(t, running(t, a), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
-	untilTold(t, jobOn(t, ns, "last", "missing"), "LockNotFound")
-	wantTold(t, a, map[string]int{"LockGranted": 2, "LockRevoked": 1, "WaitingForLock": 1})
+	awaitEvent(t, jobOn(t, ns, "last", "missing"), "LockNotFound")
+	expectEventCounts(t, a, map[string]int{"LockGranted": 2, "LockRevoked": 1, "WaitingForLock": 1})
 }
 
 // useControlPlane gives a test a control plane of its own. Don't use it in parallel tests.
@@ -81,14 +81,14 @@ func TestJobStart_RejectedAsTooEarly(t *testing.T) {
 	}
 	c.mu.Unlock()
 	a := jobOn(t, ns, "a", "nightly")
-	untilTold(t, a, "LockGranted") // this follows the rejection
+	awaitEvent(t, a, "LockGranted") // this follows the rejection
 	goOn()
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	allowed.Store(true)
 	setPhase(t, running(t, a), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
-	wantTold(t, a, map[string]int{"LockGranted": 1})
-	if n, _ := c.figure(t, "distlock_refused_job_updates_total", nil); n != 0 {
+	expectEventCounts(t, a, map[string]int{"LockGranted": 1})
+	if n, _ := c.metricValue(t, "distlock_refused_job_updates_total", nil); n != 0 {
 		t.Errorf("%v refusals by others are counted", n)
 	}
 }

@@ -21,12 +21,12 @@ func TestRevoke_BeforeResume(t *testing.T) {
 	ns := namespace(t)
 	first := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	reached, letGo := first.holdUp(writes(http.MethodPatch, "/jobs/a"))
-	defer letGo()
+	reached, unblock := first.block(writes(http.MethodPatch, "/jobs/a"))
+	defer unblock()
 	a := jobOn(t, ns, "a", "nightly")
 	await(t, reached, "the resume")
 	first.cut()
-	letGo()
+	unblock()
 	first.kill() // between its write of the lock and that of the Job
 	b := jobOn(t, ns, "b", "nightly")
 	revoke(t, ns, "nightly", ownerOf(a))
@@ -51,13 +51,13 @@ func TestRevoke_ResumeInFlight(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	reached, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/a"))
-	defer letGo()
+	reached, unblock := c.block(writes(http.MethodPatch, "/jobs/a"))
+	defer unblock()
 	a := jobOn(t, ns, "a", "nightly")
 	await(t, reached, "the resume")
 	revoke(t, ns, "nightly", ownerOf(a))
 	b := jobOn(t, ns, "b", "nightly")
-	letGo()
+	unblock()
 	untilLock(t, ns, "nightly", "held by b", heldBy(b))
 	setPhase(t, podOf(t, b), corev1.PodSucceeded)
 	untilStarted(t, ns, "a")
@@ -71,7 +71,7 @@ func TestRevoke_BeforeJobControllerSeesResume(t *testing.T) {
 	b := jobOn(t, ns, "b", "nightly")
 	untilJob(t, ns, "a", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
 	revoke(t, ns, "nightly", ownerOf(a))
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on: %+v", l.Status)
 	}
 	if j := untilJob(t, ns, "a", "there", func(*batchv1.Job) bool { return true }); suspended(j) {
@@ -94,7 +94,7 @@ func TestRevoke_Idempotent(t *testing.T) {
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "suspended", suspended)
 	revokeAt(t, ns, ownerOf(a), time.Now().Add(time.Hour))
-	look(t, ns, "nightly")
+	reconcileAndGet(t, ns, "nightly")
 	setPhase(t, pod, corev1.PodFailed)
 	setPhase(t, podOf(t, b), corev1.PodSucceeded)
 	untilStarted(t, ns, "a")
@@ -132,7 +132,7 @@ func TestRevoke_OneSharedHolder(t *testing.T) {
 
 	revoke(t, ns, "licences", ownerOf(jobs[1]))
 	untilJob(t, ns, "two", "known to be suspended", isStopped)
-	if l := look(t, ns, "licences"); len(l.Status.Holders) != 3 {
+	if l := reconcileAndGet(t, ns, "licences"); len(l.Status.Holders) != 3 {
 		t.Fatalf("the permit was passed on while the pod of two was there: %+v", l.Status)
 	}
 	setPhase(t, pods[1], corev1.PodFailed)
@@ -180,9 +180,9 @@ func TestJobRelease_DeletedWhileSuspended_Slow(t *testing.T) {
 	a, pod, b := twoJobs(t, ns)
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
-	look(t, ns, "nightly")
+	reconcileAndGet(t, ns, "nightly")
 	fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationBackground)))
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
 	}
 	ended := time.Now()

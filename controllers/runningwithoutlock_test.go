@@ -27,22 +27,22 @@ func TestRunningWithoutLock_DeletedJobBlocksGrants(t *testing.T) {
 				holder := untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
 				later, intruder := jobOn(t, ns, "later", "nightly"), jobOn(t, ns, "intruder", "nightly")
 				untilQueued(t, ns, "nightly", 2)
-				found, letGo := c.holdUp(writes(http.MethodPatch, "/jobs/intruder"))
-				defer letGo()
+				found, unblock := c.block(writes(http.MethodPatch, "/jobs/intruder"))
+				defer unblock()
 				patchAsController(t, intruder, `{"spec":{"suspend":false}}`)
 				await(t, found, "the suspension")
 				pod := podOf(t, intruder)
 				if suspendFirst {
-					letGo()
+					unblock()
 					untilJob(t, ns, "intruder", "known to be suspended", isStopped)
 				}
 				fixture.Must(t, admin.Delete(t.Context(), intruder, client.PropagationPolicy(propagation)))
-				letGo()
-				look(t, ns, "nightly")
+				unblock()
+				reconcileAndGet(t, ns, "nightly")
 
 				fixture.Must(t, admin.Delete(t.Context(), holder))
 				untilLock(t, ns, "nightly", "let go by the claim", func(l *v1alpha1.DistLock) bool { return !heldByClaim(holder)(l) })
-				if l := look(t, ns, "nightly"); heldBy(later)(l) {
+				if l := reconcileAndGet(t, ns, "nightly"); heldBy(later)(l) {
 					t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
 				}
 				setPhase(t, pod, corev1.PodFailed)
@@ -53,8 +53,7 @@ func TestRunningWithoutLock_DeletedJobBlocksGrants(t *testing.T) {
 	}
 }
 
-// patchAsController changes a Job in a way that the policies allow only to the controller.
-// Anybody can do it if the policies are deleted.
+// patchAsController makes a change to a Job that the policies allow only to the controller.
 func patchAsController(t *testing.T, j *batchv1.Job, patch string) {
 	t.Helper()
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})

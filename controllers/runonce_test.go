@@ -16,7 +16,7 @@ func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	lockIn(t, ns, "migrations", v1alpha1.DistLockSpec{Remember: 10})
-	once := asks(v1alpha1.OnceAnnotation, "schema-42")
+	once := withRequest(v1alpha1.OnceAnnotation, "schema-42")
 	noRetry := func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32) }
 	pod := podOf(t, jobOn(t, ns, "fails", "migrations", once, noRetry))
 	next := jobOn(t, ns, "succeeds", "migrations", once)
@@ -32,7 +32,7 @@ func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 			t.Errorf("%s has the pod %s", j.Name, pods[0].Name)
 		}
 	}
-	setPhase(t, podOf(t, jobOn(t, ns, "another", "migrations", asks(v1alpha1.OnceAnnotation, "schema-43"))), corev1.PodSucceeded)
+	setPhase(t, podOf(t, jobOn(t, ns, "another", "migrations", withRequest(v1alpha1.OnceAnnotation, "schema-43"))), corev1.PodSucceeded)
 	untilFree(t, ns, "migrations")
 }
 
@@ -42,7 +42,7 @@ func TestRunOnce_RepeatedAfterDeadline(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{Remember: 10})
-	once := asks(v1alpha1.OnceAnnotation, "report")
+	once := withRequest(v1alpha1.OnceAnnotation, "report")
 	late := jobOn(t, ns, "late", "ledger", once, func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = new(int64(2)) })
 	pod := podOf(t, late)
 	untilJob(t, ns, late.Name, "out of time", func(j *batchv1.Job) bool {
@@ -62,7 +62,7 @@ func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
 	lockIn(t, ns, "invoices", v1alpha1.DistLockSpec{Remember: 10})
 	berlin, utc := fromCronJob(t, ns, "berlin"), fromCronJob(t, ns, "utc")
 	run := func(name string, of func(*batchv1.Job), at string) *batchv1.Job {
-		return jobOn(t, ns, name, "invoices", of, asks(v1alpha1.OnceAnnotation, "invoices"), func(j *batchv1.Job) {
+		return jobOn(t, ns, name, "invoices", of, withRequest(v1alpha1.OnceAnnotation, "invoices"), func(j *batchv1.Job) {
 			if at != "" {
 				j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = at
 			}
@@ -82,6 +82,6 @@ func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
 func TestRunOnce_LockWithoutRemember(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "ledger")
-	jobOn(t, ns, "job", "ledger", asks(v1alpha1.OnceAnnotation, "schema-42"))
-	untilNoted(t, ns, "annotation distlock.dev/once: the lock has no spec.remember")
+	jobOn(t, ns, "job", "ledger", withRequest(v1alpha1.OnceAnnotation, "schema-42"))
+	awaitRecorded(t, ns, "annotation distlock.dev/once: the lock has no spec.remember")
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// scenario is what happens to the lock "nightly". In the end, the lock is free and nobody
-// waits. A scenario must work with any number of controllers, one after the other.
+// scenario is a sequence of events on the lock "nightly" that leaves it free. It must survive any number of failovers.
 type scenario struct {
 	name      string
 	namespace func(*testing.T) string
@@ -55,7 +54,7 @@ func playRevocation(t *testing.T, ns string) {
 func playExpiry(t *testing.T, ns string) {
 	lock := getLock(t, ns, "nightly")
 	dead := claimOn(t, ns, "dead", "nightly", new(int32(4))) // next comes before it expires
-	held := onceLock(t, lock, heldByClaim(dead))
+	held := firstLockVersion(t, lock, heldByClaim(dead))
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonGranted)
 	if next.Status.FencingToken <= held.Status.FencingToken {
 		t.Errorf("token %d after token %d", next.Status.FencingToken, held.Status.FencingToken)

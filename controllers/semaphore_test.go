@@ -22,10 +22,10 @@ func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	if h := held.Status.Holders[0]; h.Mode != v1alpha1.Exclusive {
 		t.Errorf("the Job holds %+v", h)
 	}
-	untilNoted(t, ns, "distlock.dev/permits: 2 has no effect without spec.capacity")
+	awaitRecorded(t, ns, "distlock.dev/permits: 2 has no effect without spec.capacity")
 	lockIn(t, ns, "disks", v1alpha1.DistLockSpec{Capacity: new(int32(3))})
 	jobOn(t, ns, "sharing", "disks", func(j *batchv1.Job) { j.Annotations[v1alpha1.PermitsAnnotation] = "2" })
-	untilNoted(t, ns, ", shared")
+	awaitRecorded(t, ns, ", shared")
 	lockIn(t, ns, "reports", v1alpha1.DistLockSpec{})
 	claim := &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "claim"},
@@ -37,10 +37,10 @@ func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	}
 }
 
-// untilNoted waits for an event whose note contains a text.
-func untilNoted(t *testing.T, ns, note string) {
+// awaitRecorded waits for an event whose note contains a text.
+func awaitRecorded(t *testing.T, ns, note string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := admin.Watch(ctx, &eventsv1.EventList{}, client.InNamespace(ns))
 	fixture.Must(t, err)

@@ -42,7 +42,7 @@ func TestSpecChange_CapacityBelowHeldPermits(t *testing.T) {
 	before := untilQueued(t, ns, "licences", 1)
 	setSpec(t, ns, "licences", map[string]any{"capacity": 1})
 
-	after := look(t, ns, "licences")
+	after := reconcileAndGet(t, ns, "licences")
 	for _, j := range jobs {
 		if was, is := holderOf(before, j), holderOf(after, j); is == nil || is.FencingToken != was.FencingToken || is.RevokeTime != nil {
 			t.Errorf("the hold of %s was %+v, is %+v", j.Name, was, is)
@@ -51,7 +51,7 @@ func TestSpecChange_CapacityBelowHeldPermits(t *testing.T) {
 	for i := range 2 {
 		setPhase(t, pods[i], corev1.PodSucceeded)
 		untilLock(t, ns, "licences", "let go by one", func(l *v1alpha1.DistLock) bool { return holderOf(l, jobs[i]) == nil })
-		if l := look(t, ns, "licences"); holderOf(l, four) != nil {
+		if l := reconcileAndGet(t, ns, "licences"); holderOf(l, four) != nil {
 			t.Fatalf("four got in while one permit of one was held: %+v", l.Status)
 		}
 	}
@@ -90,7 +90,7 @@ func TestSpecChange_CapacityRemoved(t *testing.T) {
 	})
 	setPhase(t, pods[0], corev1.PodSucceeded)
 	untilLock(t, ns, "licences", "held by two alone", heldBy(two))
-	if l := look(t, ns, "licences"); l.Status.Holders[0].Mode != v1alpha1.Shared || !heldBy(two)(l) {
+	if l := reconcileAndGet(t, ns, "licences"); l.Status.Holders[0].Mode != v1alpha1.Shared || !heldBy(two)(l) {
 		t.Errorf("held by %+v", l.Status.Holders)
 	}
 	setPhase(t, pods[1], corev1.PodSucceeded)
@@ -127,10 +127,10 @@ func TestSpecChange_HoldKeepsLease(t *testing.T) {
 	startController(t, ns, readsClock(clk))
 	for name, leases := range map[string]struct{ before, after int32 }{"shorter": {60, 3}, "longer": {60, 3600}} {
 		h := newHolder(t, ns, name, leases.before)
-		look(t, ns, name)
+		reconcileAndGet(t, ns, name)
 		setSpec(t, ns, name, map[string]any{"leaseDurationSeconds": leases.after})
 		clk.step(50 * time.Second)
-		if l := look(t, ns, name); len(l.Status.Holders) != 1 || l.Status.FencingToken != h.token {
+		if l := reconcileAndGet(t, ns, name); len(l.Status.Holders) != 1 || l.Status.FencingToken != h.token {
 			t.Errorf("%s: the hold ended before its lease: %+v", name, l.Status)
 		}
 		clk.step(time.Minute)
@@ -149,16 +149,16 @@ func TestSpecChange_MinHold(t *testing.T) {
 	setSpec(t, ns, "lowered", map[string]any{"minHoldSeconds": 0})
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	next := untilClaim(t, claimOn(t, ns, "b", "lowered", nil), v1alpha1.ReasonGranted)
-	neverClosed(t, lock, next)
+	expectNoCooldown(t, lock, next)
 
 	lockIn(t, ns, "raised", v1alpha1.DistLockSpec{})
 	first = untilClaim(t, claimOn(t, ns, "c", "raised", nil), v1alpha1.ReasonGranted)
 	setSpec(t, ns, "raised", map[string]any{"minHoldSeconds": 3600})
 	fixture.Must(t, admin.Delete(t.Context(), first))
-	untilLock(t, ns, "raised", "closed", isClosed)
-	look(t, ns, "raised") // the cooldown counts from when the controller observes it
+	untilLock(t, ns, "raised", "closed", inCooldown)
+	reconcileAndGet(t, ns, "raised") // the cooldown counts from when the controller observes it
 	clk.step(time.Minute)
-	if l := look(t, ns, "raised"); !isClosed(l) {
+	if l := reconcileAndGet(t, ns, "raised"); !inCooldown(l) {
 		t.Errorf("the lock was opened: %+v", l.Status)
 	}
 	setSpec(t, ns, "raised", map[string]any{"minHoldSeconds": 60}) // a closed lock opens sooner when this is lowered
@@ -172,11 +172,11 @@ func TestSpecChange_LockDelay(t *testing.T) {
 	clk := &steppedClock{}
 	startController(t, ns, readsClock(clk))
 	newHolder(t, ns, "service", 3600)
-	look(t, ns, "service")
+	reconcileAndGet(t, ns, "service")
 	setSpec(t, ns, "service", map[string]any{"lockDelaySeconds": 1800})
 	clk.step(2 * time.Hour)
 	untilClaim(t, claimOn(t, ns, "early", "service", nil), v1alpha1.ReasonWaiting)
-	if l := untilLock(t, ns, "service", "closed", isClosed); len(l.Status.Holders) > 0 {
+	if l := untilLock(t, ns, "service", "closed", inCooldown); len(l.Status.Holders) > 0 {
 		t.Errorf("closed while held: %+v", l.Status)
 	}
 	clk.step(30 * time.Minute)
@@ -195,7 +195,7 @@ func TestSpecChange_MaxHold(t *testing.T) {
 	for _, seconds := range []any{3600, nil} { // raised, then removed
 		setSpec(t, ns, "nightly", map[string]any{"maxHoldSeconds": seconds})
 		clk.step(10 * time.Minute)
-		if l := look(t, ns, "nightly"); l.Status.Holders[0].RevokeTime != nil {
+		if l := reconcileAndGet(t, ns, "nightly"); l.Status.Holders[0].RevokeTime != nil {
 			t.Fatalf("revoked with maxHoldSeconds %v: %+v", seconds, l.Status)
 		}
 	}
@@ -203,7 +203,7 @@ func TestSpecChange_MaxHold(t *testing.T) {
 	untilClaim(t, claim, v1alpha1.ReasonRevoked)
 }
 
-func isClosed(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 0 }
+func inCooldown(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 0 }
 
 // setSpec changes fields of a lock's spec. nil removes a field.
 func setSpec(t *testing.T, ns, lock string, fields map[string]any) {

@@ -22,7 +22,7 @@ func TestStaleCache_HolderJobMissing(t *testing.T) {
 	ns := namespace(t)
 	first := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	reached, letGo := holdUpPods(t, ns, "a")
+	reached, unblock := blockPodCreation(t, ns, "a")
 	a := jobOn(t, ns, "a", "nightly")
 	b := jobOn(t, ns, "b", "nightly")
 	await(t, reached, "the pod of a")
@@ -30,14 +30,14 @@ func TestStaleCache_HolderJobMissing(t *testing.T) {
 	first.kill()
 
 	clk := &steppedClock{}
-	blind := startController(t, ns, blindTo(map[string]string{"jobs": "a"}), readsClock(clk))
+	blind := startController(t, ns, hideFromCache(map[string]string{"jobs": "a"}), readsClock(clk))
 	for range 2 {
-		if l := look(t, ns, "nightly"); !heldBy(a)(l) || l.Status.FencingToken != before.Status.FencingToken {
+		if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) || l.Status.FencingToken != before.Status.FencingToken {
 			t.Fatalf("a live hold was ended: %+v", l.Status)
 		}
 		clk.step(10 * time.Minute)
 	}
-	letGo()
+	unblock()
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
 	untilJob(t, ns, "a", "completed", completed)
 	blind.kill()
@@ -68,7 +68,7 @@ func TestStaleCache_HolderJobOutdated(t *testing.T) {
 	first.kill()
 
 	election.won.Store(true)
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) || l.Status.FencingToken != held.Status.FencingToken || l.Status.Holders[0].RevokeTime != nil {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) || l.Status.FencingToken != held.Status.FencingToken || l.Status.Holders[0].RevokeTime != nil {
 		t.Errorf("a live hold was revoked or ended: %+v", l.Status)
 	}
 	setPhase(t, pod, corev1.PodSucceeded)
@@ -88,8 +88,8 @@ func TestStaleCache_WaiterJobMissing(t *testing.T) {
 	untilQueued(t, ns, "nightly", 2)
 	first.kill()
 
-	startController(t, ns, blindTo(map[string]string{"jobs": "a"}))
-	look(t, ns, "nightly")
+	startController(t, ns, hideFromCache(map[string]string{"jobs": "a"}))
+	reconcileAndGet(t, ns, "nightly")
 	fixture.Must(t, admin.Delete(t.Context(), holder))
 	untilLock(t, ns, "nightly", "held by a, which waited longest", heldBy(a))
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
@@ -107,16 +107,16 @@ func TestStaleCache_HolderClaimMissing(t *testing.T) {
 	first.kill()
 
 	clk := &steppedClock{}
-	blind := startController(t, ns, blindTo(map[string]string{"lockclaims": "holder"}), readsClock(clk))
+	blind := startController(t, ns, hideFromCache(map[string]string{"lockclaims": "holder"}), readsClock(clk))
 	for range 2 {
-		l := look(t, ns, "nightly")
+		l := reconcileAndGet(t, ns, "nightly")
 		if len(l.Status.Holders) != 1 || l.Status.FencingToken != holder.Status.FencingToken {
 			t.Fatalf("a live hold was ended: %+v", l.Status)
 		}
 		clk.step(10 * time.Minute)
 	}
 	fixture.Must(t, admin.Delete(t.Context(), holder))
-	look(t, ns, "nightly")
+	reconcileAndGet(t, ns, "nightly")
 	untilClaim(t, waiter, v1alpha1.ReasonGranted)
 	blind.kill()
 }

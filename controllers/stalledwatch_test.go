@@ -35,7 +35,7 @@ func TestStalledWatch_LeaseExpires_Slow(t *testing.T) {
 	ns, clk := namespace(t), stoppedClock()
 	c := startController(t, ns, readsClock(clk))
 	holder := newHolder(t, ns, "service", 3)
-	c.untilFigure(t, "distlock_holds", 1)
+	c.awaitMetric(t, "distlock_holds", 1)
 	c.gate("distlocks").Lock()
 	t.Cleanup(c.gate("distlocks").Unlock)
 	holder.renewTimes(t, 2)
@@ -81,7 +81,7 @@ func TestStalledWatch_LiveClaimIsKept_Slow(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	claim := claimOn(t, ns, "holder", "nightly", new(int32(4)))
 	l := untilLock(t, ns, "nightly", "held", heldByClaim(claim))
-	c.untilFigure(t, "distlock_holds", 1)
+	c.awaitMetric(t, "distlock_holds", 1)
 	c.gate("distlocks").Lock()
 	t.Cleanup(c.gate("distlocks").Unlock)
 	h := &holder{ns: ns, lock: "nightly", owner: "claim/" + string(claim.UID), lease: 4, token: l.Status.FencingToken}

@@ -33,8 +33,8 @@ const (
 	scheduler = "played"
 )
 
-// patience limits every wait.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = 2 * time.Minute
 
 var (
 	controlPlane *env.Env
@@ -93,10 +93,10 @@ func claimOn(t *testing.T, ns, name, lock string, lease *int32) *v1alpha1.LockCl
 	return c
 }
 
-// until watches an object until it is as wanted, and returns it.
+// until watches an object until it matches, and returns it.
 func until[T client.Object](t *testing.T, o T, list client.ObjectList, what string, wanted func(T) bool) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := admin.Watch(ctx, list, client.InNamespace(o.GetNamespace()), client.MatchingFields{"metadata.name": o.GetName()})
 	fixture.Must(t, err)
@@ -179,7 +179,7 @@ func podOf(t *testing.T, j *batchv1.Job) *corev1.Pod {
 
 func podOn(t *testing.T, j *batchv1.Job, node string) *corev1.Pod {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := admin.Watch(ctx, &corev1.PodList{}, client.InNamespace(j.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(j.UID)})
 	fixture.Must(t, err)

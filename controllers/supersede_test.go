@@ -15,10 +15,10 @@ func TestSupersede_ScheduledRunIsDeleted(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "ledger")
 	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
-	of, group := fromCronJob(t, ns, "cron"), asks(v1alpha1.SupersedeAnnotation, "index")
-	tick := jobOn(t, ns, "tick", "ledger", of, group, asks(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
+	of, group := fromCronJob(t, ns, "cron"), withRequest(v1alpha1.SupersedeAnnotation, "index")
+	tick := jobOn(t, ns, "tick", "ledger", of, group, withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
 	manual := jobOn(t, ns, "manual", "ledger", of, group)
-	untilNoted(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick was superseded by Job manual")
+	awaitRecorded(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick was superseded by Job manual")
 	untilDeleted(t, tick)
 	setPhase(t, pod, corev1.PodSucceeded)
 	setPhase(t, podOf(t, manual), corev1.PodSucceeded)
@@ -30,10 +30,10 @@ func TestSupersede_EventShowsInheritedPosition(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "ledger")
 	podOf(t, jobOn(t, ns, "holder", "ledger"))
-	group := asks(v1alpha1.SupersedeAnnotation, "deploy")
+	group := withRequest(v1alpha1.SupersedeAnnotation, "deploy")
 	jobOn(t, ns, "old", "ledger", group)
 	jobOn(t, ns, "backup", "ledger")
-	if got := untilToldOf(t, jobOn(t, ns, "new", "ledger", group), "WaitingForLock", "").Note; !strings.Contains(got, "position 1 of 2") {
+	if got := awaitEventContaining(t, jobOn(t, ns, "new", "ledger", group), "WaitingForLock", "").Note; !strings.Contains(got, "position 1 of 2") {
 		t.Errorf("got %q, want position 1 of 2", got)
 	}
 }

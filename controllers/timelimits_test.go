@@ -28,7 +28,7 @@ func TestMaxHold_RevocationSequence(t *testing.T) {
 
 	clk.goOn()
 	untilJob(t, ns, "a", "known to be suspended", isStopped) // only the deadline can have woken the controller
-	if l := look(t, ns, "nightly"); !heldBy(a)(l) {
+	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the hold ended before the pod of a did: %+v", l.Status)
 	}
 	setPhase(t, pod, corev1.PodFailed)
@@ -70,13 +70,13 @@ func TestMaxHold_NotExceeded(t *testing.T) {
 	startController(t, ns, readsClock(clk))
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(3600))})
 	claim := untilClaim(t, claimOn(t, ns, "a", "nightly", nil), v1alpha1.ReasonGranted)
-	look(t, ns, "nightly") // the time counts from when the controller first sees the hold
+	reconcileAndGet(t, ns, "nightly") // the time counts from when the controller first sees the hold
 	clk.step(50 * time.Minute)
-	if l := look(t, ns, "nightly"); len(l.Status.Holders) != 1 || l.Status.Holders[0].RevokeTime != nil {
+	if l := reconcileAndGet(t, ns, "nightly"); len(l.Status.Holders) != 1 || l.Status.Holders[0].RevokeTime != nil {
 		t.Fatalf("after fifty minutes of an hour: %+v", l.Status)
 	}
 	clk.step(10 * time.Minute)
-	look(t, ns, "nightly")
+	reconcileAndGet(t, ns, "nightly")
 	untilClaim(t, claim, v1alpha1.ReasonRevoked)
 }
 
@@ -90,7 +90,7 @@ func TestCooldown_MinHoldAfterShortRun(t *testing.T) {
 	b := jobOn(t, ns, "b", "nightly")
 	untilQueued(t, ns, "nightly", 1)
 	fixture.Must(t, admin.Delete(t.Context(), first))
-	untilLock(t, ns, "nightly", "closed", isClosed)
+	untilLock(t, ns, "nightly", "closed", inCooldown)
 
 	clk.goOn()
 	all := lockVersions(t, lock, heldBy(b))
@@ -98,7 +98,7 @@ func TestCooldown_MinHoldAfterShortRun(t *testing.T) {
 	if pause := grantTime(t, all, ownerOf(b)).Sub(granted); pause < 2*time.Second {
 		t.Errorf("granted again after %v", pause)
 	}
-	closedUntilGranted(t, all)
+	cooldownBeforeGrant(t, all)
 }
 
 // A run that lasts longer than minHoldSeconds starts no cooldown.
@@ -113,7 +113,7 @@ func TestCooldown_NoneAfterLongRun(t *testing.T) {
 	clk.step(time.Hour)
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilClaim(t, next, v1alpha1.ReasonGranted)
-	neverClosed(t, lock, next)
+	expectNoCooldown(t, lock, next)
 }
 
 // With lockDelaySeconds, an expiry starts a cooldown.
@@ -124,13 +124,13 @@ func TestCooldown_LockDelayAfterExpiry(t *testing.T) {
 	lock := lockIn(t, ns, "service", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3, LockDelaySeconds: 2})
 	began := time.Now()
 	h := &holder{ns: ns, lock: "service", lease: 3}
-	h.takeByForce(t)
+	h.removeHold(t)
 	b := jobOn(t, ns, "b", "service")
 	all := lockVersions(t, lock, heldBy(b))
 	if lease := 3 * time.Second; time.Since(began) < lease+protocol.Margin(lease)+2*time.Second {
 		t.Errorf("granted %v after the hold began", time.Since(began))
 	}
-	closedUntilGranted(t, all)
+	cooldownBeforeGrant(t, all)
 }
 
 // With lockDelaySeconds, a release starts no cooldown.
@@ -140,7 +140,7 @@ func TestCooldown_NoLockDelayAfterRelease(t *testing.T) {
 	startController(t, ns)
 	lock := lockIn(t, ns, "service", v1alpha1.DistLockSpec{LockDelaySeconds: 3600})
 	h := &holder{ns: ns, lock: "service", lease: 3600}
-	h.takeByForce(t)
+	h.removeHold(t)
 	next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
 	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 		return s.Release(h.owner, h.token, 0, time.Now())
@@ -149,12 +149,12 @@ func TestCooldown_NoLockDelayAfterRelease(t *testing.T) {
 	bound := untilClaim(t, claimOn(t, ns, "bound", "service", nil), v1alpha1.ReasonWaiting)
 	fixture.Must(t, admin.Delete(t.Context(), next)) // the controller releases the lock for this claim
 	untilClaim(t, bound, v1alpha1.ReasonGranted)
-	neverClosed(t, lock, bound)
+	expectNoCooldown(t, lock, bound)
 }
 
-// closedUntilGranted checks that the lock was closed between the two holds, and that it was
+// cooldownBeforeGrant checks that the lock was closed between the two holds, and that it was
 // opened and granted in one write.
-func closedUntilGranted(t *testing.T, all []*v1alpha1.DistLock) {
+func cooldownBeforeGrant(t *testing.T, all []*v1alpha1.DistLock) {
 	t.Helper()
 	last := all[len(all)-1]
 	before := all[len(all)-2]
@@ -166,8 +166,8 @@ func closedUntilGranted(t *testing.T, all []*v1alpha1.DistLock) {
 	}
 }
 
-// neverClosed checks that the lock was never closed before it was granted to the claim.
-func neverClosed(t *testing.T, l *v1alpha1.DistLock, granted *v1alpha1.LockClaim) {
+// expectNoCooldown checks that the lock was never closed before it was granted to the claim.
+func expectNoCooldown(t *testing.T, l *v1alpha1.DistLock, granted *v1alpha1.LockClaim) {
 	t.Helper()
 	for _, v := range lockVersions(t, l, func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Owner == "claim/"+string(granted.UID)
@@ -178,8 +178,7 @@ func neverClosed(t *testing.T, l *v1alpha1.DistLock, granted *v1alpha1.LockClaim
 	}
 }
 
-// grantTime returns when an owner's first hold was granted, by the clock of whoever granted
-// it.
+// grantTime returns the acquireTime of an owner's first hold.
 func grantTime(t *testing.T, all []*v1alpha1.DistLock, owner string) time.Time {
 	t.Helper()
 	for _, l := range all {

@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-func asks(annotation, value string) func(*batchv1.Job) {
+func withRequest(annotation, value string) func(*batchv1.Job) {
 	return func(j *batchv1.Job) { j.Annotations[annotation] = value }
 }
 
@@ -48,9 +48,9 @@ func TestTimeout_Job(t *testing.T) {
 	ns := servedLock(t, "ledger")
 	holder := jobOn(t, ns, "holder", "ledger")
 	pod := podOf(t, holder)
-	late := jobOn(t, ns, "late", "ledger", asks(v1alpha1.WaitTimeoutAnnotation, "2s"))
-	patient := jobOn(t, ns, "patient", "ledger", asks(v1alpha1.WaitTimeoutAnnotation, "1h"))
-	lost := jobOn(t, ns, "lost", "missing", asks(v1alpha1.WaitTimeoutAnnotation, "2s"))
+	late := jobOn(t, ns, "late", "ledger", withRequest(v1alpha1.WaitTimeoutAnnotation, "2s"))
+	patient := jobOn(t, ns, "patient", "ledger", withRequest(v1alpha1.WaitTimeoutAnnotation, "1h"))
+	lost := jobOn(t, ns, "lost", "missing", withRequest(v1alpha1.WaitTimeoutAnnotation, "2s"))
 	untilFailed(t, late, "WaitTimeout", "waited 2s for DistLock ledger: held by job/holder/")
 	untilFailed(t, lost, "WaitTimeout", "waited 2s for DistLock missing: the lock does not exist")
 	setPhase(t, pod, corev1.PodSucceeded)
@@ -63,7 +63,7 @@ func TestTimeout_Job(t *testing.T) {
 func TestTimeout_UnsatisfiableRequest(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "ledger")
-	job := jobOn(t, ns, "asks", "ledger", asks(v1alpha1.OnceAnnotation, "schema-42"), asks(v1alpha1.WaitTimeoutAnnotation, "2s")) // the lock has no spec.remember
+	job := jobOn(t, ns, "asks", "ledger", withRequest(v1alpha1.OnceAnnotation, "schema-42"), withRequest(v1alpha1.WaitTimeoutAnnotation, "2s")) // the lock has no spec.remember
 	untilFailed(t, job, "WaitTimeout", "the request is invalid")
 }
 
@@ -72,15 +72,15 @@ func TestTryLock_JobFails(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
-	early := jobOn(t, ns, "early", "ledger", asks(v1alpha1.IfHeldAnnotation, "Skip")) // the lock doesn't exist yet
-	untilNoted(t, ns, "Waiting for DistLock ledger, which does not exist")
+	early := jobOn(t, ns, "early", "ledger", withRequest(v1alpha1.IfHeldAnnotation, "Skip")) // the lock doesn't exist yet
+	awaitRecorded(t, ns, "Waiting for DistLock ledger, which does not exist")
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	pod := podOf(t, early)
-	late := jobOn(t, ns, "late", "ledger", asks(v1alpha1.IfHeldAnnotation, "Skip"))
+	late := jobOn(t, ns, "late", "ledger", withRequest(v1alpha1.IfHeldAnnotation, "Skip"))
 	untilFailed(t, late, "LockHeld", "skipped instead of waiting for DistLock ledger: held by job/early/")
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")
-	setPhase(t, podOf(t, jobOn(t, ns, "later", "ledger", asks(v1alpha1.IfHeldAnnotation, "Skip"))), corev1.PodSucceeded)
+	setPhase(t, podOf(t, jobOn(t, ns, "later", "ledger", withRequest(v1alpha1.IfHeldAnnotation, "Skip"))), corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")
 }
 
@@ -113,11 +113,11 @@ func TestTryLock_ScheduledRunIsDeleted(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "ledger")
 	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
-	of, skips := fromCronJob(t, ns, "cron"), asks(v1alpha1.IfHeldAnnotation, "Skip")
+	of, skips := fromCronJob(t, ns, "cron"), withRequest(v1alpha1.IfHeldAnnotation, "Skip")
 	byHand := jobOn(t, ns, "by-hand", "ledger", of, skips)
 	untilFailed(t, byHand, "LockHeld", "held by job/holder/")
-	tick := jobOn(t, ns, "tick", "ledger", of, skips, asks(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
-	untilNoted(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick was skipped instead of waiting for DistLock ledger: held by job/holder/")
+	tick := jobOn(t, ns, "tick", "ledger", of, skips, withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
+	awaitRecorded(t, ns, "Skipped the run at 2026-01-01T03:00:00Z: Job tick was skipped instead of waiting for DistLock ledger: held by job/holder/")
 	untilDeleted(t, tick)
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilFree(t, ns, "ledger")
@@ -145,7 +145,7 @@ func TestPriority_JobQueuedEarlier(t *testing.T) {
 	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
 	ordinary := jobOn(t, ns, "ordinary", "ledger")
 	untilQueued(t, ns, "ledger", 1)
-	urgent := jobOn(t, ns, "urgent", "ledger", asks(v1alpha1.AheadAnnotation, "10m"))
+	urgent := jobOn(t, ns, "urgent", "ledger", withRequest(v1alpha1.AheadAnnotation, "10m"))
 	claim := &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "most-urgent"},
 		Spec:       v1alpha1.LockClaimSpec{LockName: "ledger", AheadSeconds: new(int32(3600))},
@@ -165,7 +165,7 @@ func TestPriority_JobQueuedEarlier(t *testing.T) {
 // untilDeleted waits until an object is gone.
 func untilDeleted(t *testing.T, o client.Object) {
 	t.Helper()
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := admin.Get(ctx, client.ObjectKeyFromObject(o), o)
 		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
 	}))

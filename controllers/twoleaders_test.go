@@ -26,7 +26,7 @@ func TestTwoLeaders_ExpireSameHold(t *testing.T) {
 	leaders := []*instance{startController(t, ns, readsClock(clk)), startController(t, ns, readsClock(clk))}
 	holder := newHolder(t, ns, "service", 3)
 	next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
-	codes := sendTogether(t, leaders, writes(http.MethodPut, "/distlocks/service/status"), clk.goOn)
+	codes := sendConcurrently(t, leaders, writes(http.MethodPut, "/distlocks/service/status"), clk.goOn)
 	if !slices.Equal(codes, []int{http.StatusOK, http.StatusConflict}) {
 		t.Errorf("the expiries were answered %v", codes)
 	}
@@ -44,7 +44,7 @@ func TestTwoLeaders_ResumeSameJob(t *testing.T) {
 	leaders := []*instance{startController(t, ns), startController(t, ns)}
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	var a *batchv1.Job
-	codes := sendTogether(t, leaders, writes(http.MethodPatch, "/jobs/a"), func() { a = jobOn(t, ns, "a", "nightly") })
+	codes := sendConcurrently(t, leaders, writes(http.MethodPatch, "/jobs/a"), func() { a = jobOn(t, ns, "a", "nightly") })
 	if !slices.Equal(codes, []int{http.StatusOK, http.StatusUnprocessableEntity}) {
 		t.Errorf("the resumes were answered %v", codes)
 	}
@@ -55,16 +55,16 @@ func TestTwoLeaders_ResumeSameJob(t *testing.T) {
 	}
 }
 
-// sendTogether blocks the same write of all instances until begin is called, and returns the sorted status codes of
+// sendConcurrently blocks the same write of all instances until begin is called, and returns the sorted status codes of
 // the responses.
-func sendTogether(t *testing.T, all []*instance, match func(*http.Request) bool, begin func()) []int {
+func sendConcurrently(t *testing.T, all []*instance, match func(*http.Request) bool, begin func()) []int {
 	t.Helper()
 	var reached []<-chan struct{}
-	var letGo []func()
+	var unblock []func()
 	for _, i := range all {
-		r, l := i.holdUp(match)
+		r, l := i.block(match)
 		t.Cleanup(l)
-		reached, letGo = append(reached, r), append(letGo, l)
+		reached, unblock = append(reached, r), append(unblock, l)
 	}
 	begin()
 	for _, r := range reached {
@@ -74,7 +74,7 @@ func sendTogether(t *testing.T, all []*instance, match func(*http.Request) bool,
 	for _, i := range all {
 		answers = append(answers, i.answers(match))
 	}
-	for _, l := range letGo {
+	for _, l := range unblock {
 		l()
 	}
 	var codes []int
@@ -96,7 +96,7 @@ func TestTwoLeaders_BusyLock_Slow(t *testing.T) {
 	endGrantedClaims(t, ns)
 	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	holder := &holder{ns: ns, lock: "nightly", lease: 3} // it never renews
-	holder.takeByForce(t)
+	holder.removeHold(t)
 	var owners []string
 	for i := range 5 {
 		owners = append(owners,
@@ -108,7 +108,7 @@ func TestTwoLeaders_BusyLock_Slow(t *testing.T) {
 	}
 
 	granted := map[string][]int64{}
-	onceLock(t, lock, func(l *v1alpha1.DistLock) bool { // free after all had it
+	firstLockVersion(t, lock, func(l *v1alpha1.DistLock) bool { // free after all had it
 		for _, h := range l.Status.Holders {
 			if !slices.Contains(granted[h.Owner], h.FencingToken) {
 				granted[h.Owner] = append(granted[h.Owner], h.FencingToken)
@@ -131,7 +131,7 @@ func TestTwoLeaders_BusyLock_Slow(t *testing.T) {
 	}
 }
 
-// runPods does the work of a kubelet on which every pod succeeds at once.
+// runPods acts as a kubelet on which every pod succeeds immediately.
 func runPods(t *testing.T, ns string) {
 	t.Helper()
 	onEach(t, ns, &corev1.PodList{}, func(ctx context.Context, p *corev1.Pod) error {
@@ -191,10 +191,10 @@ func TestTwoLeaders_LateSuspend(t *testing.T) {
 	holder := untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
 	a := jobOn(t, ns, "a", "")
 	pod := podOf(t, a)
-	inTime, letFirstGo := first.holdUp(writes(http.MethodPatch, "/jobs/a"))
+	inTime, letFirstGo := first.block(writes(http.MethodPatch, "/jobs/a"))
 	defer letFirstGo()
-	reached, letGo := late.holdUp(writes(http.MethodPatch, "/jobs/a"))
-	defer letGo()
+	reached, unblock := late.block(writes(http.MethodPatch, "/jobs/a"))
+	defer unblock()
 	fixture.Must(t, admin.Status().Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"distlock.dev/lock":"nightly"}}}`))))
 	patchAsController(t, a, `{"metadata":{"labels":{"distlock.dev/gated":"true"}},"spec":{"podReplacementPolicy":"Failed"}}`)
 	await(t, inTime, "the suspend that comes in time")
@@ -206,7 +206,7 @@ func TestTwoLeaders_LateSuspend(t *testing.T) {
 	untilStarted(t, ns, "a")
 
 	answered := late.answers(writes(http.MethodPatch, "/jobs/a"))
-	letGo()
+	unblock()
 	if code := await(t, answered, "the answer to the late suspend"); code != http.StatusUnprocessableEntity {
 		t.Errorf("the late suspend was answered %d", code)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// look triggers a reconcile with a temporary claim, and returns the lock afterwards.
-func look(t *testing.T, ns, lock string) *v1alpha1.DistLock {
+// reconcileAndGet triggers a reconcile with a temporary claim, and returns the lock afterwards.
+func reconcileAndGet(t *testing.T, ns, lock string) *v1alpha1.DistLock {
 	t.Helper()
 	c := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: lock}}
 	c.Namespace, c.GenerateName = ns, "look-"
@@ -53,8 +53,8 @@ func lockVersions(t *testing.T, l *v1alpha1.DistLock, last func(*v1alpha1.DistLo
 	return versions(t, l, &v1alpha1.DistLockList{}, last)
 }
 
-// onceLock returns the first matching version of a lock after the given one, which may no longer be current.
-func onceLock(t *testing.T, l *v1alpha1.DistLock, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
+// firstLockVersion returns the first matching version of a lock after the given one, which may no longer be current.
+func firstLockVersion(t *testing.T, l *v1alpha1.DistLock, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
 	t.Helper()
 	all := lockVersions(t, l, wanted)
 	return all[len(all)-1]
@@ -64,7 +64,7 @@ func onceLock(t *testing.T, l *v1alpha1.DistLock, wanted func(*v1alpha1.DistLock
 // object, until last returns true.
 func eventsSince(t *testing.T, o client.Object, list client.ObjectList, last func(watch.Event) bool, narrow ...client.ListOption) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	since := &client.ListOptions{Raw: &metav1.ListOptions{ResourceVersion: o.GetResourceVersion()}}
 	w, err := admin.Watch(ctx, list, append(narrow, since, client.InNamespace(o.GetNamespace()))...)

@@ -33,9 +33,9 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 		next := jobOn(t, ns, "next", "nightly")
 		untilQueued(t, ns, "nightly", 1)
-		letGo := c.forgetWatches(t, "lockclaims")
+		unblock := c.expireWatches(t, "lockclaims")
 		fixture.Must(t, admin.Delete(t.Context(), first))
-		letGo()
+		unblock()
 		running(t, next)
 	})
 	t.Run("a Job ends meanwhile", func(t *testing.T) {
@@ -44,15 +44,15 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		c := startController(t, ns)
 		lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 		a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods["two-at-once"](&j.Spec) })
-		pods := somePodsOf(t, a, 2)
+		pods := runningPodsOf(t, a, 2)
 		next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
-		letGo := c.forgetWatches(t, "jobs")
+		unblock := c.expireWatches(t, "jobs")
 		for _, p := range pods {
 			setPhase(t, p, corev1.PodSucceeded)
 		}
 		untilJob(t, ns, "a", "completed", completed)
-		look(t, ns, "nightly") // nothing is left to do after the end of the pods
-		letGo()
+		reconcileAndGet(t, ns, "nightly") // nothing is left to do after the end of the pods
+		unblock()
 		untilClaim(t, next, v1alpha1.ReasonGranted)
 	})
 	for name, end := range map[string]func(*testing.T, *corev1.Pod){
@@ -64,7 +64,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			aPodEndsWhileTheWatchIsAway(t, end)
+			endPodDuringWatchOutage(t, end)
 		})
 	}
 	t.Run("a Job is created again under its name meanwhile", func(t *testing.T) {
@@ -72,12 +72,12 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		ns := namespace(t)
 		c := startController(t, ns)
 		a := jobOn(t, ns, "a", "nightly")
-		untilTold(t, a, "LockNotFound")
-		letGo := c.forgetWatches(t, "jobs")
+		awaitEvent(t, a, "LockNotFound")
+		unblock := c.expireWatches(t, "jobs")
 		fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 		again := jobOn(t, ns, "a", "nightly")
-		letGo()
-		untilTold(t, again, "LockNotFound")
+		unblock()
+		awaitEvent(t, again, "LockNotFound")
 	})
 	t.Run("a lock is made meanwhile", func(t *testing.T) {
 		t.Parallel()
@@ -85,9 +85,9 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		c := startController(t, ns)
 		lockIn(t, ns, "other", v1alpha1.DistLockSpec{}) // a watch without events is not resumed
 		claim := untilClaim(t, claimOn(t, ns, "early", "nightly", nil), v1alpha1.ReasonLockNotFound)
-		letGo := c.forgetWatches(t, "distlocks")
+		unblock := c.expireWatches(t, "distlocks")
 		lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-		letGo()
+		unblock()
 		untilClaim(t, claim, v1alpha1.ReasonGranted)
 	})
 	t.Run("a hold is renewed meanwhile", func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		shown := time.Now().Add(time.Second)
 		untilLock(t, ns, "service", "renewed a second later", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(shown) })
 		expiry := writes(http.MethodPut, "/distlocks/service/status")
-		letGo := c.forgetWatches(t, "distlocks")
+		unblock := c.expireWatches(t, "distlocks")
 		if code := await(t, c.answers(expiry), "an expiry of the hold as it was seen last"); code != http.StatusConflict {
 			t.Errorf("the expiry was answered %d", code)
 		}
@@ -113,7 +113,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		untilLock(t, ns, "service", "renewed after the conflict", func(l *v1alpha1.DistLock) bool {
 			return len(l.Status.Holders) == 1 && l.Status.Holders[0].FencingToken == holder.token && l.Status.Holders[0].RenewTime.After(conflicted)
 		})
-		letGo()
+		unblock()
 		die()
 		if err := await(t, lost, "the holder's end"); err != nil {
 			t.Errorf("a live hold was lost: %v", err)
@@ -122,14 +122,14 @@ func TestWatch_Expired_Slow(t *testing.T) {
 	})
 }
 
-func aPodEndsWhileTheWatchIsAway(t *testing.T, end func(*testing.T, *corev1.Pod)) {
+func endPodDuringWatchOutage(t *testing.T, end func(*testing.T, *corev1.Pod)) {
 	t.Helper()
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	setPhase(t, running(t, jobOn(t, ns, "before", "nightly")), corev1.PodSucceeded) // a watch without events is not resumed
 	untilFree(t, ns, "nightly")
-	letGo := c.forgetWatches(t, "pods")
+	unblock := c.expireWatches(t, "pods")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	untilStarted(t, ns, "a")
@@ -138,7 +138,7 @@ func aPodEndsWhileTheWatchIsAway(t *testing.T, end func(*testing.T, *corev1.Pod)
 	fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
 	await(t, listed, "the look for pods")
 	end(t, pod)
-	letGo()
+	unblock()
 	untilClaim(t, next, v1alpha1.ReasonGranted)
 }
 
@@ -151,12 +151,12 @@ func TestWatch_RelistKeepsOrder_Slow(t *testing.T) {
 	before := jobOn(t, ns, "before", "nightly")
 	setPhase(t, podOf(t, before), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
-	letGo := c.forgetWatches(t, "jobs")
+	unblock := c.expireWatches(t, "jobs")
 	first := jobOn(t, ns, "first", "nightly")
 	for n := range 200 {
 		jobOn(t, ns, fmt.Sprintf("later-%d", n), "nightly")
 	}
-	letGo()
+	unblock()
 	l := untilLock(t, ns, "nightly", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	granted := &batchv1.Job{}
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: l.Status.Holders[0].Ref.Name}, granted))
@@ -165,14 +165,14 @@ func TestWatch_RelistKeepsOrder_Slow(t *testing.T) {
 	}
 }
 
-// forgetWatches ends the watches on a resource, and fails the next resumption with 410 Gone. It returns when the
-// controller is about to relist, and blocks that until letGo is called.
-func (n *network) forgetWatches(t *testing.T, resource string) (letGo func()) {
+// expireWatches ends the watches on a resource, and fails the next resumption with 410 Gone. It returns when the
+// controller is about to relist, and blocks that until unblock is called.
+func (n *network) expireWatches(t *testing.T, resource string) (unblock func()) {
 	t.Helper()
-	reached, letGo := n.holdUp(func(req *http.Request) bool {
+	reached, unblock := n.block(func(req *http.Request) bool {
 		return req.Method == http.MethodGet && resourceOf(req) == resource && !resumesWatch(req)
 	})
-	t.Cleanup(letGo)
+	t.Cleanup(unblock)
 	var answered atomic.Bool
 	n.mu.Lock()
 	n.instead = func(req *http.Request) *http.Response {
@@ -191,7 +191,7 @@ func (n *network) forgetWatches(t *testing.T, resource string) (letGo func()) {
 	if !answered.Load() {
 		t.Errorf("the watch on %s was never answered 410", resource)
 	}
-	return letGo
+	return unblock
 }
 
 // resumesWatch reports whether a request resumes a watch after a version that it knows.

@@ -134,7 +134,7 @@ func TestAcquire_OutputClosed(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	cmd := process(t, ns, "acquire", "ledger")
-	cmd.Stdout = toNobody(t)
+	cmd.Stdout = closedPipe(t)
 	var exit *exec.ExitError
 	if err := cmd.Run(); !errors.As(err, &exit) || exit.ExitCode() != cli.ExitFailed {
 		t.Errorf("ended with %v, want exit code %d: %s", err, cli.ExitFailed, cmd.Stderr)
@@ -142,8 +142,8 @@ func TestAcquire_OutputClosed(t *testing.T) {
 	noClaims(t, ns)
 }
 
-// toNobody returns the write end of a closed pipe.
-func toNobody(t *testing.T) *os.File {
+// closedPipe returns the write end of a closed pipe.
+func closedPipe(t *testing.T) *os.File {
 	t.Helper()
 	r, w, err := os.Pipe()
 	fixture.Must(t, err)
@@ -231,7 +231,7 @@ func TestAcquire_ClaimDeletedWhileWaiting(t *testing.T) {
 	(<-done).ends(t, cli.ExitLost, "deleted while waiting")
 }
 
-// Else a script with eval would go on without the lock.
+// Otherwise a script with eval would continue without the lock.
 func TestAcquire_UsageErrorFailsEval(t *testing.T) {
 	for _, line := range []string{"acquire ledger --permits none", "acquire ledger --no-such-flag", "acquire", "acquire ledger --shared --exclusive"} {
 		if r := distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage); r.out != "(exit "+strconv.Itoa(cli.ExitUsage)+")\n" {

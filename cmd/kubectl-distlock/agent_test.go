@@ -41,15 +41,15 @@ func startAgent(t *testing.T, ns string, flags ...string) *agentProcess {
 	return a
 }
 
-// answer is a streamed HTTP response.
-type answer struct {
+// agentResponse is a streamed HTTP response.
+type agentResponse struct {
 	*lineReader
 	status int
 	close  func() // closes the connection, as the kernel does for a program that dies
 }
 
-// ask sends a request, and returns once the response starts.
-func (a *agentProcess) ask(t *testing.T, method, path, body string) *answer {
+// send sends a request, and returns once the response starts.
+func (a *agentProcess) send(t *testing.T, method, path, body string) *agentResponse {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
@@ -59,21 +59,21 @@ func (a *agentProcess) ask(t *testing.T, method, path, body string) *answer {
 	response, err := http.DefaultClient.Do(request) //nolint:bodyclose // the end of its context closes the connection
 	if err != nil {
 		t.Errorf("%s %s: %v", method, path, err) // it may be another goroutine than the test's
-		return &answer{lineReader: newLineReader(strings.NewReader("")), close: cancel}
+		return &agentResponse{lineReader: newLineReader(strings.NewReader("")), close: cancel}
 	}
-	return &answer{newLineReader(response.Body), response.StatusCode, cancel}
+	return &agentResponse{newLineReader(response.Body), response.StatusCode, cancel}
 }
 
-// askLater is like ask for a response that the test must still trigger.
-func (a *agentProcess) askLater(t *testing.T, method, path, body string) <-chan *answer {
+// sendAsync is like ask for a response that the test must still trigger.
+func (a *agentProcess) sendAsync(t *testing.T, method, path, body string) <-chan *agentResponse {
 	t.Helper()
-	later := make(chan *answer, 1)
-	go func() { later <- a.ask(t, method, path, body) }()
+	later := make(chan *agentResponse, 1)
+	go func() { later <- a.send(t, method, path, body) }()
 	return later
 }
 
-// wants checks the response's status, and returns its line that contains the given texts.
-func (r *answer) wants(t *testing.T, status int, texts ...string) string {
+// expectLine checks the response's status, and returns its line that contains the given texts.
+func (r *agentResponse) expectLine(t *testing.T, status int, texts ...string) string {
 	t.Helper()
 	if r.status != status {
 		t.Fatalf("status %d, want %d: %s", r.status, status, <-r.lines)
@@ -87,18 +87,18 @@ type heldLine struct {
 	ValidForSeconds       float64
 }
 
-func (r *answer) hold(t *testing.T) (h heldLine) {
+func (r *agentResponse) hold(t *testing.T) (h heldLine) {
 	t.Helper()
-	fixture.Must(t, json.Unmarshal([]byte(r.wants(t, http.StatusOK, `"id"`)), &h))
+	fixture.Must(t, json.Unmarshal([]byte(r.expectLine(t, http.StatusOK, `"id"`)), &h))
 	return h
 }
 
-// leavesNothing ends the agent, and fails unless nothing of it is left.
-func (a *agentProcess) leavesNothing(t *testing.T, ns string) {
+// expectNoLeftovers ends the agent, and fails unless nothing of it is left.
+func (a *agentProcess) expectNoLeftovers(t *testing.T, ns string) {
 	t.Helper()
 	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
 	a.exits(t, 0)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // The agent grants a lock to one client at a time.
@@ -106,26 +106,26 @@ func TestAgent_MutualExclusion(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
-	first := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
+	first := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
 	h := untilHeld(t, ns).Status.Holders[0]
 	if first.Token != acquisition.TokenText(h) || first.Name != "ledger" || first.ValidForSeconds <= 0 || h.LeaseDurationSeconds == nil || *h.LeaseDurationSeconds != 3600 {
 		t.Errorf("%+v, and the lock has %+v", first, h)
 	}
-	a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"waitSeconds": 0}`).wants(t, http.StatusConflict, "is held by", first.Token)
-	a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"waitSeconds": 1}`).wants(t, http.StatusConflict, "is held by", first.Token)
-	next := a.askLater(t, http.MethodPost, "/v1/locks/ledger", "")
+	a.send(t, http.MethodPost, "/v1/locks/ledger", `{"waitSeconds": 0}`).expectLine(t, http.StatusConflict, "is held by", first.Token)
+	a.send(t, http.MethodPost, "/v1/locks/ledger", `{"waitSeconds": 1}`).expectLine(t, http.StatusConflict, "is held by", first.Token)
+	next := a.sendAsync(t, http.MethodPost, "/v1/locks/ledger", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	a.ask(t, http.MethodGet, "/v1/holds/"+first.ID, "").wants(t, http.StatusOK, first.Token)
-	if status := a.ask(t, http.MethodDelete, "/v1/holds/"+first.ID, "").status; status != http.StatusNoContent {
+	a.send(t, http.MethodGet, "/v1/holds/"+first.ID, "").expectLine(t, http.StatusOK, first.Token)
+	if status := a.send(t, http.MethodDelete, "/v1/holds/"+first.ID, "").status; status != http.StatusNoContent {
 		t.Errorf("releasing: %d", status)
 	}
-	answer := <-next
-	if second := answer.hold(t); len(second.Token) < len(first.Token) || second.Token == first.Token {
+	agentResponse := <-next
+	if second := agentResponse.hold(t); len(second.Token) < len(first.Token) || second.Token == first.Token {
 		t.Errorf("token %s after %s", second.Token, first.Token)
 	}
-	a.ask(t, http.MethodGet, "/v1/holds/"+first.ID, "").wants(t, http.StatusGone, "has ended")
-	answer.close()
-	a.leavesNothing(t, ns)
+	a.send(t, http.MethodGet, "/v1/holds/"+first.ID, "").expectLine(t, http.StatusGone, "has ended")
+	agentResponse.close()
+	a.expectNoLeftovers(t, ns)
 }
 
 // A client that dies while waiting leaves the queue.
@@ -133,7 +133,7 @@ func TestAgent_WaiterDies(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
-	holder := a.ask(t, http.MethodPost, "/v1/locks/ledger", "")
+	holder := a.send(t, http.MethodPost, "/v1/locks/ledger", "")
 	holder.hold(t)
 	ctx, die := context.WithCancel(t.Context())
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.address+"/v1/locks/ledger", http.NoBody)
@@ -141,9 +141,9 @@ func TestAgent_WaiterDies(t *testing.T) {
 	request.Header.Set("Authorization", "Bearer "+agentSecret)
 	gone := make(chan error)
 	go func() {
-		answer, err := http.DefaultClient.Do(request)
+		agentResponse, err := http.DefaultClient.Do(request)
 		if err == nil {
-			_ = answer.Body.Close()
+			_ = agentResponse.Body.Close()
 		}
 		gone <- err
 	}()
@@ -154,7 +154,7 @@ func TestAgent_WaiterDies(t *testing.T) {
 	}
 	untilLock(t, ns, "ledger", "no more waited for", waiting(0))
 	holder.close()
-	a.leavesNothing(t, ns)
+	a.expectNoLeftovers(t, ns)
 }
 
 // sendTo sends a request for the ledger as it is, and something after it.
@@ -176,7 +176,7 @@ func TestAgent_HolderDiesAfterExtraBytes(t *testing.T) {
 	untilHeld(t, ns)
 	fixture.Must(t, program.Close())
 	untilLock(t, ns, "ledger", "free", isFree)
-	a.leavesNothing(t, ns)
+	a.expectNoLeftovers(t, ns)
 }
 
 // A client that half-closes its connection is notified.
@@ -184,7 +184,7 @@ func TestAgent_HalfClosedConnection(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
-	holder := a.ask(t, http.MethodPost, "/v1/locks/ledger", "")
+	holder := a.send(t, http.MethodPost, "/v1/locks/ledger", "")
 	holder.hold(t)
 	program := a.sendTo(t, "", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
@@ -193,7 +193,7 @@ func TestAgent_HalfClosedConnection(t *testing.T) {
 		t.Errorf("says %s, error %v", said, err)
 	}
 	holder.close()
-	a.leavesNothing(t, ns)
+	a.expectNoLeftovers(t, ns)
 }
 
 // The way to the API server is cut while the program releases its lock.
@@ -202,14 +202,14 @@ func TestAgent_RepeatedRelease_Slow(t *testing.T) {
 	ns := ledger(t)
 	p := newProxy(t, testEnv.Config().Host)
 	a := startAgent(t, ns, "--server", p.url)
-	id := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t).ID
+	id := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t).ID
 	p.cut()
-	a.ask(t, http.MethodDelete, "/v1/holds/"+id, "").wants(t, http.StatusBadGateway, "releasing DistLock ledger")
-	p.mend()
-	if status := a.ask(t, http.MethodDelete, "/v1/holds/"+id, "").status; status != http.StatusNoContent {
+	a.send(t, http.MethodDelete, "/v1/holds/"+id, "").expectLine(t, http.StatusBadGateway, "releasing DistLock ledger")
+	p.reconnect()
+	if status := a.send(t, http.MethodDelete, "/v1/holds/"+id, "").status; status != http.StatusNoContent {
 		t.Errorf("releasing again: %d", status)
 	}
-	a.leavesNothing(t, ns)
+	a.expectNoLeftovers(t, ns)
 }
 
 // The agent is partitioned from the API server, and the controller expires its lease.
@@ -218,7 +218,7 @@ func TestAgent_ReportsLossBeforeExpiry_Slow(t *testing.T) {
 	ns := delayedLedger(t)
 	p := newProxy(t, testEnv.Config().Host)
 	a := startAgent(t, ns, "--server", p.url)
-	held := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 15}`)
+	held := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 15}`)
 	held.hold(t)
 	p.cut()
 	lost := make(chan struct{})
@@ -245,16 +245,16 @@ func TestAgent_RevokedClientKeepsLockUntilStopped(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
-	held := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 60}`)
+	held := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 60}`)
 	id := held.hold(t).ID
 	distlock(t, ns, "revoke", "ledger").ok(t)
-	a.ask(t, http.MethodGet, "/v1/holds/"+id, "").wants(t, http.StatusGone, "revoked")
+	a.send(t, http.MethodGet, "/v1/holds/"+id, "").expectLine(t, http.StatusGone, "revoked")
 	held.until(t, `"lost":"DistLock ledger: the hold was revoked"`)
 	if len(untilHeld(t, ns).Status.Holders) != 1 {
 		t.Error("it is released already")
 	}
 	held.close()
-	a.leavesNothing(t, ns)
+	a.expectNoLeftovers(t, ns)
 }
 
 // The agent reports what is wrong with an invalid request.
@@ -280,16 +280,16 @@ func TestAgent_InvalidRequest(t *testing.T) {
 		{"Ledger", "", http.StatusBadRequest, `lock name \"Ledger\": `},
 		{"none", "", http.StatusNotFound, "the lock does not exist: DistLock none in namespace " + ns + "; create it"},
 	} {
-		a.ask(t, http.MethodPost, "/v1/locks/"+c.lock, c.body).wants(t, c.status, c.says)
+		a.send(t, http.MethodPost, "/v1/locks/"+c.lock, c.body).expectLine(t, c.status, c.says)
 	}
-	a.leavesNothing(t, ns)
+	a.expectNoLeftovers(t, ns)
 }
 
 // The agent has only the permissions of its own account.
 func TestAgent_LimitedByRBAC(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	startAgent(t, ns, "--as", "somebody").ask(t, http.MethodPost, "/v1/locks/ledger", "").wants(t, http.StatusForbidden, "somebody", "cannot")
+	startAgent(t, ns, "--as", "somebody").send(t, http.MethodPost, "/v1/locks/ledger", "").expectLine(t, http.StatusForbidden, "somebody", "cannot")
 }
 
 // The agent records run-once work and does not repeat it.
@@ -299,18 +299,18 @@ func TestAgent_RunOnce(t *testing.T) {
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
 	a := startAgent(t, ns)
 	for _, done := range []string{"", "?done=true"} {
-		h := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"once": "schema-42"}`).hold(t)
-		if status := a.ask(t, http.MethodDelete, "/v1/holds/"+h.ID+done, "").status; status != http.StatusNoContent {
+		h := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"once": "schema-42"}`).hold(t)
+		if status := a.send(t, http.MethodDelete, "/v1/holds/"+h.ID+done, "").status; status != http.StatusNoContent {
 			t.Errorf("releasing: %d", status)
 		}
 	}
-	if status := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"once": "schema-42"}`).status; status != http.StatusNoContent {
+	if status := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"once": "schema-42"}`).status; status != http.StatusNoContent {
 		t.Errorf("the work is done, and it says %d", status)
 	}
-	plain := a.ask(t, http.MethodPost, "/v1/locks/ledger", "")
-	a.ask(t, http.MethodDelete, "/v1/holds/"+plain.hold(t).ID+"?done=true", "").wants(t, http.StatusBadRequest, "done: true: ", "once")
+	plain := a.send(t, http.MethodPost, "/v1/locks/ledger", "")
+	a.send(t, http.MethodDelete, "/v1/holds/"+plain.hold(t).ID+"?done=true", "").expectLine(t, http.StatusBadRequest, "done: true: ", "once")
 	plain.close()
-	a.leavesNothing(t, ns)
+	a.expectNoLeftovers(t, ns)
 }
 
 // On shutdown, the agent lets its clients stop before it releases their locks.
@@ -319,17 +319,17 @@ func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 	ns := ledger(t)
 	lockIn(t, ns, "other")
 	a := startAgent(t, ns)
-	held := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`)
+	held := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`)
 	held.hold(t)
-	a.ask(t, http.MethodPost, "/v1/locks/other", `{"leaseSeconds": 3600}`).hold(t) // does not heed it
+	a.send(t, http.MethodPost, "/v1/locks/other", `{"leaseSeconds": 3600}`).hold(t) // does not heed it
 	lockIn(t, ns, "schema", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
-	works := a.ask(t, http.MethodPost, "/v1/locks/schema", `{"once": "schema-42"}`).hold(t)
-	waits := a.askLater(t, http.MethodPost, "/v1/locks/ledger", "")
+	works := a.send(t, http.MethodPost, "/v1/locks/schema", `{"once": "schema-42"}`).hold(t)
+	waits := a.sendAsync(t, http.MethodPost, "/v1/locks/ledger", "")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
-	(<-waits).wants(t, http.StatusServiceUnavailable, "the agent is shutting down")
+	(<-waits).expectLine(t, http.StatusServiceUnavailable, "the agent is shutting down")
 	held.until(t, `{"validForSeconds":14,"lost":"the agent is shutting down"}`)
-	if status := a.ask(t, http.MethodDelete, "/v1/holds/"+works.ID+"?done=true", "").status; status != http.StatusNoContent {
+	if status := a.send(t, http.MethodDelete, "/v1/holds/"+works.ID+"?done=true", "").status; status != http.StatusNoContent {
 		t.Errorf("saying that the work is done: %d", status)
 	}
 	if l := untilLock(t, ns, "schema", "free", isFree); len(l.Status.Done) != 1 {
@@ -400,10 +400,10 @@ func TestAgent_ReleaseOfLostHold(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
-	h := a.ask(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
+	h := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
 	l := untilHeld(t, ns)
 	l.Status.Holders = nil
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
-	a.ask(t, http.MethodDelete, "/v1/holds/"+h.ID, "").wants(t, http.StatusGone, "had expired or was removed")
-	a.leavesNothing(t, ns)
+	a.send(t, http.MethodDelete, "/v1/holds/"+h.ID, "").expectLine(t, http.StatusGone, "had expired or was removed")
+	a.expectNoLeftovers(t, ns)
 }

@@ -60,7 +60,7 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 		claim := strings.TrimSpace(distlock(t, ns, "acquire", name, "-o", "name").ok(t).out)
 		distlock(t, ns, "revoke", name, claim).ends(t, 0, "revoked")
 		distlock(t, ns, "release", claim).ends(t, 0)
-		freeAgain(t, ns)
+		awaitFree(t, ns)
 	}
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
@@ -68,7 +68,7 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	distlock(t, ns, "waiting", strings.TrimSpace(distlock(t, ns, "waiting", "-o", "name").ok(t).out)).ends(t, 0, "second")
 	distlock(t, ns, "revoke", "ledger", "job.batch/first", "--dry-run").ends(t, 0, "Job/first")
-	for line, wants := range map[string]string{
+	for line, expectLine := range map[string]string{
 		"describe job/first":        "DistLock",
 		"run job.batch/first -- ls": "DistLock",
 		"waiting distlock/ledger":   "Job",
@@ -78,7 +78,7 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 		"describe ":                 "DistLock",
 		"run  -- ls":                "DistLock",
 	} {
-		distlock(t, ns, strings.Split(line, " ")...).ends(t, cli.ExitUsage, wants, strings.Split(line, " ")[1])
+		distlock(t, ns, strings.Split(line, " ")...).ends(t, cli.ExitUsage, expectLine, strings.Split(line, " ")[1])
 	}
 }
 

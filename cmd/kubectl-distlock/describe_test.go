@@ -38,7 +38,7 @@ func TestDescribe_HoldersQueueAndEvents(t *testing.T) {
 	})
 
 	var out string
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		out = distlock(t, ns, "describe", "ledger").ok(t).out //nolint:contextcheck // it has the test's
 		return strings.Contains(out, "WaitingForLock"), nil   // events follow the write that they report
 	})
@@ -134,14 +134,14 @@ func asHolder(t *testing.T, ns string) string {
 		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-holder-role"},
 		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}},
 	}))
-	untilMayRead(t, ns, user)
+	awaitReadAccess(t, ns, user)
 	return user
 }
 
-// untilMayRead waits until a user may read the lock ledger: a role takes effect a moment after it is bound.
-func untilMayRead(t *testing.T, ns, user string) {
+// awaitReadAccess waits until a user may read the lock ledger: a role takes effect a moment after it is bound.
+func awaitReadAccess(t *testing.T, ns, user string) {
 	t.Helper()
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		return distlock(t, ns, "list", "ledger", "--as", user).code == 0, nil //nolint:contextcheck // it has the test's
 	}))
 }
@@ -212,7 +212,7 @@ func TestDescribe_EscapesControlCharacters(t *testing.T) {
 func untilDescribed(t *testing.T, ns, want string) {
 	t.Helper()
 	var out string
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		out = distlock(t, ns, "describe", "ledger").ok(t).out //nolint:contextcheck // it has the test's
 		return strings.Contains(out, want), nil
 	})

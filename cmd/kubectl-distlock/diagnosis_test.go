@@ -24,7 +24,7 @@ import (
 // untilEvent waits for an event about the named object whose message contains a text.
 func untilEvent(t *testing.T, ns, object, reason, text string) (e *corev1.Event) {
 	t.Helper()
-	ctx, cancel := context.WithTimeoutCause(t.Context(), patience, fmt.Errorf("no %s event about %s contains %q", reason, object, text))
+	ctx, cancel := context.WithTimeoutCause(t.Context(), waitTimeout, fmt.Errorf("no %s event about %s contains %q", reason, object, text))
 	defer cancel()
 	fixture.Must(t, (&cli.Cluster{WithWatch: admin}).Follow(ctx, &corev1.EventList{}, func(found runtime.Object) bool {
 		e, _ = found.(*corev1.Event)

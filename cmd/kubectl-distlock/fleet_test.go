@@ -67,7 +67,7 @@ func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 	}
 	member, err := client.New(config, client.Options{Scheme: cli.Scheme})
 	fixture.Must(t, err)
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		return member.List(ctx, &v1alpha1.LockClaimList{}, client.InNamespace("east")) == nil, nil // its role takes effect a moment after it is bound
 	}))
 	claim := func(in string) *v1alpha1.LockClaim {

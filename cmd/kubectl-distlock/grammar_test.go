@@ -129,11 +129,11 @@ func (s spelling) checkAgent(t *testing.T, a *agentProcess) {
 	}
 	body, err := json.Marshal(fields)
 	fixture.Must(t, err)
-	response, want := a.ask(t, http.MethodPost, "/v1/locks/"+url.PathEscape(name), string(body)), http.StatusOK
+	response, want := a.send(t, http.MethodPost, "/v1/locks/"+url.PathEscape(name), string(body)), http.StatusOK
 	if s.canonical == "" {
 		want = http.StatusBadRequest
 	}
-	response.wants(t, want)
+	response.expectLine(t, want)
 }
 
 // A slot name can be a network address.

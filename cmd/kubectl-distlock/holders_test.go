@@ -37,5 +37,5 @@ func TestHolderName_Readable(t *testing.T) {
 	untilHeld(t, ns)
 	distlock(t, ns, "revoke", "ledger", name).ends(t, 0, "revoked the hold of "+name)
 	two.exits(t, cli.ExitLost)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }

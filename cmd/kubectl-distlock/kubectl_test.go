@@ -39,7 +39,7 @@ kubectl __complete distlock describe l`)
 			t.Errorf("prints %q, and not %q", out, want)
 		}
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // The script in the reference acquires and releases the lock.
@@ -52,5 +52,5 @@ echo "works with $DISTLOCK_NAME and $DISTLOCK_FENCING_TOKEN"`)
 	if !strings.Contains(out, "ledger   LockClaim/ledger-") || !strings.Contains(out, "works with ledger and ") {
 		t.Errorf("prints %q", out)
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }

@@ -37,7 +37,7 @@ func newLineReader(r io.Reader) *lineReader {
 // until returns the next line that has all of some texts.
 func (l *lineReader) until(t *testing.T, texts ...string) string {
 	t.Helper()
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(waitTimeout)
 	defer limit.Stop()
 next:
 	for {

@@ -143,7 +143,7 @@ func TestList_WatchAlignsColumns(t *testing.T) {
 // watchList reads what list --watch prints until the test ends.
 func watchList(t *testing.T, ns string, arguments ...string) *lineReader {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	r, w := io.Pipe()
 	ended := make(chan int, 1)
 	go func() {

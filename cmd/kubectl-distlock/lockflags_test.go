@@ -29,7 +29,7 @@ func TestLockFlags_PermitsWithoutCapacity(t *testing.T) {
 		distlock(t, ns, strings.Split(line, " ")...).ends(t, cli.ExitUsage, "--permits: 2", "no spec.capacity", "--shared")
 	}
 	distlock(t, ns, "run", "ledger", "--permits", "2", "--shared", "--", "true").ok(t)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // A request for more permits than the capacity is rejected.

@@ -36,8 +36,8 @@ import (
 // process.
 const asPluginEnv = "DISTLOCK_TEST_AS_PLUGIN"
 
-// patience limits every wait.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = 2 * time.Minute
 
 var (
 	testEnv *env.Env
@@ -112,8 +112,7 @@ func (r result) ok(t *testing.T) result {
 	return r.ends(t, 0)
 }
 
-// ends fails unless the command ended with a code and said each of some texts, as
-// output or as error.
+// ends checks the command's exit code, and that its output contains the given texts.
 func (r result) ends(t *testing.T, code int, said ...string) result {
 	t.Helper()
 	if r.code != code {
@@ -177,11 +176,11 @@ func jobOn(t *testing.T, ns, name, lock, script string, grace int64, change ...f
 // forever ignores SIGTERM.
 const forever = "trap '' TERM; while :; do sleep 0.2; done"
 
-// until watches one object until it is as wanted, and returns it. It reads the object first: a watch alone may begin with
-// an older version than the test has seen the effects of.
+// until watches an object until it matches, and returns it. It reads the object first, because a watch can start at an
+// older version.
 func until[T client.Object](t *testing.T, o T, list client.ObjectList, what string, wanted func(T) bool) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	last := o
 	c := &cli.Cluster{WithWatch: admin, Namespace: o.GetNamespace()}
@@ -268,8 +267,8 @@ func delayedLedger(t *testing.T) string {
 	return ns
 }
 
-// freeAgain fails unless nothing of a run is left.
-func freeAgain(t *testing.T, ns string) {
+// awaitFree fails unless nothing of a run is left.
+func awaitFree(t *testing.T, ns string) {
 	t.Helper()
 	untilLock(t, ns, "ledger", "free", isFree)
 	noClaims(t, ns)

@@ -29,11 +29,11 @@ func TestPause_HoldersFinishAndNothingStarts(t *testing.T) {
 	distlock(t, ns, "describe", "ledger", "--show-events=false").ends(t, 0, `"upgrade"`)
 	distlock(t, ns, "list").ends(t, 0, "(paused)")
 	distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, cli.ExitHeld, `"upgrade"`)
-	untilTold(t, ns, []string{"run", "ledger", "--", "true"}, "waiting for ledger", `"upgrade"`)
+	runUntilStderr(t, ns, []string{"run", "ledger", "--", "true"}, "waiting for ledger", `"upgrade"`)
 	distlock(t, ns, "resume", "ledger").ends(t, 0, "resumed")
 	untilJob(t, ns, "next", "complete", jobHasEnded)
 	distlock(t, ns, "resume", "ledger").ends(t, 0, "is not paused")
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // A pause that would not block every request is rejected.

@@ -48,7 +48,7 @@ func TestPlugin_Aliases(t *testing.T) {
 	distlock(t, ns, "status").ends(t, 0, "NAME", "LockClaim/ledger-")
 	distlock(t, ns, "status", "ledger").ends(t, 0, "NAME", "LockClaim/ledger-")
 	distlock(t, ns, "unlock", claim).ok(t)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 	if r := distlock(t, ns, "lock", "ledger", "--no-such-flag").ends(t, cli.ExitUsage); r.out != "(exit 64)\n" {
 		t.Errorf("eval gets %q", r.out)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// wiped begins what is written where a line that changes was, or is.
-const wiped = "\x1b[J"
+// erasedLine begins what is written where a line that changes was, or is.
+const erasedLine = "\x1b[J"
 
 // waitingOnTerminal runs a script on a terminal, in which $plugin waits for ledger behind first.
 func waitingOnTerminal(t *testing.T, script string, environment ...string) (first *v1alpha1.LockClaim, keyboard *os.File, screen *lineReader, cmd *exec.Cmd) {
@@ -29,9 +29,9 @@ func waitingOnTerminal(t *testing.T, script string, environment ...string) (firs
 func TestProgress_SingleLineOnTerminal(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
-	screen.until(t, wiped+"distlock: waiting for ledger: position 1 of 1, held for ", " by LockClaim/first")
+	screen.until(t, erasedLine+"distlock: waiting for ledger: position 1 of 1, held for ", " by LockClaim/first")
 	fixture.Must(t, admin.Delete(t.Context(), first))
-	if line := screen.until(t, "ran"); line != wiped+"ran" {
+	if line := screen.until(t, "ran"); line != erasedLine+"ran" {
 		t.Errorf("the command's output is on the line %q", line)
 	}
 	screen.until(t, "code 0")
@@ -48,7 +48,7 @@ func TestProgress_TerminalResized(t *testing.T) {
 		fixture.Must(t, unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
 		fits := false
 		for tries := 0; tries < 10 && !fits; tries++ { // some lines were written before
-			fits = len(strings.TrimPrefix(screen.until(t, wiped+"distlock: waiting for"), wiped)) == int(columns)-1
+			fits = len(strings.TrimPrefix(screen.until(t, erasedLine+"distlock: waiting for"), erasedLine)) == int(columns)-1
 		}
 		if !fits {
 			t.Errorf("no line is as long as a terminal with %d columns allows", columns)
@@ -74,7 +74,7 @@ func TestProgress_CtrlCClearsLine(t *testing.T) {
 	_, keyboard, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
 	screen.until(t, "by LockClaim/first")
 	typed(t, keyboard, "\x03")
-	if line := screen.until(t, "error: interrupted"); !strings.HasPrefix(line, wiped+"error") {
+	if line := screen.until(t, "error: interrupted"); !strings.HasPrefix(line, erasedLine+"error") {
 		t.Errorf("the error is on the line %q", line)
 	}
 	screen.until(t, "code 130")
@@ -88,7 +88,7 @@ func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 	for _, says := range []string{"stopped 148", "stopped again 148"} {
 		screen.until(t, "by LockClaim/first")
 		typed(t, keyboard, "\x1a")
-		if line := screen.until(t, says); line != wiped+says {
+		if line := screen.until(t, says); line != erasedLine+says {
 			t.Errorf("the shell writes on the line %q", line)
 		}
 	}

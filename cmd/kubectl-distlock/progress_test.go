@@ -30,10 +30,10 @@ func heldLedger(t *testing.T) (ns string, first *v1alpha1.LockClaim) {
 	return ns, first
 }
 
-// untilTold runs a waiting command until its standard error contains all the given texts.
-func untilTold(t *testing.T, ns string, args []string, said ...string) result {
+// runUntilStderr runs a waiting command until its standard error contains all the given texts.
+func runUntilStderr(t *testing.T, ns string, args []string, said ...string) result {
 	t.Helper()
-	ctx, stop := context.WithTimeout(t.Context(), patience)
+	ctx, stop := context.WithTimeout(t.Context(), waitTimeout)
 	defer stop()
 	var out, errOut bytes.Buffer
 	all := append([]string{"--kubeconfig", testEnv.Kubeconfig(), "-n", ns}, args...)
@@ -54,7 +54,7 @@ func TestProgress_ShowsHolder(t *testing.T) {
 	claimOn(t, ns, "second", "ledger")
 	untilClaim(t, ns, "second", v1alpha1.ReasonWaiting)
 	for _, verb := range [][]string{{"run", "ledger", "--", "true"}, {"acquire", "ledger"}} {
-		r := untilTold(t, ns, verb, "distlock: waiting for ledger: ", "held for ", " by LockClaim/first\n")
+		r := runUntilStderr(t, ns, verb, "distlock: waiting for ledger: ", "held for ", " by LockClaim/first\n")
 		if strings.Contains(r.out, "waiting") || strings.ContainsAny(r.err, "\r\x1b") {
 			t.Errorf("%s prints %q and %q", verb[0], r.out, r.err)
 		}
@@ -67,7 +67,7 @@ func TestProgress_MultiLockShowsHeldLock(t *testing.T) {
 	ns, _ := heldLedger(t)
 	lockIn(t, ns, "disk")
 	for _, verb := range [][]string{{"run", "disk,ledger", "--", "true"}, {"acquire", "disk,ledger"}} {
-		untilTold(t, ns, verb, "distlock: waiting for ledger, one of disk,ledger: held for ", " by LockClaim/first\n")
+		runUntilStderr(t, ns, verb, "distlock: waiting for ledger, one of disk,ledger: held for ", " by LockClaim/first\n")
 	}
 }
 
@@ -84,11 +84,11 @@ func TestProgress_OnlyGetPermission(t *testing.T) {
 		ObjectMeta: metaName(ns, "gets"), RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: "gets"},
 		Subjects: []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: ns}},
 	}))
-	untilMayRead(t, ns, ns)
-	untilTold(t, ns, []string{"acquire", "ledger", "--as", ns}, "distlock: waiting for ledger: ", "held for ", " by LockClaim/first\n")
+	awaitReadAccess(t, ns, ns)
+	runUntilStderr(t, ns, []string{"acquire", "ledger", "--as", ns}, "distlock: waiting for ledger: ", "held for ", " by LockClaim/first\n")
 }
 
-// Whoever may write a lock's status can give a hold any owner.
+// A writer of the lock's status can choose any owner.
 func TestProgress_EscapesNames(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
@@ -145,7 +145,7 @@ func TestProgress_RevokeNow(t *testing.T) {
 	case <-said:
 	case err := <-ended:
 		t.Fatalf("ended with %v: %s", err, &errs)
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("says nothing")
 	}
 	fixture.Must(t, admin.Delete(t.Context(), job))

@@ -46,7 +46,7 @@ func newProxyAt(t *testing.T, server, address string) *proxy {
 	return p
 }
 
-// close refuses connections from now on, as if the API server had ended.
+// close rejects further connections, like a stopped API server.
 func (p *proxy) close() {
 	_ = p.l.Close()
 	p.mu.Lock()
@@ -97,8 +97,8 @@ func (p *proxy) cut() {
 	p.off = true
 }
 
-// mend restores forwarding, and closes the connections that lost data.
-func (p *proxy) mend() {
+// reconnect restores forwarding, and closes the connections that lost data.
+func (p *proxy) reconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.off = false

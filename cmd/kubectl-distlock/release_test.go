@@ -74,7 +74,7 @@ func TestRelease_HoldAlreadyLost(t *testing.T) {
 	noClaims(t, ns)
 }
 
-// In a script's trap nobody tries again.
+// A script's trap does not retry.
 func TestRelease_BriefOutage(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")

@@ -41,7 +41,7 @@ func start(t *testing.T, cmd *exec.Cmd) *running {
 	fixture.Must(t, err)
 	errs, _ := cmd.Stderr.(*bytes.Buffer)
 	run := &running{Cmd: cmd, lineReader: newLineReader(r), errs: errs, stdin: in}
-	cmd.WaitDelay = patience
+	cmd.WaitDelay = waitTimeout
 	fixture.Must(t, cmd.Start())
 	fixture.Must(t, w.Close())
 	t.Cleanup(func() {
@@ -90,11 +90,11 @@ func (r *running) group(t *testing.T) int {
 // printGroup is the beginning of a script whose group is asked for.
 const printGroup = `echo "group $$"; `
 
-// stubborn is a script whose processes, a grandchild among them, ignore SIGTERM.
-const stubborn = `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & ` + printGroup + `while :; do sleep 0.1; done`
+// ignoresSIGTERM is a script whose processes, a grandchild among them, ignore SIGTERM.
+const ignoresSIGTERM = `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & ` + printGroup + `while :; do sleep 0.1; done`
 
-// wantNothingRuns fails if a process group is there, but for zombies.
-func wantNothingRuns(t *testing.T, group int, when string) {
+// expectNoProcesses fails if a process group is there, but for zombies.
+func expectNoProcesses(t *testing.T, group int, when string) {
 	t.Helper()
 	if supervisor.GroupRuns(group) {
 		t.Errorf("%s the process group of the command still runs", when)
@@ -111,7 +111,7 @@ func TestRun_TokenAndExitCode(t *testing.T) {
 	if out := r.exits(t, 7); out != "ledger "+acquisition.TokenText(h) {
 		t.Errorf("the command finds %q, want ledger %d", out, h.FencingToken)
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // The command uses the standard streams of run.
@@ -122,7 +122,7 @@ func TestRun_StandardStreams(t *testing.T) {
 	if r.out != "out\n" || r.err != "err\n" {
 		t.Errorf("prints %q and %q", r.out, r.err)
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // Each reason for not starting the command has its own exit code.
@@ -161,7 +161,7 @@ func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 		t.Errorf("says %q", r.err)
 	}
 	fixture.Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // Commands under the same lock run one at a time.
@@ -180,7 +180,7 @@ func TestRun_MutualExclusion(t *testing.T) {
 	fixture.Must(t, first.Process.Signal(syscall.SIGTERM))
 	first.exits(t, cli.ExitSignal+int(syscall.SIGTERM))
 	second.exits(t, 0)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // A run that is interrupted while waiting leaves no claim or hold.
@@ -200,7 +200,7 @@ func TestRun_InterruptedWhileWaiting(t *testing.T) {
 		untilLock(t, ns, "ledger", "no more waited for", waiting(0))
 	}
 	fixture.Must(t, admin.Delete(t.Context(), first))
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // Each signal reaches the command exactly once.
@@ -229,7 +229,7 @@ func TestRun_ForwardsSignalsOnce(t *testing.T) {
 			t.Errorf("%s reached it %d times", name, n)
 		}
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // Signals that were ignored for run are also ignored for the command.
@@ -256,49 +256,49 @@ func TestRun_RevokedCommandExits(t *testing.T) {
 	group := r.group(t)
 	distlock(t, ns, "revoke", "ledger").ends(t, 0, "lease expires")
 	untilLock(t, ns, "ledger", "no more held", unheld)
-	wantNothingRuns(t, group, "after the hold")
+	expectNoProcesses(t, group, "after the hold")
 	if out := r.exits(t, cli.ExitLost); !strings.HasSuffix(out, "asked\nready") {
 		t.Errorf("printed %q", out)
 	}
 	if !strings.Contains(r.errs.String(), "revoked") {
 		t.Errorf("says %q", r.errs)
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // The hold is released after the whole process group has ended, and before the lease expires.
 func TestRun_RevokedCommandIgnoresSIGTERM_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
-	r := startRun(t, ns, stubborn, "--lease", "15s")
+	r := startRun(t, ns, ignoresSIGTERM, "--lease", "15s")
 	group := r.group(t)
 	distlock(t, ns, "revoke", "ledger").ok(t)
 	l := untilLock(t, ns, "ledger", "no more held", unheld)
-	wantNothingRuns(t, group, "after the hold")
+	expectNoProcesses(t, group, "after the hold")
 	r.exits(t, cli.ExitLost)
 	if l.Status.ClosedSeconds != 0 {
 		t.Error("the lease had to expire")
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // The --grace flag limits how long a revoked command can take to stop.
 func TestRun_GraceLimitsRevokedCommand(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	r := startRun(t, ns, stubborn, "--lease", "1h", "--grace", "1s")
+	r := startRun(t, ns, ignoresSIGTERM, "--lease", "1h", "--grace", "1s")
 	group := r.group(t)
 	distlock(t, ns, "revoke", "ledger").ok(t)
 	r.exits(t, cli.ExitLost)
-	wantNothingRuns(t, group, "after run")
-	freeAgain(t, ns)
+	expectNoProcesses(t, group, "after run")
+	awaitFree(t, ns)
 }
 
 // The hold is removed by force, so the lock can be granted again immediately.
 func TestRun_HoldRemoved(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	r := startRun(t, ns, stubborn)
+	r := startRun(t, ns, ignoresSIGTERM)
 	group := r.group(t)
 	for {
 		l := untilHeld(t, ns)
@@ -308,8 +308,8 @@ func TestRun_HoldRemoved(t *testing.T) {
 		}
 	}
 	r.exits(t, cli.ExitLost)
-	wantNothingRuns(t, group, "after run")
-	freeAgain(t, ns)
+	expectNoProcesses(t, group, "after run")
+	awaitFree(t, ns)
 }
 
 // run is partitioned from the API server. The command has ended by the time the controller expires the lease.
@@ -317,15 +317,15 @@ func TestRun_RenewalFails_Slow(t *testing.T) {
 	t.Parallel()
 	ns := delayedLedger(t)
 	p := newProxy(t, testEnv.Config().Host)
-	r := startRun(t, ns, stubborn, "--lease", "15s", "--server", p.url)
+	r := startRun(t, ns, ignoresSIGTERM, "--lease", "15s", "--server", p.url)
 	group := r.group(t)
 	p.cut()
 	l := untilLock(t, ns, "ledger", "no more held", unheld)
-	wantNothingRuns(t, group, "after its lease")
+	expectNoProcesses(t, group, "after its lease")
 	if l.Status.ClosedSeconds != 3600 {
 		t.Errorf("the hold did not expire: closed for %d s", l.Status.ClosedSeconds)
 	}
-	p.mend() // else run goes on trying to release
+	p.reconnect() // otherwise run keeps retrying the release
 	r.exits(t, cli.ExitLost)
 	if !strings.Contains(r.errs.String(), "the lease could not be renewed in time") {
 		t.Errorf("says %q", r.errs)
@@ -338,14 +338,14 @@ func TestRun_RenewalFails_Slow(t *testing.T) {
 func TestRun_FrozenPastLease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	r := startRun(t, ns, stubborn, "--lease", "3s")
+	r := startRun(t, ns, ignoresSIGTERM, "--lease", "3s")
 	group := r.group(t)
 	fixture.Must(t, r.Process.Signal(syscall.SIGSTOP))
 	untilLock(t, ns, "ledger", "no more held", unheld)
 	fixture.Must(t, r.Process.Signal(syscall.SIGCONT))
 	r.exits(t, cli.ExitLost)
-	wantNothingRuns(t, group, "after run")
-	freeAgain(t, ns)
+	expectNoProcesses(t, group, "after run")
+	awaitFree(t, ns)
 }
 
 // Processes that the command leaves running are stopped before the release.
@@ -355,9 +355,9 @@ func TestRun_StopsBackgroundProcesses(t *testing.T) {
 	r := startRun(t, ns, `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & `+printGroup+`exit 5`, "--grace", "1s")
 	group := r.group(t)
 	untilLock(t, ns, "ledger", "granted and no more held", func(l *v1alpha1.DistLock) bool { return l.Status.FencingToken > 0 && unheld(l) })
-	wantNothingRuns(t, group, "after the hold")
+	expectNoProcesses(t, group, "after the hold")
 	r.exits(t, 5)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // The controller deletes the claim of a killed process when its lease expires.
@@ -371,9 +371,9 @@ func TestRun_CommandDiesWithRun_Slow(t *testing.T) {
 	group := r.group(t)
 	fixture.Must(t, r.Process.Kill())
 	untilLock(t, ns, "ledger", "no more held", unheld)
-	wantNothingRuns(t, group, "after run was killed")
+	expectNoProcesses(t, group, "after run was killed")
 	_ = r.Wait()
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // Commands with Shared holds run concurrently.
@@ -388,5 +388,5 @@ func TestRun_SharedMode(t *testing.T) {
 	distlock(t, ns, "run", "ledger", "--no-wait", "--shared", "--", "true").ok(t)
 	fixture.Must(t, one.stdin.Close())
 	one.exits(t, 1)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }

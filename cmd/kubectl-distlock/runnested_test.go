@@ -24,7 +24,7 @@ func TestNested_FailsOrReenters(t *testing.T) {
 	// The last command shows that the inner run has not released the lock.
 	startRun(t, ns, `token=$(`+run+`ledger --reentrant -- printenv DISTLOCK_FENCING_TOKEN) && [ "$token" = "$DISTLOCK_FENCING_TOKEN" ] || exit 1
 		`+run+`ledger -- true`).exits(t, cli.ExitHeld)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // The acquire subcommand warns when it is waiting for the enclosing hold.

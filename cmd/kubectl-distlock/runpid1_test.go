@@ -13,9 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// asProcessOne makes a command process 1 of a PID namespace with a /proc of its
+// runAsPID1 makes a command process 1 of a PID namespace with a /proc of its
 // own, as in a container.
-func asProcessOne(t *testing.T, cmd *exec.Cmd) *exec.Cmd {
+func runAsPID1(t *testing.T, cmd *exec.Cmd) *exec.Cmd {
 	t.Helper()
 	flags := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	if os.Getuid() != 0 {
@@ -52,23 +52,23 @@ func TestRun_PID1ReapsOrphans(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	orphans := `for i in 1 2 3 4 5; do sh -c 'sleep 0.2 &'; done; sleep 0.5; ` + zombies
-	r := start(t, asProcessOne(t, process(t, ns, "run", "ledger", "--", "sh", "-c", "echo parent $PPID; "+orphans+"; exit 6")))
+	r := start(t, runAsPID1(t, process(t, ns, "run", "ledger", "--", "sh", "-c", "echo parent $PPID; "+orphans+"; exit 6")))
 	if out := r.exits(t, 6); !strings.HasSuffix(out, "none") || strings.Contains(out, "parent 1\n") {
 		t.Errorf("printed %q", out)
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // As PID 1, run forwards signals and releases the lock.
 func TestRun_PID1ForwardsSignals(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	r := start(t, asProcessOne(t, process(t, ns, "run", "ledger", "--", "sh", "-c",
+	r := start(t, runAsPID1(t, process(t, ns, "run", "ledger", "--", "sh", "-c",
 		`trap 'echo got TERM; exit 4' TERM; echo ready; while :; do sleep 0.1; done`)))
 	r.until(t, "ready")
 	fixture.Must(t, syscall.Kill(processOne(t, r.Cmd), syscall.SIGTERM))
 	if out := r.exits(t, 4); strings.Count(out, "got TERM") != 1 {
 		t.Errorf("printed %q", out)
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }

@@ -31,7 +31,7 @@ func TestRun_StopsOtherProcessGroups(t *testing.T) {
 		_ = syscall.Kill(-group, syscall.SIGKILL)
 	}
 	r.exits(t, cli.ExitSignal+int(syscall.SIGTERM))
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // A daemon is meant to stay.
@@ -42,7 +42,7 @@ func TestRun_IgnoresDaemons(t *testing.T) {
 		read go; exit 4`)
 	daemon := strings.TrimPrefix(r.until(t, "daemon "), "daemon ")
 	fixture.Must(t, r.stdin.Close()) // it has its session by now
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 	group := groupOf(t, daemon)
 	if !supervisor.GroupRuns(group) {
 		t.Errorf("the daemon was stopped")
@@ -53,16 +53,16 @@ func TestRun_IgnoresDaemons(t *testing.T) {
 
 // run stops its command even if its standard error is closed.
 func TestRun_StopsCommandWhenOutputIsBlocked_Slow(t *testing.T) {
-	for name, errs := range map[string]func(*testing.T) *os.File{"nobody any more": toNobody, "nobody at the moment": toAFullPipe} {
+	for name, errs := range map[string]func(*testing.T) *os.File{"nobody any more": closedPipe, "nobody at the moment": fullPipe} {
 		t.Run(name, func(t *testing.T) {
 			ns := delayedLedger(t)
-			cmd := process(t, ns, "run", "ledger", "--grace", "1s", "--", "sh", "-c", stubborn)
+			cmd := process(t, ns, "run", "ledger", "--grace", "1s", "--", "sh", "-c", ignoresSIGTERM)
 			cmd.Stderr = errs(t)
 			group := start(t, cmd).group(t)
 			defer func() { _ = syscall.Kill(-group, syscall.SIGKILL) }()
 			distlock(t, ns, "revoke", "ledger").ok(t)
 			l := untilLock(t, ns, "ledger", "no more held", unheld)
-			wantNothingRuns(t, group, "after the hold")
+			expectNoProcesses(t, group, "after the hold")
 			if l.Status.ClosedSeconds != 0 {
 				t.Error("the lease had to expire")
 			}
@@ -70,8 +70,8 @@ func TestRun_StopsCommandWhenOutputIsBlocked_Slow(t *testing.T) {
 	}
 }
 
-// toAFullPipe is the end of a pipe from which somebody could read, and does not.
-func toAFullPipe(t *testing.T) *os.File {
+// fullPipe returns a pipe whose reader never reads.
+func fullPipe(t *testing.T) *os.File {
 	t.Helper()
 	r, w, err := os.Pipe()
 	fixture.Must(t, err)

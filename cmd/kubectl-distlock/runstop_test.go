@@ -16,11 +16,11 @@ import (
 func TestRun_GraceAfterForwardedSIGTERM(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	r := startRun(t, ns, stubborn, "--grace", "100ms")
+	r := startRun(t, ns, ignoresSIGTERM, "--grace", "100ms")
 	group := r.group(t)
 	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
 	untilLock(t, ns, "ledger", "released", unheld)
-	wantNothingRuns(t, group, "after the release")
+	expectNoProcesses(t, group, "after the release")
 	r.exits(t, cli.ExitSignal+int(syscall.SIGKILL))
 }
 

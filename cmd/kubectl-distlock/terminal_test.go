@@ -71,17 +71,17 @@ func TestTerminal_CommandReadsInput(t *testing.T) {
 	typed(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
 	screen.until(t, "code 0")
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
-// Somebody typed it, and no script will release the lock.
+// It was typed interactively, so no script will release the lock.
 func TestTerminal_AcquirePrintsReleaseHint(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	_, screen := onTerminal(t, scripted(t, ns, `$plugin lock ledger; echo done`))
 	_, release, _ := strings.Cut(screen.until(t, "kubectl distlock release "), "kubectl distlock ")
 	distlock(t, "default", strings.Fields(release)...).ok(t)
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // Ctrl-C reaches the command exactly once.
@@ -98,7 +98,7 @@ func TestTerminal_CtrlCDeliveredOnce(t *testing.T) {
 	if n := strings.Count(strings.Join(screen.seen, "\n"), "got INT"); n != 1 {
 		t.Errorf("Ctrl-C reached it %d times", n)
 	}
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // As without run: the script that the command is in ends, too.
@@ -109,7 +109,7 @@ func TestTerminal_CtrlCEndsEnclosingScript(t *testing.T) {
 	keyboard, screen := onTerminal(t, cmd)
 	screen.until(t, "ready")
 	typed(t, keyboard, "\x03")
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 	_ = cmd.Wait()
 	if status := cmd.ProcessState.Sys().(syscall.WaitStatus); !status.Signaled() || status.Signal() != syscall.SIGINT {
 		t.Errorf("the script ended with %v", cmd.ProcessState)
@@ -119,7 +119,7 @@ func TestTerminal_CtrlCEndsEnclosingScript(t *testing.T) {
 	}
 }
 
-// A shell with job control: Ctrl-Z gives it the terminal back, and fg goes on.
+// In a shell with job control, Ctrl-Z returns the terminal, and fg resumes the command.
 func TestTerminal_CtrlZAndFg(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
@@ -132,7 +132,7 @@ func TestTerminal_CtrlZAndFg(t *testing.T) {
 	typed(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
 	screen.until(t, "code 5")
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // A stopped run does not renew, so its command must not resume after the lease has expired.
@@ -147,7 +147,7 @@ func TestTerminal_StoppedPastLease_Slow(t *testing.T) {
 	untilLock(t, ns, "ledger", "no more held", unheld)
 	typed(t, keyboard, "\n")
 	screen.until(t, "code "+strconv.Itoa(cli.ExitLost))
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }
 
 // Where no shell could continue it, as in a container, Ctrl-Z does nothing.
@@ -161,5 +161,5 @@ func TestTerminal_CtrlZWithoutJobControl(t *testing.T) {
 	screen.until(t, "went on")
 	typed(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
-	freeAgain(t, ns)
+	awaitFree(t, ns)
 }

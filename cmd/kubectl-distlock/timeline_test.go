@@ -70,7 +70,7 @@ func TestTimeline_EscapesHolderNames(t *testing.T) {
 	const odd = "<script>alert(1)</script>\x1b[31m\u202e"
 	l := lockIn(t, ns, "ledger")
 	h := &v1alpha1.LockHistory{}
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 4*time.Second, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 4*time.Second, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		if admin.Get(ctx, client.ObjectKeyFromObject(l), h) == nil {
 			return true, nil
 		}

@@ -148,7 +148,7 @@ func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 	u := start(t, cmd)
 	_, secret, _ := strings.Cut(u.until(t, "http://127.0.0.1:"), "#secret=")
 	var said string
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		text, err := os.ReadFile(opened)
 		said = string(text)
 		return err == nil, nil

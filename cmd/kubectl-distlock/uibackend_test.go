@@ -21,10 +21,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/ui/backend"
 )
 
-// untilAnswer waits until the board answers the question about a Job like this.
-func untilAnswer(t *testing.T, b *backend.Backend, j *batchv1.Job, want string) {
+// awaitResponse waits until the board answers the question about a Job like this.
+func awaitResponse(t *testing.T, b *backend.Backend, j *batchv1.Job, want string) {
 	t.Helper()
-	end := time.After(patience)
+	end := time.After(waitTimeout)
 	for last := ""; ; {
 		changed := b.Changed()
 		if d, err := b.Details(t.Context(), j.Namespace, "ledger", protocol.JobOwner(j.Name, j.UID)); err == nil {
@@ -51,11 +51,11 @@ func TestUI_BackendReportsLatestJobState(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "with the first turn", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
 	distlock(t, ns, "revoke", "ledger").ok(t)
-	untilAnswer(t, b, first, "Job/first is waiting at position 1 of 1; the lock is held by Job/second")
+	awaitResponse(t, b, first, "Job/first is waiting at position 1 of 1; the lock is held by Job/second")
 	distlock(t, ns, "revoke", "ledger").ok(t)
-	untilAnswer(t, b, first, "has held the lock since")
+	awaitResponse(t, b, first, "has held the lock since")
 	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
-	untilAnswer(t, b, first, "was deleted or no longer requests this lock. Job/first")
+	awaitResponse(t, b, first, "was deleted or no longer requests this lock. Job/first")
 }
 
 // After a lost response, the backend reports that the hold might have been revoked.
@@ -67,11 +67,11 @@ func TestUI_BackendRevokeResponseLost(t *testing.T) {
 	config := rest.CopyConfig(testEnv.Config())
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper {
 		return roundTripper(func(r *http.Request) (*http.Response, error) {
-			answer, err := next.RoundTrip(r)
+			agentResponse, err := next.RoundTrip(r)
 			if err != nil || r.Method != http.MethodPut {
-				return answer, err
+				return agentResponse, err
 			}
-			_ = answer.Body.Close()
+			_ = agentResponse.Body.Close()
 			return nil, errors.New("connection reset by peer")
 		})
 	})

@@ -59,7 +59,7 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	resumed(t, func() result { return plugin("waiting", "--resume", "four") })
 
 	kubectl("delete", "-k", root+"/config/crd")
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		return strings.Contains(plugin("list").err, "not installed"), nil // the API server forgets the kinds a moment later
 	}))
 	plugin("list").ends(t, cli.ExitFailed, "not installed")
@@ -74,11 +74,11 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	plugin("waiting", "--resume", "--all").ends(t, 0, "no Jobs are waiting")
 }
 
-// resumed waits until the policies that are deleted have no effect any more.
+// resumed waits until the deleted policies are no longer in effect.
 func resumed(t *testing.T, plugin func() result) {
 	t.Helper()
 	var last result
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		last = plugin()
 		if last.code != 0 && !strings.Contains(last.err, "spec.suspend: is managed by DistLock") {
 			t.Fatalf("refused for another reason than the guard's: %s", last.err)

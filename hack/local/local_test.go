@@ -98,8 +98,7 @@ func supervisorOf(t *testing.T, p stateDir) int {
 	return pid
 }
 
-// wantNothingLeft checks that no files are left, and no processes that have the folder
-// among their arguments.
+// wantNothingLeft checks that no files remain, and no processes whose arguments refer to the directory.
 func wantNothingLeft(t *testing.T, p stateDir) {
 	t.Helper()
 	if _, err := os.Stat(string(p)); !os.IsNotExist(err) {

@@ -10,8 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
-// Whoever learned an hour ago, or later, whom to trust can check what is served, while the
-// certificates are renewed five times.
+// A CA bundle that is at most an hour old verifies the served certificate through five renewals.
 func TestCertificates_TrustedBeforeServed(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		terms := Terms{Valid: 100 * time.Hour, Renew: 25 * time.Hour, Trusted: time.Hour}

@@ -113,11 +113,11 @@ func (w *world) drawWaiter(t *rapid.T) v1alpha1.Waiter {
 
 func (w *world) arrive(t *rapid.T) {
 	for range rapid.SampledFrom([]int{1, 1, 2, 3, 12, 40}).Draw(t, "how many") {
-		w.queueUp(w.drawWaiter(t))
+		w.enqueue(w.drawWaiter(t))
 	}
 }
 
-func (w *world) queueUp(waiter v1alpha1.Waiter) {
+func (w *world) enqueue(waiter v1alpha1.Waiter) {
 	w.second++
 	w.line = append(w.line, protocol.Request{Waiter: waiter, Since: noon.Add(time.Duration(w.second) * time.Second), Once: workOf(waiter.Owner)})
 }
@@ -231,7 +231,7 @@ func (w *world) endHold(t *rapid.T, f func(protocol.State, string, int64, time.D
 		served, _, _ := serve(before.Spec, rest, requestsOf(before.Status.Queue))
 		w.expectGranted(t, rest, served)
 		if h.RevokeTime != nil && h.LeaseDurationSeconds == nil { // a revoked Job waits again
-			w.queueUp(v1alpha1.Waiter{Owner: h.Owner, Mode: h.Mode, Permits: h.Permits})
+			w.enqueue(v1alpha1.Waiter{Owner: h.Owner, Mode: h.Mode, Permits: h.Permits})
 		}
 	}
 }

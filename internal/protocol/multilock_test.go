@@ -13,9 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// town has several locks, and programs that request one or more. Two controllers write for them one lock at a time,
+// multiLockWorld has several locks, and programs that request one or more. Two controllers write for them one lock at a time,
 // interleaved with other writes.
-type town struct {
+type multiLockWorld struct {
 	locks   []*server
 	version int64
 	names   int
@@ -65,7 +65,7 @@ func TestMultiLock_ReservesInOrder(t *testing.T) {
 // A multi-lock holder has all of its locks while it is working.
 func TestMultiLock_HoldsAllWhileWorking(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &town{version: 10, work: map[string][]int{}}
+		w := &multiLockWorld{version: 10, work: map[string][]int{}}
 		for range 3 {
 			w.version++
 			w.locks = append(w.locks, newServer(w.version, v1alpha1.DistLockSpec{}))
@@ -108,7 +108,7 @@ func TestMultiLock_HoldsAllWhileWorking(t *testing.T) {
 }
 
 // write stores a lock. All locks share the server's versions.
-func (w *town) write(t *rapid.T, i int, next protocol.State) bool {
+func (w *multiLockWorld) write(t *rapid.T, i int, next protocol.State) bool {
 	w.locks[i].version = w.version
 	err := w.locks[i].update(next)
 	w.version = w.locks[i].version
@@ -119,7 +119,7 @@ func (w *town) write(t *rapid.T, i int, next protocol.State) bool {
 }
 
 // step makes a controller plan for a group, or perform its next write.
-func (w *town) step(t *rapid.T) {
+func (w *multiLockWorld) step(t *rapid.T) {
 	groups := slices.Concat(w.waiting, w.late)
 	if len(groups) == 0 {
 		return
@@ -139,7 +139,7 @@ func (w *town) step(t *rapid.T) {
 }
 
 // decide plans the writes for a group. A group that holds all its locks starts working.
-func (w *town) decide(t *rapid.T, g *group, plan *[]protocol.State) {
+func (w *multiLockWorld) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 	var states []protocol.State
 	for _, i := range g.locks {
 		states = append(states, w.locks[i].read())
@@ -168,7 +168,7 @@ func (w *town) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 }
 
 // reserve queues the first group for one of its locks, as the controller does after a long wait.
-func (w *town) reserve(t *rapid.T) {
+func (w *multiLockWorld) reserve(t *rapid.T) {
 	if len(w.waiting) == 0 {
 		return
 	}
@@ -182,7 +182,7 @@ func (w *town) reserve(t *rapid.T) {
 	}
 }
 
-func (w *town) check(t *rapid.T) {
+func (w *multiLockWorld) check(t *rapid.T) {
 	for owner, locks := range w.work {
 		var tokens []int64
 		for _, i := range locks {

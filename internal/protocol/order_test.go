@@ -61,7 +61,7 @@ func (w *world) checkTurns(t *rapid.T, before []v1alpha1.Waiter, e protocol.Effe
 	for _, r := range w.line {
 		joined[r.Owner] = r.Since
 	}
-	var turns []string // those of before that are granted the lock or still wait, in their order now
+	var turns []string // the earlier waiters that are granted or still wait, in their new order
 	var last time.Time
 	take := func(owner string) {
 		if joined[owner].Before(last) {

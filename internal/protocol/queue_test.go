@@ -29,8 +29,8 @@ func ahead(d time.Duration, r protocol.Request) protocol.Request {
 	return r
 }
 
-// impatient returns a request that doesn't wait any longer.
-func impatient(r protocol.Request) protocol.Request {
+// timedOut returns a request that doesn't wait any longer.
+func timedOut(r protocol.Request) protocol.Request {
 	r.TimedOut = true
 	return r
 }
@@ -143,12 +143,12 @@ func TestQueue_GivingUpIsGrantedOrLeaves(t *testing.T) {
 		requests                  []protocol.Request
 		granted, left, stillWaits string
 	}{
-		"the lock is free":                 {free, []protocol.Request{impatient(ask(exclusive("a"), 1, 1))}, "a", "", ""},
-		"it is held":                       {heldBy("h"), []protocol.Request{impatient(ask(exclusive("a"), 1, 1)), ask(exclusive("b"), 2, 2)}, "", "a", "b"},
-		"somebody else came first":         {free, []protocol.Request{ask(exclusive("a"), 1, 1), impatient(ask(exclusive("b"), 2, 2))}, "a", "b", ""},
-		"it holds up nobody":               {readers, []protocol.Request{impatient(ask(exclusive("a"), 1, 1)), ask(shared("b", 1), 2, 2)}, "b", "a", ""},
-		"its pods run, so it has to stay":  {heldBy("h"), []protocol.Request{impatient(running(ask(exclusive("a"), 1, 1)))}, "", "", "a"},
-		"it would be next, and time is up": {heldBy("h"), []protocol.Request{impatient(ask(exclusive("a"), 1, 1))}, "", "a", ""},
+		"the lock is free":                 {free, []protocol.Request{timedOut(ask(exclusive("a"), 1, 1))}, "a", "", ""},
+		"it is held":                       {heldBy("h"), []protocol.Request{timedOut(ask(exclusive("a"), 1, 1)), ask(exclusive("b"), 2, 2)}, "", "a", "b"},
+		"somebody else came first":         {free, []protocol.Request{ask(exclusive("a"), 1, 1), timedOut(ask(exclusive("b"), 2, 2))}, "a", "b", ""},
+		"it holds up nobody":               {readers, []protocol.Request{timedOut(ask(exclusive("a"), 1, 1)), ask(shared("b", 1), 2, 2)}, "b", "a", ""},
+		"its pods run, so it has to stay":  {heldBy("h"), []protocol.Request{timedOut(running(ask(exclusive("a"), 1, 1)))}, "", "", "a"},
+		"it would be next, and time is up": {heldBy("h"), []protocol.Request{timedOut(ask(exclusive("a"), 1, 1))}, "", "a", ""},
 	} {
 		c.given.Status.Queue = waiters("a")
 		next, e := protocol.Decide(c.given, protocol.Observed{Requests: c.requests}, noon)

@@ -15,14 +15,12 @@ import (
 
 var errConflict = errors.New("conflict")
 
-// server does what the rules need of an API server. It has one lock. Its resourceVersion
-// grows with every write of any object. It refuses an update that was decided from an old
-// version. It converts each value to JSON and back. A judge checks every version that it
-// stores.
+// server is a minimal API server for one lock. Its resourceVersion increases with every write, it rejects stale
+// updates, it round-trips values through JSON, and it checks every stored version.
 type server struct {
 	version int64
 	lock    *v1alpha1.DistLock // nil if it does not exist
-	judge   evaluateHold
+	judge   checkWrite
 }
 
 // newServer returns a server with a lock that was created as this version.
@@ -92,15 +90,13 @@ func stored(spec v1alpha1.DistLockSpec, status v1alpha1.DistLockStatus, version 
 	return l
 }
 
-// evaluateHold checks exclusion and fencing without the code under test. It looks at all versions
-// that are stored under one name, even if the lock was deleted and created again in
-// between.
-type evaluateHold struct {
+// checkWrite checks exclusion and fencing independently of the code under test, across recreations of the lock.
+type checkWrite struct {
 	highest int64 // the greatest token that was ever granted
 	raised  bool  // the token was raised, and may exceed the version
 }
 
-func (j *evaluateHold) stored(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus, version int64) error {
+func (j *checkWrite) stored(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus, version int64) error {
 	was := map[string]v1alpha1.Hold{}
 	permitsBefore := 0
 	for _, h := range before.Holders {
@@ -138,7 +134,7 @@ func (j *evaluateHold) stored(spec v1alpha1.DistLockSpec, before, after v1alpha1
 	if granted > 0 {
 		j.highest = after.FencingToken
 	}
-	if err := judgeSlots(spec, before, after); err != nil {
+	if err := checkSlots(spec, before, after); err != nil {
 		return err
 	}
 	switch {
@@ -156,8 +152,8 @@ func (j *evaluateHold) stored(spec v1alpha1.DistLockSpec, before, after v1alpha1
 	return nil
 }
 
-// judgeSlots checks that slots are exclusive, sufficient and stable.
-func judgeSlots(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus) error {
+// checkSlots checks that slots are exclusive, sufficient and stable.
+func checkSlots(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus) error {
 	has, names := map[string]int{}, map[string]bool{}
 	for _, held := range after.Slots {
 		if names[held.Name] {

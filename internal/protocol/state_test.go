@@ -90,23 +90,23 @@ func TestState_NoAliasing(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		scribble(reflect.ValueOf(&out.Status).Elem())
+		mutateStatus(reflect.ValueOf(&out.Status).Elem())
 		if !reflect.DeepEqual(in, same) {
 			t.Errorf("%s: what came out is in part what went in", name)
 		}
 	}
 }
 
-// scribble changes everything that v refers to.
-func scribble(v reflect.Value) {
+// mutateStatus changes everything that v refers to.
+func mutateStatus(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			scribble(v.Elem())
+			mutateStatus(v.Elem())
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			scribble(v.Index(i))
+			mutateStatus(v.Index(i))
 		}
 	case reflect.Struct:
 		if t, ok := reflect.TypeAssert[*metav1.MicroTime](v.Addr()); ok {
@@ -114,7 +114,7 @@ func scribble(v reflect.Value) {
 			return
 		}
 		for _, field := range v.Fields() {
-			scribble(field)
+			mutateStatus(field)
 		}
 	case reflect.Bool:
 		v.SetBool(!v.Bool())

@@ -15,11 +15,11 @@ import (
 // observer knows when it last saw each hold change, and the lock close. Of a renewal, it
 // only sees that renewTime has changed.
 type observer struct {
-	holds  map[string]sighting
-	closed sighting
+	holds  map[string]observation
+	closed observation
 }
 
-type sighting struct {
+type observation struct {
 	what           string
 	first, changed time.Duration
 }
@@ -28,9 +28,9 @@ type sighting struct {
 func (e *observer) see(st v1alpha1.DistLockStatus, now time.Duration) protocol.Observed {
 	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}}
 	before := e.holds
-	e.holds = map[string]sighting{}
+	e.holds = map[string]observation{}
 	for _, h := range st.Holders {
-		hold, seen := fmt.Sprint(h.Owner, h.FencingToken), sighting{fmt.Sprint(h.RenewTime.UnixNano()), now, now}
+		hold, seen := fmt.Sprint(h.Owner, h.FencingToken), observation{fmt.Sprint(h.RenewTime.UnixNano()), now, now}
 		if old, ok := before[hold]; ok {
 			seen.first = old.first
 			if old.what == seen.what {
@@ -41,7 +41,7 @@ func (e *observer) see(st v1alpha1.DistLockStatus, now time.Duration) protocol.O
 		o.Holds[h.Owner] = protocol.HoldFacts{Unchanged: now - seen.changed, Held: now - seen.first}
 	}
 	if closed := fmt.Sprint(st.ClosedSeconds, st.FencingToken); closed != e.closed.what {
-		e.closed = sighting{closed, now, now}
+		e.closed = observation{closed, now, now}
 	}
 	o.CooldownAge = now - e.closed.changed
 	return o
@@ -127,7 +127,7 @@ func (n *simulation) control() error {
 	}
 }
 
-// leave removes the request of somebody that holds the lock now.
+// leave removes the request of a new holder.
 func (n *simulation) leave(owner string) {
 	n.requests = slices.DeleteFunc(n.requests, func(r protocol.Request) bool { return r.Owner == owner })
 }

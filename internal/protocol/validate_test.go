@@ -32,7 +32,7 @@ func TestValidate_AgreesWithModel(t *testing.T) {
 		after = *after.DeepCopy()
 		for range rapid.IntRange(1, 3).Draw(t, "changes") {
 			change(t, &after, before.FencingToken+1)
-			j := evaluateHold{highest: before.FencingToken}
+			j := checkWrite{highest: before.FencingToken}
 			verdict := j.stored(spec, before, after, math.MaxInt64)
 			if verdict == nil {
 				allowed++

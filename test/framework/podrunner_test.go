@@ -149,8 +149,7 @@ func TestPodRunner_GracefulDeletion(t *testing.T) {
 		t.Errorf("deleted %v, phase %s, exit code %d", pod.DeletionTimestamp, pod.Status.Phase, exitCode(pod))
 	}
 	untilLog(t, pod, "bye\n")
-	// The object is removed after its last status was written, and when nobody else keeps
-	// it.
+	// The object is removed after its final status, unless a finalizer keeps it.
 	pod = until(t, pod, func(p *corev1.Pod) bool { return ptr.Deref(p.DeletionGracePeriodSeconds, -1) == 0 })
 	releaseObject(t, pod)
 	untilGone(t, pod)

@@ -64,7 +64,7 @@ func TestWire_CountsEveryWatchEvent(t *testing.T) {
 	}
 }
 
-// The phases that measure the Go client share a stage.
+// The phases that measure the Go client share a testbed.
 func TestPhases_ClientPhasesShareStage(t *testing.T) {
 	got := groupByTestbed([]string{"rounds", "idle", "client", "drain"})
 	want := [][]string{{"rounds"}, {"idle"}, {"client", "drain"}}

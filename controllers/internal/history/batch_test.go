@@ -23,7 +23,7 @@ type watched struct {
 	t    *testing.T
 	lock *v1alpha1.DistLock
 	now  time.Time
-	came map[string]time.Time // when somebody began to wait
+	came map[string]time.Time // when each wait started
 	got  map[string]time.Time
 }
 
@@ -80,7 +80,7 @@ func (w *watched) release(after time.Duration, watching ...*batch) {
 	}, watching...)
 }
 
-// told returns a history in short: who, how it ended, and for how many minutes.
+// told summarizes a history: holder, ending and minutes.
 func told(h *v1alpha1.LockHistory) string {
 	var all []string
 	for _, t := range h.Turns {

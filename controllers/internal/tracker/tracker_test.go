@@ -12,7 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// This is true however the hold ends, even if somebody else ends it or the lock is deleted.
+// This holds for every ending, including a removal by force and the lock's deletion.
 func TestObservations_ForgottenWithHold(t *testing.T) {
 	job := types.UID("job")
 	held := &v1alpha1.DistLock{}

@@ -318,7 +318,7 @@ func TestInstall_CanceledDoesNotBuild(t *testing.T) {
 	}
 }
 
-// testCache returns a cache for this source tree, in a folder of the test's own.
+// testCache returns a cache for this source tree in a temporary directory.
 func testCache(t *testing.T) *cache {
 	t.Helper()
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())

@@ -17,8 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// owner is a variable that turns the test binary into a process that starts others, and has
-// a folder.
+// owner is the variable that turns the test binary into a parent process with a directory.
 const owner = "DISTLOCK_TEST_OWNER"
 
 // started is a script. Its shells ignore SIGTERM. Each has a child, and a group, a session

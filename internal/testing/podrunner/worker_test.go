@@ -8,7 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// A process may end between SIGTERM and the next look at it. Then it has its own exit code.
+// A process that exits right after SIGTERM keeps its own exit code.
 func TestWorker_UnprocessedExitKeepsCode(t *testing.T) {
 	now := metav1.Now()
 	w := terminatingWorker(t, &corev1.Pod{

@@ -26,7 +26,7 @@ import (
 
 // Missing policies are reported, and the Jobs that the gate missed are adopted when they return.
 func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	s.lock("ledger")
 	before := s.cron("before", "ledger")
 	leader, standby := s.startManager(), s.startManager()
@@ -57,10 +57,10 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 
 	s.restorePolicies()
 	for _, j := range []*batchv1.Job{first, second, waiting} {
-		s.job(j.Name, "taken in", takenIn)
+		s.job(j.Name, "taken in", adopted)
 		s.untilEvent(s.ns, "Job", j.Name, "TakenIn", "It is suspended until it acquires DistLock ledger")
 	}
-	until(s, cron, "handed down", handedDown)
+	until(s, cron, "handed down", inheritedRequest)
 	s.untilEvent(s.ns, "CronJob", "cron", "TakenIn", "ledger")
 	for _, m := range []manager{leader, standby} {
 		m.untilReady()
@@ -83,7 +83,7 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 		s.end(left[holder])
 		left = append(left[:holder:holder], left[holder+1:]...)
 	}
-	if gated(s.job("done", "there", there)) {
+	if gated(s.job("done", "there", exists)) {
 		t.Error("a finished Job was taken in")
 	}
 	was := before.ResourceVersion
@@ -99,14 +99,14 @@ var policyNames = []string{
 	"distlock-warn-cronjobs",
 }
 
-func handedDown(c *batchv1.CronJob) bool {
+func inheritedRequest(c *batchv1.CronJob) bool {
 	return jobspec.CopiedRequest(&c.Spec.JobTemplate.Spec)[v1alpha1.LockAnnotation] == c.Annotations[v1alpha1.LockAnnotation]
 }
 
 // The Jobs are created before the policies, and the controller starts last. A gated waiter must not overlap an ungated
 // Job.
 func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	s.deletePolicies()
 	s.lock("ledger")
 	ungated := s.worker("ungated", "ledger")
@@ -121,8 +121,8 @@ func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
 	gated := s.worker("gated", "ledger")
 
 	m := s.startManager()
-	s.job("ungated", "taken in", takenIn)
-	until(s, cron, "handed down", handedDown)
+	s.job("ungated", "taken in", adopted)
+	until(s, cron, "handed down", inheritedRequest)
 	m.untilReady()
 	s.untilEvent(s.ns, "Job", "ungated", "TakenIn", "suspended")
 	s.job("ungated", "suspended", suspended)
@@ -130,14 +130,14 @@ func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
 	s.end(gated)
 	s.heldBy("ledger", ungated)
 	s.job("ungated", "running", running)
-	if foreign := s.job("foreign-000", "there", there); foreign.Labels[v1alpha1.GatedLabel] != "" || foreign.Generation != 1 {
+	if foreign := s.job("foreign-000", "there", exists); foreign.Labels[v1alpha1.GatedLabel] != "" || foreign.Generation != 1 {
 		t.Error("a Job without the annotation was touched")
 	}
 }
 
 // No lock is granted before the scan has ended, however long it takes.
 func TestAdoption_NoGrantsDuringSweep(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	s.deletePolicies()
 	s.lock("ledger")
 	s.worker("ungated", "ledger")
@@ -168,13 +168,13 @@ func TestAdoption_NoGrantsDuringSweep(t *testing.T) {
 			return resp, err
 		})
 	})
-	s.job("ungated", "taken in", takenIn)
+	s.job("ungated", "taken in", adopted)
 	s.heldBy("ledger", gated) // package invariants checks that no pods of the other Job still run
 }
 
 // A replica that doesn't lead also grants locks, and puts no Job behind its lock.
 func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	s.deletePolicies()
 	s.lock("ledger")
 	s.lock("other")
@@ -200,11 +200,11 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	s.heldBy("other", elsewhere)
 	s.end(elsewhere)
 	s.heldBy("other", s.worker("next", "other"))
-	if now := s.job("gated", "there", there); !suspended(now) {
+	if now := s.job("gated", "there", exists); !suspended(now) {
 		t.Error("it was started beside a Job that runs without the lock")
 	}
 	leave()
-	s.job("ungated", "taken in", takenIn)
+	s.job("ungated", "taken in", adopted)
 	fixture.Must(t, os.WriteFile(end, nil, 0o600))
 	s.heldBy("ledger", gated)
 }
@@ -216,7 +216,7 @@ func (f roundTripper) RoundTrip(req *http.Request) (*http.Response, error) { ret
 
 // One Job and one CronJob can't be updated. They must be retried, and must not block other locks or adoptions.
 func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	s.deletePolicies()
 	s.lock("ledger")
 	s.lock("other")
@@ -227,21 +227,21 @@ func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 	s.worker("z", "third", paused)
 	s.job("ungated", "running", running)
 	s.restorePolicies()
-	webhook := s.webhookThatIsDown(unwritable)
+	webhook := s.unresponsiveWebhook(unwritable)
 	gated, elsewhere := s.worker("gated", "ledger"), s.worker("elsewhere", "other")
 
 	m := s.startManager()
 	s.heldBy("other", elsewhere)
 	m.untilReady()
-	s.job("z", "taken in", takenIn)
-	until(s, later, "handed down", handedDown)
+	s.job("z", "taken in", adopted)
+	until(s, later, "handed down", inheritedRequest)
 	s.untilEvent(s.ns, "Job", "ungated", "NotTakenIn", "retrying")
 	s.untilEvent(s.ns, "CronJob", "a", "NotTakenIn", "retrying")
 	s.untilEvent(s.ns, "Job", "gated", "WaitingForLock", "ungated")
 
 	fixture.Must(t, s.Client().Delete(t.Context(), webhook))
-	s.job("ungated", "taken in", takenIn)
-	until(s, cron, "handed down", handedDown)
+	s.job("ungated", "taken in", adopted)
+	until(s, cron, "handed down", inheritedRequest)
 	s.heldBy("ledger", gated)
 	s.end(gated)
 	s.heldBy("ledger", ungated)
@@ -249,7 +249,7 @@ func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 
 // The controller runs already when it finds the missed Jobs. One of its writes hangs.
 func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	s.lock("ledger")
 	s.lock("other")
 	s.startWith(func(next http.RoundTripper) http.RoundTripper {
@@ -273,7 +273,7 @@ func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
 // The controller starts before the policies exist, so it is not ready. When they are
 // installed, it puts the older Jobs behind their locks.
 func TestAdoption_PoliciesInstalledAfterController(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	s.deletePolicies()
 	s.lock("ledger")
 	m := s.startManager()
@@ -282,14 +282,14 @@ func TestAdoption_PoliciesInstalledAfterController(t *testing.T) {
 	s.job("ungated", "running", running)
 	s.restorePolicies()
 	m.untilReady()
-	s.job("ungated", "taken in", takenIn)
+	s.job("ungated", "taken in", adopted)
 	s.heldBy("ledger", ungated)
 }
 
 // Jobs that DistLock can't stop or track, or that name no valid lock, keep running without one. An
 // event says why.
 func TestAdoption_InvalidJobNotAdopted(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	s.deletePolicies()
 	refused := map[string]struct {
 		change func(*batchv1.Job)
@@ -312,7 +312,7 @@ func TestAdoption_InvalidJobNotAdopted(t *testing.T) {
 	s.startManager().untilReady()
 	for name, r := range refused {
 		s.untilEvent(s.ns, "Job", name, "NotTakenIn", r.why)
-		if gated(s.job(name, "there", there)) {
+		if gated(s.job(name, "there", exists)) {
 			t.Errorf("%s: taken in", name)
 		}
 	}
@@ -321,7 +321,7 @@ func TestAdoption_InvalidJobNotAdopted(t *testing.T) {
 
 // An edited policy is reported.
 func TestPolicyWatch_EditedPolicy(t *testing.T) {
-	s := newStage(t, shared)
+	s := newTestNamespace(t, shared)
 	m := s.startManager()
 	m.untilReady()
 	t.Cleanup(func() { fixture.Must(t, s.restore(context.WithoutCancel(t.Context()))) })

@@ -34,8 +34,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-// patience limits every wait.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = 2 * time.Minute
 
 var shared *env.Env
 
@@ -44,30 +44,30 @@ func TestMain(m *testing.M) {
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { shared = e; return nil }, env.Pods))
 }
 
-// stage is a namespace on a control plane, and what a test does there.
-type stage struct {
+// testNamespace is a namespace on a control plane, and what a test does there.
+type testNamespace struct {
 	*env.Env
 	t  *testing.T
 	ns string
 }
 
-// newStage creates a stage. Every stored version in its namespace is checked against the
+// newTestNamespace creates a fixture. Every stored version in its namespace is checked against the
 // rules (package invariants).
-func newStage(t *testing.T, e *env.Env) stage {
+func newTestNamespace(t *testing.T, e *env.Env) testNamespace {
 	t.Helper()
-	s := stage{e, t, e.Namespace(t)}
+	s := testNamespace{e, t, e.Namespace(t)}
 	invariants.Enforce(t, e.Client(), s.ns)
 	return s
 }
 
-func (s stage) lock(name string) {
+func (s testNamespace) lock(name string) {
 	s.t.Helper()
 	s.create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}})
 }
 
 // worker returns a Job whose pod runs until it is killed, two seconds after it was asked to
 // end.
-func (s stage) worker(name, lock string, change ...func(*batchv1.Job)) *batchv1.Job {
+func (s testNamespace) worker(name, lock string, change ...func(*batchv1.Job)) *batchv1.Job {
 	s.t.Helper()
 	j := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}, Spec: jobSpec("trap '' TERM; sleep 1000")}
 	if lock != "" {
@@ -95,7 +95,7 @@ func runs(command string) func(*batchv1.Job) {
 func paused(j *batchv1.Job) { j.Spec.Suspend = ptr.To(true) }
 
 // cron returns a CronJob that is never due.
-func (s stage) cron(name, lock string, change ...func(*batchv1.CronJob)) *batchv1.CronJob {
+func (s testNamespace) cron(name, lock string, change ...func(*batchv1.CronJob)) *batchv1.CronJob {
 	s.t.Helper()
 	c := &batchv1.CronJob{
 		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: lock}},
@@ -108,23 +108,23 @@ func (s stage) cron(name, lock string, change ...func(*batchv1.CronJob)) *batchv
 	return c
 }
 
-func (s stage) create(o client.Object) {
+func (s testNamespace) create(o client.Object) {
 	s.t.Helper()
 	fixture.Must(s.t, s.Client().Create(s.t.Context(), o))
 }
 
-// until reads an object again and again until it is as wanted.
-func until[T client.Object](s stage, o T, what string, wanted func(T) bool) T {
+// until polls an object until it matches.
+func until[T client.Object](s testNamespace, o T, what string, wanted func(T) bool) T {
 	s.t.Helper()
-	return fixture.Await(s.t, s.Client(), patience, o, what, wanted)
+	return fixture.Await(s.t, s.Client(), waitTimeout, o, what, wanted)
 }
 
-func (s stage) job(name, what string, wanted func(*batchv1.Job) bool) *batchv1.Job {
+func (s testNamespace) job(name, what string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	s.t.Helper()
 	return until(s, &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}}, what, wanted)
 }
 
-func (s stage) heldBy(lock string, j *batchv1.Job) *v1alpha1.DistLock {
+func (s testNamespace) heldBy(lock string, j *batchv1.Job) *v1alpha1.DistLock {
 	s.t.Helper()
 	return until(s, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: lock}}, "held by "+j.Name, func(l *v1alpha1.DistLock) bool {
 		return granted(l, j)
@@ -138,7 +138,7 @@ func granted(l *v1alpha1.DistLock, j *batchv1.Job) bool {
 	return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.UID == j.UID && l.Status.Holders[0].RevokeTime == nil
 }
 
-func there(*batchv1.Job) bool { return true }
+func exists(*batchv1.Job) bool { return true }
 
 func running(j *batchv1.Job) bool { return !suspended(j) && ptr.Deref(j.Status.Ready, 0) > 0 }
 
@@ -146,7 +146,7 @@ func suspended(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) }
 
 func gated(j *batchv1.Job) bool { return j.Labels[v1alpha1.GatedLabel] == "true" }
 
-func takenIn(j *batchv1.Job) bool {
+func adopted(j *batchv1.Job) bool {
 	return gated(j) && ptr.Deref(j.Spec.PodReplacementPolicy, "") == batchv1.Failed
 }
 
@@ -157,15 +157,15 @@ func complete(j *batchv1.Job) bool {
 }
 
 // end deletes a Job and its pods, once it runs. Before that it would keep its lock for another minute.
-func (s stage) end(j *batchv1.Job) {
+func (s testNamespace) end(j *batchv1.Job) {
 	s.t.Helper()
 	s.job(j.Name, "running", running)
 	fixture.Must(s.t, s.Client().Delete(s.t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationForeground)))
 }
 
-// webhookThatIsDown returns a webhook that never responds, so that writes to Jobs and CronJobs with the given labels
+// unresponsiveWebhook returns a webhook that never responds, so that writes to Jobs and CronJobs with the given labels
 // are rejected.
-func (s stage) webhookThatIsDown(labels map[string]string) client.Object {
+func (s testNamespace) unresponsiveWebhook(labels map[string]string) client.Object {
 	s.t.Helper()
 	w := &admissionregistrationv1.ValidatingWebhookConfiguration{
 		ObjectMeta: metav1.ObjectMeta{Name: "down-" + s.ns},
@@ -190,7 +190,7 @@ func (s stage) webhookThatIsDown(labels map[string]string) client.Object {
 		}
 	})
 	probe := s.cron("probe", "", func(c *batchv1.CronJob) { c.Annotations, c.Labels = nil, labels })
-	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := s.Client().Patch(ctx, probe.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"probe":"`+time.Now().Format(time.RFC3339Nano)+`"}}}`)))
 		return err != nil && strings.Contains(err.Error(), "down.example.com"), nil
 	})
@@ -201,10 +201,10 @@ func (s stage) webhookThatIsDown(labels map[string]string) client.Object {
 }
 
 // untilEvent waits for an event about an object.
-func (s stage) untilEvent(namespace, kind, name, reason, note string) {
+func (s testNamespace) untilEvent(namespace, kind, name, reason, note string) {
 	s.t.Helper()
 	var last eventsv1.EventList
-	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := s.Client().List(ctx, &last, client.InNamespace(namespace))
 		return slices.ContainsFunc(last.Items, func(e eventsv1.Event) bool {
 			return e.Regarding.Kind == kind && e.Regarding.Name == name && e.Reason == reason && strings.Contains(e.Note, note)
@@ -216,7 +216,7 @@ func (s stage) untilEvent(namespace, kind, name, reason, note string) {
 }
 
 // deletePolicies deletes the policies until the test ends, and returns once the gate is off.
-func (s stage) deletePolicies() {
+func (s testNamespace) deletePolicies() {
 	s.t.Helper()
 	s.t.Cleanup(func() {
 		if err := s.restore(context.WithoutCancel(s.t.Context())); err != nil {
@@ -228,12 +228,12 @@ func (s stage) deletePolicies() {
 }
 
 // restorePolicies creates the policies again, and returns when Jobs are gated.
-func (s stage) restorePolicies() {
+func (s testNamespace) restorePolicies() {
 	s.t.Helper()
 	fixture.Must(s.t, s.restore(s.t.Context()))
 }
 
-func (s stage) restore(ctx context.Context) error {
+func (s testNamespace) restore(ctx context.Context) error {
 	if _, err := s.Kubectl(ctx, "apply", "--server-side", "--force-conflicts", "-k", policyFolder(s.t)); err != nil {
 		return err
 	}
@@ -245,7 +245,7 @@ func policyFolder(t *testing.T) string {
 	return filepath.Join(root(t), "config", "policy")
 }
 
-func (s stage) kubectl(args ...string) string {
+func (s testNamespace) kubectl(args ...string) string {
 	s.t.Helper()
 	out, err := s.Kubectl(s.t.Context(), args...)
 	fixture.Must(s.t, err)
@@ -259,7 +259,7 @@ type manager struct {
 	probe  string
 }
 
-func (s stage) startManager() manager {
+func (s testNamespace) startManager() manager {
 	t := s.t
 	t.Helper()
 	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
@@ -281,7 +281,7 @@ func freeAddress(t *testing.T) string {
 func (m manager) untilReadyz(check string, code int, body string) {
 	m.t.Helper()
 	last := ""
-	err := wait.PollUntilContextTimeout(m.t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(m.t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.probe+"/readyz/"+check, http.NoBody)
 		if err != nil {
 			return false, err
@@ -309,7 +309,7 @@ func (m manager) untilReady() {
 // untilLogged waits for a line in the log that contains all these texts.
 func (m manager) untilLogged(parts ...string) {
 	m.t.Helper()
-	err := wait.PollUntilContextTimeout(m.t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(m.t.Context(), 50*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		for line := range strings.SplitSeq(m.logged(), "\n") {
 			if !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(line, p) }) {
 				return true, nil

@@ -24,7 +24,7 @@ func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	e, err := env.Start(t.Context(), env.Pods)
 	fixture.Must(t, err)
 	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
-	s := stage{e, t, e.Namespace(t)}
+	s := testNamespace{e, t, e.Namespace(t)}
 	s.lock("ledger")
 	seen := s.startInProcess()
 	s.worker("holder", "ledger")
@@ -32,15 +32,15 @@ func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	seen.forget()
 
 	s.kubectl("delete", "crd", "distlocks.distlock.dev", "lockclaims.distlock.dev")
-	seen.untilAsked(t, "the deletion of the lock")
+	seen.awaitCRDCheck(t, "the deletion of the lock")
 	seen.forget()
 	s.worker("later", "ledger")
-	seen.untilAsked(t, "a Job that came after it")
+	seen.awaitCRDCheck(t, "a Job that came after it")
 
-	if now := s.job("holder", "there", there); suspended(now) || now.Generation != was.Generation {
+	if now := s.job("holder", "there", exists); suspended(now) || now.Generation != was.Generation {
 		t.Errorf("the Job that ran is suspended: %t, generation %d, before %d", suspended(now), now.Generation, was.Generation)
 	}
-	if now := s.job("later", "there", there); !suspended(now) {
+	if now := s.job("later", "there", exists); !suspended(now) {
 		t.Error("a Job was started without the lock")
 	}
 	if told := s.kubectl("get", "events", "-n", s.ns, "--field-selector", "reason=LockNotFound", "-o", "name"); told != "" {
@@ -82,9 +82,9 @@ func (r *requests) forget() {
 	}
 }
 
-func (r *requests) untilAsked(t *testing.T, why string) {
+func (r *requests) awaitCRDCheck(t *testing.T, why string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	select {
 	case <-r.asked:
@@ -96,7 +96,7 @@ func (r *requests) untilAsked(t *testing.T, why string) {
 }
 
 // startInProcess runs the controller, and notes its requests.
-func (s stage) startInProcess() *requests {
+func (s testNamespace) startInProcess() *requests {
 	s.t.Helper()
 	r := &requests{asked: make(chan struct{}, 1), wrote: make(chan string, 100)}
 	s.startWith(func(rt http.RoundTripper) http.RoundTripper { r.next = rt; return r })
@@ -104,7 +104,7 @@ func (s stage) startInProcess() *requests {
 }
 
 // startWith runs the controller with a network that the test has made.
-func (s stage) startWith(network func(http.RoundTripper) http.RoundTripper, change ...func(*ctrl.Options)) {
+func (s testNamespace) startWith(network func(http.RoundTripper) http.RoundTripper, change ...func(*ctrl.Options)) {
 	s.t.Helper()
 	cfg, err := s.ControllerConfig(s.t.Context())
 	fixture.Must(s.t, err)

@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 )
 
-// Somebody has saved the kubeconfig of the hub under a second name. Locks that name either one work.
+// The hub's kubeconfig is saved under two names, and locks work with either.
 func TestHub_TwoNamesForOneHub(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
@@ -49,7 +49,7 @@ func TestHub_TwoNamesForOneHub(t *testing.T) {
 	finish(t, dir, "second")
 	untilJob(t, east, ns, "third", runs)
 	finish(t, dir, "third")
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 }
 
 // A capacity that is set in the members but not at the hub must not let all holders run at once.
@@ -92,7 +92,7 @@ func TestHub_TryLockSkipsAfterLongOutage(t *testing.T) {
 	}
 	east.Link.Cut(true)
 	skips("first")
-	untilTold(t, east, ns, "Waiting for DistLock ledger")
+	awaitEvent(t, east, ns, "Waiting for DistLock ledger")
 	east.Link.Cut(false)
 	if j := untilJob(t, east, ns, "first", hasEnded); j.Status.Succeeded == 0 {
 		t.Errorf("nobody holds the lock, and the hub is back: %+v", j.Status.Conditions)

@@ -71,7 +71,7 @@ func TestHub_NoOverlapUnderRandomFaults(t *testing.T) {
 					createWork(t, c, ns, fmt.Sprintf("job-%d", i), dir)
 				}
 			}
-			counts := makeTrouble(t, ns, faults.NewDice(uint64(seed), 1))
+			counts := injectFaults(t, ns, faults.NewDice(uint64(seed), 1))
 			for _, c := range clusters() {
 				for i := range jobsInEach {
 					untilJob(t, c, ns, fmt.Sprintf("job-%d", i), func(j *batchv1.Job) bool {
@@ -82,8 +82,8 @@ func TestHub_NoOverlapUnderRandomFaults(t *testing.T) {
 					})
 				}
 			}
-			t.Logf("seed %d: %s; %d turns", seed, counts, judge(t, filepath.Join(dir, "log")))
-			untilNothingIsLeft(t, ns)
+			t.Logf("seed %d: %s; %d turns", seed, counts, checkRecords(t, filepath.Join(dir, "log")))
+			awaitCleanup(t, ns)
 		})
 	}
 }
@@ -99,8 +99,8 @@ func createWork(t *testing.T, c *fleet.Cluster, ns, name, dir string) {
 	fixture.Must(t, c.Client.Create(t.Context(), j))
 }
 
-// makeTrouble returns what it has done.
-func makeTrouble(t *testing.T, ns string, dice *faults.Dice) string {
+// injectFaults returns what it has done.
+func injectFaults(t *testing.T, ns string, dice *faults.Dice) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
 	defer cancel()
@@ -141,8 +141,8 @@ func revoke(ctx context.Context, c *fleet.Cluster, ns string) bool {
 		l.Status.Holders[0].Owner, time.Now().UTC().Format(metav1.RFC3339Micro)))) == nil
 }
 
-// judge checks the Jobs' records, and returns the number of turns.
-func judge(t *testing.T, log string) int {
+// checkRecords checks the Jobs' records, and returns the number of turns.
+func checkRecords(t *testing.T, log string) int {
 	t.Helper()
 	content, err := os.ReadFile(log)
 	fixture.Must(t, err)

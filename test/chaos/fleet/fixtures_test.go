@@ -95,8 +95,8 @@ func shell(t *testing.T, script string) {
 	}
 }
 
-// untilNothingIsLeft waits until no cluster has a hold of the lock or a claim for it.
-func untilNothingIsLeft(t *testing.T, ns string) {
+// awaitCleanup waits until no cluster has a hold of the lock or a claim for it.
+func awaitCleanup(t *testing.T, ns string) {
 	t.Helper()
 	for _, c := range []*fleet.Cluster{east, west, all.Hub} {
 		until(t, c, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders)+len(l.Status.Queue) == 0 })
@@ -118,13 +118,13 @@ func tokenOf(t *testing.T, j *batchv1.Job) int64 {
 	return token
 }
 
-func untilTold(t *testing.T, c *fleet.Cluster, ns, text string) {
+func awaitEvent(t *testing.T, c *fleet.Cluster, ns, text string) {
 	t.Helper()
 	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool { return strings.Contains(e.Note, text) })
 }
 
-// untilToldWhy waits for a Job's one event about its wait, which may report a slow hub instead.
-func untilToldWhy(t *testing.T, c *fleet.Cluster, ns, text string) {
+// awaitWaitingEvent waits for a Job's one event about its wait, which may report a slow hub instead.
+func awaitWaitingEvent(t *testing.T, c *fleet.Cluster, ns, text string) {
 	t.Helper()
 	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {
 		return strings.Contains(e.Note, text) || strings.Contains(e.Note, "hub main is unreachable")
@@ -136,10 +136,10 @@ func untilJob(t *testing.T, c *fleet.Cluster, ns, name string, wanted func(*batc
 	return until(t, c, ns, &batchv1.JobList{}, func(j *batchv1.Job) bool { return j.Name == name && wanted(j) })
 }
 
-// until watches the objects of a namespace until one is as wanted.
+// until watches the objects of a namespace until one matches.
 func until[T client.Object](t *testing.T, c *fleet.Cluster, ns string, list client.ObjectList, wanted func(T) bool) (found T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var last T
 	for {

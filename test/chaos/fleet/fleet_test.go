@@ -25,7 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 var (
 	all        *fleet.Fleet
@@ -72,7 +72,7 @@ func TestHub_MutualExclusion(t *testing.T) {
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	untilToldWhy(t, west, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held; position 1 of 1")
+	awaitWaitingEvent(t, west, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held; position 1 of 1")
 	jobIn(t, east, ns, "third", work(dir, "third"))
 	finish(t, dir, "first")
 	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
@@ -85,7 +85,7 @@ func TestHub_MutualExclusion(t *testing.T) {
 	if one >= two || two >= three {
 		t.Errorf("the tokens are %d, %d, %d", one, two, three)
 	}
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 }
 
 // The Job controller marks a Job as complete after a delay, during which it could be started again.
@@ -96,7 +96,7 @@ func TestHub_PromptHandover(t *testing.T) {
 		name := fmt.Sprint("job-", i)
 		jobIn(t, east, ns, name, []string{"true"})
 		untilJob(t, east, ns, name, func(j *batchv1.Job) bool { return j.Status.CompletionTime != nil })
-		untilNothingIsLeft(t, ns)
+		awaitCleanup(t, ns)
 	}
 	var told eventsv1.EventList
 	fixture.Must(t, east.Client.List(t.Context(), &told, client.InNamespace(ns)))
@@ -117,10 +117,10 @@ func TestHub_OutageKeepsHoldersAndBlocksWaiters(t *testing.T) {
 	t.Cleanup(func() { east.Link.Cut(false) })
 	jobIn(t, east, ns, "second", work(dir, "second"))
 	jobIn(t, west, ns, "third", work(dir, "third"))
-	untilTold(t, east, ns, "hub main is unreachable")
+	awaitEvent(t, east, ns, "hub main is unreachable")
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
-	untilTold(t, west, ns, "Waiting for DistLock ledger")
+	awaitEvent(t, west, ns, "Waiting for DistLock ledger")
 	for c, name := range map[*fleet.Cluster]string{east: "second", west: "third"} {
 		j := &batchv1.Job{}
 		fixture.Must(t, c.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: name}, j))
@@ -133,7 +133,7 @@ func TestHub_OutageKeepsHoldersAndBlocksWaiters(t *testing.T) {
 	finish(t, dir, "third")
 	untilJob(t, east, ns, "second", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 	untilJob(t, west, ns, "third", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 }
 
 // A revocation at the hub stops a member's Job.
@@ -147,7 +147,7 @@ func TestHub_RevokeStopsMemberJob(t *testing.T) {
 	fixture.Must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
 	two := tokenOf(t, untilJob(t, west, ns, "second", runs))
-	untilToldWhy(t, east, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held")
+	awaitWaitingEvent(t, east, ns, "Waiting for DistLock ledger: not granted by its hub: hub main reports: waiting for DistLock "+ns+"/ledger: the lock is held")
 	finish(t, dir, "second")
 	three := tokenOf(t, untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return runs(j) && tokenOf(t, j) != one }))
 	if one >= two || two >= three {
@@ -191,7 +191,7 @@ func TestHub_LongPartitionStopsJobs(t *testing.T) {
 	l = until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	fixture.Must(t, east.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil, // as if it was cut off then
 		`[{"op": "add", "path": "/status/holders/0/renewTime", "value": %q}]`, time.Now().Add(-301*time.Second).UTC().Format(metav1.RFC3339Micro)))))
-	untilTold(t, east, ns, "because this cluster has not reached hub main for 5m0s")
+	awaitEvent(t, east, ns, "because this cluster has not reached hub main for 5m0s")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 0 })
 	until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 	jobIn(t, west, ns, "second", work(dir, "second"))
@@ -218,7 +218,7 @@ func TestHub_MemberClaim(t *testing.T) {
 		return len(j.Status.Conditions) > 0 && j.Status.Conditions[len(j.Status.Conditions)-1].Reason == v1alpha1.ReasonLockHeld
 	})
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	untilTold(t, west, ns, "Waiting for DistLock ledger")
+	awaitEvent(t, west, ns, "Waiting for DistLock ledger")
 	fixture.Must(t, east.Client.Delete(t.Context(), claim))
 	untilJob(t, west, ns, "second", runs)
 	finish(t, dir, "second")
@@ -249,7 +249,7 @@ func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 	goOn()
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 }
 
 // Another replica may be about to start such a Job, so its claim must be kept until the Job has certainly ended.
@@ -274,7 +274,7 @@ func TestHub_JobThatCannotGiveUpKeepsPosition(t *testing.T) {
 	fixture.Must(t, east.AwaitPolicies(t.Context()))
 	jobIn(t, east, ns, "gives-up", work(dir, "gives-up"), v1alpha1.WaitTimeoutAnnotation, "5s")
 	claim := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Spec.LockName == ns+"/ledger" })
-	untilTold(t, east, ns, "Cannot be started or suspended")
+	awaitEvent(t, east, ns, "Cannot be started or suspended")
 	now := &v1alpha1.LockClaim{}
 	if err := all.Hub.Client.Get(t.Context(), client.ObjectKeyFromObject(claim), now); err != nil || now.UID != claim.UID {
 		t.Errorf("its claim at the hub is gone (%v), and the Job could still be started", err)
@@ -284,7 +284,7 @@ func TestHub_JobThatCannotGiveUpKeepsPosition(t *testing.T) {
 		return len(j.Status.Conditions) > 0 && j.Status.Conditions[len(j.Status.Conditions)-1].Type == batchv1.JobFailed
 	})
 	finish(t, dir, "first")
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 }
 
 // The hub claims of a deleted namespace are released.
@@ -308,7 +308,7 @@ func TestHub_MembersDoNotShareClaim(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "copied"}}}
 	fixture.Must(t, west.Client.Create(t.Context(), l))
 	jobIn(t, west, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
-	untilTold(t, west, ns, "hub copied: another cluster uses namespace east at the hub")
+	awaitEvent(t, west, ns, "hub copied: another cluster uses namespace east at the hub")
 }
 
 // A hub whose controller is unavailable is reported by name.
@@ -318,7 +318,7 @@ func TestHub_ControllerUnavailable(t *testing.T) {
 	goOn := all.Hub.Controller.Halt()
 	t.Cleanup(goOn)
 	jobIn(t, east, ns, "waits", []string{"true"})
-	untilTold(t, east, ns, "hub main has not responded: check the DistLock controller there")
+	awaitEvent(t, east, ns, "hub main has not responded: check the DistLock controller there")
 	goOn()
 	untilJob(t, east, ns, "waits", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 }
@@ -330,5 +330,5 @@ func TestHub_NotConnected(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "other"}, Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "nowhere"}}}
 	fixture.Must(t, east.Client.Create(t.Context(), l))
 	jobIn(t, east, ns, "waits", []string{"true"}, v1alpha1.LockAnnotation, "other")
-	untilTold(t, east, ns, "hub nowhere has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs")
+	awaitEvent(t, east, ns, "hub nowhere has no kubeconfig: correct spec.hub.name of the lock, or add the hub's kubeconfig under this name to the Secret distlock-hubs")
 }

@@ -23,7 +23,7 @@ func TestHub_TokensIncreaseAfterMove(t *testing.T) {
 	l.Status.FencingToken, l.Status.Rules = 1_000_000, v1alpha1.StatusRules // it has lived here before
 	fixture.Must(t, east.Client.Status().Update(t.Context(), l))
 	jobIn(t, east, ns, "first", work(dir, "first"))
-	untilTold(t, east, ns, "kubectl distlock raise --to 1000000")
+	awaitEvent(t, east, ns, "kubectl distlock raise --to 1000000")
 	jobIn(t, west, ns, "second", work(dir, "second"))
 	untilJob(t, west, ns, "second", runs) // the lock is not held up
 	finish(t, dir, "second")
@@ -54,7 +54,7 @@ func TestHub_MoveAndMoveBack(t *testing.T) {
 		t.Error("the hub does not know what was done before")
 	}
 	one := tokenOf(t, untilJob(t, west, ns, "schema-42", hasEnded))
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 	shell(t, strings.Replace(move, "from=east to=main", "from=main to=east", 1))
 	fixture.Must(t, east.Client.Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"hub": null, "remember": 5}}`))))
 	jobIn(t, east, ns, "again", []string{"true"}, v1alpha1.OnceAnnotation, "schema-42")
@@ -78,7 +78,7 @@ func TestHub_RunOnceAcrossClusters(t *testing.T) {
 	if ended := untilJob(t, west, ns, "second", hasEnded); ended.Status.Succeeded+ended.Status.Failed > 0 {
 		t.Errorf("the second one has had a pod: %+v", ended.Status)
 	}
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 }
 
 // The hub's controller is away, for an upgrade or after a crash, when the work succeeds.
@@ -99,7 +99,7 @@ func TestHub_RunOnceWithoutHubController(t *testing.T) {
 	goOn()
 	all.Hub.Controller.Kill()
 	untilJob(t, west, ns, "second", func(j *batchv1.Job) bool { return j.Status.CompletionTime != nil })
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 }
 
 // Only the member's lock then records the work's success.
@@ -122,5 +122,5 @@ func TestHub_RunOnceClaimDeletedDuringOutage(t *testing.T) {
 	if ended := untilJob(t, west, ns, "second", hasEnded); ended.Status.Succeeded+ended.Status.Failed > 0 {
 		t.Errorf("the work was done again: %+v", ended.Status)
 	}
-	untilNothingIsLeft(t, ns)
+	awaitCleanup(t, ns)
 }

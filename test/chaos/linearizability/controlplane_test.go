@@ -23,7 +23,7 @@ const members = 3
 
 // startControlPlane starts a control plane with several members of etcd. The first and the
 // last one each have an API server.
-func (s *stage) startControlPlane(t *testing.T) {
+func (s *testbed) startControlPlane(t *testing.T) {
 	t.Helper()
 	dir := filepath.Join(t.ArtifactDir(), "cluster")
 	fixture.Must(t, os.MkdirAll(filepath.Join(dir, "logs"), 0o700))
@@ -57,7 +57,7 @@ func (s *stage) startControlPlane(t *testing.T) {
 	fixture.Must(t, second.Start(t.Context()))
 }
 
-func (s *stage) killMembers() {
+func (s *testbed) killMembers() {
 	for _, part := range append(s.etcds, s.second) {
 		if part != nil {
 			part.Kill()
@@ -67,7 +67,7 @@ func (s *stage) killMembers() {
 
 // addProxies puts a proxy in front of each API server, on which requests can fail. In front
 // of the proxy, it puts a link, which can be slow or silent.
-func (s *stage) addProxies() error {
+func (s *testbed) addProxies() error {
 	for i, server := range s.servers {
 		p, err := faults.NewProxy(server, faults.NewDice(s.seed, uint64(100+i)))
 		if err != nil {
@@ -84,7 +84,7 @@ func (s *stage) addProxies() error {
 	return nil
 }
 
-func (s *stage) disconnect() {
+func (s *testbed) disconnect() {
 	for _, l := range s.links {
 		l.Stop()
 	}

@@ -24,15 +24,15 @@ import (
 )
 
 // lanes returns all faults.
-func (s *stage) lanes() []*lane {
+func (s *testbed) lanes() []*lane {
 	var controllers []*faults.Program
 	for _, r := range s.replicas {
 		controllers = append(controllers, &r.Program)
 	}
 	first, second := []*cluster.Component{s.APIServer}, []*cluster.Component{s.second}
 	servers := []fault{
-		away("etcd killed", s.etcds[:1], s.etcds), stalled("etcd stalled", s.etcds[:1], s.etcds), s.peers.alone("etcd member cut off", members-1),
-		away("API server killed", first, second), stalled("API server stalled", first, second),
+		killComponents("etcd killed", s.etcds[:1], s.etcds), stalled("etcd stalled", s.etcds[:1], s.etcds), s.peers.alone("etcd member cut off", members-1),
+		killComponents("API server killed", first, second), stalled("API server stalled", first, second),
 		s.upgraded("upgrade", controllers),
 	}
 	if s.disk != "" {
@@ -48,14 +48,14 @@ func (s *stage) lanes() []*lane {
 		}},
 		{every: 8 * time.Second, faults: servers},
 		{every: 5 * time.Second, faults: []fault{
-			spoiled("network slow", s.links,
+			disruptedWatches("network slow", s.links,
 				`{"type": "latency", "stream": "upstream", "attributes": {"latency": 2000, "jitter": 1500}}`,
 				`{"type": "latency", "stream": "downstream", "attributes": {"latency": 2000, "jitter": 1500}}`),
-			spoiled("network silent", s.links,
+			disruptedWatches("network silent", s.links,
 				`{"type": "timeout", "stream": "upstream", "attributes": {"timeout": 0}}`,
 				`{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
-			spoiled("answers lost", s.links, `{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
-			spoiled("connections reset", s.links, `{"type": "reset_peer", "attributes": {"timeout": 100}}`),
+			disruptedWatches("answers lost", s.links, `{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
+			disruptedWatches("connections reset", s.links, `{"type": "reset_peer", "attributes": {"timeout": 100}}`),
 		}},
 		{every: 2 * time.Second, faults: []fault{failing("requests fail", s.proxies)}},
 		{every: 4 * time.Second, faults: []fault{ordered("hold revoked", s.admin.Revoke), ordered("pod deleted", s.admin.DeletePod)}},
@@ -83,17 +83,17 @@ func retry(ctx context.Context, do func(context.Context) error) {
 
 // deleted deletes a Job. It returns when no lock is kept for the pods of a deleted Job. If
 // no controller has seen that Job start, this takes a minute from when a controller leads.
-func (s *stage) deleted(class string) fault {
+func (s *testbed) deleted(class string) fault {
 	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
 		retry(ctx, s.admin.DeleteJob)
-		return wait.PollUntilContextTimeout(context.WithoutCancel(ctx), time.Second, 2*patience, false, func(ctx context.Context) (bool, error) {
+		return wait.PollUntilContextTimeout(context.WithoutCancel(ctx), time.Second, 2*cleanupTimeout, false, func(ctx context.Context) (bool, error) {
 			checkRegister, err := s.keptForPods(ctx)
 			return err == nil && !checkRegister, nil
 		})
 	}}
 }
 
-func (s *stage) keptForPods(ctx context.Context) (bool, error) {
+func (s *testbed) keptForPods(ctx context.Context) (bool, error) {
 	var locks v1alpha1.DistLockList
 	var jobs batchv1.JobList
 	if err := errors.Join(s.Client().List(ctx, &locks), s.Client().List(ctx, &jobs)); err != nil {
@@ -130,7 +130,7 @@ func frozen(class string, longest time.Duration, programs []*faults.Program, n i
 }
 
 // set shifts the wall clocks of n programs by increasing hours in either direction, and then restores them.
-func (s *stage) set(class string, programs []*faults.Program, n int) fault {
+func (s *testbed) set(class string, programs []*faults.Program, n int) fault {
 	return fault{class, 8 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
 		hours, until := []int{1, -1}[victim/len(programs)%2], time.Now().Add(lasts)
 		var errs []error
@@ -148,7 +148,7 @@ func (s *stage) set(class string, programs []*faults.Program, n int) fault {
 }
 
 // clockOf returns the file with a program's clock offset.
-func (s *stage) clockOf(program string) string { return filepath.Join(s.Dir(), "clock-"+program) }
+func (s *testbed) clockOf(program string) string { return filepath.Join(s.Dir(), "clock-"+program) }
 
 // leading runs an extra controller without leader election.
 func leading(class string, replica *faults.Replica) fault {
@@ -159,8 +159,8 @@ func leading(class string, replica *faults.Replica) fault {
 	}}
 }
 
-// away kills one group of control plane components, and restarts them later.
-func away(class string, groups ...[]*cluster.Component) fault {
+// killComponents kills one group of control plane components, and restarts them later.
+func killComponents(class string, groups ...[]*cluster.Component) fault {
 	return fault{class, 5 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
 		group := groups[victim%len(groups)]
 		for _, part := range group {
@@ -186,7 +186,7 @@ func startAgain(ctx context.Context, part *cluster.Component) error {
 	return part.Start(context.WithoutCancel(ctx))
 }
 
-// stalled stops one group, with all its connections open, and lets it go on.
+// stalled suspends one group with its connections open, and then resumes it.
 func stalled(class string, groups ...[]*cluster.Component) fault {
 	return fault{class, 8 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
 		group := groups[victim%len(groups)]
@@ -204,7 +204,7 @@ func stalled(class string, groups ...[]*cluster.Component) fault {
 
 // full fills the disk of the first etcd. This etcd ends sooner or later. It is started
 // again when there is room.
-func (s *stage) full(class string) fault {
+func (s *testbed) full(class string) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		filler := filepath.Join(s.disk, "filler")
 		file, err := os.Create(filler)
@@ -228,7 +228,7 @@ func (zeros) Read(to []byte) (int, error) { clear(to); return len(to), nil }
 
 // upgraded applies the manifests again. Then it stops one controller after the other in
 // order, and each comes back.
-func (s *stage) upgraded(class string, controllers []*faults.Program) fault {
+func (s *testbed) upgraded(class string, controllers []*faults.Program) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		if err := s.Install(context.WithoutCancel(ctx), s.tree); err != nil {
 			return err
@@ -241,8 +241,8 @@ func (s *stage) upgraded(class string, controllers []*faults.Program) fault {
 	}}
 }
 
-// spoiled changes all traffic on one of the links.
-func spoiled(class string, links []*toxiproxy.Proxy, toxics ...string) fault {
+// disruptedWatches changes all traffic on one of the links.
+func disruptedWatches(class string, links []*toxiproxy.Proxy, toxics ...string) fault {
 	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, victim int) error {
 		link := links[victim%len(links)]
 		for _, toxic := range toxics {

@@ -26,21 +26,21 @@ func TestEachGuard_RemovalIsDetected(t *testing.T) {
 		}
 		on := prepare(t, strings.ReplaceAll(g.name, " ", "-"), g.off)
 		for _, class := range classes {
-			t.Run(class, func(t *testing.T) { missed(t, g, class, on) })
+			t.Run(class, func(t *testing.T) { runUntilViolation(t, g, class, on) })
 		}
 	}
 }
 
-// missed repeats a run with a guard disabled until a check fails.
-func missed(t *testing.T, g guard, class string, on ground) {
+// runUntilViolation repeats a run with a guard disabled until a check fails.
+func runUntilViolation(t *testing.T, g guard, class string, on infrastructure) {
 	t.Helper()
 	for chance := *seed; chance < *seed+*seeds; chance++ {
 		var broken []string
 		t.Run(fmt.Sprint("seed ", chance), func(t *testing.T) {
-			broken = run(t, scenario{ground: on, seed: chance, length: 45 * time.Second, calm: lease, patience: 15 * lease, classes: []string{class}}).all()
+			broken = run(t, scenario{infrastructure: on, seed: chance, length: 45 * time.Second, calm: lease, cleanupTimeout: 15 * lease, classes: []string{class}}).all()
 		})
 		broken = slices.DeleteFunc(broken, func(b string) bool {
-			return b == noSessions || !g.progress && (strings.HasPrefix(b, stillThere) || strings.HasPrefix(b, recoveryLimit))
+			return b == noSessions || !g.progress && (strings.HasPrefix(b, remainingObjects) || strings.HasPrefix(b, recoveryLimit))
 		})
 		if len(broken) > 0 {
 			t.Logf("missed: with %q and without %q %d things were broken with seed %d, the first: %s", class, g.name, len(broken), chance, broken[0])
@@ -58,7 +58,7 @@ func TestGuards_CoverEveryFaultClass(t *testing.T) {
 			guarded[class] = true
 		}
 	}
-	s := &stage{Env: &env.Env{Cluster: &cluster.Cluster{}}, etcds: make([]*cluster.Component, members), disk: "small"}
+	s := &testbed{Env: &env.Env{Cluster: &cluster.Cluster{}}, etcds: make([]*cluster.Component, members), disk: "small"}
 	for _, l := range s.lanes() {
 		for _, f := range l.faults {
 			if !guarded[f.class] {

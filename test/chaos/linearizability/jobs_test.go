@@ -17,7 +17,7 @@ import (
 
 // createJobs creates gated Jobs until ctx ends. Each of their pods is a worker with one
 // turn.
-func (s *stage) createJobs(ctx context.Context, d *faults.Dice) {
+func (s *testbed) createJobs(ctx context.Context, d *faults.Dice) {
 	for n := 1; faults.Pause(ctx, d.Duration(4*time.Second)); n++ {
 		job := s.job(fmt.Sprint("job", n), asked[d.UpTo(len(asked))], max(0, d.UpTo(4)-2), d)
 		for ctx.Err() == nil && s.Client().Create(ctx, job) != nil { // the API server may be down
@@ -28,7 +28,7 @@ func (s *stage) createJobs(ctx context.Context, d *faults.Dice) {
 }
 
 // job returns a Job. Some don't wait, or not for long, and some do work only once.
-func (s *stage) job(name, lock string, permits int, d *faults.Dice) *batchv1.Job {
+func (s *testbed) job(name, lock string, permits int, d *faults.Dice) *batchv1.Job {
 	annotations := map[string]string{v1alpha1.LockAnnotation: lock, v1alpha1.ModeAnnotation: string(v1alpha1.Exclusive)}
 	work, keep := history.Work(lock), int32(20) // time to see that the Job has finished
 	switch {

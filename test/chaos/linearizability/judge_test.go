@@ -16,14 +16,14 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// thinking is how long the check may search for an order.
-const thinking = 5 * time.Minute
+// thinkTime is how long the check may search for an order.
+const thinkTime = 5 * time.Minute
 
-// tooBusy is the write latency above which the machine is too busy for timing checks.
-const tooBusy = 2 * time.Second
+// maxWriteLatency is the write latency above which the machine is too busy for timing checks.
+const maxWriteLatency = 2 * time.Second
 
-// judge adds everything that is broken to found, and prints a summary.
-func (s *stage) judge(t *testing.T, injected []injected, found findings) findings {
+// checkHistory adds everything that is broken to found, and prints a summary.
+func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings) findings {
 	t.Helper()
 	turns, err := history.Read(s.histories)
 	fixture.Must(t, err)
@@ -57,8 +57,8 @@ func (s *stage) judge(t *testing.T, injected []injected, found findings) finding
 	for class, took := range recoveries(each, injected) {
 		works[class] = took.Round(10 * time.Millisecond)
 	}
-	if s.longestWrite > tooBusy {
-		t.Logf("NOT judged: who had to wait how long, and in which order: a single write took %s, more than %s, so the machine is too busy", s.longestWrite, tooBusy)
+	if s.longestWrite > maxWriteLatency {
+		t.Logf("NOT judged: who had to wait how long, and in which order: a single write took %s, more than %s, so the machine is too busy", s.longestWrite, maxWriteLatency)
 	} else {
 		found.timing = slices.Concat(slow(works), checkOrder(each, s.calmSince), checkProgress(turns, s.calmSince))
 	}
@@ -78,28 +78,28 @@ func (s *stage) judge(t *testing.T, injected []injected, found findings) finding
 }
 
 // order searches for an order in which everything that the processes saw can have happened.
-func (s *stage) order(t *testing.T, turns []*history.Turn) (checked int, broken, undecided []string) {
+func (s *testbed) order(t *testing.T, turns []*history.Turn) (checked int, broken, undecided []string) {
 	t.Helper()
 	for object, all := range operations(turns, capacity) {
 		checked += len(all)
-		result := porcupine.CheckOperationsTimeout(model, all, thinking)
+		result := porcupine.CheckOperationsTimeout(model, all, thinkTime)
 		if result == porcupine.Ok {
 			continue
 		}
 		if result == porcupine.Unknown {
-			undecided = append(undecided, fmt.Sprintf("%s: the search for an order did not finish within %s", object, thinking))
+			undecided = append(undecided, fmt.Sprintf("%s: the search for an order did not finish within %s", object, thinkTime))
 			continue
 		}
 		picture := filepath.Join(t.ArtifactDir(), object+".html")
 		broken = append(broken, fmt.Sprintf("%s: no order explains what the processes saw: %s; see %s", object, result, picture))
-		_, info := porcupine.CheckOperationsVerbose(model, all, thinking) // this takes much longer
+		_, info := porcupine.CheckOperationsVerbose(model, all, thinkTime) // this takes much longer
 		fixture.Must(t, porcupine.VisualizePath(model, info, picture))
 	}
 	return checked, broken, undecided
 }
 
 // checkRegister returns what the registers have accepted.
-func (s *stage) checkRegister(t *testing.T) (map[string][]entry, error) {
+func (s *testbed) checkRegister(t *testing.T) (map[string][]entry, error) {
 	t.Helper()
 	db, err := sql.Open("pgx", s.registers)
 	if err != nil {

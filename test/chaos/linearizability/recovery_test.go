@@ -19,7 +19,7 @@ func TestRecovery_FreeLockWithWaiters(t *testing.T) {
 	turns := []*history.Turn{
 		keeps, on("lock1", turn("g", 0, 7, 5, 34, 34)),
 		on("ledger", turn("a", 0, 1, 5, 30, 40)), on("ledger", turn("b", 0, 2, 25, 50, 60)),
-		on("book", turn("c", 0, 3, 1, 2, 19)), on("book", turn("d", 0, 4, 25, 90, 95)), // nobody waited at 20
+		on("book", turn("c", 0, 3, 1, 2, 19)), on("book", turn("d", 0, 4, 25, 90, 95)), // no waiter at 20
 		on("diary", turn("e", 0, 5, 1, 2, 24)), on("diary", turn("f", 0, 6, 5, 28, 99)), // the lock was held until 24, and at 70
 	}
 	got := recoveries(turns, []injected{{"killed", 10, 20}, {"stalled", 35, 45}, {"frozen", 46, 70}})

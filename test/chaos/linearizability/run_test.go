@@ -38,8 +38,8 @@ const (
 	// calm is the default duration of the fault-free phase. After settling, the leases of dead holders have expired,
 	// and a controller is the leader.
 	calm, settling = time.Minute, 25 * time.Second
-	// patience limits the final cleanup. A deleted Job can keep its lock for a minute.
-	patience = 2 * time.Minute
+	// cleanupTimeout limits the final cleanup. A deleted Job can keep its lock for a minute.
+	cleanupTimeout = 2 * time.Minute
 )
 
 // The history is linearizable under all faults.
@@ -50,7 +50,7 @@ func TestLinearizability_WhileEverythingFails(t *testing.T) {
 	on := prepare(t, "whole", nil)
 	for i := range *seeds {
 		t.Run(fmt.Sprint("seed ", *seed+i), func(t *testing.T) {
-			found := run(t, scenario{on, *seed + i, *length, *quiet, patience, strings.Split(*only, ","), *alone})
+			found := run(t, scenario{on, *seed + i, *length, *quiet, cleanupTimeout, strings.Split(*only, ","), *alone})
 			for _, broken := range found.all() {
 				t.Error(broken)
 			}
@@ -61,20 +61,20 @@ func TestLinearizability_WhileEverythingFails(t *testing.T) {
 	}
 }
 
-// scenario says what happens in a run.
+// scenario configures a run.
 type scenario struct {
-	ground
+	infrastructure
 
-	seed     uint64
-	length   time.Duration // how long faults happen
-	calm     time.Duration // how long nothing fails after that
-	patience time.Duration // the longest time until nothing is left
-	classes  []string      // the classes of faults; "": all
-	alone    bool          // one fault at a time
+	seed           uint64
+	length         time.Duration // how long faults happen
+	calm           time.Duration // how long nothing fails after that
+	cleanupTimeout time.Duration // the longest time until nothing is left
+	classes        []string      // the classes of faults; "": all
+	alone          bool          // one fault at a time
 }
 
-// lanes returns the stage's lanes with the faults of this scenario.
-func (sc scenario) lanes(s *stage) (lanes []*lane) {
+// lanes returns the lanes with the faults of this scenario.
+func (sc scenario) lanes(s *testbed) (lanes []*lane) {
 	one := &lane{every: 20 * time.Second} // an election takes this long
 	for _, l := range s.lanes() {
 		if !slices.Contains(sc.classes, "") {
@@ -95,18 +95,18 @@ func (sc scenario) lanes(s *stage) (lanes []*lane) {
 // run runs a scenario, and returns everything that was broken.
 func run(t *testing.T, sc scenario) findings {
 	t.Helper()
-	s, into := newStage(t, sc), &record{}
+	s, into := newTestbed(t, sc), &record{}
 	s.keepReplicas(t)
 	fixture.Must(t, s.play(t.Context(), sc, into))
 	var found findings
-	if err := s.awaitNothingLeft(t.Context(), sc.patience); err != nil {
+	if err := s.awaitCleanup(t.Context(), sc.cleanupTimeout); err != nil {
 		found.progress = []string{err.Error()}
 	}
-	return s.judge(t, into.all, found)
+	return s.checkHistory(t, into.all, found)
 }
 
 // keepReplicas keeps the controllers running until the test ends.
-func (s *stage) keepReplicas(t *testing.T) {
+func (s *testbed) keepReplicas(t *testing.T) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	var all sync.WaitGroup
@@ -124,7 +124,7 @@ func (s *stage) keepReplicas(t *testing.T) {
 }
 
 // play lets the workers work while faults happen, and for a while after that.
-func (s *stage) play(ctx context.Context, sc scenario, into *record) error {
+func (s *testbed) play(ctx context.Context, sc scenario, into *record) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var parts, lanes sync.WaitGroup
 	defer parts.Wait()
@@ -158,7 +158,7 @@ func (s *stage) play(ctx context.Context, sc scenario, into *record) error {
 
 // probe writes a little now and then. It returns the longest time that a write took. This
 // shows how busy the machine is.
-func (s *stage) probe(ctx context.Context, length time.Duration) (longest time.Duration) {
+func (s *testbed) probe(ctx context.Context, length time.Duration) (longest time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, length)
 	defer cancel()
 	little := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: s.namespace, GenerateName: "probe-"}}
@@ -170,13 +170,13 @@ func (s *stage) probe(ctx context.Context, length time.Duration) (longest time.D
 	return longest
 }
 
-const stillThere = "nobody works any more, and still there is"
+const remainingObjects = "nobody works any more, and still there is"
 
-// awaitNothingLeft returns when there is no hold, no waiter, no claim and no Job that still
+// awaitCleanup returns when there is no hold, no waiter, no claim and no Job that still
 // has to run.
-func (s *stage) awaitNothingLeft(ctx context.Context, patience time.Duration) error {
+func (s *testbed) awaitCleanup(ctx context.Context, cleanupTimeout time.Duration) error {
 	left, last := "?", error(nil)
-	err := wait.PollUntilContextTimeout(ctx, time.Second, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, time.Second, cleanupTimeout, true, func(ctx context.Context) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
 		now, err := s.left(ctx)
@@ -186,12 +186,12 @@ func (s *stage) awaitNothingLeft(ctx context.Context, patience time.Duration) er
 		return err == nil && left == "", nil
 	})
 	if err != nil {
-		return fmt.Errorf(stillThere+" %q: %w", left, errors.Join(err, last))
+		return fmt.Errorf(remainingObjects+" %q: %w", left, errors.Join(err, last))
 	}
 	return nil
 }
 
-func (s *stage) left(ctx context.Context) (string, error) {
+func (s *testbed) left(ctx context.Context) (string, error) {
 	var claims v1alpha1.LockClaimList
 	var locks v1alpha1.DistLockList
 	var jobs batchv1.JobList

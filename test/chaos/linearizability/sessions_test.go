@@ -47,7 +47,7 @@ func bound(versions []invariants.Version) (holds, sessions int) {
 
 // silent is a fault that revokes all holds in sessions while their workers' watches are blocked. The holders must stop
 // without seeing the revocation.
-func (s *stage) silent(class string) fault {
+func (s *testbed) silent(class string) fault {
 	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, _ int) error {
 		retry(ctx, func(ctx context.Context) error {
 			return s.inSessions(ctx, func(*v1alpha1.DistLock) error { return nil })
@@ -65,10 +65,10 @@ func (s *stage) silent(class string) fault {
 }
 
 // silence returns the file that keeps these watches silent while it exists.
-func (s *stage) silence() string { return filepath.Join(s.Dir(), "silence") }
+func (s *testbed) silence() string { return filepath.Join(s.Dir(), "silence") }
 
 // inSessions calls f with each lock whose hold is bound to a session. It fails if there is none.
-func (s *stage) inSessions(ctx context.Context, f func(*v1alpha1.DistLock) error) error {
+func (s *testbed) inSessions(ctx context.Context, f func(*v1alpha1.DistLock) error) error {
 	var locks v1alpha1.DistLockList
 	if err := s.Client().List(ctx, &locks); err != nil {
 		return err

@@ -33,21 +33,21 @@ func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 			defer func() {
 				for i, p := range programs {
 					if t.Failed() {
-						t.Logf("program %d:\n%s", i, p.notes(t))
+						t.Logf("program %d:\n%s", i, p.records(t))
 					}
 				}
 			}()
-			counts := makeTrouble(t, programs, faults.NewDice(uint64(seed), 1))
+			counts := injectFaults(t, programs, faults.NewDice(uint64(seed), 1))
 			for _, p := range programs {
 				before := p.turns(t)
 				until(t, "held again by each program", func() bool { return p.turns(t) > before })
 			}
-			notes := make([]string, len(programs))
+			records := make([]string, len(programs))
 			for i, p := range programs {
 				p.Kill()
-				notes[i] = p.notes(t)
+				records[i] = p.records(t)
 			}
-			wrong, turns := judge(notes...)
+			wrong, turns := checkRecords(records...)
 			for _, what := range wrong {
 				t.Error(what)
 			}
@@ -56,8 +56,8 @@ func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 	}
 }
 
-// makeTrouble returns what it has done. Everything works again after it.
-func makeTrouble(t *testing.T, programs []*program, dice *faults.Dice) string {
+// injectFaults returns what it has done. Everything works again after it.
+func injectFaults(t *testing.T, programs []*program, dice *faults.Dice) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
 	defer cancel()

@@ -11,10 +11,10 @@ import (
 // held is a period in which a program relied on its hold, in Unix nanoseconds on a shared clock.
 type held struct{ token, from, until int64 }
 
-// judge returns the violations in all programs' records, and the number of holds.
-func judge(notes ...string) (wrong []string, turns int) {
+// checkRecords returns the violations in all programs' records, and the number of holds.
+func checkRecords(records ...string) (wrong []string, turns int) {
 	var all []held
-	for _, of := range notes {
+	for _, of := range records {
 		mine := map[int64]int{} // by token
 		for line := range strings.Lines(of) {
 			var h held
@@ -45,8 +45,8 @@ func judge(notes ...string) (wrong []string, turns int) {
 // The checker finds violations in a history.
 func TestChecker_FindsViolations(t *testing.T) {
 	for name, c := range map[string]struct {
-		notes []string
-		wrong int
+		records []string
+		wrong   int
 	}{
 		"in turn":           {[]string{"held 5 10 20\nheld 5 10 30\nheld 9 50 60\n", "held 7 30 40\n# \"lost\"\n"}, 0},
 		"at the same time":  {[]string{"held 5 10 20\nheld 5 10 30\n", "held 7 29 40\n"}, 1},
@@ -56,7 +56,7 @@ func TestChecker_FindsViolations(t *testing.T) {
 		"frozen until late": {[]string{"held 5 40 20\n", "held 7 30 50\n"}, 0},
 		"killed at a note":  {[]string{"held 5 10 20\nheld 5 1", "held 7 30 50\n"}, 0},
 	} {
-		if wrong, _ := judge(c.notes...); len(wrong) != c.wrong {
+		if wrong, _ := checkRecords(c.records...); len(wrong) != c.wrong {
 			t.Errorf("%s: %v", name, wrong)
 		}
 	}

@@ -130,8 +130,8 @@ func (p *program) start(t *testing.T) {
 	fixture.Must(t, err)
 }
 
-// notes returns the program's records.
-func (p *program) notes(t *testing.T) string {
+// records returns the program's records.
+func (p *program) records(t *testing.T) string {
 	t.Helper()
 	content, err := os.ReadFile(p.log)
 	if os.IsNotExist(err) {
@@ -145,7 +145,7 @@ func (p *program) notes(t *testing.T) string {
 func (p *program) turns(t *testing.T) int {
 	t.Helper()
 	held := map[string]bool{}
-	for line := range strings.Lines(p.notes(t)) {
+	for line := range strings.Lines(p.records(t)) {
 		if fields := strings.Fields(line); len(fields) == 4 && fields[0] == "held" {
 			held[fields[1]] = true
 		}

@@ -15,14 +15,14 @@ import (
 
 func acquire(t *testing.T, q *lock.Quorum, name string, opts ...lock.Option) *lock.QuorumHold {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	h, err := q.Acquire(ctx, name, opts...)
 	fixture.Must(t, err)
 	return h
 }
 
-// holders is in how many clusters somebody holds the lock.
+// holders returns the number of clusters in which the lock is held.
 func holders(t *testing.T, name string) (n int) {
 	t.Helper()
 	for _, c := range members {
@@ -75,7 +75,7 @@ func TestQuorum_MinorityLostAndReacquired(t *testing.T) {
 			s.links[away].Cut(false)
 			until(t, "taken back", func() bool { return holders(t, name) == 3 })
 			s.links[(away+1)%3].Cut(true)
-			until(t, "without the next one", func() bool { return h.Context().Err() != nil || heldAlone(t, h, name, away) })
+			until(t, "without the next one", func() bool { return h.Context().Err() != nil || heldInOneCluster(t, h, name, away) })
 			fixture.Must(t, h.Release(t.Context()))
 		})
 	}
@@ -101,8 +101,8 @@ func TestQuorum_TokensIncreaseAcrossMajorities(t *testing.T) {
 	}
 }
 
-// heldAlone reports whether a hold goes on for longer than a lease without one cluster.
-func heldAlone(t *testing.T, h *lock.QuorumHold, name string, takenBack int) bool {
+// heldInOneCluster reports whether a hold outlasts a lease without one cluster.
+func heldInOneCluster(t *testing.T, h *lock.QuorumHold, name string, takenBack int) bool {
 	t.Helper()
 	l := members[takenBack].read(t, name)
 	if len(l.Status.Holders) == 0 {

@@ -30,8 +30,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// patience limits every wait.
-const patience = 3 * time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = 3 * time.Minute
 
 // members are the clusters. DistLock runs in each of them.
 var members [3]*member
@@ -141,7 +141,7 @@ func (c *member) read(t *testing.T, name string) *v1alpha1.DistLock {
 }
 
 // until waits until something is so.
-var until = fixture.Poller{Interval: 50 * time.Millisecond, Timeout: patience}.Until
+var until = fixture.Poller{Interval: 50 * time.Millisecond, Timeout: waitTimeout}.Until
 
 // site is a location for programs, with a link to each cluster.
 type site struct {
@@ -176,7 +176,7 @@ func (s *site) quorum(t *testing.T) *lock.Quorum {
 		for _, l := range s.links {
 			l.Cut(false)
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), waitTimeout)
 		defer cancel()
 		if err := stop(ctx); err != nil {
 			t.Errorf("closing the clients: %v", err)
@@ -209,7 +209,7 @@ func connect(kubeconfigs []string) (q *lock.Quorum, stop func(context.Context) e
 	}, err
 }
 
-// waits reports whether somebody waits in the queue of a lock.
+// waits reports whether a lock has a waiter.
 func (c *member) waits(t *testing.T, name string) bool {
 	t.Helper()
 	claims := &v1alpha1.LockClaimList{}

@@ -19,8 +19,7 @@ const (
 	sampleEvery = 5 * time.Second
 	// settling is how long a process runs before its size is measured.
 	settling = 5 * time.Minute
-	// remarkable is how long a lock has no new grant, while somebody waits, until its state
-	// is logged.
+	// remarkable is how long a lock with waiters can go without a grant before its state is logged.
 	remarkable = 45 * time.Second
 	// stuckAfter is how long a lock with waiters may go without a grant. A failover takes about 17 s, and a failed pod
 	// is replaced after about 10 s.
@@ -113,7 +112,7 @@ func describe(j *batchv1.Job) string {
 		j.DeletionTimestamp != nil, j.Status.Active, j.Status.Failed, j.Status.Succeeded, faults.Ended(j), j.Annotations)
 }
 
-// longestStall returns the longest time that a lock had no new grant while somebody waited.
+// longestStall returns the longest time that a lock with waiters went without a grant.
 func (g *gauges) longestStall() (string, time.Duration) {
 	var name string
 	for _, n := range slices.Sorted(maps.Keys(g.stalls)) {

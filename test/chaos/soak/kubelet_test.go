@@ -52,7 +52,7 @@ func (k *kubelet) play(ctx context.Context, namespace string) error {
 	}
 	go func() {
 		for e := range w.ResultChan() {
-			k.see(ctx, e)
+			k.observe(ctx, e)
 		}
 	}()
 	return nil
@@ -68,7 +68,7 @@ func (p podsIn) WatchWithContext(ctx context.Context, o metav1.ListOptions) (wat
 	return p.client.Watch(ctx, &corev1.PodList{}, &client.ListOptions{Namespace: p.namespace, Raw: &o})
 }
 
-func (k *kubelet) see(ctx context.Context, e watch.Event) {
+func (k *kubelet) observe(ctx context.Context, e watch.Event) {
 	pod, ok := e.Object.(*corev1.Pod)
 	if !ok || e.Type == watch.Bookmark {
 		if !ok {

@@ -41,8 +41,8 @@ var (
 const (
 	// cutting is the average time between two cuts of all connections.
 	cutting = 45 * time.Second
-	// patience limits the final waits.
-	patience = 5 * time.Minute
+	// waitTimeout limits the final waits.
+	waitTimeout = 5 * time.Minute
 )
 
 // soak is one run of the test.
@@ -75,7 +75,7 @@ func TestSoak_InvariantsUnderFaults(t *testing.T) {
 		}
 	})
 	fixture.Must(t, s.run(t))
-	s.judge(t)
+	s.checkResults(t)
 }
 
 func newSoak(ctx context.Context, controller string) (*soak, error) {
@@ -171,7 +171,7 @@ func (s *soak) run(t *testing.T) error {
 	}
 	faults.Pause(ctx, time.Until(time.Now().Truncate(time.Minute).Add(time.Minute))) // until the first Jobs come
 	s.began = time.Now()
-	if err := s.trouble(ctx, t); err != nil {
+	if err := s.injectFaults(ctx, t); err != nil {
 		return err
 	}
 	faults.Pause(ctx, *calm)
@@ -186,8 +186,8 @@ func (s *soak) keeps() []func(context.Context) error {
 	return all
 }
 
-// trouble kills leaders, cuts connections, and does what administrators do.
-func (s *soak) trouble(ctx context.Context, t *testing.T) error {
+// injectFaults kills leaders, cuts connections, and does what administrators do.
+func (s *soak) injectFaults(ctx context.Context, t *testing.T) error {
 	ctx, cancel := context.WithTimeout(ctx, *duration)
 	defer cancel()
 	var parts sync.WaitGroup
@@ -252,7 +252,7 @@ func (s *soak) settle(ctx context.Context) error {
 		return err
 	}
 	var left string
-	err := wait.PollUntilContextTimeout(ctx, time.Second, patience, true, func(ctx context.Context) (_ bool, err error) {
+	err := wait.PollUntilContextTimeout(ctx, time.Second, waitTimeout, true, func(ctx context.Context) (_ bool, err error) {
 		left, err = s.left(ctx)
 		return left == "", err
 	})
@@ -286,9 +286,9 @@ func (s *soak) left(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-// judge prints a summary, and fails the test if anything was wrong. For broken rules, the
+// checkResults prints a summary, and fails the test if anything was wrong. For broken rules, the
 // test has already failed.
-func (s *soak) judge(t *testing.T) {
+func (s *soak) checkResults(t *testing.T) {
 	runs, pods := s.tally.finishedRuns()
 	grants, least := s.tally.granted(*locks)
 	failures, kinds := faults.Injected(s.proxies...)

@@ -71,7 +71,7 @@ func TestChart_Subchart(t *testing.T) {
 
 // Helm 4 adopts an installation that was made with kubectl.
 func TestChart_Helm4AdoptsKubectlInstallation(t *testing.T) {
-	s := newStage(t)
+	s := newHelmCluster(t)
 	env.RequireMutatingPolicies(t, s.Cluster)
 	s.try = env.Helm4(t, s.Cluster)
 	_, err := s.Kubectl(t.Context(), "apply", "--server-side", "-f", filepath.Join(env.Root(t), "dist", "install.yaml"))

@@ -28,17 +28,17 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const patience = time.Minute
+const waitTimeout = time.Minute
 
-// stage is a control plane on which a chart is installed.
-type stage struct {
+// helmCluster is a control plane on which a chart is installed.
+type helmCluster struct {
 	*cluster.Cluster
 	t     *testing.T
 	admin client.Client
 	try   func(ctx context.Context, args ...string) (string, error) // runs helm
 }
 
-func newStage(t *testing.T) stage {
+func newHelmCluster(t *testing.T) helmCluster {
 	t.Helper()
 	t.Parallel()
 	ctrl.SetLogger(logr.Discard())
@@ -48,25 +48,25 @@ func newStage(t *testing.T) stage {
 	t.Cleanup(func() { fixture.Must(t, c.Stop()) })
 	admin, err := client.New(c.Config(), client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	s := stage{Cluster: c, t: t, admin: admin, try: env.Helm(t, c)}
+	s := helmCluster{Cluster: c, t: t, admin: admin, try: env.Helm(t, c)}
 	s.create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "work"}})
 	return s
 }
 
-func (s stage) helm(args ...string) string {
+func (s helmCluster) helm(args ...string) string {
 	s.t.Helper()
 	out, err := s.try(s.t.Context(), args...)
 	fixture.Must(s.t, err)
 	return out
 }
 
-func (s stage) create(o client.Object) {
+func (s helmCluster) create(o client.Object) {
 	s.t.Helper()
 	fixture.Must(s.t, s.admin.Create(s.t.Context(), o))
 }
 
 // gates returns which gates are installed.
-func (s stage) gates() string {
+func (s helmCluster) gates() string {
 	s.t.Helper()
 	out, err := s.Kubectl(s.t.Context(), "get", "mutatingadmissionpolicybindings,mutatingwebhookconfigurations", "-o", "name")
 	fixture.Must(s.t, err)
@@ -82,7 +82,7 @@ func (s stage) gates() string {
 
 // Jobs continue through every Helm operation.
 func TestChart_JobsSurviveHelmOperations(t *testing.T) {
-	s := newStage(t)
+	s := newHelmCluster(t)
 	s.helm("install", "one", env.Chart(t), "--namespace=locks", "--create-namespace")
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	stop := s.startController("locks")
@@ -134,7 +134,7 @@ func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 
 // The control plane can't reach the webhook's Service. So no Job is created here.
 func TestChart_GateSwitchWithoutGap(t *testing.T) {
-	s := newStage(t)
+	s := newHelmCluster(t)
 	upgrade := func(gate, want string) {
 		t.Helper()
 		notes := s.helm("upgrade", "--install", "one", env.Chart(t), "--namespace=locks", "--create-namespace", "--set=gate="+gate)
@@ -147,7 +147,7 @@ func TestChart_GateSwitchWithoutGap(t *testing.T) {
 	}
 	upgrade("policy", "policy")
 	upgrade("webhook", "policy webhook")
-	upgrade("webhook", "policy webhook") // nobody serves it yet
+	upgrade("webhook", "policy webhook") // it is not served yet
 	_, err := s.Kubectl(t.Context(), "patch", "mutatingwebhookconfiguration", "distlock-gate", "--type=json",
 		`-p=[{"op": "add", "path": "/webhooks/0/clientConfig/caBundle", "value": "`+"LS0tLS1CRUdJTg=="+`"}]`)
 	fixture.Must(t, err)
@@ -161,7 +161,7 @@ func TestChart_GateSwitchWithoutGap(t *testing.T) {
 }
 
 // startController runs the controller as the service account of the chart's namespace.
-func (s stage) startController(namespace string) (stop func()) {
+func (s helmCluster) startController(namespace string) (stop func()) {
 	s.t.Helper()
 	kubeconfig, err := s.ServiceAccountKubeconfig(s.t.Context(), namespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(s.t, err)
@@ -184,11 +184,11 @@ func job(name string, command ...string) *batchv1.Job {
 	}
 }
 
-// until waits until a Job is as wanted.
-func (s stage) until(name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
+// until waits until a Job matches.
+func (s helmCluster) until(name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	s.t.Helper()
 	j := &batchv1.Job{}
-	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := s.admin.Get(ctx, client.ObjectKey{Namespace: "work", Name: name}, j)
 		if apierrors.IsNotFound(err) {
 			return false, fmt.Errorf("it is gone: %w", err)

@@ -13,7 +13,7 @@ import (
 // This is the Job of docs/tasks/agent.md. The kubelet starts the main container when the probe of the
 // sidecar has succeeded. There it asks the agent in the same way, because the image has no Python.
 func TestAgent_SidecarJobCompletes(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "tasks", "agent.md"))
 	s.must(err)

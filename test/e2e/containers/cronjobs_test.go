@@ -15,7 +15,7 @@ import (
 
 // Both are due in the same second of every minute, and work for some time.
 func TestCronJobs_MutualExclusion(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	l := s.lock("ledger")
 	granted := s.grants(l)
 	crons := []string{"invoices", "payments"}
@@ -33,7 +33,7 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 	for _, name := range crons {
 		s.until(3, guard.Ended, name)
 	}
-	s.neverTogether()
+	s.expectNoOverlap()
 	log, tokens := s.log(), granted()
 	for i, e := range log {
 		job := e.Who[:strings.LastIndex(e.Who, "-")] // the pod's name without its last part
@@ -49,7 +49,7 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 // grants watches a lock. It returns a function with the tokens that were granted since
 // then, by the name of the Job. They come from the stored versions of the lock, and not
 // from the Jobs.
-func (s *stage) grants(l *v1alpha1.DistLock) func() map[string]int64 {
+func (s *nodeFixture) grants(l *v1alpha1.DistLock) func() map[string]int64 {
 	s.Helper()
 	w, err := c.Watch(s.Context(), &v1alpha1.DistLockList{}, client.InNamespace(s.ns))
 	s.must(err)

@@ -31,7 +31,7 @@ const election = 15*time.Second + 2*4400*time.Millisecond + 6*time.Second
 
 // When the leader is killed, no hold expires and another replica soon leads.
 func TestFailover_LeaderKilled(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	managers.Lock()
 	defer managers.Unlock()
 	s.account()
@@ -49,7 +49,7 @@ func TestFailover_LeaderKilled(t *testing.T) {
 	s.untilWaiting("handed", 1)
 	s.untilWaiting("jobs", 1)
 
-	leader := untilLed(s, "")
+	leader := awaitLeader(s, "")
 	pod, _, _ := strings.Cut(leader, "_")
 	pids := processes(t, s.on, "HOSTNAME="+pod)
 	if len(pids) != 1 {
@@ -60,7 +60,7 @@ func TestFailover_LeaderKilled(t *testing.T) {
 	s.must(err)
 	s.signal("TERM", "handing")
 	s.signal("TERM", first.Who)
-	untilLed(s, leader) // this may be another process in the same pod
+	awaitLeader(s, leader) // this may be another process in the same pod
 	elected := s.now()
 	handed, next := s.until(1, guard.Began, "handed"), s.until(1, guard.Began, "second")
 	t.Logf("the leader was killed; a program handed its lock on within %s; another one led after %s, and the next Job began after %s",
@@ -68,7 +68,7 @@ func TestFailover_LeaderKilled(t *testing.T) {
 	if took := elected - killed; took > election {
 		t.Errorf("nobody led for %s", took)
 	}
-	s.neverTogether()
+	s.expectNoOverlap()
 	s.stillHeld("kept")
 	untilRolledOut(s)
 }
@@ -76,7 +76,7 @@ func TestFailover_LeaderKilled(t *testing.T) {
 // A rolling update of the controller under load loses nothing.
 func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 	const jobs, programs = 12, 12
-	s := newStage(t)
+	s := newNodeFixture(t)
 	managers.Lock()
 	defer managers.Unlock()
 	s.account()
@@ -98,7 +98,7 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 	after := s.now()
 	s.until(jobs, guard.Ended, "job-")
 	s.until(programs, guard.Ended, "program-")
-	s.neverTogether()
+	s.expectNoOverlap()
 	s.stillHeld("kept")
 	s.managersFitTheirRequests()
 
@@ -117,7 +117,7 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 
 // managersFitTheirRequests checks that the managers use no more on a small cluster than they
 // request, and that no probe has killed one of them.
-func (s *stage) managersFitTheirRequests() {
+func (s *nodeFixture) managersFitTheirRequests() {
 	s.Helper()
 	var pods corev1.PodList
 	s.must(c.List(s.Context(), &pods, client.InNamespace(v1alpha1.ControllerNamespace)))
@@ -139,9 +139,9 @@ func (s *stage) managersFitTheirRequests() {
 	}
 }
 
-// untilLed waits until another manager leads than before, and returns it: the name of its
+// awaitLeader waits until another manager leads than before, and returns it: the name of its
 // pod, an underscore, and a part that differs for each process.
-func untilLed(s *stage, before string) string {
+func awaitLeader(s *nodeFixture, before string) string {
 	s.Helper()
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: v1alpha1.ControllerNamespace, Name: "distlock-controller-manager.distlock.dev"}}
 	return *untilObject(s, lease, &coordinationv1.LeaseList{}, "held by another than "+before, func(l *coordinationv1.Lease) bool {
@@ -155,7 +155,7 @@ func deployment() *appsv1.Deployment {
 }
 
 // untilRolledOut waits until all replicas are new and ready.
-func untilRolledOut(s *stage) {
+func untilRolledOut(s *nodeFixture) {
 	s.Helper()
 	untilObject(s, deployment(), &appsv1.DeploymentList{}, "rolled out", func(d *appsv1.Deployment) bool {
 		n := *d.Spec.Replicas
@@ -164,7 +164,7 @@ func untilRolledOut(s *stage) {
 }
 
 // stillHeld checks that this program has held its lock all the time.
-func (s *stage) stillHeld(name string) {
+func (s *nodeFixture) stillHeld(name string) {
 	s.Helper()
 	if log := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Who != name }); len(log) != 1 {
 		s.Errorf("%s did not simply go on: %s", name, text(log))

@@ -18,7 +18,7 @@ import (
 
 // The sellers of examples/coupons run in separate pods. One freezes during a sale until others have held the lock.
 func TestFence_RejectsFrozenProcess(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	l := s.lock("coupons")
 	sell := func(name string, flags ...string) *corev1.Pod {
@@ -32,7 +32,7 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 		return p
 	}
 	still := sell("still", "-stop")
-	s.untilSaid(still, "paused")
+	s.awaitLog(still, "paused")
 	sellers := []*corev1.Pod{still}
 	for i := range 3 {
 		sellers = append(sellers, sell(fmt.Sprint("seller-", i)))
@@ -47,8 +47,8 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 	for _, p := range sellers {
 		untilObject(s, p, &corev1.PodList{}, "done", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodSucceeded })
 	}
-	if said := s.said(still); !strings.Contains(said, "lost the lock:") || !strings.Contains(said, "stale fencing token") {
-		t.Errorf("the one that stood still said %q", said)
+	if containerLog := s.containerLog(still); !strings.Contains(containerLog, "lost the lock:") || !strings.Contains(containerLog, "stale fencing token") {
+		t.Errorf("the one that stood still said %q", containerLog)
 	}
 
 	db := s.database("coupons.db")
@@ -62,7 +62,7 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 }
 
 // database returns a copy of a database once no process has it open.
-func (s *stage) database(name string) *sql.DB {
+func (s *nodeFixture) database(name string) *sql.DB {
 	s.Helper()
 	text, err := s.on.Shell(s.Context(), "base64 "+filepath.Join(s.dir, name))
 	s.must(err)

@@ -114,7 +114,7 @@ func build(ctx context.Context, pkg string) ([]byte, error) {
 	return os.ReadFile(program)
 }
 
-// layerOf returns a layer with executable files, and with a /tmp for everybody.
+// layerOf returns a layer with executable files and a world-writable /tmp.
 func layerOf(files map[string][]byte) (v1.Layer, error) {
 	var layer bytes.Buffer
 	w := tar.NewWriter(&layer)

@@ -13,7 +13,7 @@ import (
 
 // This test runs before the parallel ones, because DistLock is not installed during it.
 func TestUninstall_AndReinstallInAnyOrder(t *testing.T) {
-	s := lawlessStage(t, testSite.Nodes()[0])
+	s := uncheckedFixture(t, testSite.Nodes()[0])
 	d := &appsv1.Deployment{}
 	s.must(c.Get(t.Context(), client.ObjectKeyFromObject(deployment()), d))
 	image := d.Spec.Template.Spec.Containers[0].Image
@@ -54,7 +54,7 @@ func TestUninstall_AndReinstallInAnyOrder(t *testing.T) {
 	}
 }
 
-func (s *stage) uninstall() {
+func (s *nodeFixture) uninstall() {
 	s.Helper()
 	begun := s.now()
 	shell(s.T, env.Commands(s.T, "docs/getting-started/install.md", "uninstall"))

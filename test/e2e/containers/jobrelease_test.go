@@ -17,7 +17,7 @@ import (
 
 // The next container starts only after a process that traps SIGTERM is gone.
 func TestJobRelease_ProcessTrapsSIGTERM(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("stubborn", "ledger", []string{"-for=10m", "-linger=20s"})
 	s.until(1, guard.Began, "stubborn")
@@ -32,7 +32,7 @@ func TestJobRelease_ProcessTrapsSIGTERM(t *testing.T) {
 		t.Errorf("the next one did not wait: %s", text(s.log()))
 	}
 	s.until(2, guard.Began, "stubborn") // when it has the lock again, with another token
-	s.neverTogether()
+	s.expectNoOverlap()
 }
 
 // The lock belongs to the Job, and not to its container. A container that replaces a killed
@@ -50,7 +50,7 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 		"for want of memory, and is started again":    {corev1.RestartPolicyOnFailure, true, "OOMKilled"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStage(t)
+			s := newNodeFixture(t)
 			s.lock("ledger")
 			flags := []string{"-for=10m,3s"}
 			if killed.eats {
@@ -66,7 +66,7 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 				s.signal("KILL", first.Who)
 			}
 			second, ended, next := s.until(2, guard.Began, "killed"), s.until(1, guard.Ended, "killed"), s.until(1, guard.Began, "next")
-			s.neverTogether()
+			s.expectNoOverlap()
 			t.Logf("began again after %s; the next one %s after its end", seconds(second.At-first.At), seconds(next.At-ended.At))
 			if inPlace := second.Who == first.Who; inPlace != (killed.policy == corev1.RestartPolicyOnFailure) {
 				t.Errorf("%s and then %s worked, with restartPolicy %s", first.Who, second.Who, killed.policy)
@@ -83,7 +83,7 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 
 // A Job that fails with its container hands the lock over to the next Job.
 func TestJobRelease_JobFails(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("killed", "ledger", []string{"-for=10m"}, func(j *batchv1.JobSpec) { j.BackoffLimit = new(int32(0)) })
 	first := s.until(1, guard.Began, "killed")
@@ -92,19 +92,19 @@ func TestJobRelease_JobFails(t *testing.T) {
 	killed := s.signal("KILL", first.Who)
 	next := s.until(1, guard.Began, "next")
 	t.Logf("the next one began %s after SIGKILL", seconds(next.At-killed))
-	s.neverTogether()
+	s.expectNoOverlap()
 }
 
 // The gate stores another phase than the kubelet reports. The kubelet must still remove the pod.
 func TestPodReplacement_DeletedPodExitsWithZero(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("drained", "ledger", []string{"-for=10m,1s", "-linger=2s", "-clean"})
 	s.until(1, guard.Began, "drained")
 	pod := s.podOf("drained")
 	s.must(c.Delete(t.Context(), pod))
 	s.until(2, guard.Began, "drained")
-	s.neverTogether()
+	s.expectNoOverlap()
 	s.must(wait.PollUntilContextTimeout(t.Context(), time.Second, time.Minute, true, func(ctx context.Context) (bool, error) {
 		return apierrors.IsNotFound(c.Get(ctx, client.ObjectKeyFromObject(pod), pod)), nil
 	}))

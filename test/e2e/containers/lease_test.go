@@ -29,7 +29,7 @@ func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
 		"also when its program heeds nothing": {long, "-for=10m", "-deaf"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStage(t)
+			s := newNodeFixture(t)
 			managers.RLock()
 			defer managers.RUnlock()
 			s.account()
@@ -41,7 +41,7 @@ func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
 			now := s.now()
 			s.must(c.Delete(t.Context(), deleted))
 			next := s.until(1, guard.Began, "next")
-			s.neverTogether()
+			s.expectNoOverlap()
 			t.Logf("the next one began %s after the deletion", seconds(next.At-now))
 			if took := next.At - now; took > time.Minute {
 				t.Errorf("it began after %s", took)
@@ -52,7 +52,7 @@ func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
 
 // A killed application's lock is free when the kubelet reports that its pod has terminated.
 func TestLease_EndsWhenKilledPodTerminates(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	s.lock("ledger")
 	s.holder("killed", "ledger", []string{long, "-for=10m"})
@@ -61,7 +61,7 @@ func TestLease_EndsWhenKilledPodTerminates(t *testing.T) {
 	s.untilWaiting("ledger", 1)
 	killed := s.signal("KILL", "killed")
 	next := s.until(1, guard.Began, "next")
-	s.neverTogether()
+	s.expectNoOverlap()
 	t.Logf("the next one began %s after SIGKILL, with token %d after %d", seconds(next.At-killed), next.Token, first.Token)
 	if took := next.At - killed; took > time.Minute || next.Token <= first.Token {
 		t.Errorf("it began after %s, with token %d after %d", took, next.Token, first.Token)
@@ -73,9 +73,9 @@ func TestLease_EndsWhenKilledPodTerminates(t *testing.T) {
 func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 	t.Parallel()
 	flags := []string{"-for=10m"}
-	isNot := func(s *stage, first, second guard.Entry, killed time.Duration) {
+	isNot := func(s *nodeFixture, first, second guard.Entry, killed time.Duration) {
 		s.Helper()
-		s.neverTogether()
+		s.expectNoOverlap()
 		s.Logf("a lease of %s: the replacement began to work %s after SIGKILL, with token %d after %d", lease, seconds(second.At-killed), second.Token, first.Token)
 		// The last renewal was at most a third of the lease earlier.
 		if took := second.At - killed; took < lease*2/3 || took > time.Minute || second.Token <= first.Token {
@@ -83,7 +83,7 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 		}
 	}
 	t.Run("by a container in the same pod", func(t *testing.T) {
-		s := newStage(t)
+		s := newNodeFixture(t)
 		s.account()
 		s.lock("ledger")
 		s.holder("same", "ledger", flags, func(p *corev1.PodSpec) { p.RestartPolicy = corev1.RestartPolicyAlways })
@@ -92,7 +92,7 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 		isNot(s, first, s.until(2, guard.Began, "same"), killed)
 	})
 	t.Run("by a pod under the same name", func(t *testing.T) {
-		s := newStage(t)
+		s := newNodeFixture(t)
 		s.account()
 		s.lock("ledger")
 		pod := s.holder("same", "ledger", flags)
@@ -107,7 +107,7 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 // For the kernel, a stopped process is still working, so the next one overlaps with it. The
 // token keeps this from doing harm: see below.
 func TestLease_StoppedProcessLosesLock(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	s.lock("ledger")
 	s.holder("stopped", "ledger", []string{"-for=10m"})
@@ -124,7 +124,7 @@ func TestLease_StoppedProcessLosesLock(t *testing.T) {
 	s.until(1, guard.Told, "stopped")
 	ended := untilObject(s, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "stopped"}}, &corev1.PodList{}, "failed",
 		func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
-	if said := ended.Status.ContainerStatuses[0].State.Terminated.Message; !strings.Contains(said, "the hold was lost") {
-		t.Errorf("it said %q", said)
+	if containerLog := ended.Status.ContainerStatuses[0].State.Terminated.Message; !strings.Contains(containerLog, "the hold was lost") {
+		t.Errorf("it said %q", containerLog)
 	}
 }

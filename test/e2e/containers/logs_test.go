@@ -8,8 +8,8 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// said returns a container's log, or "" if there is none yet.
-func (s *stage) said(p *corev1.Pod) string {
+// containerLog returns a container's log, or "" if there is none yet.
+func (s *nodeFixture) containerLog(p *corev1.Pod) string {
 	s.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", testSite.Kubeconfig())
 	s.must(err)
@@ -22,13 +22,13 @@ func (s *stage) said(p *corev1.Pod) string {
 	return string(text)
 }
 
-func (s *stage) untilSaid(p *corev1.Pod, what string) {
+func (s *nodeFixture) awaitLog(p *corev1.Pod, what string) {
 	s.Helper()
-	var said string
+	var containerLog string
 	if !s.eventually(func() bool {
-		said = s.said(p)
-		return strings.Contains(said, what)
+		containerLog = s.containerLog(p)
+		return strings.Contains(containerLog, what)
 	}) {
-		s.Fatalf("%s never said %q, but %q", p.Name, what, said)
+		s.Fatalf("%s never said %q, but %q", p.Name, what, containerLog)
 	}
 }

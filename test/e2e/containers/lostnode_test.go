@@ -19,18 +19,18 @@ import (
 // secondNode is locked by the test that may lose that node.
 var secondNode sync.Mutex
 
-// onSecondNode creates a stage whose pods run on the second node.
-func onSecondNode(t *testing.T) *stage {
+// onSecondNode creates a fixture whose pods run on the second node.
+func onSecondNode(t *testing.T) *nodeFixture {
 	t.Helper()
 	t.Parallel()
 	secondNode.Lock()
 	t.Cleanup(secondNode.Unlock)
 	nodes := testSite.Nodes()
-	return stageOn(t, nodes[1], nodes[0])
+	return fixtureOn(t, nodes[1], nodes[0])
 }
 
 // lose stops the node's kubelet and containerd, until the end of the test at the latest.
-func (s *stage) lose() {
+func (s *nodeFixture) lose() {
 	s.Helper()
 	s.Cleanup(func() {
 		if err := s.on.Return(context.WithoutCancel(s.Context())); err != nil {
@@ -75,7 +75,7 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	s.must(s.on.Return(t.Context()))
 	returned := s.now()
 	second, next, finished := s.until(2, guard.Began, "evicted"), s.until(1, guard.Began, "next-evicted"), s.until(1, guard.Began, "next-finishes")
-	s.neverTogether()
+	s.expectNoOverlap()
 	t.Logf("after its return: the evicted Job began again after %s, the one behind it after %s; the one behind the finished Job after %s",
 		seconds(second.At-returned), seconds(next.At-returned), seconds(finished.At-returned))
 	if log := s.log(); count(log, "stays") != 1 || s.holderOf("stays") != "stays" {
@@ -136,7 +136,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 }
 
 // view returns what an operator sees.
-func (s *stage) view() string {
+func (s *nodeFixture) view() string {
 	s.Helper()
 	return shell(s.T, "kubectl get nodes; kubectl -n "+s.ns+" get distlocks,jobs,pods")
 }
@@ -160,7 +160,7 @@ func anywhere(first node) func(*batchv1.JobSpec) {
 	}
 }
 
-func (s *stage) untilReady(ready corev1.ConditionStatus) {
+func (s *nodeFixture) untilReady(ready corev1.ConditionStatus) {
 	s.Helper()
 	untilObject(s, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.on.Name()}}, &corev1.NodeList{}, "Ready="+string(ready), func(n *corev1.Node) bool {
 		for _, condition := range n.Status.Conditions {
@@ -173,7 +173,7 @@ func (s *stage) untilReady(ready corev1.ConditionStatus) {
 }
 
 // podOf returns the only pod of a Job.
-func (s *stage) podOf(job string) *corev1.Pod {
+func (s *nodeFixture) podOf(job string) *corev1.Pod {
 	s.Helper()
 	var pods corev1.PodList
 	s.must(c.List(s.Context(), &pods, client.InNamespace(s.ns), client.MatchingLabels{batchv1.JobNameLabel: job}))
@@ -184,7 +184,7 @@ func (s *stage) podOf(job string) *corev1.Pod {
 }
 
 // holderOf returns the name of the object that holds a lock.
-func (s *stage) holderOf(lock string) string {
+func (s *nodeFixture) holderOf(lock string) string {
 	s.Helper()
 	l := &v1alpha1.DistLock{}
 	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: lock}, l))

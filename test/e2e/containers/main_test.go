@@ -84,7 +84,7 @@ func runOn(ctx context.Context, m *testing.M, start func(context.Context, string
 		return 0, err
 	}
 	if code = m.Run(); code != 0 {
-		logs, _ := administrate(ctx, folder, "kubectl logs -n distlock-system -l app.kubernetes.io/component=controller-manager --prefix --tail=100")
+		logs, _ := runAsAdmin(ctx, folder, "kubectl logs -n distlock-system -l app.kubernetes.io/component=controller-manager --prefix --tail=100")
 		fmt.Fprintf(os.Stderr, "The managers' logs:\n%s", logs)
 	}
 	return code, nil

@@ -15,7 +15,7 @@ import (
 )
 
 // log returns everything that the processes have written down, in the order of time.
-func (s *stage) log() []guard.Entry {
+func (s *nodeFixture) log() []guard.Entry {
 	s.Helper()
 	var all []guard.Entry
 	for _, n := range s.nodes {
@@ -35,7 +35,7 @@ func is(what, who string) func(guard.Entry) bool {
 }
 
 // until waits for the nth such entry in the log, and returns it.
-func (s *stage) until(n int, what, who string) guard.Entry {
+func (s *nodeFixture) until(n int, what, who string) guard.Entry {
 	s.Helper()
 	var log, found []guard.Entry
 	if !s.eventually(func() bool {
@@ -53,16 +53,16 @@ func (s *stage) until(n int, what, who string) guard.Entry {
 }
 
 // eventually polls a condition that no watch reports.
-func (s *stage) eventually(isSo func() bool) bool {
+func (s *nodeFixture) eventually(isSo func() bool) bool {
 	s.Helper()
-	return wait.PollUntilContextTimeout(s.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	return wait.PollUntilContextTimeout(s.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		return isSo(), nil
 	}) == nil
 }
 
-// neverTogether checks that no two processes worked under the same lock at the same time,
+// expectNoOverlap checks that no two processes worked under the same lock at the same time,
 // and that the tokens have only risen.
-func (s *stage) neverTogether() {
+func (s *nodeFixture) expectNoOverlap() {
 	s.Helper()
 	log, last := s.log(), map[string]int64{}
 	for _, e := range log {
@@ -77,7 +77,7 @@ func (s *stage) neverTogether() {
 }
 
 // processes returns the processes of a pod's containers.
-func (s *stage) processes(pod string) []string {
+func (s *nodeFixture) processes(pod string) []string {
 	s.Helper()
 	return processes(s.T, s.on, "STAGE="+s.ns, "HOSTNAME="+pod)
 }
@@ -97,7 +97,7 @@ func processes(t *testing.T, on node, environment ...string) []string {
 
 // signal sends a signal to every process of a pod's containers. It returns the time on the
 // clock of the log.
-func (s *stage) signal(signal, pod string) time.Duration {
+func (s *nodeFixture) signal(signal, pod string) time.Duration {
 	s.Helper()
 	pids := s.processes(pod)
 	if len(pids) == 0 {
@@ -110,7 +110,7 @@ func (s *stage) signal(signal, pod string) time.Duration {
 }
 
 // now returns the time on the clock of the log, to a hundredth of a second.
-func (s *stage) now() time.Duration {
+func (s *nodeFixture) now() time.Duration {
 	s.Helper()
 	out, err := s.on.Shell(s.Context(), "cut -d' ' -f1 /proc/uptime")
 	s.must(err)

@@ -18,7 +18,7 @@ import (
 // This is the Job of examples/container. Behind its entry point, it has another program,
 // because the image has no shell.
 func TestRun_MutualExclusion(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	s.lock("reports")
 	manifest, err := os.ReadFile(filepath.Join("..", "..", "..", "examples", "container", "job.yaml"))
@@ -32,16 +32,16 @@ func TestRun_MutualExclusion(t *testing.T) {
 	s.must(c.Create(t.Context(), j))
 	untilObject(s, j, &batchv1.JobList{}, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 3 })
 	s.until(3, guard.Ended, "")
-	s.neverTogether()
+	s.expectNoOverlap()
 }
 
 // The run subcommand exits with its command's code.
 func TestRun_ExitCode(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	s.lock("ledger")
-	s.wantExitCode(s.behindRun("seven", nil, "-exit=7"), 7)
-	killed := s.behindRun("killed", nil, "-for=10m")
+	s.wantExitCode(s.underPlugin("seven", nil, "-exit=7"), 7)
+	killed := s.underPlugin("killed", nil, "-for=10m")
 	s.until(1, guard.Began, killed.Name)
 	command := processes(t, s.on, "STAGE="+s.ns, "HOSTNAME=killed", "DISTLOCK_NAME=ledger") // the command itself, and not kubectl distlock run
 	_, err := s.on.Shell(t.Context(), "kill -9 "+strings.Join(command, " "))
@@ -51,16 +51,16 @@ func TestRun_ExitCode(t *testing.T) {
 
 // When its pod is deleted, the command gets SIGTERM and time to finish. The lock is released immediately afterwards.
 func TestRun_ForwardsSIGTERM(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	s.lock("ledger")
-	told := s.behindRun("told", []string{"--lease=5m"}, "-for=10m", "-linger=5s")
+	told := s.underPlugin("told", []string{"--lease=5m"}, "-for=10m", "-linger=5s")
 	s.until(1, guard.Began, "told")
-	s.behindRun("next", nil)
+	s.underPlugin("next", nil)
 	s.untilWaiting("ledger", 1)
 	s.must(c.Delete(t.Context(), told))
 	ended, next := s.until(1, guard.Ended, "told"), s.until(1, guard.Began, "next")
-	s.neverTogether()
+	s.expectNoOverlap()
 	t.Logf("the command ended %s after SIGTERM, and the next one began %s later", seconds(ended.At-s.until(1, guard.Told, "told").At), seconds(next.At-ended.At))
 	if took := next.At - ended.At; took > 10*time.Second {
 		t.Errorf("the next one began after %s", took)
@@ -69,45 +69,45 @@ func TestRun_ForwardsSIGTERM(t *testing.T) {
 
 // The run subcommand stops a command whose hold is revoked.
 func TestRun_Revoked(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	s.lock("ledger")
-	revoked := s.behindRun("revoked", []string{"--lease=5m"}, "-for=10m", "-linger=2s")
+	revoked := s.underPlugin("revoked", []string{"--lease=5m"}, "-for=10m", "-linger=2s")
 	s.until(1, guard.Began, "revoked")
-	s.behindRun("next", nil)
+	s.underPlugin("next", nil)
 	s.untilWaiting("ledger", 1)
 	now := s.now()
 	s.revoke("ledger")
 	told, next := s.until(1, guard.Told, "revoked"), s.until(1, guard.Began, "next")
 	t.Logf("the command got SIGTERM %s after the revocation, and the next one began %s later", seconds(told.At-now), seconds(next.At-told.At))
 	s.wantExitCode(revoked, 79)
-	s.neverTogether()
+	s.expectNoOverlap()
 }
 
 // The packets of the pod are lost, and the command ignores SIGTERM.
 func TestRun_PodPartitioned(t *testing.T) {
-	s := newStage(t)
+	s := newNodeFixture(t)
 	s.account()
 	s.lock("ledger")
-	cut := s.behindRun("cut", nil, "-for=10m", "-deaf")
+	cut := s.underPlugin("cut", nil, "-for=10m", "-deaf")
 	s.until(1, guard.Began, "cut")
-	s.behindRun("next", nil)
+	s.underPlugin("next", nil)
 	s.untilWaiting("ledger", 1)
 	now := s.now()
 	_, err := s.on.Shell(t.Context(), "nsenter --net=/proc/"+s.processes("cut")[0]+"/ns/net ip link set eth0 down")
 	s.must(err)
 	s.wantExitCode(cut, 79)
 	next := s.until(1, guard.Began, "next")
-	s.neverTogether()
+	s.expectNoOverlap()
 	t.Logf("a lease of %s: the next one began %s after the pod was cut off", lease, seconds(next.At-now))
 	if took := next.At - now; took > 3*lease {
 		t.Errorf("the next one began after %s", took)
 	}
 }
 
-// behindRun returns a pod whose entry point is kubectl distlock run for the lock ledger.
+// underPlugin returns a pod whose entry point is kubectl distlock run for the lock ledger.
 // Some flags are for this command, and others for the work.
-func (s *stage) behindRun(name string, flags []string, work ...string) *corev1.Pod {
+func (s *nodeFixture) underPlugin(name string, flags []string, work ...string) *corev1.Pod {
 	s.Helper()
 	command := append([]string{"kubectl-distlock", "run", "ledger"}, flags...)
 	p := &corev1.Pod{
@@ -119,7 +119,7 @@ func (s *stage) behindRun(name string, flags []string, work ...string) *corev1.P
 	return p
 }
 
-func (s *stage) wantExitCode(p *corev1.Pod, want int32) {
+func (s *nodeFixture) wantExitCode(p *corev1.Pod, want int32) {
 	s.Helper()
 	p = untilObject(s, p, &corev1.PodList{}, "ended", func(p *corev1.Pod) bool {
 		return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed

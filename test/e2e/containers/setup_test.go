@@ -55,15 +55,15 @@ func followREADME(ctx context.Context, folder string) error {
 		return err
 	}
 	image, tag, _ := strings.Cut(imageManager, ":")
-	if _, err := administrate(ctx, folder, "image="+image+" tag="+tag+"\n"+commands); err != nil {
-		pods, _ := administrate(ctx, folder, "kubectl describe pods -A")
+	if _, err := runAsAdmin(ctx, folder, "image="+image+" tag="+tag+"\n"+commands); err != nil {
+		pods, _ := runAsAdmin(ctx, folder, "kubectl describe pods -A")
 		return fmt.Errorf("installing DistLock: %w\n%s", err, pods)
 	}
 	return nil
 }
 
-// administrate runs shell commands as the cluster's administrator, and returns their output.
-func administrate(ctx context.Context, folder, commands string) (string, error) {
+// runAsAdmin runs shell commands as the cluster's administrator, and returns their output.
+func runAsAdmin(ctx context.Context, folder, commands string) (string, error) {
 	programs, err := assets.Find(ctx)
 	if err != nil {
 		return "", err

@@ -11,7 +11,7 @@ import (
 // has kubectl. It returns what they print.
 func shell(t *testing.T, script string) string {
 	t.Helper()
-	out, err := administrate(t.Context(), filepath.Join("..", "..", ".."), script)
+	out, err := runAsAdmin(t.Context(), filepath.Join("..", "..", ".."), script)
 	fixture.Must(t, err)
 	return out
 }

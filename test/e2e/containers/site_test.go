@@ -26,8 +26,7 @@ type node interface {
 	// Shell runs a script as root on the node, and returns what it prints. It sees every
 	// process of the node's containers.
 	Shell(ctx context.Context, script string) (string, error)
-	// Lose stops the kubelet and containerd. The processes of the containers go on. Return
-	// starts both again.
+	// Lose stops the kubelet and containerd, while containers keep running. Return restarts both.
 	Lose(ctx context.Context) error
 	Return(ctx context.Context) error
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// patience limits every wait.
-const patience = time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = time.Minute
 
 // guarded is a database, and what the tests must know about it.
 type guarded struct {

@@ -35,20 +35,20 @@ func TestFence_MariaDB(t *testing.T) {
 				levels:    []sql.IsolationLevel{sql.LevelReadUncommitted, sql.LevelReadCommitted, sql.LevelSerializable},
 				transient: mysqlTransient,
 			}).prepare(t)
-			keepsItsPromises(t, db)
-			t.Run("the limit is as the page says", func(t *testing.T) { truncateOpensTheFence(t, db) })
+			testGuarantees(t, db)
+			t.Run("the limit is as the page says", func(t *testing.T) { testTruncateEndsGuard(t, db) })
 			t.Run("a shell script does the same", func(t *testing.T) {
 				home := t.TempDir() // with the client's options, as a user has them
 				options := "[client]\nuser=root\nsocket=" + socket + "\n[mysql]\ndatabase=" + name + "\n"
 				fixture.Must(t, os.WriteFile(filepath.Join(home, ".my.cnf"), []byte(options), 0o600))
-				theScriptOfThePage(t, s, db, "update", "usr/bin/mariadb", "HOME="+home)
+				documentedScript(t, s, db, "update", "usr/bin/mariadb", "HOME="+home)
 			})
 		})
 	}
 }
 
-// truncateOpensTheFence shows a limitation: TRUNCATE commits the transaction, so later statements are not fenced.
-func truncateOpensTheFence(t *testing.T, d *guarded) {
+// testTruncateEndsGuard shows a limitation: TRUNCATE commits the transaction, so later statements are not fenced.
+func testTruncateEndsGuard(t *testing.T, d *guarded) {
 	const resource = "truncated"
 	d.newAccount(t, resource)
 	tx := d.begin(t, sql.LevelDefault)

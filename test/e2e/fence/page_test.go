@@ -36,9 +36,9 @@ func TestFence_DocumentedTableDefinitions(t *testing.T) {
 	}
 }
 
-// theScriptOfThePage runs the script with this name on the page, with several tokens. The
+// documentedScript runs the script with this name on the page, with several tokens. The
 // script calls program, a client of the database. The token before is 7.
-func theScriptOfThePage(t *testing.T, s database.Server, d *guarded, name, program string, environment ...string) {
+func documentedScript(t *testing.T, s database.Server, d *guarded, name, program string, environment ...string) {
 	t.Helper()
 	found := regexp.MustCompile("(?s)<!-- " + name + ": run by test/e2e/fence -->\n```sh\n(.*?)```").FindStringSubmatch(page(t))
 	if found == nil {

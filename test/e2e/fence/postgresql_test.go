@@ -25,10 +25,10 @@ func TestFence_PostgreSQL(t *testing.T) {
 		levels:    []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable},
 		transient: postgresTransient,
 	}).prepare(t)
-	keepsItsPromises(t, db)
+	testGuarantees(t, db)
 	t.Run("pgx shares the mark and rolls back a stale writer", func(t *testing.T) { withPgx(t, db, source) })
 	t.Run("a shell script does the same", func(t *testing.T) {
-		theScriptOfThePage(t, s, db, "psql", database.PostgreSQL+"psql", "PGHOST="+s.Dir, "PGUSER=postgres", "PGDATABASE=postgres")
+		documentedScript(t, s, db, "psql", database.PostgreSQL+"psql", "PGHOST="+s.Dir, "PGUSER=postgres", "PGDATABASE=postgres")
 	})
 }
 

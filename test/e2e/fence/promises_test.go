@@ -19,27 +19,27 @@ var promises = []struct {
 	name string
 	test func(*testing.T, *guarded)
 }{
-	{"a lower token is refused, an equal or a greater one passes", aLowerTokenIsRefused},
-	{"a refusal names resource, token and mark", aRefusalNamesResourceTokenAndMark},
-	{"a refused transaction cannot be committed", aRefusedTransactionCannotBeCommitted},
-	{"a transaction that is rolled back leaves the mark where it was", aRollbackLeavesTheMark},
-	{"what is no token, or no name, is refused", nonsenseIsRefused},
-	{"each name has a mark of its own", eachNameHasItsOwnMark},
-	{"a holder paused in its transaction is refused when its successor has written", aPausedHolderIsRefused},
-	{"the successor waits for a transaction that was let through", theSuccessorWaits},
-	{"different resources do not wait for each other", differentResourcesDoNotWait},
-	{"many may create the table at once", manyCreateTheTable},
-	{"in any order of commits the tokens of the writes only rise", tokensOnlyRise},
+	{"a lower token is refused, an equal or a greater one passes", testLowerToken},
+	{"a refusal names resource, token and mark", testRejectionDetails},
+	{"a refused transaction cannot be committed", testCommitAfterRejection},
+	{"a transaction that is rolled back leaves the mark where it was", testRollback},
+	{"what is no token, or no name, is refused", testInvalidInput},
+	{"each name has a mark of its own", testSeparateMarks},
+	{"a holder paused in its transaction is refused when its successor has written", testPausedHolder},
+	{"the successor waits for a transaction that was let through", testSuccessorWaits},
+	{"different resources do not wait for each other", testIndependentResources},
+	{"many may create the table at once", testConcurrentSetup},
+	{"in any order of commits the tokens of the writes only rise", testMonotonicTokens},
 }
 
-func keepsItsPromises(t *testing.T, d *guarded) {
+func testGuarantees(t *testing.T, d *guarded) {
 	t.Helper()
 	for _, p := range promises {
 		t.Run(p.name, func(t *testing.T) { p.test(t, d) })
 	}
 }
 
-func aLowerTokenIsRefused(t *testing.T, d *guarded) {
+func testLowerToken(t *testing.T, d *guarded) {
 	const resource = "lower"
 	for _, row := range []struct {
 		token, mark int64
@@ -69,7 +69,7 @@ func aLowerTokenIsRefused(t *testing.T, d *guarded) {
 	}
 }
 
-func aRefusalNamesResourceTokenAndMark(t *testing.T, d *guarded) {
+func testRejectionDetails(t *testing.T, d *guarded) {
 	const resource = "named"
 	d.passes(t, resource, 307)
 	err := d.advance(t, resource, 306)
@@ -79,7 +79,7 @@ func aRefusalNamesResourceTokenAndMark(t *testing.T, d *guarded) {
 	}
 }
 
-func aRefusedTransactionCannotBeCommitted(t *testing.T, d *guarded) {
+func testCommitAfterRejection(t *testing.T, d *guarded) {
 	const resource = "refused"
 	d.newAccount(t, resource)
 	d.passes(t, resource, 5)
@@ -98,7 +98,7 @@ func aRefusedTransactionCannotBeCommitted(t *testing.T, d *guarded) {
 	}
 }
 
-func aRollbackLeavesTheMark(t *testing.T, d *guarded) {
+func testRollback(t *testing.T, d *guarded) {
 	const resource = "rolled back"
 	for _, mark := range []int64{0, 3} {
 		if mark > 0 {
@@ -114,7 +114,7 @@ func aRollbackLeavesTheMark(t *testing.T, d *guarded) {
 	d.passes(t, resource, 4)
 }
 
-func nonsenseIsRefused(t *testing.T, d *guarded) {
+func testInvalidInput(t *testing.T, d *guarded) {
 	for _, row := range []struct {
 		resource string
 		token    int64
@@ -138,7 +138,7 @@ func nonsenseIsRefused(t *testing.T, d *guarded) {
 	}
 }
 
-func eachNameHasItsOwnMark(t *testing.T, d *guarded) {
+func testSeparateMarks(t *testing.T, d *guarded) {
 	names := []string{"a", "A", "a ", " a", "á", "a\u0301", "ß", "ss", "a'; DROP TABLE account; --", "%", "_", strings.Repeat("é", 127) + "x"}
 	for i, name := range names {
 		d.passes(t, name, int64(100-i))
@@ -150,9 +150,8 @@ func eachNameHasItsOwnMark(t *testing.T, d *guarded) {
 	}
 }
 
-// The holder's transaction begins before that of the
-// next holder, even with an earlier snapshot, and goes on after it.
-func aPausedHolderIsRefused(t *testing.T, d *guarded) {
+// The holder's transaction starts before the next holder's, and continues after it.
+func testPausedHolder(t *testing.T, d *guarded) {
 	for _, level := range append(d.levels, sql.LevelDefault) {
 		for _, earlier := range []int64{0, 4, 5} { // the stored token when the holder begins
 			for _, snapshot := range []bool{false, true} {
@@ -192,7 +191,7 @@ func pauses(t *testing.T, d *guarded, level sql.IsolationLevel, earlier int64, s
 
 // Otherwise the next holder could commit first, and the write with the lower token would
 // come after it.
-func theSuccessorWaits(t *testing.T, d *guarded) {
+func testSuccessorWaits(t *testing.T, d *guarded) {
 	for _, earlier := range []int64{0, 4, 5} { // with 5, the row doesn't change
 		t.Run(fmt.Sprintf("mark %d", earlier), func(t *testing.T) {
 			resource := t.Name()
@@ -219,7 +218,7 @@ func theSuccessorWaits(t *testing.T, d *guarded) {
 	}
 }
 
-func differentResourcesDoNotWait(t *testing.T, d *guarded) {
+func testIndependentResources(t *testing.T, d *guarded) {
 	if d.oneWriter {
 		t.Skip("this database has one writer at a time")
 	}
@@ -229,7 +228,7 @@ func differentResourcesDoNotWait(t *testing.T, d *guarded) {
 			if known {
 				d.passes(t, resource, 1)
 			}
-			// Each transaction stays open while the next ones go on.
+			// Each transaction stays open while the next ones run.
 			if err := d.Advance(t.Context(), d.begin(t, sql.LevelDefault), resource, 2); err != nil {
 				t.Error(err)
 			}
@@ -237,7 +236,7 @@ func differentResourcesDoNotWait(t *testing.T, d *guarded) {
 	}
 }
 
-func manyCreateTheTable(t *testing.T, d *guarded) {
+func testConcurrentSetup(t *testing.T, d *guarded) {
 	d.exec(t, "DROP TABLE distlock_fence")
 	var all sync.WaitGroup
 	for range workers {

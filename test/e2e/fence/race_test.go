@@ -19,9 +19,9 @@ const (
 	attempts = 40
 )
 
-// tokensOnlyRise lets many writers write at the same time. Most of their tokens rise, and
+// testMonotonicTokens lets many writers write at the same time. Most of their tokens rise, and
 // some come late. What is stored in the end must be in order.
-func tokensOnlyRise(t *testing.T, d *guarded) {
+func testMonotonicTokens(t *testing.T, d *guarded) {
 	for _, level := range append(d.levels, sql.LevelDefault) {
 		t.Run(level.String(), func(t *testing.T) { race(t, d, level) })
 	}
@@ -51,7 +51,7 @@ func race(t *testing.T, d *guarded, level sql.IsolationLevel) {
 					mu.Unlock()
 				case err == nil:
 					committed.Add(1)
-				case !errors.Is(err, errChangedItsMind):
+				case !errors.Is(err, errRolledBack):
 					t.Errorf("token %d: %v", token, err)
 				}
 			}
@@ -76,12 +76,12 @@ func race(t *testing.T, d *guarded, level sql.IsolationLevel) {
 	}
 }
 
-var errChangedItsMind = errors.New("rolled back by its own choice")
+var errRolledBack = errors.New("rolled back by its own choice")
 
 // commitMostly commits a transaction, and sometimes rolls it back.
 func commitMostly(tx *sql.Tx) error {
 	if rand.IntN(8) == 0 {
-		return errors.Join(errChangedItsMind, tx.Rollback())
+		return errors.Join(errRolledBack, tx.Rollback())
 	}
 	return tx.Commit()
 }
@@ -89,7 +89,7 @@ func commitMostly(tx *sql.Tx) error {
 // transaction writes with a token. If another transaction is in the way, it begins again.
 func (d *guarded) transaction(t *testing.T, level sql.IsolationLevel, resource string, token int64, end func(*sql.Tx) error) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for {
 		err := d.once(ctx, level, resource, token, end)

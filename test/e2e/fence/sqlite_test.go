@@ -15,7 +15,7 @@ import (
 
 // By default, a transaction is deferred: it becomes a writer with its first write.
 func TestFence_SQLite(t *testing.T) {
-	keepsItsPromises(t, openSQLite(t, "_pragma=journal_mode(WAL)&_pragma=busy_timeout(20000)"))
+	testGuarantees(t, openSQLite(t, "_pragma=journal_mode(WAL)&_pragma=busy_timeout(20000)"))
 }
 
 // The fence keeps its guarantees in SQLite's other modes.
@@ -26,7 +26,7 @@ func TestFence_SQLiteOtherModes(t *testing.T) {
 		"WAL, begins immediate":              "_pragma=journal_mode(WAL)&_pragma=busy_timeout(20000)&_txlock=immediate",
 		"WAL, does not wait":                 "_pragma=journal_mode(WAL)",
 	} {
-		t.Run(name, func(t *testing.T) { tokensOnlyRise(t, openSQLite(t, params)) })
+		t.Run(name, func(t *testing.T) { testMonotonicTokens(t, openSQLite(t, params)) })
 	}
 }
 

@@ -35,7 +35,7 @@ func TestElection_NotDelayedByOtherRequests(t *testing.T) {
 	})
 	c, err := kubernetes.NewForConfig(rest.CopyConfig(config))
 	fixture.Must(t, err)
-	err = wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err = wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		_, _ = c.CoordinationV1().Leases(v1alpha1.ControllerNamespace).Get(ctx, "distlock-controller-manager.distlock.dev", metav1.GetOptions{})
 		return line == string(schema.UID), nil
 	})

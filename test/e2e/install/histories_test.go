@@ -26,7 +26,7 @@ func TestHistory_CRDMissing(t *testing.T) {
 		create(t, job(ns, lock, lock))
 		get(t, ns, lock, running)
 	}
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		return strings.Contains(log(), said), nil
 	})
 	create(t, job(ns, "later", "third"))

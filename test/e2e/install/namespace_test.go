@@ -31,12 +31,12 @@ func TestInstall_OtherNamespace(t *testing.T) {
 	fixture.Must(t, testEnv.AwaitPolicies(t.Context()))
 	t.Cleanup(func() { fixture.Must(t, testEnv.Install(context.WithoutCancel(t.Context()), env.Root(t))) }) // for the other tests
 
-	untilRights(t, v1alpha1.ControllerNamespace, false)
+	awaitPermissions(t, v1alpha1.ControllerNamespace, false)
 	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "installed in another namespace") {
 		t.Errorf("the controller of the old namespace does not say why it has no rights:\n%s", log())
 	}
 	testEnv.Shell(t, tree, elsewhere, "kubectl create clusterrolebinding second --clusterrole=distlock-manager-role --serviceaccount=distlock-system:distlock-controller-manager")
-	untilRights(t, v1alpha1.ControllerNamespace, true)
+	awaitPermissions(t, v1alpha1.ControllerNamespace, true)
 	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "system:serviceaccount:locks:distlock-controller-manager") {
 		t.Errorf("the controller of a second installation does not say who may start Jobs:\n%s", log())
 	}
@@ -52,14 +52,14 @@ func TestInstall_OtherNamespace(t *testing.T) {
 
 }
 
-// untilRights waits until the controller's permissions in a namespace are granted or withdrawn.
-func untilRights(t *testing.T, namespace string, want bool) {
+// awaitPermissions waits until the controller's permissions in a namespace are granted or withdrawn.
+func awaitPermissions(t *testing.T, namespace string, want bool) {
 	t.Helper()
 	config, err := testEnv.ServiceAccountConfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(t, err)
 	account, err := client.New(config, client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := account.List(ctx, &v1alpha1.DistLockList{})
 		return (err == nil) == want, nil
 	}))
@@ -72,7 +72,7 @@ func startController(t *testing.T, namespace string) (controller *process.Proces
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), namespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(t, err)
 	controller, log = fixture.StartController(t, env.BuildController(t), kubeconfig)
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		return controller.Exited() || strings.Contains(log(), "uccessfully acquired lease"), nil
 	}))
 	return controller, log

@@ -20,7 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 var testEnv *env.Env
 
@@ -115,7 +115,7 @@ func create(t *testing.T, o client.Object) {
 func get(t *testing.T, ns, name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
 	t.Helper()
 	j := &batchv1.Job{}
-	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := testEnv.Client().Get(ctx, client.ObjectKey{Namespace: ns, Name: name}, j)
 		return err == nil && wanted(j), err
 	})

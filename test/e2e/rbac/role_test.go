@@ -1,5 +1,4 @@
-// Package rbac compares the controller's rights with what it does, according to the API
-// server's audit log.
+// Package rbac compares the controller's permissions with its requests in the audit log.
 package rbac
 
 import (
@@ -30,8 +29,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// patience is long enough for a second write of a lock's history, a minute after the first.
-const patience = 100 * time.Second
+// waitTimeout is long enough for a second write of a lock's history, a minute after the first.
+const waitTimeout = 100 * time.Second
 
 // auditPolicy makes the API server log the controller's requests.
 const auditPolicy = `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": [
@@ -102,7 +101,7 @@ END
 	t.Log("somebody asks for metrics")
 	scrape(t, e, ns, metrics)
 
-	granted := rights(t, e)
+	granted := permissions(t, e)
 	used := until(t, log, func(used map[string]bool) bool {
 		return !slices.ContainsFunc(granted, func(r string) bool { return !needed(used, r) })
 	})
@@ -117,8 +116,8 @@ END
 // until polls the audit log until the used permissions satisfy a condition, or it times out.
 func until(t *testing.T, log string, wanted func(used map[string]bool) bool) (used map[string]bool) {
 	t.Helper()
-	_ = wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, patience, true, func(context.Context) (bool, error) {
-		used = usedRights(t, log)
+	_ = wait.PollUntilContextTimeout(t.Context(), 200*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
+		used = usedPermissions(t, log)
 		return wanted(used), nil
 	})
 	return used
@@ -175,8 +174,8 @@ func scrape(t *testing.T, e *env.Env, ns, address string) {
 	}
 }
 
-// rights returns the permissions of the controller's roles, each as "ROLE: VERB GROUP/RESOURCE".
-func rights(t *testing.T, e *env.Env) []string {
+// permissions returns the permissions of the controller's roles, each as "ROLE: VERB GROUP/RESOURCE".
+func permissions(t *testing.T, e *env.Env) []string {
 	t.Helper()
 	var (
 		bindings        rbacv1.RoleBindingList
@@ -228,8 +227,8 @@ type auditEvent struct {
 
 var allowedBy = regexp.MustCompile(`of (?:Cluster)?Role "([^"]*)"`)
 
-// usedRights returns the permissions in the audit log, in the same form. A denied request fails the test.
-func usedRights(t *testing.T, log string) map[string]bool {
+// usedPermissions returns the permissions in the audit log, in the same form. A denied request fails the test.
+func usedPermissions(t *testing.T, log string) map[string]bool {
 	t.Helper()
 	text, err := os.ReadFile(log)
 	fixture.Must(t, err)

@@ -28,7 +28,7 @@ var layouts = map[string]struct{ own, jobs annotations }{
 	"split":    {annotations{v1alpha1.ModeAnnotation: "Shared"}, annotations{v1alpha1.LockAnnotation: "jobs"}},
 }
 
-func (s *stage) cronJob(t *testing.T, name string, own, jobs annotations) *batchv1.CronJob {
+func (s *releasedCluster) cronJob(t *testing.T, name string, own, jobs annotations) *batchv1.CronJob {
 	t.Helper()
 	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: maps.Clone(own)}, Spec: batchv1.CronJobSpec{
 		Schedule: "0 0 1 1 *", Suspend: new(true),
@@ -39,7 +39,7 @@ func (s *stage) cronJob(t *testing.T, name string, own, jobs annotations) *batch
 }
 
 // tryRun returns the request of a run that is created now, or why it is rejected.
-func (s *stage) tryRun(t *testing.T, cron *batchv1.CronJob) string {
+func (s *releasedCluster) tryRun(t *testing.T, cron *batchv1.CronJob) string {
 	t.Helper()
 	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(cron), cron))
 	template := cron.Spec.JobTemplate.DeepCopy()
@@ -52,7 +52,7 @@ func (s *stage) tryRun(t *testing.T, cron *batchv1.CronJob) string {
 }
 
 func TestCronJobs_UpgradeAndRollback(t *testing.T) {
-	s, crons := newStage(t, thirdRelease), map[string]*batchv1.CronJob{}
+	s, crons := newReleasedCluster(t, thirdRelease), map[string]*batchv1.CronJob{}
 	for name, l := range layouts {
 		crons[name] = s.cronJob(t, name, l.own, l.jobs)
 	}
@@ -89,7 +89,7 @@ func TestCronJobs_UpgradeAndRollback(t *testing.T) {
 }
 
 // checksItsToken returns a Job that fails without a token.
-func (s *stage) checksItsToken(t *testing.T, name string) *batchv1.Job {
+func (s *releasedCluster) checksItsToken(t *testing.T, name string) *batchv1.Job {
 	t.Helper()
 	job := s.job(name)
 	job.Spec.BackoffLimit = new(int32(0))
@@ -100,7 +100,7 @@ func (s *stage) checksItsToken(t *testing.T, name string) *batchv1.Job {
 }
 
 func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
-	s := newStage(t, thirdRelease)
+	s := newReleasedCluster(t, thirdRelease)
 	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}})
 	stored := s.checksItsToken(t, "stored")
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
@@ -123,7 +123,7 @@ func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	fixture.Must(t, s.admin.Delete(t.Context(), pruned)) // as helm rollback does
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	defer s.startController(t, "rolled-back", s.manager)()
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		var events corev1.EventList
 		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "FailedCreate", "involvedObject.name": "rolled-back"})
 		return len(events.Items) > 0 && strings.Contains(events.Items[0].Message, "After a rollback of DistLock, recreate the Job"), err

@@ -64,11 +64,13 @@ var lockTypes = map[string]lockType{
 func TestUpgrade_EveryLockType(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	for _, version := range []string{secondRelease, thirdRelease} {
-		t.Run(version, func(t *testing.T) { upgradeEveryLockType(t, newStage(t, version), newStage(t, version)) })
+		t.Run(version, func(t *testing.T) {
+			upgradeEveryLockType(t, newReleasedCluster(t, version), newReleasedCluster(t, version))
+		})
 	}
 }
 
-func upgradeEveryLockType(t *testing.T, s, hub *stage) {
+func upgradeEveryLockType(t *testing.T, s, hub *releasedCluster) {
 	hubs := hub.join(t, "east")
 	stopOld, stopOldHub := s.startController(t, "old", s.manager, hubs), hub.startController(t, "old-hub", hub.manager)
 	hub.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
@@ -89,7 +91,7 @@ func upgradeEveryLockType(t *testing.T, s, hub *stage) {
 	hub.untilLock(t, "global", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	before := s.stored(t)
 
-	for _, c := range []*stage{hub, s} {
+	for _, c := range []*releasedCluster{hub, s} {
 		fixture.Must(t, c.Install(t.Context(), env.Root(t)))
 	}
 	defer hub.startController(t, "new-hub", env.BuildController(t))()
@@ -102,7 +104,7 @@ func upgradeEveryLockType(t *testing.T, s, hub *stage) {
 	stopOld()
 	stopOldHub()
 	s.handOver(t, "mixed", mixed, last)
-	s.letGo(t, "new")
+	s.finish(t, "new")
 
 	for _, work := range []string{"before", "during"} {
 		if s.runsOnce(t, work) {
@@ -119,7 +121,7 @@ func upgradeEveryLockType(t *testing.T, s, hub *stage) {
 }
 
 // join registers a member with the released plugin, and returns the flag for the member's controller.
-func (s *stage) join(t *testing.T, member string) string {
+func (s *releasedCluster) join(t *testing.T, member string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), s.plugin, "fleet", "join", member, "--kubeconfig", s.Kubeconfig())
 	cmd.Stderr = t.Output()
@@ -131,19 +133,19 @@ func (s *stage) join(t *testing.T, member string) string {
 }
 
 // awaitLeader waits until history is being recorded. Only the leader reports a missing lock.
-func (s *stage) awaitLeader(t *testing.T) {
+func (s *releasedCluster) awaitLeader(t *testing.T) {
 	t.Helper()
 	s.jobOn(t, "without-a-lock")
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		var events corev1.EventList
 		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "LockNotFound"})
 		return len(events.Items) > 0, err
 	}))
 }
 
-// createJobs creates a Job for each lock type. The Jobs run until letGo(phase), and fail if
+// createJobs creates a Job for each lock type. The Jobs run until finish(phase), and fail if
 // two of one type overlap.
-func (s *stage) createJobs(t *testing.T, phase string) map[string]*batchv1.Job {
+func (s *releasedCluster) createJobs(t *testing.T, phase string) map[string]*batchv1.Job {
 	t.Helper()
 	jobs := map[string]*batchv1.Job{}
 	for name, kind := range lockTypes {
@@ -165,7 +167,7 @@ func (s *stage) createJobs(t *testing.T, phase string) map[string]*batchv1.Job {
 
 // handOver lets the holders finish, and checks that they were not interrupted and that the
 // waiters start only afterwards.
-func (s *stage) handOver(t *testing.T, phase string, holders, waiters map[string]*batchv1.Job) {
+func (s *releasedCluster) handOver(t *testing.T, phase string, holders, waiters map[string]*batchv1.Job) {
 	t.Helper()
 	for _, j := range waiters {
 		fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(j), j))
@@ -173,7 +175,7 @@ func (s *stage) handOver(t *testing.T, phase string, holders, waiters map[string
 			t.Errorf("%s started while its lock was held", j.Name)
 		}
 	}
-	s.letGo(t, phase)
+	s.finish(t, phase)
 	for _, j := range holders {
 		token := tokenOf(j)
 		s.until(t, j, func() bool { return faults.Ended(j) })
@@ -185,7 +187,7 @@ func (s *stage) handOver(t *testing.T, phase string, holders, waiters map[string
 }
 
 // awaitStart waits until each Job has a pod, and checks that its token exceeds its predecessor's.
-func (s *stage) awaitStart(t *testing.T, jobs, predecessors map[string]*batchv1.Job) {
+func (s *releasedCluster) awaitStart(t *testing.T, jobs, predecessors map[string]*batchv1.Job) {
 	t.Helper()
 	for name, j := range jobs {
 		s.until(t, j, func() bool { return j.Status.Active == 1 })
@@ -196,9 +198,9 @@ func (s *stage) awaitStart(t *testing.T, jobs, predecessors map[string]*batchv1.
 }
 
 // runsOnce requests run-once work with the released client, and reports whether it ran.
-func (s *stage) runsOnce(t *testing.T, work string) bool {
+func (s *releasedCluster) runsOnce(t *testing.T, work string) bool {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), s.plugin, "run", "once", "--once", work, "--wait", patience.String(),
+	cmd := exec.CommandContext(t.Context(), s.plugin, "run", "once", "--once", work, "--wait", waitTimeout.String(),
 		"-n", s.namespace, "--kubeconfig", s.Kubeconfig(), "--", "echo", "ran")
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
@@ -207,7 +209,7 @@ func (s *stage) runsOnce(t *testing.T, work string) bool {
 }
 
 // stored returns what an upgrade must preserve of each lock.
-func (s *stage) stored(t *testing.T) map[string][]any {
+func (s *releasedCluster) stored(t *testing.T) map[string][]any {
 	t.Helper()
 	var locks v1alpha1.DistLockList
 	fixture.Must(t, s.admin.List(t.Context(), &locks, client.InNamespace(s.namespace)))
@@ -219,9 +221,9 @@ func (s *stage) stored(t *testing.T) map[string][]any {
 }
 
 // until reads an object until a condition on it holds.
-func (s *stage) until(t *testing.T, o client.Object, condition func() bool) {
+func (s *releasedCluster) until(t *testing.T, o client.Object, condition func() bool) {
 	t.Helper()
-	fixture.Await(t, s.admin, patience, o, "as expected", func(client.Object) bool { return condition() })
+	fixture.Await(t, s.admin, waitTimeout, o, "as expected", func(client.Object) bool { return condition() })
 }
 
 // tokenOf returns a Job's fencing token, or 0 before its first grant.

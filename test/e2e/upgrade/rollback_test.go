@@ -22,7 +22,7 @@ import (
 
 // Every lock type has a holder and waiters while the documented rollback runs. The Jobs that the check reports are deleted first.
 func TestRollback_EveryFeature(t *testing.T) {
-	s, hub := newStage(t, thirdRelease), newStage(t, thirdRelease)
+	s, hub := newReleasedCluster(t, thirdRelease), newReleasedCluster(t, thirdRelease)
 	hubs := hub.join(t, "east")
 	hub.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
 	defer hub.startController(t, "hub", hub.manager)()
@@ -47,7 +47,7 @@ func TestRollback_EveryFeature(t *testing.T) {
 	if out, err := shell(env.Commands(t, "docs/operations/upgrade.md", "rollback-check")); err == nil || strings.Count(out, "JobNeedsPodGate") != 1 || !strings.Contains(out, "Job work/blocker") {
 		t.Fatalf("the check reports %v:\n%s", err, out)
 	}
-	s.letGo(t, "blocker")
+	s.finish(t, "blocker")
 	s.until(t, blocker, func() bool { return faults.Ended(blocker) })
 	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 3600 })
 	mustRun(t, shell, env.Commands(t, "docs/operations/upgrade.md", "rollback-check"))
@@ -72,14 +72,14 @@ func TestRollback_EveryFeature(t *testing.T) {
 	}
 	s.handOver(t, "old", old, waitingSinceBefore)
 	s.handOver(t, "mixed", waitingSinceBefore, s.createJobs(t, "new"))
-	s.letGo(t, "new")
+	s.finish(t, "new")
 	if s.runsOnce(t, "during") {
 		t.Error("the run-once work that began before the rollback ran again")
 	}
 }
 
 // useNewFeatures pauses a lock, and creates CronJobs in the current layout.
-func (s *stage) useNewFeatures(t *testing.T, shell func(string) (string, error)) map[string]*batchv1.CronJob {
+func (s *releasedCluster) useNewFeatures(t *testing.T, shell func(string) (string, error)) map[string]*batchv1.CronJob {
 	t.Helper()
 	mustRun(t, shell, "kubectl distlock pause paused --reason=rollback -n "+s.namespace)
 	s.untilLock(t, "paused", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
@@ -93,7 +93,7 @@ func (s *stage) useNewFeatures(t *testing.T, shell func(string) (string, error))
 	return crons
 }
 
-func (s *stage) policies(t *testing.T) string {
+func (s *releasedCluster) policies(t *testing.T) string {
 	t.Helper()
 	out, err := s.Kubectl(t.Context(), "get", "-o", "name", "validatingadmissionpolicies,validatingadmissionpolicybindings,mutatingadmissionpolicies,mutatingadmissionpolicybindings")
 	fixture.Must(t, err)
@@ -101,7 +101,7 @@ func (s *stage) policies(t *testing.T) string {
 }
 
 // documentedShell returns a function that runs commands in the release's tree, with kubectl and the current plugin.
-func (s *stage) documentedShell(t *testing.T) func(script string) (string, error) {
+func (s *releasedCluster) documentedShell(t *testing.T) func(script string) (string, error) {
 	t.Helper()
 	programs, err := assets.Find(t.Context())
 	plugins := t.TempDir()

@@ -16,7 +16,7 @@ import (
 
 // A replica that ignores supersede groups keeps their order and starts no superseded Job.
 func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
-	s := newStage(t, secondRelease)
+	s := newReleasedCluster(t, secondRelease)
 	defer s.startController(t, "old", s.manager)()
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	stopNew := s.startController(t, "new", env.BuildController(t))
@@ -39,7 +39,7 @@ func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
 	stopNew()
 	s.handOver(t, "holder", map[string]*batchv1.Job{"site": holder}, map[string]*batchv1.Job{"site": newest})
 	s.handOver(t, "newest", map[string]*batchv1.Job{"site": newest}, map[string]*batchv1.Job{"site": backup})
-	s.letGo(t, "backup")
+	s.finish(t, "backup")
 	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(old), old))
 	if tokenOf(old) != 0 {
 		t.Errorf("the superseded Job was started with token %d", tokenOf(old))

@@ -33,7 +33,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // releases builds each earlier version once for all tests.
 var releases = func() map[string]func() (*release, error) {
@@ -64,8 +64,8 @@ func released(t *testing.T, version string) *release {
 	return old
 }
 
-// stage is a control plane on which a release runs.
-type stage struct {
+// releasedCluster is a control plane on which a release runs.
+type releasedCluster struct {
 	*cluster.Cluster
 	*release
 	admin     client.WithWatch
@@ -77,11 +77,11 @@ type stage struct {
 func TestUpgrade_HoldersAndWaiters(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	for version := range releases {
-		t.Run(version, func(t *testing.T) { upgradeWithHoldersAndWaiters(t, newStage(t, version)) })
+		t.Run(version, func(t *testing.T) { upgradeWithHoldersAndWaiters(t, newReleasedCluster(t, version)) })
 	}
 }
 
-func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
+func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 	stopOld := s.startController(t, "old", s.manager)
 	for _, name := range []string{"jobs", "programs"} {
 		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}})
@@ -106,12 +106,12 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKey{Namespace: s.namespace, Name: "second"}, &waits))
 	waits.Spec.Template.Spec.Containers[0].Env = nil
 	fixture.Must(t, s.admin.Update(t.Context(), &waits))
-	s.letGo(t, "first") // either the old controller or the new one leads now; the next Job has the lock
+	s.finish(t, "first") // either the old controller or the new one leads now; the next Job has the lock
 	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "second"
 	})
 	stopOld()
-	s.letGo(t, "second")
+	s.finish(t, "second")
 	last := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "claim"
 	})
@@ -123,17 +123,17 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 	two := make(chan int64)
 	go func() { two <- s.newProgram(t, "new-holder") }()
 	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	s.letGo(t, "old-holder")
+	s.finish(t, "old-holder")
 	if code := oldHolder.ExitCode(); code != 0 {
 		t.Errorf("the old program ended with %d", code)
 	}
 	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && l.Status.FencingToken > one })
 	again := s.oldProgram(t, "old-again")
 	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	s.letGo(t, "new-holder")
+	s.finish(t, "new-holder")
 	second := <-two
 	third := s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && l.Status.FencingToken > second }).Status.FencingToken
-	s.letGo(t, "old-again")
+	s.finish(t, "old-again")
 	if code := again.ExitCode(); code != 0 || one >= second || second >= third {
 		t.Errorf("the old program ended with %d; the tokens were %d, %d, %d", code, one, second, third)
 	}
@@ -142,7 +142,7 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *stage) {
 // The first release starts any Job that holds its lock, because it predates multi-lock requests.
 func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
-	s := newStage(t, firstRelease)
+	s := newReleasedCluster(t, firstRelease)
 	stopOld := s.startController(t, "old", s.manager)
 	fixture.Must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
 	fixture.Must(t, s.AwaitGate(t.Context()))
@@ -168,8 +168,8 @@ func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "other"}})
 	defer s.startController(t, "new", env.BuildController(t))()
 	s.untilLock(t, "other", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-	s.letGo(t, "both")
-	s.letGo(t, "next")
+	s.finish(t, "both")
+	s.finish(t, "next")
 	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 0 && l.Status.LastGranted != waiter.Owner
 	})
@@ -179,7 +179,7 @@ func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 func TestUpgrade_HelmAdoptsFirstVersion(t *testing.T) {
 	ctrl.SetLogger(logr.Discard())
 	env.Helm(t, nil) // or the test ends here
-	s := newStage(t, firstRelease)
+	s := newReleasedCluster(t, firstRelease)
 	helm := env.Helm(t, s.Cluster)
 	stopOld := s.startController(t, "old", s.manager)
 	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}})
@@ -196,13 +196,13 @@ func TestUpgrade_HelmAdoptsFirstVersion(t *testing.T) {
 		t.Errorf("before the upgrade %+v, after it %+v", before.Status, now.Status)
 	}
 	stopOld()
-	s.letGo(t, "first")
+	s.finish(t, "first")
 	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "second" && l.Status.FencingToken > before.Status.FencingToken
 	})
 }
 
-func newStage(t *testing.T, version string) *stage {
+func newReleasedCluster(t *testing.T, version string) *releasedCluster {
 	t.Helper()
 	old := released(t, version)
 	c, err := cluster.Start(t.Context(), cluster.Options{})
@@ -213,12 +213,12 @@ func newStage(t *testing.T, version string) *stage {
 	fixture.Must(t, c.AwaitGate(t.Context()))
 	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	s := &stage{Cluster: c, release: old, admin: admin, namespace: "work", dir: t.TempDir()}
+	s := &releasedCluster{Cluster: c, release: old, admin: admin, namespace: "work", dir: t.TempDir()}
 	s.create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}})
 	return s
 }
 
-func (s *stage) startController(t *testing.T, name, program string, flags ...string) (stop func()) {
+func (s *releasedCluster) startController(t *testing.T, name, program string, flags ...string) (stop func()) {
 	t.Helper()
 	kubeconfig, err := s.ServiceAccountKubeconfig(t.Context(), v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	fixture.Must(t, err)
@@ -237,7 +237,7 @@ func (s *stage) startController(t *testing.T, name, program string, flags ...str
 	return func() { cancel(); fixture.Must(t, <-ended) }
 }
 
-func (s *stage) create(t *testing.T, o client.Object) {
+func (s *releasedCluster) create(t *testing.T, o client.Object) {
 	t.Helper()
 	if _, ok := o.(*corev1.Namespace); !ok && o.GetNamespace() == "" {
 		o.SetNamespace(s.namespace)
@@ -245,36 +245,36 @@ func (s *stage) create(t *testing.T, o client.Object) {
 	fixture.Must(t, s.admin.Create(t.Context(), o))
 }
 
-// untilLetGo returns a command that runs until letGo is called with its name.
-func (s *stage) untilLetGo(name string) []string {
+// commandUntilFinished returns a command that runs until finish is called with its name.
+func (s *releasedCluster) commandUntilFinished(name string) []string {
 	return []string{"sh", "-c", fmt.Sprintf("until [ -e '%s/%s' ]; do sleep 0.1; done", s.dir, name)}
 }
 
-func (s *stage) letGo(t *testing.T, name string) {
+func (s *releasedCluster) finish(t *testing.T, name string) {
 	t.Helper()
 	fixture.Must(t, os.WriteFile(filepath.Join(s.dir, name), nil, 0o600))
 }
 
-func (s *stage) jobOn(t *testing.T, name string) {
+func (s *releasedCluster) jobOn(t *testing.T, name string) {
 	t.Helper()
 	s.create(t, s.job(name))
 }
 
-func (s *stage) job(name string) *batchv1.Job {
+func (s *releasedCluster) job(name string) *batchv1.Job {
 	return &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: "jobs"}},
 		Spec: batchv1.JobSpec{Template: corev1.PodTemplateSpec{Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever,
-			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work", Command: s.untilLetGo(name)}},
+			Containers:    []corev1.Container{{Name: "main", Image: "example.com/work", Command: s.commandUntilFinished(name)}},
 		}}},
 	}
 }
 
 // oldProgram runs a command with the plugin of the release. This contains the same
 // client as Go programs of that time.
-func (s *stage) oldProgram(t *testing.T, name string) *process.Process {
+func (s *releasedCluster) oldProgram(t *testing.T, name string) *process.Process {
 	t.Helper()
-	args := append([]string{"run", "programs", "-n", s.namespace, "--kubeconfig", s.Kubeconfig(), "--"}, s.untilLetGo(name)...)
+	args := append([]string{"run", "programs", "-n", s.namespace, "--kubeconfig", s.Kubeconfig(), "--"}, s.commandUntilFinished(name)...)
 	cmd := exec.Command(s.plugin, args...)
 	cmd.Stderr = os.Stderr
 	p, err := process.Start(cmd)
@@ -282,14 +282,14 @@ func (s *stage) oldProgram(t *testing.T, name string) *process.Process {
 	return p
 }
 
-// newProgram holds the lock with the present client until letGo is called. It returns its
+// newProgram holds the lock with the present client until finish is called. It returns its
 // token.
-func (s *stage) newProgram(t *testing.T, name string) (token int64) {
+func (s *releasedCluster) newProgram(t *testing.T, name string) (token int64) {
 	locks, err := lock.NewClient(s.Config(), lock.Namespace(s.namespace))
 	if err == nil {
 		err = locks.Do(t.Context(), "programs", func(ctx context.Context, h *lock.Hold) error {
 			token = h.Token()
-			command := s.untilLetGo(name)
+			command := s.commandUntilFinished(name)
 			return exec.CommandContext(ctx, command[0], command[1:]...).Run()
 		})
 		err = errors.Join(err, locks.Close(context.WithoutCancel(t.Context())))
@@ -300,10 +300,10 @@ func (s *stage) newProgram(t *testing.T, name string) (token int64) {
 	return token
 }
 
-// untilLock watches a lock until it is as wanted.
-func (s *stage) untilLock(t *testing.T, name string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
+// untilLock watches a lock until it matches.
+func (s *releasedCluster) untilLock(t *testing.T, name string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := s.admin.Watch(ctx, &v1alpha1.DistLockList{}, client.InNamespace(s.namespace), client.MatchingFields{"metadata.name": name})
 	fixture.Must(t, err)

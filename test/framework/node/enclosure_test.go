@@ -85,7 +85,7 @@ func TestEnclosure_CleansUp(t *testing.T) {
 // An abandoned enclosure leaves nothing behind.
 func TestEnclosure_CleansUpWhenAbandoned(t *testing.T) {
 	needRoot(t)
-	t.Setenv(enclosing, "1") // with this, it would go on for ever
+	t.Setenv(enclosing, "1") // with this, it would never end
 	folder, err := temporary.New("distlock-test-")
 	fixture.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())

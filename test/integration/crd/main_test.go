@@ -80,8 +80,8 @@ var bounds = map[error]string{
 	protocol.ErrTokenOutOfRange: "9223372036854774785: fencingToken in body should be less than or equal to 9223372036854774784",
 }
 
-// refusal returns the API server's message for a write that breaks a rule.
-func refusal(rule error) string {
+// rejection returns the API server's message for a write that breaks a rule.
+func rejection(rule error) string {
 	if bound, ok := bounds[rule]; ok {
 		return bound
 	}

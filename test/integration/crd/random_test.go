@@ -43,7 +43,7 @@ func TestTransitions_RandomWrites(t *testing.T) {
 			}
 			next := operate(t, state)
 			other := *next.Status.DeepCopy()
-			what := spoil(t, &other, state.Status)
+			what := corrupt(t, &other, state.Status)
 			spoilt++
 			if agree(ctx, t, what, l, other) != nil {
 				refused++
@@ -60,8 +60,7 @@ func TestTransitions_RandomWrites(t *testing.T) {
 	}
 }
 
-// agree tries a write without storing it. It returns what both sets of rules say, which
-// must be the same.
+// agree checks a write as a dry run against both the schema and protocol.Validate, which must agree.
 func agree(ctx context.Context, t *rapid.T, what string, l *v1alpha1.DistLock, st v1alpha1.DistLockStatus) error {
 	dry := l.DeepCopy()
 	rules, err := write(ctx, dry, st, client.DryRunAll)
@@ -143,10 +142,10 @@ func drawObserved(t *rapid.T, s protocol.State) protocol.Observed {
 	return o
 }
 
-// spoil changes a write, and returns a text that says how.
-func spoil(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLockStatus) string {
+// corrupt modifies a write, and describes the change.
+func corrupt(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLockStatus) string {
 	if len(st.Holders) == 0 || rapid.IntRange(0, 2).Draw(t, "spoil the lock") == 0 {
-		return spoilLock(t, st, before)
+		return corruptLock(t, st, before)
 	}
 	i := rapid.IntRange(0, len(st.Holders)-1).Draw(t, "hold")
 	h := &st.Holders[i]
@@ -183,7 +182,7 @@ func spoil(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLockStat
 	return "a Shared hold more with the same token"
 }
 
-func spoilLock(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLockStatus) string {
+func corruptLock(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLockStatus) string {
 	grant := func(token int64) {
 		st.FencingToken = max(st.FencingToken, token)
 		if token > 0 {

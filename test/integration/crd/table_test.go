@@ -132,24 +132,24 @@ var remembering = []transition{
 
 // A Shared hold has a slot for each of its permits.
 var slotted = []transition{
-	{name: "a slot each", slots: colours, write: having(status(7, s("a", 7), s("b", 7)), "a", "b")},
-	{name: "a slot for each permit", slots: colours, write: having(status(7, s("a", 7, permits(2))), "a", "a")},
-	{name: "an Exclusive hold has all", slots: colours, write: having(status(7, x("a", 7)), "a", "a")},
-	{name: "a slot is free again", slots: colours, history: history{having(status(7, s("a", 7)), "a")}, write: having(status(7))},
+	{name: "a slot each", slots: slotNames, write: having(status(7, s("a", 7), s("b", 7)), "a", "b")},
+	{name: "a slot for each permit", slots: slotNames, write: having(status(7, s("a", 7, permits(2))), "a", "a")},
+	{name: "an Exclusive hold has all", slots: slotNames, write: having(status(7, x("a", 7)), "a", "a")},
+	{name: "a slot is free again", slots: slotNames, history: history{having(status(7, s("a", 7)), "a")}, write: having(status(7))},
 
-	{name: "an old program takes a slot", slots: colours, write: status(7, x("a", 7)), want: protocol.ErrOldWriter},
-	{name: "a hold without a slot", slots: colours, write: having(status(7, s("a", 7), s("b", 7)), "a"), want: protocol.ErrSlots},
-	{name: "a hold loses its slot", slots: colours, history: history{having(status(7, s("a", 7)), "a")}, write: having(status(7, s("a", 7))), want: protocol.ErrSlots},
-	{name: "a slot outlasts its hold", slots: colours, history: history{having(status(7, s("a", 7), s("b", 7)), "a", "b")}, write: having(status(7, s("b", 7)), "a", "b"), want: protocol.ErrSlots},
+	{name: "an old program takes a slot", slots: slotNames, write: status(7, x("a", 7)), want: protocol.ErrOldWriter},
+	{name: "a hold without a slot", slots: slotNames, write: having(status(7, s("a", 7), s("b", 7)), "a"), want: protocol.ErrSlots},
+	{name: "a hold loses its slot", slots: slotNames, history: history{having(status(7, s("a", 7)), "a")}, write: having(status(7, s("a", 7))), want: protocol.ErrSlots},
+	{name: "a slot outlasts its hold", slots: slotNames, history: history{having(status(7, s("a", 7), s("b", 7)), "a", "b")}, write: having(status(7, s("b", 7)), "a", "b"), want: protocol.ErrSlots},
 }
 
-var colours = []string{"red", "blue"}
+var slotNames = []string{"red", "blue"}
 
 // having returns a status in which these owners have the first slots.
 func having(st v1alpha1.DistLockStatus, owners ...string) v1alpha1.DistLockStatus {
 	st.Rules = v1alpha1.StatusRules
 	for i, owner := range owners {
-		st.Slots = append(st.Slots, v1alpha1.HeldSlot{Name: colours[i], Owner: owner})
+		st.Slots = append(st.Slots, v1alpha1.HeldSlot{Name: slotNames[i], Owner: owner})
 	}
 	return st
 }
@@ -178,7 +178,7 @@ var revocation = []transition{
 	{name: "a revoked hold is renewed among others", history: history{status(7, s("a", 7), s("b", 7, revoked), s("c", 7))}, write: status(7, s("c", 7), s("b", 7, revoked, renewed(1)), s("a", 7)), want: protocol.ErrRevokedRenewed},
 }
 
-// limits has writes that the bounds in the schema refuse.
+// limits lists writes that exceed the schema's bounds.
 var limits = []transition{
 	{name: "the last token", write: status(v1alpha1.MaxToken, x("a", v1alpha1.MaxToken))},
 	{name: "256 holds are granted", write: status(7, many(0, 256, 7)...)},

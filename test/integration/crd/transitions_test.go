@@ -61,7 +61,7 @@ func TestTransitions_APIServer(t *testing.T) {
 			}
 			var want []string
 			if c.want != nil {
-				want = []string{refusal(c.want)}
+				want = []string{rejection(c.want)}
 			}
 			if rules, err := write(t.Context(), l, c.write); err != nil || !slices.Equal(rules, want) {
 				t.Errorf("error %v, it breaks %q; want %q", err, rules, want)
@@ -72,15 +72,15 @@ func TestTransitions_APIServer(t *testing.T) {
 
 // The table has a violation of every rule.
 func TestTransitions_TableCoversEveryRule(t *testing.T) {
-	for _, law := range laws {
+	for _, law := range validationRules {
 		if !slices.ContainsFunc(table, func(c transition) bool { return errors.Is(c.want, law) }) {
 			t.Errorf("no transition breaks: %v", law)
 		}
 	}
 }
 
-// laws has all errors that protocol.Validate returns.
-var laws = []error{
+// validationRules has all errors that protocol.Validate returns.
+var validationRules = []error{
 	protocol.ErrTokenDecreased, protocol.ErrTokenOutOfRange, protocol.ErrStaleToken, protocol.ErrNotExclusive,
 	protocol.ErrOverCapacity, protocol.ErrTooManyHolders, protocol.ErrHoldChanged, protocol.ErrRevokedRenewed,
 	protocol.ErrOldWriter, protocol.ErrSlots,
@@ -94,7 +94,7 @@ func TestTransitions_SchemaHasNoOtherRules(t *testing.T) {
 	fixture.Must(t, yaml.UnmarshalStrict(raw, &crd))
 	got := rulesOf(*crd.Spec.Versions[0].Schema.OpenAPIV3Schema)
 	var want []string
-	for _, law := range laws {
+	for _, law := range validationRules {
 		if bounds[law] == "" {
 			want = append(want, law.Error())
 		}
@@ -123,7 +123,7 @@ func rulesOf(schema apiextensionsv1.JSONSchemaProps) (messages []string) {
 	return messages
 }
 
-// Otherwise those who hold it would have no slot, or too many would hold it.
+// Otherwise a holder would have no slot, or the lock would be over capacity.
 func TestTransitions_HeldLockKeepsSlots(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
 	fixture.Must(t, err)

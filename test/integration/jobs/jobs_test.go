@@ -222,7 +222,7 @@ func untilJob(t *testing.T, ns, name string, wanted func(*batchv1.Job) bool) *ba
 	return until(t, ns, &batchv1.JobList{}, func(j *batchv1.Job) bool { return j.Name == name && wanted(j) })
 }
 
-// until watches the objects of a kind in a namespace until one is as wanted.
+// until watches the objects of a kind until one matches.
 func until[T client.Object](t *testing.T, ns string, list client.ObjectList, wanted func(T) bool) T {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -273,10 +273,10 @@ func TestKeepJobs_RunOfASplitCronJobIsWrittenBack(t *testing.T) {
 	job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	job.Namespace, job.Name = cron.Namespace, "run"
 	fixture.Must(t, author.Create(t.Context(), job))
-	again := job.DeepCopy()
-	again.ResourceVersion, again.Annotations, again.Spec.Template.Annotations = "", cron.Spec.JobTemplate.Annotations, cron.Spec.JobTemplate.Spec.Template.Annotations
-	fixture.Must(t, author.Update(t.Context(), again))
-	if !maps.Equal(again.Annotations, job.Annotations) || !maps.Equal(again.Spec.Template.Annotations, job.Spec.Template.Annotations) {
-		t.Errorf("got %v and %v, want %v and %v", again.Annotations, again.Spec.Template.Annotations, job.Annotations, job.Spec.Template.Annotations)
+	expectIdempotentApply := job.DeepCopy()
+	expectIdempotentApply.ResourceVersion, expectIdempotentApply.Annotations, expectIdempotentApply.Spec.Template.Annotations = "", cron.Spec.JobTemplate.Annotations, cron.Spec.JobTemplate.Spec.Template.Annotations
+	fixture.Must(t, author.Update(t.Context(), expectIdempotentApply))
+	if !maps.Equal(expectIdempotentApply.Annotations, job.Annotations) || !maps.Equal(expectIdempotentApply.Spec.Template.Annotations, job.Spec.Template.Annotations) {
+		t.Errorf("got %v and %v, want %v and %v", expectIdempotentApply.Annotations, expectIdempotentApply.Spec.Template.Annotations, job.Annotations, job.Spec.Template.Annotations)
 	}
 }

@@ -92,9 +92,9 @@ func TestGateJobs_ExportedJob(t *testing.T) {
 	first := newJob(newNamespace(t), locked, mode("Shared"), permits("2"), initContainer(),
 		variables(corev1.EnvVar{Name: "A", Value: "$(DISTLOCK_NAME)"}))
 	fixture.Must(t, author.Create(t.Context(), first))
-	again := exported(first)
-	fixture.Must(t, author.Create(t.Context(), again, client.DryRunAll))
-	if got, want := exported(again), exported(first); !equality.Semantic.DeepEqual(got, want) {
+	expectIdempotentApply := exported(first)
+	fixture.Must(t, author.Create(t.Context(), expectIdempotentApply, client.DryRunAll))
+	if got, want := exported(expectIdempotentApply), exported(first); !equality.Semantic.DeepEqual(got, want) {
 		t.Errorf("created again as\n%+v\nwas\n%+v", got, want)
 	}
 }

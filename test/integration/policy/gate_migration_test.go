@@ -36,7 +36,7 @@ func TestGate_MigrationWithoutGap(t *testing.T) {
 	wantSameJob(t, "by both", gatedJob(t), want)
 	ctx, stop := context.WithCancel(t.Context())
 	created := make(chan int)
-	go func() { created <- createAllTheTime(ctx, t) }()
+	go func() { created <- createContinuously(ctx, t) }()
 	defer func() {
 		stop()
 		t.Logf("%d Jobs were created", <-created)
@@ -58,7 +58,7 @@ func TestGate_MigrationWithoutGap(t *testing.T) {
 	wantSameJob(t, "by the policies again", gatedJob(t), want)
 }
 
-// untilRenewed waits until the webhook's certificates have been renewed so many times.
+// untilRenewed waits until the webhook's certificates have been renewed n times.
 func untilRenewed(t *testing.T, times int) {
 	t.Helper()
 	configurations := &admissionregistrationv1.MutatingWebhookConfigurationList{}
@@ -78,9 +78,9 @@ func untilRenewed(t *testing.T, times int) {
 	}))
 }
 
-// createAllTheTime creates Jobs until ctx ends, and returns how many. It checks that each
+// createContinuously creates Jobs until ctx ends, and returns how many. It checks that each
 // is gated.
-func createAllTheTime(ctx context.Context, t *testing.T) (n int) {
+func createContinuously(ctx context.Context, t *testing.T) (n int) {
 	for ; ctx.Err() == nil; n++ {
 		job := newJob("default", locked)
 		if err := author.Create(ctx, job, client.DryRunAll); err != nil && ctx.Err() == nil {

@@ -40,8 +40,8 @@ func startController(t *testing.T, namespace string) {
 	inprocess.StartController(t, account, namespace)
 }
 
-// asked acquires a lock in the background, and returns the result.
-func asked(t *testing.T, p *locks.Client, name string, options ...locks.Option) <-chan *locks.Hold {
+// acquireAsync acquires a lock in the background, and returns the result.
+func acquireAsync(t *testing.T, p *locks.Client, name string, options ...locks.Option) <-chan *locks.Hold {
 	t.Helper()
 	got := make(chan *locks.Hold, 1)
 	go func() {
@@ -84,7 +84,7 @@ func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6, Remember: 3}, nil, nil)
 	first, err := a.Acquire(t.Context(), l.Name, locks.Once("first"))
 	fixture.Must(t, err)
-	second := asked(t, b, l.Name)
+	second := acquireAsync(t, b, l.Name)
 	awaitQueue(t, l, 1)
 	renewed := l.Status.Holders[0].RenewTime
 	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
@@ -93,7 +93,7 @@ func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
 		}
 		return errors.New("not renewed yet")
 	}))
-	third := asked(t, a, l.Name)
+	third := acquireAsync(t, a, l.Name)
 	awaitQueue(t, l, 2)
 	fixture.Must(t, first.Complete(t.Context()))
 	releaseNext(t, second)
@@ -107,8 +107,8 @@ func TestGuardHolds_ApplicationsInPods_Slow(t *testing.T) {
 	fixture.Must(t, another.Release(t.Context()))
 }
 
-// refusals returns a channel that receives each denied write of a lock. Call it before program.
-func (c *caller) refusals() <-chan struct{} {
+// deniedWrites returns a channel that receives each denied write of a lock. Call it before program.
+func (c *caller) deniedWrites() <-chan struct{} {
 	refused := make(chan struct{}, 1)
 	c.config.Wrap(func(next http.RoundTripper) http.RoundTripper {
 		return roundTripper(func(r *http.Request) (*http.Response, error) {
@@ -134,7 +134,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 func TestGuardHolds_ControllerExpiresDeadHolders_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, dead := newCaller(t, ns, "me", holder), newCaller(t, ns, "dead", holder)
-	refused, p := me.refusals(), me.program(t)
+	refused, p := me.deniedWrites(), me.program(t)
 	r := dead.request(v1alpha1.Exclusive)
 	r.LeaseDurationSeconds = new(int32(3))
 	alone := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 3}, []v1alpha1.Waiter{r}, nil)
@@ -143,7 +143,7 @@ func TestGuardHolds_ControllerExpiresDeadHolders_Slow(t *testing.T) {
 	if _, err := p.TryAcquire(t.Context(), room.Name, locks.Permits(2)); !errors.Is(err, locks.ErrHeld) {
 		t.Errorf("a lock without room: %v", err)
 	}
-	waiting := asked(t, p, alone.Name)
+	waiting := acquireAsync(t, p, alone.Name)
 	<-refused // it has seen that the holder is dead
 	if _, err := p.TryAcquire(t.Context(), room.Name, locks.Permits(2)); !errors.Is(err, locks.ErrHeld) {
 		t.Errorf("a lock without room, whose holder is dead: %v", err)
@@ -161,9 +161,9 @@ func TestGuardHolds_ControllerExpiresDeadHolders_Slow(t *testing.T) {
 func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
-	refused, p := me.refusals(), me.program(t)
+	refused, p := me.deniedWrites(), me.program(t)
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 3}, []v1alpha1.Waiter{other.request(v1alpha1.Exclusive)}, nil)
-	waiting := asked(t, p, l.Name)
+	waiting := acquireAsync(t, p, l.Name)
 	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error {
 		var claims v1alpha1.LockClaimList
 		if err := admin.List(ctx, &claims, client.InNamespace(ns)); err != nil || len(claims.Items) == 1 {

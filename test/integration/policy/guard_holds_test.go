@@ -125,7 +125,7 @@ func stored(t *testing.T, namespace string, spec v1alpha1.DistLockSpec, holders,
 	return lock
 }
 
-// write is what somebody writes into the status of a lock.
+// write is one update of a lock's status.
 type write func(*v1alpha1.DistLock)
 
 // try has a caller write a lock's status, as a dry run.
@@ -333,7 +333,7 @@ func TestGuardClaims_PodManagesOnlyOwnClaims(t *testing.T) {
 	expect(t, newCaller(t, ns, "overseer", holder, overseeing).Create(t.Context(), newClaim(ns, "other", new(int32(15)))), "")
 }
 
-// Outside of a pod, nobody has a hold of their own.
+// Outside a pod, no caller owns a hold.
 func TestGuardHolds_OutsidePodUsesClaim(t *testing.T) {
 	ns := guardedNamespace(t)
 	person := newCaller(t, ns, "", holder)

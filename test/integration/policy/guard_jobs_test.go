@@ -15,11 +15,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// byHand is the field manager of kubectl patch. Changes by other managers are reverted instead of rejected: see
+// asKubectlPatch is the field manager of kubectl patch. Changes by other managers are reverted instead of rejected: see
 // reapply_test.go.
-const byHand = client.FieldOwner("kubectl-patch")
+const asKubectlPatch = client.FieldOwner("kubectl-patch")
 
-// change is a merge patch of a Job, or of its status subresource, by hand.
+// change is a manual merge patch of a Job or its status.
 type change struct {
 	name   string
 	status bool
@@ -34,10 +34,10 @@ func (c change) try(t *testing.T, as client.Client, o client.Object) {
 		fresh := o.DeepCopyObject().(client.Object)
 		fresh.SetResourceVersion("")
 		if c.status {
-			expect(t, as.Status().Patch(t.Context(), fresh, patch, client.DryRunAll, byHand), c.want)
+			expect(t, as.Status().Patch(t.Context(), fresh, patch, client.DryRunAll, asKubectlPatch), c.want)
 			return
 		}
-		expect(t, as.Patch(t.Context(), fresh, patch, client.DryRunAll, byHand), c.want)
+		expect(t, as.Patch(t.Context(), fresh, patch, client.DryRunAll, asKubectlPatch), c.want)
 	})
 }
 
@@ -128,7 +128,7 @@ func TestGuardJobs_TwoStepResume(t *testing.T) {
 		{`{"metadata": {"labels": {"distlock.dev/gated": null}}}`, fixed},
 		{`{"spec": {"suspend": false}}`, suspendIsOur},
 	} {
-		expect(t, author.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(step.patch)), byHand), step.want)
+		expect(t, author.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(step.patch)), asKubectlPatch), step.want)
 	}
 	fixture.Must(t, author.Get(t.Context(), client.ObjectKeyFromObject(job), job))
 	if missing := gateMissing(job); missing != nil {

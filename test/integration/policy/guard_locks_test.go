@@ -44,9 +44,9 @@ func TestGuardLocks_ForceReplace(t *testing.T) {
 	fixture.Must(t, os.WriteFile(manifest, []byte("---\n{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: "+lock.Name+"}}"), 0o600))
 	_, err := controlPlane.Kubectl(t.Context(), "replace", "--force", "--namespace", lock.Namespace, "-f", manifest)
 	expect(t, err, heldBy+"job/nightly/1")
-	again := newLock(lock.Namespace, lock.Name)
-	if err := admin.Get(t.Context(), client.ObjectKeyFromObject(lock), again); err != nil || again.UID != lock.UID || len(again.Status.Holders) != 1 {
-		t.Errorf("the lock is %+v, %v", again, err)
+	expectIdempotentApply := newLock(lock.Namespace, lock.Name)
+	if err := admin.Get(t.Context(), client.ObjectKeyFromObject(lock), expectIdempotentApply); err != nil || expectIdempotentApply.UID != lock.UID || len(expectIdempotentApply.Status.Holders) != 1 {
+		t.Errorf("the lock is %+v, %v", expectIdempotentApply, err)
 	}
 }
 

@@ -29,8 +29,8 @@ import (
 
 const (
 	authorUser = "ada"
-	// patience limits every wait.
-	patience = time.Minute
+	// waitTimeout limits every wait.
+	waitTimeout = time.Minute
 )
 
 var (
@@ -110,7 +110,7 @@ func grantEverything(ctx context.Context, users ...string) error {
 // error.
 func eventually(ctx context.Context, done func(context.Context) error) error {
 	var last error
-	err := wait.PollUntilContextTimeout(ctx, 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		last = done(ctx)
 		return last == nil, nil
 	})

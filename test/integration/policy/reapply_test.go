@@ -35,8 +35,7 @@ const (
   containers: [{name: main, image: example.com/main%s}]}}}}`
 )
 
-// ways has the ways in which people apply a file. Helm and Argo CD use the first, and Flux
-// the last.
+// ways lists the ways to apply a file. Helm and Argo CD use the first, and Flux the last.
 var ways = [][]string{
 	{"apply"},
 	{"apply", "--server-side"},
@@ -55,15 +54,15 @@ func TestReapply_EveryMethodAndPhase_Slow(t *testing.T) {
 				a.kubectl(t, first...)
 				job := a.job(t)
 				awaitJob(t, job, "waits", func() bool { return isTrue(job, batchv1.JobSuspended) })
-				a.again(t, "waits", true)
+				a.expectIdempotentApply(t, "waits", true)
 				resume(t, job)
 				awaitJob(t, job, "has a pod that is ready", func() bool { return ptr.Deref(job.Status.Ready, 0) == 1 })
-				a.again(t, "runs", false)
+				a.expectIdempotentApply(t, "runs", false)
 				patchAs(t, controller, job, `{"spec": {"suspend": true}, "metadata": {"annotations": {"distlock.dev/queued-at": "2026-01-01T00:00:00.000000Z"}}}`)
 				awaitJob(t, job, "is suspended, without a pod", func() bool {
 					return isTrue(job, batchv1.JobSuspended) && ptr.Deref(job.Status.Ready, 0)+ptr.Deref(job.Status.Terminating, 0) == 0
 				})
-				a.again(t, "was revoked", true)
+				a.expectIdempotentApply(t, "was revoked", true)
 			})
 		}
 	}
@@ -80,7 +79,7 @@ func TestReapply_FinishedJob(t *testing.T) {
 			job := a.job(t)
 			resume(t, job)
 			awaitJob(t, job, "is complete", func() bool { return isTrue(job, batchv1.JobComplete) })
-			a.again(t, "has ended", false)
+			a.expectIdempotentApply(t, "has ended", false)
 		})
 	}
 }
@@ -121,9 +120,9 @@ func (a applier) job(t *testing.T) *batchv1.Job {
 	return job
 }
 
-// again applies the file twice in every way, and checks that nothing changes. The Job controller must be idle, or
+// expectIdempotentApply applies the file twice in every way, and checks that nothing changes. The Job controller must be idle, or
 // kubectl diff would show its writes.
-func (a applier) again(t *testing.T, phase string, suspended bool) {
+func (a applier) expectIdempotentApply(t *testing.T, phase string, suspended bool) {
 	t.Helper()
 	before := a.job(t)
 	for _, way := range append(ways, ways...) {
@@ -161,7 +160,7 @@ func TestWarnJobs_ResumeAttempt(t *testing.T) {
 	if !*job.Spec.Suspend {
 		t.Error("an update has started it")
 	}
-	if err := somebody.Patch(t.Context(), job, start, byHand); err == nil {
+	if err := somebody.Patch(t.Context(), job, start, asKubectlPatch); err == nil {
 		t.Error("started by hand")
 	} else {
 		expect(t, err, suspendIsOur)

@@ -160,7 +160,7 @@ func (u *tenant) refresh(o client.Object) {
 	fixture.Must(u.t, u.Get(u.t.Context(), client.ObjectKeyFromObject(o), o))
 }
 
-// await rereads an object until it is as wanted.
+// await polls an object until it matches.
 func (u *tenant) await(o client.Object, what string, done func() bool) {
 	u.t.Helper()
 	eventually(u.t, o.GetName()+" "+what, func() bool { u.refresh(o); return done() })

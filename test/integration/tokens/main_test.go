@@ -68,7 +68,7 @@ func newProgram(t *testing.T, ns string) *lock.Client {
 	return c
 }
 
-// until watches the objects of a kind in a namespace until one is as wanted.
+// until watches the objects of a kind until one matches.
 func until[T client.Object](t *testing.T, ns string, list client.ObjectList, what string, wanted func(T) bool) T {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -51,10 +51,10 @@ func init() {
 	}
 }
 
-// stage has everything that takes part in a run.
-type stage struct {
+// testbed has everything that takes part in a run.
+type testbed struct {
 	*env.Env
-	ground
+	infrastructure
 
 	tree      string // top of the source
 	disk      string // the disk of the first etcd, if it is a small one; else empty
@@ -77,14 +77,14 @@ type stage struct {
 	longestWrite time.Duration // the longest write since then
 }
 
-// ground has what several runs can share.
-type ground struct {
-	programs  string // the folder with the controller and the worker
+// infrastructure has what several runs can share.
+type infrastructure struct {
+	programs  string // the directory of the controller and the worker
 	registers string // the data source of the database
 }
 
 // prepare builds the programs with patches, and starts a database.
-func prepare(t *testing.T, name string, patches []patch) ground {
+func prepare(t *testing.T, name string, patches []patch) infrastructure {
 	t.Helper()
 	dir := filepath.Join(cmp.Or(*built, t.TempDir()), name)
 	fixture.Must(t, os.MkdirAll(dir, 0o700))
@@ -100,14 +100,14 @@ func prepare(t *testing.T, name string, patches []patch) ground {
 		}
 	}
 	_, registers := database.StartPostgreSQL(t)
-	return ground{dir, registers}
+	return infrastructure{dir, registers}
 }
 
-// newStage starts everything except the replicas and the workers.
-func newStage(t *testing.T, sc scenario) *stage {
+// newTestbed starts everything except the replicas and the workers.
+func newTestbed(t *testing.T, sc scenario) *testbed {
 	t.Helper()
-	s := &stage{
-		ground: sc.ground, tree: env.Root(t), seed: sc.seed, histories: t.ArtifactDir(), namespace: "shared",
+	s := &testbed{
+		infrastructure: sc.infrastructure, tree: env.Root(t), seed: sc.seed, histories: t.ArtifactDir(), namespace: "shared",
 	}
 	fixture.Must(t, s.createTables(t.Context()))
 	s.startControlPlane(t)
@@ -120,7 +120,7 @@ func newStage(t *testing.T, sc scenario) *stage {
 	return s
 }
 
-func (s *stage) createTables(ctx context.Context) error {
+func (s *testbed) createTables(ctx context.Context) error {
 	db, err := sql.Open("pgx", s.registers)
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (s *stage) createTables(ctx context.Context) error {
 }
 
 // createObjects creates the namespace, its locks, and the workers' account.
-func (s *stage) createObjects(ctx context.Context) error {
+func (s *testbed) createObjects(ctx context.Context) error {
 	meta := metav1.ObjectMeta{Namespace: s.namespace, Name: "worker"}
 	objects := []client.Object{
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}},
@@ -168,7 +168,7 @@ func (s *stage) createObjects(ctx context.Context) error {
 	return nil
 }
 
-func (s *stage) addReplicas(ctx context.Context) error {
+func (s *testbed) addReplicas(ctx context.Context) error {
 	direct, err := s.ServiceAccountKubeconfig(ctx, v1alpha1.ControllerNamespace, v1alpha1.ControllerServiceAccount)
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func (s *stage) addReplicas(ctx context.Context) error {
 	return nil
 }
 
-func (s *stage) addWorkers(ctx context.Context) error {
+func (s *testbed) addWorkers(ctx context.Context) error {
 	direct, err := s.ServiceAccountKubeconfig(ctx, s.namespace, "worker")
 	if err != nil {
 		return err
@@ -227,19 +227,19 @@ func (s *stage) addWorkers(ctx context.Context) error {
 }
 
 // kubeconfig writes a kubeconfig for the next API server's link, round-robin.
-func (s *stage) kubeconfig(direct, copied string, i int) error {
+func (s *testbed) kubeconfig(direct, copied string, i int) error {
 	i %= len(s.links)
 	return s.proxies[i].Kubeconfig(direct, copied, s.links[i].Listen)
 }
 
 // worker returns the command of a worker.
-func (s *stage) worker(name, locks string) []string {
+func (s *testbed) worker(name, locks string) []string {
 	return []string{
 		filepath.Join(s.programs, "worker"), "-name=" + name, "-namespace=" + s.namespace, "-locks=" + locks,
 		"-history=" + s.histories, "-registers=" + s.registers, fmt.Sprint("-seed=", s.seed),
 	}
 }
 
-func (s *stage) environment(program, kubeconfig string) []string {
+func (s *testbed) environment(program, kubeconfig string) []string {
 	return append(os.Environ(), "KUBECONFIG="+kubeconfig, "WALL_CLOCK="+s.clockOf(program))
 }

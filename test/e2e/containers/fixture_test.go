@@ -21,13 +21,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-// patience limits every wait, and covers three ticks of a CronJob.
-const patience = 5 * time.Minute
+// waitTimeout limits every wait, and covers three ticks of a CronJob.
+const waitTimeout = 5 * time.Minute
 
-// stage is a namespace, and a folder in which its containers work. Every stored version in
-// the namespace is checked against the rules (package invariants). Only containers on the same
-// node are certain to notice each other.
-type stage struct {
+// nodeFixture is a namespace, checked by package invariants, and a working directory for its containers. Overlaps are
+// detected only within a node.
+type nodeFixture struct {
 	*testing.T
 	ns    string
 	dir   string // on the nodes
@@ -35,25 +34,25 @@ type stage struct {
 	nodes []node // the nodes that some pods may use
 }
 
-// newStage creates a stage on the first node, where no test disturbs another. The test runs
+// newNodeFixture creates a fixture on the first node, where no test disturbs another. The test runs
 // in parallel with others.
-func newStage(t *testing.T) *stage {
+func newNodeFixture(t *testing.T) *nodeFixture {
 	t.Helper()
 	t.Parallel()
-	return stageOn(t, testSite.Nodes()[0])
+	return fixtureOn(t, testSite.Nodes()[0])
 }
 
-func stageOn(t *testing.T, nodes ...node) *stage {
+func fixtureOn(t *testing.T, nodes ...node) *nodeFixture {
 	t.Helper()
-	s := lawlessStage(t, nodes...)
+	s := uncheckedFixture(t, nodes...)
 	invariants.Enforce(t, c, s.ns)
 	return s
 }
 
-// lawlessStage creates a stage without these checks, for a test that removes the rules.
-func lawlessStage(t *testing.T, nodes ...node) *stage {
+// uncheckedFixture creates a fixture without these checks, for a test that removes the rules.
+func uncheckedFixture(t *testing.T, nodes ...node) *nodeFixture {
 	t.Helper()
-	s := &stage{T: t, on: nodes[0], nodes: nodes}
+	s := &nodeFixture{T: t, on: nodes[0], nodes: nodes}
 	t.Cleanup(s.clear)
 	s.ns = namespace(t)
 	s.dir = "/var/tmp/distlock-e2e/" + s.ns
@@ -62,12 +61,12 @@ func lawlessStage(t *testing.T, nodes ...node) *stage {
 
 // clear waits for the namespace's deletion, and removes the directory. It doesn't wait for processes that ignore
 // SIGTERM.
-func (s *stage) clear() {
+func (s *nodeFixture) clear() {
 	ctx := context.WithoutCancel(s.Context())
 	if s.ns == "" {
 		return
 	}
-	err := wait.PollUntilContextTimeout(ctx, 500*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, 500*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := c.Get(ctx, client.ObjectKey{Name: s.ns}, &corev1.Namespace{})
 		if err == nil {
 			err = s.everywhere(ctx, "kill -9 $(grep -lzx STAGE="+s.ns+" /proc/[0-9]*/environ | cut -d/ -f3) 2>/dev/null || true")
@@ -82,7 +81,7 @@ func (s *stage) clear() {
 	}
 }
 
-func (s *stage) everywhere(ctx context.Context, script string) error {
+func (s *nodeFixture) everywhere(ctx context.Context, script string) error {
 	for _, n := range s.nodes {
 		if _, err := n.Shell(ctx, script); err != nil {
 			return err
@@ -91,7 +90,7 @@ func (s *stage) everywhere(ctx context.Context, script string) error {
 	return nil
 }
 
-func (s *stage) must(err error) {
+func (s *nodeFixture) must(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)
@@ -99,7 +98,7 @@ func (s *stage) must(err error) {
 }
 
 // lock creates a lock. If several changes set the same field, the last one counts.
-func (s *stage) lock(name string, change ...func(*v1alpha1.DistLockSpec)) *v1alpha1.DistLock {
+func (s *nodeFixture) lock(name string, change ...func(*v1alpha1.DistLockSpec)) *v1alpha1.DistLock {
 	s.Helper()
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}}
 	for _, f := range change {
@@ -110,7 +109,7 @@ func (s *stage) lock(name string, change ...func(*v1alpha1.DistLockSpec)) *v1alp
 }
 
 // pod returns a pod that runs one command in the folder.
-func (s *stage) pod(command ...string) corev1.PodSpec {
+func (s *nodeFixture) pod(command ...string) corev1.PodSpec {
 	return corev1.PodSpec{
 		RestartPolicy:                 corev1.RestartPolicyNever,
 		TerminationGracePeriodSeconds: new(int64(60)),
@@ -130,7 +129,7 @@ func (s *stage) pod(command ...string) corev1.PodSpec {
 }
 
 // job creates a Job that names a lock. The flags are for its work.
-func (s *stage) job(name, lock string, flags []string, change ...func(*batchv1.JobSpec)) *batchv1.Job {
+func (s *nodeFixture) job(name, lock string, flags []string, change ...func(*batchv1.JobSpec)) *batchv1.Job {
 	s.Helper()
 	j := &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: lock}},
@@ -144,7 +143,7 @@ func (s *stage) job(name, lock string, flags []string, change ...func(*batchv1.J
 }
 
 // holder creates a pod that takes a lock by itself, with the service account holder.
-func (s *stage) holder(name, lock string, flags []string, change ...func(*corev1.PodSpec)) *corev1.Pod {
+func (s *nodeFixture) holder(name, lock string, flags []string, change ...func(*corev1.PodSpec)) *corev1.Pod {
 	s.Helper()
 	p := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name},
@@ -159,7 +158,7 @@ func (s *stage) holder(name, lock string, flags []string, change ...func(*corev1
 }
 
 // account creates the service account holder, which may take every lock in this namespace.
-func (s *stage) account() {
+func (s *nodeFixture) account() {
 	s.Helper()
 	s.must(c.Create(s.Context(), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "holder"}}))
 	s.must(c.Create(s.Context(), &rbacv1.RoleBinding{
@@ -170,7 +169,7 @@ func (s *stage) account() {
 }
 
 // revoke asks the only holder of a lock to stop, as an administrator does.
-func (s *stage) revoke(lock string) {
+func (s *nodeFixture) revoke(lock string) {
 	s.Helper()
 	l := &v1alpha1.DistLock{}
 	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: lock}, l))
@@ -178,15 +177,15 @@ func (s *stage) revoke(lock string) {
 	s.must(c.Status().Update(s.Context(), l))
 }
 
-// untilWaiting waits until so many wait for a lock.
-func (s *stage) untilWaiting(lock string, n int32) {
+// untilWaiting waits until a lock has n waiters.
+func (s *nodeFixture) untilWaiting(lock string, n int32) {
 	s.Helper()
 	untilObject(s, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: lock}}, &v1alpha1.DistLockList{},
 		fmt.Sprintf("waited for by %d", n), func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == n })
 }
 
 // whyKilled returns the reason that the kubelet gives for a killed container.
-func (s *stage) whyKilled(pod string) string {
+func (s *nodeFixture) whyKilled(pod string) string {
 	s.Helper()
 	p := &corev1.Pod{}
 	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: pod}, p))
@@ -197,10 +196,10 @@ func (s *stage) whyKilled(pod string) string {
 	return status.State.Terminated.Reason
 }
 
-// untilObject watches an object until it is as wanted, and returns it.
-func untilObject[T client.Object](s *stage, o T, list client.ObjectList, what string, wanted func(T) bool) T {
+// untilObject watches an object until it matches, and returns it.
+func untilObject[T client.Object](s *nodeFixture, o T, list client.ObjectList, what string, wanted func(T) bool) T {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	w, err := c.Watch(ctx, list, client.InNamespace(o.GetNamespace()), client.MatchingFields{"metadata.name": o.GetName()})
 	s.must(err)
