@@ -13,7 +13,7 @@ type comparison struct {
 	hot                          []hot
 }
 
-// cell formats a latency, followed by its ratio to the floor.
+// cell formats the median latency in milliseconds.
 func (f figure) cell() string { return fmt.Sprintf("%.1f", ms(f.Median)) }
 
 func cellOf(figures []figure, name string) string {

@@ -49,7 +49,7 @@ func TestTable_OneRowPerLock(t *testing.T) {
 	for _, row := range c.table("").rows {
 		rows = append(rows, strings.Join(row, ","))
 	}
-	want := "Redis,0.0 (2.00),3.0 (4.00),100 (0.50),, batched,,,,700,1.5"
+	want := "Redis,0.0,3.0,100,, batched,,,,700,1.5"
 	if got := strings.Join(rows, " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -182,7 +182,7 @@ func TestChart_ScopeMatchesKustomize(t *testing.T) {
 }
 
 func TestChart_AlertThresholds(t *testing.T) {
-	rendered, err := env.Helm(t, nil)(t.Context(), "template", "any", env.Chart(t), "--set=alerts.enabled=true,alerts.heldLongSeconds=2592000")
+	rendered, err := env.Helm(t, nil)(t.Context(), "template", "any", env.Chart(t), "--kube-version=1.36.1", "--set=alerts.enabled=true,alerts.heldLongSeconds=2592000")
 	fixture.Must(t, err)
 	for _, want := range []string{"held_since_timestamp_seconds > 2592000 unless", "waiting_since_timestamp_seconds > 21600 unless"} {
 		if !strings.Contains(rendered, want) {

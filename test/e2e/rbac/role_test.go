@@ -98,7 +98,11 @@ END
 	t.Log("a member cluster requests a lock")
 	run(apply(claim("member, annotations: {distlock.dev/for: Job/app/report}", "")) + "kubectl wait --for=condition=Granted lockclaim/member --timeout=1m")
 
-	t.Log("somebody asks for metrics")
+	t.Log("the installation gets a scope")
+	run(`kubectl patch validatingadmissionpolicybinding distlock-check-pods --type=merge \
+		-p '{"spec": {"matchResources": {"namespaceSelector": {"matchExpressions": [{"key": "excluded", "operator": "DoesNotExist"}]}}}}'`)
+
+	t.Log("a client requests the metrics")
 	scrape(t, e, ns, metrics)
 
 	granted := permissions(t, e)
