@@ -59,7 +59,9 @@ func TestJobRelease_LockAnnotationRemoved_Slow(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods["two-at-once"](&j.Spec) })
 	pods := runningPodsOf(t, a, 2)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
-	patchAsController(t, a, `{"metadata":{"annotations":{"distlock.dev/lock":null}}}`)
+	// The controller may change a request only together with the label, as it does to adopt a Job.
+	patchAsController(t, a, `{"metadata":{"annotations":{"distlock.dev/lock":null},"labels":{"distlock.dev/gated":"other"}}}`)
+	patchAsController(t, a, `{"metadata":{"labels":{"distlock.dev/gated":"true"}}}`)
 	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on while the pods were there: %+v", l.Status)
 	}
