@@ -40,7 +40,7 @@ func TestWebhook_StaysReady(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "job", Annotations: map[string]string{v1alpha1.LockAnnotation: "ledger"}},
 		Spec:       jobSpec("true"),
 	}
-	if err := e.Client().Create(t.Context(), excluded, client.DryRunAll); err == nil || !strings.Contains(err.Error(), "covers this namespace") {
+	if err := e.Client().Create(t.Context(), excluded, client.DryRunAll); err == nil || !strings.Contains(err.Error(), "scope of DistLock") {
 		t.Errorf("a Job in an excluded namespace: %v", err)
 	}
 

@@ -33,13 +33,15 @@ func TestRollback_EveryFeature(t *testing.T) {
 	for name, spec := range specs {
 		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: annotations{v1alpha1.AlertAfterAnnotation: "never"}}, Spec: spec})
 	}
+	stop := s.startController(t, "released", s.manager, hubs)
 	old := s.createJobs(t, "old")
+	s.awaitStart(t, old, nil)
 	waitingSinceBefore := s.createJobs(t, "mixed")
+	stop()
 	shipped := s.policies(t)
 
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
-	stop := s.startController(t, "new", env.BuildController(t), hubs)
-	s.awaitStart(t, old, nil)
+	stop = s.startController(t, "new", env.BuildController(t), hubs)
 	shell := s.documentedShell(t)
 	crons := s.useNewFeatures(t, shell)
 	blocker := s.job("blocker")
