@@ -81,7 +81,8 @@ func TestJobRelease_SecondPodInFlight_Slow(t *testing.T) {
 			}
 			await(t, reached, "the second pod of a")
 			if c.deleted {
-				if stops["deleted"](t, a); c.workQueue {
+				stops["deleted"](t, a)
+				if c.workQueue {
 					setPhase(t, pod, corev1.PodFailed)
 				}
 				await(t, time.After(podCreationDelay), "the end of the short wait")

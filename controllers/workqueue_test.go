@@ -12,11 +12,12 @@ import (
 
 	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
 // The locks of one namespace can occupy only some workers, even if they become due together.
 func TestLockQueue_SlowNamespace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Run(t, func(t *testing.T) {
 		q := newLockQueue("", workqueue.DefaultTypedItemBasedRateLimiter[reconcile.Request](), func() bool { return true },
 			func(lock types.NamespacedName) fair.Class { return fair.Class{Namespace: lock.Namespace} })
 		defer q.ShutDown()
@@ -24,8 +25,9 @@ func TestLockQueue_SlowNamespace(t *testing.T) {
 		for range reconciler.Workers {
 			go func() {
 				for lock, stopped := q.Get(); !stopped; lock, stopped = q.Get() {
-					if served <- lock.Namespace; lock.Namespace == "slow" {
-						time.Sleep(time.Minute)
+					served <- lock.Namespace
+					if lock.Namespace == "slow" {
+						<-time.After(time.Minute)
 					}
 					q.Done(lock)
 				}
@@ -36,12 +38,12 @@ func TestLockQueue_SlowNamespace(t *testing.T) {
 			q.AddAfter(reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "slow", Name: fmt.Sprint(i)}}, time.Second)
 		}
 		q.AddAfter(reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "other"}}, 2*time.Second)
-		time.Sleep(3 * time.Second)
+		<-time.After(3 * time.Second)
 		synctest.Wait()
 		if len(served) != reconciler.WorkersPerNamespace+1 {
 			t.Errorf("%d locks were served, want the limit and the other namespace's", len(served))
 		}
-		time.Sleep(5 * time.Minute)
+		<-time.After(5 * time.Minute)
 		synctest.Wait()
 		if len(served) != backlog+1 {
 			t.Errorf("%d of %d locks were served in five rounds", len(served), backlog+1)

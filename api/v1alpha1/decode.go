@@ -105,7 +105,7 @@ func nearest(value any, t reflect.Type) any {
 	return value
 }
 
-var timeParts = regexp.MustCompile(`^(.{10}T.{8})(?:.([0-9]+))?(Z|[+-]..:..)`)
+var timeParts = regexp.MustCompile(`^(.{10}T.{8})(?:.(\d+))?(Z|[+-]..:..)`)
 
 // nearestTime ignores an impossible time zone. It returns the Unix epoch for text that is not a time.
 func nearestTime(text string) time.Time {

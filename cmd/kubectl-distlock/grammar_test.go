@@ -51,17 +51,17 @@ var spellings = []spelling{
 // Every interface accepts the same spellings of a value.
 func TestGrammar_SameSpellingsEverywhere(t *testing.T) {
 	t.Parallel()
-	cli, served := testEnv.Namespace(t), testEnv.Namespace(t)
-	for _, ns := range []string{cli, served} {
+	direct, served := testEnv.Namespace(t), testEnv.Namespace(t)
+	for _, ns := range []string{direct, served} {
 		lockIn(t, ns, "a", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
 		lockIn(t, ns, "b")
 	}
 	a := startAgent(t, served)
 	for _, s := range spellings {
 		t.Run(s.key+"="+s.typed, func(t *testing.T) {
-			s.checkAnnotation(t, cli)
-			s.checkClaim(t, cli)
-			s.checkCLI(t, cli)
+			s.checkAnnotation(t, direct)
+			s.checkClaim(t, direct)
+			s.checkCLI(t, direct)
 			s.checkAgent(t, a)
 		})
 	}

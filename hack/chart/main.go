@@ -123,7 +123,7 @@ func template(document string) string {
 $0
     {{- end }}`)
 	case "ValidatingAdmissionPolicyBinding", "MutatingAdmissionPolicyBinding":
-		if slices.Contains(policy.Scoped, regexp.MustCompile(`(?m)^  policyName: (.*)$`).FindStringSubmatch(t)[1]) {
+		if slices.Contains(policy.Scoped, regexp.MustCompile(`(?m)^ {2}policyName: (.*)$`).FindStringSubmatch(t)[1]) {
 			t += "  {{- with .Values.namespaceSelector }}\n  matchResources: {namespaceSelector: {{ toJson . }}}\n  {{- end }}\n"
 		}
 	case "MutatingWebhookConfiguration":

@@ -150,7 +150,8 @@ func (x *Index) remove(key types.NamespacedName) {
 
 func (x *Index) markBusy(key types.NamespacedName) {
 	if idle := x.idle[key.Namespace]; x.keys[key] != nil {
-		if idle.Remove(x.keys[key]); idle.Len() == 0 {
+		idle.Remove(x.keys[key])
+		if idle.Len() == 0 {
 			delete(x.idle, key.Namespace)
 		}
 	}

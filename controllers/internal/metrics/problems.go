@@ -50,7 +50,8 @@ func (m *Collector) setProblem(lock types.NamespacedName, reason Problem, value 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := problem{lock.Name, reason}
-	if delete(m.problems[lock.Namespace], key); len(m.problems[lock.Namespace]) == 0 {
+	delete(m.problems[lock.Namespace], key)
+	if len(m.problems[lock.Namespace]) == 0 {
 		delete(m.problems, lock.Namespace)
 	}
 	if value == 0 || len(m.problems[lock.Namespace]) >= maxProblems {

@@ -74,6 +74,8 @@ func Strip(o any) { (&stripper{}).strip(o) }
 // Trim is like Strip, but cuts nothing that the controller reads or writes back.
 func Trim(o any) { (&stripper{keepValues: true}).strip(o) }
 
+type stripper struct{ keepValues, truncated bool }
+
 func (s *stripper) strip(o any) {
 	switch o := o.(type) {
 	case *batchv1.Job:
@@ -89,8 +91,6 @@ func (s *stripper) strip(o any) {
 
 // IsTruncated reports whether a cached Job or claim must be read from the API server before it is used.
 func IsTruncated(o metav1.Object) bool { return o.GetLabels()[truncatedLabel] != "" }
-
-type stripper struct{ keepValues, truncated bool }
 
 func (s *stripper) job(job *batchv1.Job) {
 	job.Spec = batchv1.JobSpec{

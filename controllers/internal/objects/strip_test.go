@@ -54,7 +54,8 @@ func TestStrip_SizeLimit(t *testing.T) {
 				t.Errorf("%T has %d bytes in the cache, error %v", o, len(text), err)
 			}
 			again := o.DeepCopyObject()
-			if objects.Strip(again); !reflect.DeepEqual(again, o) {
+			objects.Strip(again)
+			if !reflect.DeepEqual(again, o) {
 				t.Errorf("%T changes if it is stripped twice", o)
 			}
 		}
@@ -64,7 +65,8 @@ func TestStrip_SizeLimit(t *testing.T) {
 func TestIsTruncated_Job(t *testing.T) {
 	for key, want := range map[string]bool{"example.com/note": false, v1alpha1.SupersedeRunningAnnotation: true} {
 		job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{key: strings.Repeat(" ", 1000) + "true"}}}
-		if objects.Strip(job); objects.IsTruncated(job) != want {
+		objects.Strip(job)
+		if objects.IsTruncated(job) != want {
 			t.Errorf("with a long %s, truncated is %t", key, !want)
 		}
 	}

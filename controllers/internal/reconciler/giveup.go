@@ -40,12 +40,12 @@ func (r *Reconciler) addTimedOut(ctx context.Context, l *load) error {
 		if r.shouldDefer(l, entry) {
 			continue
 		}
-		request, err := r.requestOf(ctx, l, entry)
+		req, err := r.requestOf(ctx, l, entry)
 		if err != nil {
 			return err
 		}
-		if request != nil {
-			request.TimedOut = l.State.MayTimeOut(*request)
+		if req != nil {
+			req.TimedOut = l.State.MayTimeOut(*req)
 		}
 	}
 	return nil

@@ -191,19 +191,19 @@ func (r *Reconciler) requestOfJob(ctx context.Context, l *load, entry queue.Entr
 // annotatedRequest returns the request in a Job's annotations, and records whether it is invalid. An invalid request
 // still blocks the lock while the Job may have pods.
 func (r *Reconciler) annotatedRequest(l *load, job *batchv1.Job, running bool) *protocol.Request {
-	request := objects.Job{Job: job}.Request(l.Lock.Spec)
-	request.Running = running
-	err := request.Invalid
-	if why := l.checkEligible(request); errors.Is(why, protocol.ErrNoRemember) {
+	req := objects.Job{Job: job}.Request(l.Lock.Spec)
+	req.Running = running
+	err := req.Invalid
+	if why := l.checkEligible(req); errors.Is(why, protocol.ErrNoRemember) {
 		err = fmt.Errorf("annotation %s: %w", v1alpha1.OnceAnnotation, why)
 	}
 	if err != nil {
 		l.BadRequests = append(l.BadRequests, report.BadRequest{Job: job, Err: err})
 	}
 	if err != nil && running {
-		return r.blockingRequest(l, request.Owner, request.Ref)
+		return r.blockingRequest(l, req.Owner, req.Ref)
 	}
-	return &request
+	return &req
 }
 
 // applyToJob resumes the Job of a hold or, if the hold was revoked, puts the Job back into

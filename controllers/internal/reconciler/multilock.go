@@ -90,18 +90,18 @@ func (r *Reconciler) loadMultiLock(ctx context.Context, l *load, ref *v1alpha1.O
 }
 
 // readLocksFor reads the locks of a multi-lock request, and marks those that an earlier request is waiting for.
-func (r *Reconciler) readLocksFor(ctx context.Context, from client.Reader, names []types.NamespacedName, request types.UID) (lockSet, error) {
+func (r *Reconciler) readLocksFor(ctx context.Context, from client.Reader, names []types.NamespacedName, req types.UID) (lockSet, error) {
 	set, err := readLocks(ctx, from, names)
 	for i, s := range set.States {
-		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && r.hasEarlierWaiter(ctx, names[i], s, request)
+		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && r.hasEarlierWaiter(ctx, names[i], s, req)
 	}
 	return set, err
 }
 
 // hasEarlierWaiter reports whether the watch shows a waiter that precedes a multi-lock request. If that
 // waiter leaves, the event wakes its lock, whose reconcile advances the multi-lock request.
-func (r *Reconciler) hasEarlierWaiter(ctx context.Context, lock types.NamespacedName, s protocol.State, request types.UID) bool {
-	for entry := range r.Index.WaitingBefore(lock, request) {
+func (r *Reconciler) hasEarlierWaiter(ctx context.Context, lock types.NamespacedName, s protocol.State, req types.UID) bool {
+	for entry := range r.Index.WaitingBefore(lock, req) {
 		if entry.Phase != queue.Waiting {
 			continue
 		}
@@ -144,7 +144,7 @@ func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
 		multiLock = append(multiLock, r.multiLockBeyondLimit(ctx, l)...)
 	}
 	for _, entry := range multiLock {
-		request, err := r.requestOf(ctx, l, entry)
+		req, err := r.requestOf(ctx, l, entry)
 		if err != nil {
 			return err
 		}
@@ -156,11 +156,11 @@ func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
 		if i := slices.IndexFunc(set.States, func(s protocol.State) bool { return s.Spec.Hub != nil }); i >= 0 {
 			l.InHub[entry.UID] = names[i].Name
 		}
-		if request == nil || entry.UID != l.reserver {
+		if req == nil || entry.UID != l.reserver {
 			continue
 		}
-		if next := protocol.NextToReserve(set.States, request.Owner); next >= 0 && names[next] == l.Key {
-			*request = request.Queued()
+		if next := protocol.NextToReserve(set.States, req.Owner); next >= 0 && names[next] == l.Key {
+			*req = req.Queued()
 		}
 	}
 	return nil

@@ -25,7 +25,8 @@ func (r *Reconciler) loadPause(ctx context.Context, l *load) error {
 		if err != nil {
 			return err
 		}
-		if l.recheckAfter(end.Sub(now)); !end.After(now) {
+		l.recheckAfter(end.Sub(now))
+		if !end.After(now) {
 			l.ClaimsToDelete = append(l.ClaimsToDelete, c)
 		}
 	}

@@ -48,9 +48,9 @@ func (r *Reconciler) loadRequests(ctx context.Context, l *load) error {
 			return err
 		}
 	}
-	for _, request := range queue.ByUID(l.requests) {
-		if request != nil {
-			l.Observed.Requests = append(l.Observed.Requests, *request)
+	for _, req := range queue.ByUID(l.requests) {
+		if req != nil {
+			l.Observed.Requests = append(l.Observed.Requests, *req)
 		}
 	}
 	_, all := r.Index.Position(l.Key, "")
@@ -106,15 +106,15 @@ func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
 			if !r.allows(l, last) {
 				continue // it is loaded only for reports and timeouts
 			}
-			request, err := r.requestOf(ctx, l, last)
+			req, err := r.requestOf(ctx, l, last)
 			if err != nil {
 				return err
 			}
-			if request == nil || l.contested[last.UID] || !blocks(*request) {
+			if req == nil || l.contested[last.UID] || !blocks(*req) {
 				continue
 			}
 			wanted++
-			if blocked > 0 || request.Mode == v1alpha1.Exclusive {
+			if blocked > 0 || req.Mode == v1alpha1.Exclusive {
 				blocked++
 			}
 		}
@@ -131,7 +131,8 @@ func (r *Reconciler) shouldDefer(l *load, entry queue.Entry) bool {
 	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Finding != queue.NoFinding || r.allows(l, entry) {
 		return false
 	}
-	if l.barred++; l.barred <= maxBarred {
+	l.barred++
+	if l.barred <= maxBarred {
 		return false
 	}
 	l.recheckAfter(100 * time.Millisecond)
@@ -145,38 +146,38 @@ func (r *Reconciler) allows(l *load, entry queue.Entry) bool {
 
 // requestOf returns the current request of a Job or claim, or nil if it has none.
 func (r *Reconciler) requestOf(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
-	if request, done := l.requests[entry.UID]; done {
-		return request, nil
+	if req, done := l.requests[entry.UID]; done {
+		return req, nil
 	}
 	l.recordNamespace(entry.Ref())
-	var request *protocol.Request
+	var req *protocol.Request
 	var err error
 	switch entry.Kind {
 	case queue.Job:
-		request, err = r.requestOfJob(ctx, l, entry)
+		req, err = r.requestOfJob(ctx, l, entry)
 	case queue.Claim:
-		request, err = r.requestOfClaim(ctx, l, entry)
+		req, err = r.requestOfClaim(ctx, l, entry)
 	case queue.Other:
 	}
-	if err == nil && request == nil && l.Jobs[entry.UID] == nil && l.Claims[entry.UID] == nil {
+	if err == nil && req == nil && l.Jobs[entry.UID] == nil && l.Claims[entry.UID] == nil {
 		r.Index.MarkDeleted(l.Key, entry.UID) // confirmed by a live read
 	}
 	switch namespace := cmp.Or(entry.Namespace, l.Key.Namespace); {
-	case request == nil || request.Running:
+	case req == nil || req.Running:
 	case !r.InScope(namespace):
-		request = nil // it leaves the stored queue
+		req = nil // it leaves the stored queue
 	case r.IsEntering(namespace):
-		request = nil
+		req = nil
 		l.recheckAfter(enteringPollInterval)
 	}
-	if request != nil {
-		request.FirstVersion, request.Ineligible = entry.FirstVersion, l.checkEligible(*request) != nil
+	if req != nil {
+		req.FirstVersion, req.Ineligible = entry.FirstVersion, l.checkEligible(*req) != nil
 	}
-	l.requests[entry.UID] = request
+	l.requests[entry.UID] = req
 	if entry.IsActive() && entry.Locks == "" {
 		l.counted++
 	}
-	return request, err
+	return req, err
 }
 
 // confirmStoredOrder rereads the positions of Jobs that contradict the stored queue. A lagging cache can

@@ -3,8 +3,8 @@ package scope
 
 import (
 	"context"
-	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 
@@ -154,7 +154,8 @@ func (s *Scope) setLabels(name string, set labels.Set) {
 	if s.namespaces[name] = set; before == s.contains(name) {
 		return
 	}
-	if s.notifyFilters(); known && !before {
+	s.notifyFilters()
+	if known && !before {
 		s.enter(name)
 	}
 }
@@ -162,7 +163,7 @@ func (s *Scope) setLabels(name string, set labels.Set) {
 func (s *Scope) setSelector(selector labels.Selector) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if fmt.Sprint(selector) == fmt.Sprint(s.selector) {
+	if reflect.DeepEqual(selector, s.selector) {
 		return
 	}
 	outside := slices.DeleteFunc(slices.Collect(maps.Keys(s.namespaces)), s.contains)

@@ -177,7 +177,7 @@ func TestQuota_Sample_Slow(t *testing.T) {
 	eventually(t, "the quota is in effect", func() bool { // one that predates the discovery of the CRDs is not updated for minutes
 		_, err := testEnv.Kubectl(t.Context(), "replace", "--force", "-n", u.namespace, "-f", filepath.Join(env.Root(t), "config/samples/quota.yaml"))
 		fixture.Must(t, err)
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		used, err := testEnv.Kubectl(t.Context(), "get", "-n", u.namespace, "quota", "distlock", "-o", "jsonpath={.status.used}")
 		return err == nil && strings.Count(string(used), "count/") == 3
 	})

@@ -152,7 +152,7 @@ func testOrderOnEntry(t *testing.T) {
 	u := newTenant(t)
 	first := newClaim("z-first", "ledger")
 	u.create(newLock("ledger", v1alpha1.DistLockSpec{}), first)
-	time.Sleep(time.Second) // creation times have a resolution of one second
+	<-time.After(time.Second) // creation times have a resolution of one second
 	fixture.Must(t, u.createMany(400, func(i int) client.Object { return newClaim(fmt.Sprint("c", i), "ledger") }))
 	u.setInScope(true)
 	u.awaitGranted(first)

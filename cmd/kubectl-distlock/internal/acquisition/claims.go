@@ -70,6 +70,7 @@ func findOwnClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim
 	return found, err
 }
 
+// ReadClaim reads a claim in the current namespace.
 func ReadClaim(ctx context.Context, c *cli.Cluster, name string) (*v1alpha1.LockClaim, error) {
 	found := &v1alpha1.LockClaim{}
 	return found, retryUntilResponse(ctx, func(ctx context.Context) error { return c.Get(ctx, c.Key(name), found) })

@@ -21,6 +21,7 @@ import (
 // stateTimeout limits the lookup of a lock's holder, which is only informational.
 const stateTimeout = 5 * time.Second
 
+// TokenText formats a hold's fencing token.
 func TokenText(h v1alpha1.Hold) string { return strconv.FormatInt(h.FencingToken, 10) }
 
 // Holder and lockState describe a lock without reading the objects that name it.
@@ -60,6 +61,7 @@ func StateNow(ctx context.Context, c *cli.Cluster, name string) string {
 	return printable.Line(strings.TrimSuffix(lockState(l)+"; "+blockerOf(ctx, c, l), "; "))
 }
 
+// Revoked describes when a hold was revoked, or returns "no".
 func Revoked(h v1alpha1.Hold) string {
 	if h.RevokeTime == nil {
 		return "no"
@@ -67,6 +69,7 @@ func Revoked(h v1alpha1.Hold) string {
 	return inspect.Relative(h.RevokeTime.Time)
 }
 
+// Owners lists the owners of a lock's holds.
 func Owners(l *v1alpha1.DistLock) string {
 	all := make([]string, 0, len(l.Status.Holders))
 	for _, h := range l.Status.Holders {
@@ -97,6 +100,7 @@ func qualifiedName(u *diagnosis.Usage, h v1alpha1.Hold) string {
 	return h.Ref.Kind + "/" + protocol.NamespaceOf(h.Ref, u.Key.Namespace) + "/" + h.Ref.Name
 }
 
+// PausesOf returns the claims that pause a lock.
 func PausesOf(ctx context.Context, c *cli.Cluster, lock string) ([]*v1alpha1.LockClaim, error) {
 	return inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
 		claim := o.(*v1alpha1.LockClaim)

@@ -27,6 +27,7 @@ type LockFlags struct {
 	Ahead             time.Duration
 }
 
+// Add registers the flags.
 func (f *LockFlags) Add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVar(&f.Shared, "shared", false, "Request a Shared hold. This is the default for a lock with a capacity.")
@@ -123,6 +124,7 @@ func NamesForKey(parents, key string) (string, error) {
 // KeyFlag is the flag --key. The empty string is a valid key.
 type KeyFlag struct{ key *string }
 
+// AddKey registers the flag.
 func (f *KeyFlag) AddKey(cmd *cobra.Command) {
 	cmd.Flags().Func("key", "Acquire the per-key lock of NAME for this `string`, such as an order ID.", func(key string) error {
 		WarnIfEmpty(cmd, key)
@@ -140,6 +142,7 @@ func (f *KeyFlag) LockName(argument string) (string, error) {
 	return NamesForKey(name, *f.key)
 }
 
+// WarnIfEmpty warns about an empty key, which usually comes from an unset shell variable.
 func WarnIfEmpty(cmd *cobra.Command, key string) {
 	if key == "" {
 		cmd.PrintErrln("distlock: warning: the key is empty; check that its shell variable is set")

@@ -55,6 +55,7 @@ func (p *Plugin) Connect() (*Cluster, error) {
 	return &Cluster{Plugin: p, WithWatch: c, Config: config, Namespace: namespace}, err
 }
 
+// Key returns the key of an object in the current namespace.
 func (c *Cluster) Key(name string) types.NamespacedName {
 	return types.NamespacedName{Namespace: c.Namespace, Name: name}
 }
@@ -112,6 +113,7 @@ func (c *Cluster) LockToAcquire(ctx context.Context, given string) (*v1alpha1.Di
 	return nil, c.LockNotFound(ctx, name)
 }
 
+// LockNotFound returns the error for a missing lock, with the code ExitNoLock.
 func (c *Cluster) LockNotFound(ctx context.Context, name string) error {
 	if parent := (&v1alpha1.DistLock{}); protocol.ParentOf(name) != "" && c.Get(ctx, c.Key(protocol.ParentOf(name)), parent) == nil && !parent.Spec.PerKey {
 		return ExitWith(ExitNoLock, "DistLock %q does not exist in namespace %q. If it is a key, set spec.perKey of DistLock %q", name, c.Namespace, parent.Name)
@@ -119,6 +121,7 @@ func (c *Cluster) LockNotFound(ctx context.Context, name string) error {
 	return ExitError{Code: ExitNoLock, Err: c.Inspector().NotFound(ctx, c.Key(name))}
 }
 
+// Inspector returns an inspector that prints its warnings.
 func (c *Cluster) Inspector() inspect.Client {
 	return inspect.Client{Client: c.WithWatch, Warn: c.Infof}
 }

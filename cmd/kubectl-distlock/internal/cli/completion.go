@@ -20,6 +20,7 @@ import (
 // completionTimeout is how long the shell may have to wait.
 const completionTimeout = 3 * time.Second
 
+// NoFiles disables the completion of file names.
 const NoFiles = cobra.ShellCompDirectiveNoFileComp
 
 // Complete returns a completion that filters the candidates from find. After an error it offers none.

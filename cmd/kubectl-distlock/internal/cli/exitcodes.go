@@ -44,6 +44,7 @@ func ExitWith(code int, format string, args ...any) error {
 	return ExitError{Code: code, Err: fmt.Errorf(format, args...)}
 }
 
+// UsageError returns a formatted error with the code ExitUsage.
 func UsageError(format string, args ...any) error { return ExitWith(ExitUsage, format, args...) }
 
 // conflictingFlags matches cobra's error for mutually exclusive flags.

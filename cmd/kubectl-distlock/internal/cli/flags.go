@@ -25,6 +25,7 @@ type restrictedValue struct {
 	allowed func() bool
 }
 
+// Set implements pflag.Value.
 func (v restrictedValue) Set(text string) error {
 	if v.flagValue.Set(text) != nil || !v.allowed() {
 		return errors.New(v.rule)
@@ -42,8 +43,10 @@ type durationValue time.Duration
 
 func (d *durationValue) String() string { return time.Duration(*d).String() }
 
+// Type implements pflag.Value.
 func (*durationValue) Type() string { return "duration" }
 
+// Set implements pflag.Value.
 func (d *durationValue) Set(text string) error {
 	parsed, err := grammar.ParseDuration(text)
 	*d = durationValue(parsed)
@@ -57,6 +60,7 @@ const (
 	dryRunServer = "server" // the API server checks each change, and stores none
 )
 
+// AddDryRun registers the flag --dry-run.
 func (p *Plugin) AddDryRun(cmd *cobra.Command) {
 	values := []string{dryRunNone, DryRunClient, dryRunServer}
 	cmd.Flags().StringVar(&p.DryRun, "dry-run", dryRunNone, "Print the result without changing anything: none, client, or server to also have the API server validate the request.")

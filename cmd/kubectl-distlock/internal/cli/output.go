@@ -19,7 +19,8 @@ import (
 
 const (
 	formatWide = "wide"
-	None       = inspect.None
+	// None is the cell for a missing value.
+	None = inspect.None
 )
 
 // ListFlags select the objects to list and the output format.
@@ -29,6 +30,7 @@ type ListFlags struct {
 	AllNamespaces bool
 }
 
+// Add registers the flags.
 func (f *ListFlags) Add(cmd *cobra.Command) {
 	f.PrintFlags = genericclioptions.NewPrintFlags("")
 	f.AddFlags(cmd)
@@ -38,6 +40,7 @@ func (f *ListFlags) Add(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(append(f.AllowedFormats(), formatWide), NoFiles))
 }
 
+// CheckNamespaces rejects names together with --all-namespaces.
 func (f *ListFlags) CheckNamespaces(names []string) error {
 	if f.AllNamespaces && len(names) > 0 {
 		return UsageError("--all-namespaces: cannot be combined with names: use -n")
@@ -45,6 +48,7 @@ func (f *ListFlags) CheckNamespaces(names []string) error {
 	return nil
 }
 
+// IsTable reports whether the output is a table.
 func (f *ListFlags) IsTable() bool { return *f.OutputFormat == "" || *f.OutputFormat == formatWide }
 
 // Printer returns a table or object printer, according to the flags. It prints a header only once.
@@ -108,6 +112,7 @@ func NewTable(columns, wideColumns []string) *metav1.Table {
 	return t
 }
 
+// Row returns a table row for an object.
 func Row(o runtime.Object, cells ...any) metav1.TableRow {
 	for i, cell := range cells {
 		if text, ok := cell.(string); ok {
@@ -117,6 +122,7 @@ func Row(o runtime.Object, cells ...any) metav1.TableRow {
 	return metav1.TableRow{Cells: cells, Object: runtime.RawExtension{Object: o}}
 }
 
+// OrNone returns s, or None if it is empty.
 func OrNone(s string) string {
 	if s == "" {
 		return None

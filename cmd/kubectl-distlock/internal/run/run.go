@@ -41,6 +41,7 @@ type runOptions struct {
 	contexts []string // the clusters of a quorum lock
 }
 
+// Command returns the subcommand run.
 func Command(p *cli.Plugin) *cobra.Command {
 	o := &runOptions{}
 	cmd := &cobra.Command{
