@@ -109,7 +109,7 @@ func wantSamples(t *testing.T, ns, page string) {
 	for _, s := range samples(t, page) {
 		var got string
 		err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, patience, true, func(context.Context) (bool, error) {
-			got = strings.NewReplacer(ns, "default", yearly, nightly).Replace(shell(t, ns, withPlugin(t, s.command)))
+			got = strings.NewReplacer(ns, "default", yearly, nightly).Replace(shell(t, ns, withPlugin(t, s.command))) //nolint:contextcheck // it uses the test's context
 			return stable(got) == stable(s.output), nil
 		})
 		if err != nil {

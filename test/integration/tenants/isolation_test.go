@@ -89,7 +89,8 @@ func TestForeignRef_ObjectsAreNotTouched(t *testing.T) {
 	}
 	for _, o := range []client.Object{plain, gated, claim} {
 		before := o.GetResourceVersion()
-		if other.refresh(o); o.GetResourceVersion() != before {
+		other.refresh(o)
+		if o.GetResourceVersion() != before {
 			t.Errorf("%s was changed: %+v", o.GetName(), o)
 		}
 	}
@@ -128,7 +129,8 @@ func TestBurst_NamespacesTakeTurns_Slow(t *testing.T) {
 			passed++
 		}
 	}
-	if t.Logf("%d claims passed, %d came later", passed, later); passed >= limit || later < burst/2 {
+	t.Logf("%d claims passed, %d came later", passed, later)
+	if passed >= limit || later < burst/2 {
 		t.Errorf("the request waited behind %d claims, and passed %d", passed, later)
 	}
 }
@@ -175,7 +177,7 @@ func TestQuota_Sample_Slow(t *testing.T) {
 	useOwnCluster(t, func(o *cluster.Options) { o.ControllerManagerArgs = []string{"--controllers=resourcequota-controller"} })
 	u := newTenant(t)
 	eventually(t, "the quota is in effect", func() bool { // one that predates the discovery of the CRDs is not updated for minutes
-		_, err := testEnv.Kubectl(t.Context(), "replace", "--force", "-n", u.namespace, "-f", filepath.Join(env.Root(t), "config/samples/quota.yaml"))
+		_, err := testEnv.Kubectl(t.Context(), "replace", "--force", "-n", u.namespace, "-f", filepath.Join(env.Root(t), "config", "samples", "quota.yaml"))
 		fixture.Must(t, err)
 		<-time.After(time.Second)
 		used, err := testEnv.Kubectl(t.Context(), "get", "-n", u.namespace, "quota", "distlock", "-o", "jsonpath={.status.used}")

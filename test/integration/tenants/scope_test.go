@@ -85,7 +85,8 @@ func testOutside(t *testing.T, r *faults.Replica, inside *tenant) {
 	u.create(u.newJob("plain", ""), newLock("ledger", v1alpha1.DistLockSpec{}), claim)
 	inside.roundTrip()
 	awaitCached(r, u, "ledger", false)
-	if u.refresh(claim); len(claim.Status.Conditions) > 0 {
+	u.refresh(claim)
+	if len(claim.Status.Conditions) > 0 {
 		t.Errorf("the controller has answered the claim: %+v", claim.Status)
 	}
 	if report := runDoctor(t, u.namespace); !strings.Contains(report, "is not served for LockClaim/claim, because namespace "+u.namespace+" is outside the scope") || strings.Contains(report, "Modified") {
@@ -112,7 +113,8 @@ func testLeaveAndEnter(t *testing.T, r *faults.Replica, inside *tenant) {
 	u.finish("holder")
 	u.await(holder, "has succeeded", func() bool { return faults.Ended(holder) && holder.Status.Succeeded == 1 })
 	inside.roundTrip()
-	if u.refresh(l); l.Status.Holders[0].Ref.UID != holder.UID {
+	u.refresh(l)
+	if l.Status.Holders[0].Ref.UID != holder.UID {
 		t.Errorf("the lock was passed on: %+v", l.Status)
 	}
 
