@@ -89,7 +89,7 @@ func TestAdmit_KeysThatUsersCreated(t *testing.T) {
 	for n := range 500 {
 		x.Observe(key("a", n, "charge"))
 	}
-	if own, other := fill(x, "", func(int) string { return "b" }), fill(x, "other", func(int) string { return "b" }); own != 0 || other < 10 || other > 100 {
+	if own, other := fill(x, "", func(int) string { return "b" }), fill(x, "other", func(int) string { return "b" }); own != 0 || other != 61 {
 		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
 	}
 }
