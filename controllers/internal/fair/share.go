@@ -7,9 +7,6 @@ const shareOfFree = 19
 // single namespace can fill 95% of it, the next one 95% of the rest, and so on.
 func HasShare(used, free int) bool { return used < shareOfFree*free }
 
-// MaxShare returns the most that HasShare allows one namespace to use of a capacity.
-func MaxShare(capacity int) int { return (capacity*shareOfFree + shareOfFree) / (shareOfFree + 1) }
-
 // Decrement lowers a count, and reports whether it reached zero and was removed.
 func Decrement[K comparable](counts map[K]int, key K) bool {
 	counts[key]--

@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"container/list"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -52,6 +50,7 @@ type Index struct {
 	mu           sync.Mutex
 	keys         map[types.NamespacedName]*list.Element // the element in idle, or nil
 	pending      sets.Set[types.NamespacedName]         // admitted, and not yet shown by the watch
+	excess       sets.Set[types.NamespacedName]         // created by users beyond their namespace's share
 	perParent    map[types.NamespacedName]int
 	perNamespace map[string]int
 	idle         map[string]*list.List // by namespace: the names that are not being evicted, least recently used first
@@ -63,6 +62,7 @@ func NewIndex() *Index {
 	return &Index{
 		keys: map[types.NamespacedName]*list.Element{}, perParent: map[types.NamespacedName]int{}, perNamespace: map[string]int{},
 		idle: map[string]*list.List{}, pending: sets.New[types.NamespacedName](), evictions: sets.New[types.NamespacedName](),
+		excess: sets.New[types.NamespacedName](),
 	}
 }
 
@@ -76,12 +76,16 @@ func (x *Index) Observe(l *v1alpha1.DistLock) []types.NamespacedName {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	_, known := x.keys[key]
+	excess := x.excess.Has(key) || !known && !fair.HasShare(x.perNamespace[key.Namespace], x.free())
 	known = known && !x.pending.Has(key)
 	x.remove(key)
 	if protocol.ParentRef(l) == nil {
 		return nil
 	}
 	x.add(key)
+	if excess {
+		x.excess.Insert(key)
+	}
 	if s, err := protocol.StateOf(l); err == nil && s.IsIdle() {
 		if x.idle[key.Namespace] == nil {
 			x.idle[key.Namespace] = list.New()
@@ -143,6 +147,7 @@ func (x *Index) remove(key types.NamespacedName) {
 	x.markBusy(key)
 	delete(x.keys, key)
 	delete(x.pending, key)
+	delete(x.excess, key)
 	delete(x.evictions, key)
 	fair.Decrement(x.perParent, parentOf(key))
 	fair.Decrement(x.perNamespace, key.Namespace)
@@ -185,18 +190,9 @@ func (x *Index) Admit(key types.NamespacedName) error {
 	return nil
 }
 
-// free returns how many more keys fit. Only keys that users create themselves can exceed the limit or a namespace's
-// share. The largest namespace then counts as its share of what the others leave, so that it can't block them.
-func (x *Index) free() int {
-	free, share := x.maxKeys()-len(x.keys), fair.MaxShare(x.maxKeys())
-	if len(x.keys) <= share {
-		return free
-	}
-	if largest := slices.Max(slices.Collect(maps.Values(x.perNamespace))); free < 0 || largest > share {
-		return free + largest - min(largest, fair.MaxShare(free+largest))
-	}
-	return free
-}
+// free returns how many more keys fit. Excess keys count only against their own namespace, so that they can't
+// block the others.
+func (x *Index) free() int { return x.maxKeys() - len(x.keys) + len(x.excess) }
 
 // Cancel undoes Admit, unless the watch has shown the key.
 func (x *Index) Cancel(key types.NamespacedName) {

@@ -89,7 +89,7 @@ func TestAdmit_KeysThatUsersCreated(t *testing.T) {
 	for n := range 500 {
 		x.Observe(key("a", n, "charge"))
 	}
-	if own, other := fill(x, "", func(int) string { return "b" }), fill(x, "other", func(int) string { return "b" }); own != 0 || other != 61 {
+	if own, other := fill(x, "", func(int) string { return "b" }), fill(x, "other", func(int) string { return "b" }); own != 0 || other != 10 {
 		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
 	}
 }
@@ -121,5 +121,23 @@ func TestEvict_LargestNamespaceFirst(t *testing.T) {
 	}
 	if len(evicted) == 0 || slices.ContainsFunc(evicted, func(k types.NamespacedName) bool { return k.Namespace == "quiet" }) {
 		t.Errorf("evicted %v", evicted)
+	}
+}
+
+// Keys that users create themselves can fill the limit exactly, without exceeding the share of an empty cluster.
+func TestAdmit_KeysThatUsersCreatedFillLimit(t *testing.T) {
+	x := NewIndex()
+	x.Max = 200
+	fill(x, "other", func(n int) string { return fmt.Sprint("p", n) })
+	for n := 12; n < 190; n++ {
+		x.Cancel(types.NamespacedName{Namespace: "other", Name: fmt.Sprint("p", n, ".", n)})
+	}
+	for range 2 { // the second time as updates
+		for n := range 188 {
+			x.Observe(key("a", n, "charge"))
+		}
+	}
+	if own, other := fill(x, "", func(int) string { return "c" }), fill(x, "other", func(int) string { return "c" }); own != 0 || other == 0 {
+		t.Errorf("admitted %d keys in their namespace and %d in another", own, other)
 	}
 }

@@ -45,7 +45,7 @@ func (r *Reconciler) findExpiredClaims(s *snapshot) {
 // does not delete the claim, the controller does after claimDeletionGrace.
 func (r *Reconciler) finishLeasedClaim(l *load, claim *v1alpha1.LockClaim) {
 	r.Index.SetFinding(l.Key, claim.UID, queue.Finished)
-	if left := claimDeletionGrace - r.Tracker.MarkEnded(claim.UID); left > 0 {
+	if left := claimDeletionGrace - r.Tracker.MarkEnded(claim.Namespace, claim.UID); left > 0 {
 		l.recheckAfter(left)
 	} else {
 		l.ClaimsToDelete = append(l.ClaimsToDelete, claim)
@@ -87,7 +87,7 @@ func (r *Reconciler) deleteClaimFirst(ctx context.Context, d *decision, h v1alph
 	}
 	claim := d.Claims[h.Ref.UID]
 	err := r.deleteClaim(ctx, claim)
-	if err == nil || r.Tracker.MarkEnded(claim.UID) < claimDeletionGrace {
+	if err == nil || r.Tracker.MarkEnded(claim.Namespace, claim.UID) < claimDeletionGrace {
 		return err
 	}
 	next := claim.DeepCopy()

@@ -37,7 +37,7 @@ func (r *Reconciler) checkPods(ctx context.Context, l *load, h v1alpha1.Hold, ch
 		if job != nil && job.DeletionTimestamp == nil {
 			return r.podsOfDecidedJobEnded(ctx, l, h, job)
 		}
-		return r.podsOfDeletedJobEnded(ctx, l, h.Ref.UID, r.Tracker.SawAllPods(h))
+		return r.podsOfDeletedJobEnded(ctx, l, h.Ref.UID, r.Tracker.SawAllPods(l.Key.Namespace, h))
 	case protocol.NoPodCheck:
 	}
 	return ended, nil
@@ -60,7 +60,7 @@ func (r *Reconciler) podsEndedAndCounted(ctx context.Context, l *load, job *batc
 // policy keeps the Job controller from updating its pods. The grace period is that of a deleted Job. A
 // revocation shortens it if the Job controller decided the outcome, because no pod was being created then.
 func (r *Reconciler) podsOfDecidedJobEnded(ctx context.Context, l *load, h v1alpha1.Hold, job *batchv1.Job) (bool, error) {
-	grace, waited := tracker.PodCreationGrace, r.Tracker.MarkEnded(job.UID)
+	grace, waited := tracker.PodCreationGrace, r.Tracker.MarkEnded(l.Key.Namespace, job.UID)
 	if h.RevokeTime != nil && jobstate.Of(job).DecidedByKubernetes {
 		grace = tracker.ShortPodCreationGrace
 	}
@@ -76,7 +76,7 @@ func (r *Reconciler) podsOfDecidedJobEnded(ctx context.Context, l *load, h v1alp
 
 // podsOfDeletedJobEnded reports whether a deleted or terminating Job has no running pods, and can get no more.
 func (r *Reconciler) podsOfDeletedJobEnded(ctx context.Context, l *load, job types.UID, allPodsSeen bool) (bool, error) {
-	gone := r.Tracker.MarkEnded(job)
+	gone := r.Tracker.MarkEnded(l.Key.Namespace, job)
 	if !allPodsSeen && gone >= tracker.ShortPodCreationGrace && gone < tracker.PodCreationGrace {
 		var err error
 		if allPodsSeen, err = r.deletedJobHasAllPods(ctx, l, job); err != nil {
@@ -174,6 +174,6 @@ func (r *Reconciler) deletedJobHasAllPods(ctx context.Context, l *load, job type
 	if err != nil || len(pods) < int(most) {
 		return false, err
 	}
-	r.Tracker.MarkAllPodsCreated(job)
+	r.Tracker.MarkAllPodsCreated(l.Key.Namespace, job)
 	return true, nil
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/time/rate"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -46,10 +45,9 @@ type Reconciler struct {
 	// Wake enqueues a lock without delay. It must not block.
 	Wake func(lock types.NamespacedName)
 
-	reported    *events.Deduplicator
-	reporter    *report.Reporter
-	hubWorkers  *hubWorkers
-	idleLimiter *rate.Limiter // for locks without waiters whose session has ended
+	reported   *events.Deduplicator
+	reporter   *report.Reporter
+	hubWorkers *hubWorkers
 }
 
 // New returns a Reconciler that has observed nothing yet. Set Pods, Server, Hubs and Wake before using it.
@@ -59,7 +57,7 @@ func New(c *Cluster) *Reconciler {
 		Cluster: c, Index: index, Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(), Metrics: metrics.New(c.Clock, c.Leads),
 		InScope: func(string) bool { return true }, IsEntering: func(string) bool { return false },
 		Backoff:  func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
-		reported: reported, hubWorkers: newHubWorkers(), idleLimiter: rate.NewLimiter(idleLocksPerSecond, 1),
+		reported: reported, hubWorkers: newHubWorkers(),
 		reporter: &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: index, Reported: reported},
 	}
 }

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -13,8 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// idleLocksPerSecond limits the cleanup of locks without waiters after their holder's session has ended.
-const idleLocksPerSecond = 100
+// idleLockInterval spaces the cleanup of the locks without waiters that an ended session has held.
+const idleLockInterval = 10 * time.Millisecond
 
 // SessionIndex indexes the cached locks by the UIDs of their holders' sessions.
 const SessionIndex = "distlock-session"
@@ -79,7 +80,7 @@ func (r *Reconciler) enqueueSessionLocks(q workQueue, session *v1alpha1.DistLock
 		if r.IsRequested(lock) {
 			enqueue(q, lock)
 		} else {
-			q.AddAfter(reconcile.Request{NamespacedName: lock}, r.idleLimiter.Reserve().Delay())
+			q.AddAfter(reconcile.Request{NamespacedName: lock}, time.Duration(i)*idleLockInterval)
 		}
 	}
 }

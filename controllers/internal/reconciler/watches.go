@@ -218,7 +218,7 @@ func (r *Reconciler) FindDeletedHolders(ctx context.Context) {
 			}
 			if job, err := r.liveJob(ctx, h.Ref, l.Namespace); err == nil && job == nil {
 				r.observeLock(l)
-				r.Tracker.MarkEnded(h.Ref.UID)
+				r.Tracker.MarkEnded(l.Namespace, h.Ref.UID)
 			}
 		}
 	}

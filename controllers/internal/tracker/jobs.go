@@ -18,37 +18,51 @@ const (
 	PodCreationGrace      = time.Minute
 )
 
-// SawAllPods reports whether this process has observed every pod that a Job can have under a hold. A Job that was
-// not resumed for the hold has it only because it ran without the lock. It then suffices that the Job has started,
-// because most such Jobs had an earlier hold that a new replica can't see.
-func (t *Tracker) SawAllPods(h v1alpha1.Hold) bool {
-	job := t.Job(h.Ref.UID)
-	return job.HasAllPods || job.Started && !job.WasResumedFor(h)
+// endings records the end of a Job or claim, by the namespace of the lock whose reconcile found it. Any user can
+// write a hold that makes a Job appear deleted, so only the watch's observation applies to every namespace.
+type endings map[string]ending
+
+// byWatch is the key of the watch's observation in endings.
+const byWatch = ""
+
+type ending struct {
+	since      time.Time
+	hasAllPods bool
 }
 
-// MarkEnded records that a Job is deleted or decided, or that a leased claim's hold has ended. It returns the time
-// since the first such call.
-func (t *Tracker) MarkEnded(job types.UID) time.Duration {
+// SawAllPods reports whether this process has observed every pod that a Job can have under a hold of a lock in this
+// namespace. A Job that was not resumed for the hold has it only because it ran without the lock. It then suffices
+// that the Job has started, because most such Jobs had an earlier hold that a new replica can't see.
+func (t *Tracker) SawAllPods(namespace string, h v1alpha1.Hold) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.clock.Since(t.markEnded(job))
+	job := t.jobs[h.Ref.UID]
+	return job.HasAllPods || t.endings[h.Ref.UID][namespace].hasAllPods || job.Started && !job.WasResumedFor(h)
 }
 
-// markEnded is like MarkEnded, but returns the time of the first call.
-func (t *Tracker) markEnded(job types.UID) time.Time {
-	first, ok := t.endedSince[job]
-	if !ok {
-		first = t.clock.Now()
-		t.endedSince[job] = first
+// MarkEnded records, for the locks of a namespace, that a Job is deleted or decided, or that a leased claim's hold
+// has ended. It returns the time since the first such call, or since the watch showed the deletion.
+func (t *Tracker) MarkEnded(namespace string, job types.UID) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.markEnded(namespace, job)
+	return max(t.since(t.endings[job][namespace].since), t.since(t.endings[job][byWatch].since))
+}
+
+func (t *Tracker) markEnded(namespace string, job types.UID) {
+	if t.endings[job] == nil {
+		t.endings[job] = endings{}
 	}
-	return first
+	if _, known := t.endings[job][namespace]; !known {
+		t.endings[job][namespace] = ending{since: t.clock.Now()}
+	}
 }
 
 // MarkExists undoes MarkEnded after a live read has found the Job.
 func (t *Tracker) MarkExists(job types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.endedSince, job)
+	delete(t.endings, job)
 }
 
 // ForgetJob removes what was seen of a Job or claim.
@@ -80,7 +94,7 @@ func (t *Tracker) ObserveJob(uid types.UID, f protocol.JobState) {
 		t.jobs[uid] = seen
 	}
 	if f.Deleted && t.isHolder(uid) {
-		t.markEnded(uid)
+		t.markEnded(byWatch, uid)
 	}
 }
 
@@ -91,25 +105,15 @@ func (t *Tracker) Job(uid types.UID) protocol.JobState {
 	return t.jobs[uid]
 }
 
-// MarkAllPodsCreated records that a deleted Job can get no further pods.
-func (t *Tracker) MarkAllPodsCreated(uid types.UID) {
+// MarkAllPodsCreated records, for the locks of a namespace, that a deleted Job can get no further pods.
+func (t *Tracker) MarkAllPodsCreated(namespace string, job types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	seen := t.jobs[uid]
-	seen.HasAllPods = true
-	t.jobs[uid] = seen
+	t.markEnded(namespace, job)
+	t.endings[job][namespace] = ending{since: t.endings[job][namespace].since, hasAllPods: true}
 }
 
-func (t *Tracker) isHolder(uid types.UID) bool {
-	for _, lock := range t.locks {
-		for _, h := range lock.holds {
-			if h.object == uid {
-				return true
-			}
-		}
-	}
-	return false
-}
+func (t *Tracker) isHolder(uid types.UID) bool { return t.holdCounts[uid] > 0 }
 
 // JobDeleted records a Job's deletion. last is its final state, or the zero value if unknown. podsLeft means that it
 // may have pods without a hold. Observations are kept while they affect a hold or those pods. An unfinished Job is
@@ -117,7 +121,7 @@ func (t *Tracker) isHolder(uid types.UID) bool {
 func (t *Tracker) JobDeleted(uid types.UID, last protocol.JobState, podsLeft bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.markEnded(uid)
+	t.markEnded(byWatch, uid)
 	t.expireWork(uid)
 	if last.Stopped || last.Finished {
 		t.jobs[uid] = protocol.JobState{Pods: protocol.NoMorePods}
@@ -129,7 +133,7 @@ func (t *Tracker) JobDeleted(uid types.UID, last protocol.JobState, podsLeft boo
 	default:
 		t.forget(uid)
 	}
-	for len(t.recentlyDeleted) > 0 && t.clock.Since(t.endedSince[t.recentlyDeleted[0]]) >= PodCreationGrace {
+	for len(t.recentlyDeleted) > 0 && t.clock.Since(t.endings[t.recentlyDeleted[0]][byWatch].since) >= PodCreationGrace {
 		if !t.isHolder(t.recentlyDeleted[0]) {
 			t.forget(t.recentlyDeleted[0])
 		}
@@ -138,6 +142,6 @@ func (t *Tracker) JobDeleted(uid types.UID, last protocol.JobState, podsLeft boo
 }
 
 func (t *Tracker) forget(job types.UID) {
-	delete(t.endedSince, job)
+	delete(t.endings, job)
 	delete(t.jobs, job)
 }

@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/fair"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -25,7 +26,8 @@ type Tracker struct {
 	finished        finishedWork
 	retried         map[types.UID]time.Time
 	members         map[string]memberStatus // by namespace
-	endedSince      map[types.UID]time.Time
+	holdCounts      map[types.UID]int       // of Jobs, claims and sessions
+	endings         map[types.UID]endings
 	recentlyDeleted []types.UID // Jobs that were deleted before they finished, oldest first
 }
 
@@ -43,10 +45,9 @@ type lockState struct {
 
 type holdState struct {
 	protocol.ObservedHold[time.Time]
-	object    types.UID // the hold's Job, claim or session, if any
-	revoked   time.Time // when it was first seen to be revoked
-	multiLock bool
-	pinned    v1alpha1.PinnedRequest // kept if an older version drops it from the lock
+	object  types.UID              // the hold's Job, claim or session, if any
+	revoked time.Time              // when it was first seen to be revoked
+	pinned  v1alpha1.PinnedRequest // kept if an older version drops it from the lock
 }
 
 // blockerState describes what blocks the head of the queue.
@@ -67,7 +68,8 @@ func New(c clock.PassiveClock) *Tracker {
 		finished:   finishedWork{work: map[types.UID]string{}},
 		retried:    map[types.UID]time.Time{},
 		members:    map[string]memberStatus{},
-		endedSince: map[types.UID]time.Time{},
+		holdCounts: map[types.UID]int{},
+		endings:    map[types.UID]endings{},
 	}
 }
 
@@ -86,7 +88,7 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 			hold.pinned = before[h.Owner].pinned
 		}
 		if h.Ref != nil {
-			hold.object, hold.multiLock = h.Ref.UID, h.Ref.APIVersion == v1alpha1.SeveralLocks
+			hold.object = h.Ref.UID
 		}
 		if h.RevokeTime != nil {
 			if hold.revoked = now; before[h.Owner].Token == h.FencingToken && !before[h.Owner].revoked.IsZero() {
@@ -108,22 +110,27 @@ func (t *Tracker) ObserveLock(l *v1alpha1.DistLock) (ended []types.UID) {
 		seen.waiting, seen.countSince = l.Status.Waiting, now
 	}
 	t.locks[l.UID] = seen
+	t.replaceHolds(before, seen.holds)
+	return ended
+}
+
+// replaceHolds updates the hold counts, and forgets each object whose hold has ended, unless it holds another lock.
+func (t *Tracker) replaceHolds(before, now map[string]holdState) {
 	for owner, was := range before {
-		// The grace period of a deleted Job must not restart for each of its locks.
-		if seen.holds[owner].Token != was.Token && (!was.multiLock || !t.isHolder(was.object)) {
+		if fair.Decrement(t.holdCounts, was.object) && now[owner].Token != was.Token {
 			t.forget(was.object)
 		}
 	}
-	return ended
+	for _, h := range now {
+		t.holdCounts[h.object]++
+	}
 }
 
 // ForgetLock removes the observations of a deleted lock.
 func (t *Tracker) ForgetLock(uid types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, h := range t.locks[uid].holds {
-		t.forget(h.object)
-	}
+	t.replaceHolds(t.locks[uid].holds, nil)
 	delete(t.locks, uid)
 }
 

@@ -33,8 +33,8 @@ func TestObservations_ForgottenWithHold(t *testing.T) {
 				t.Error("it was forgotten before its hold ended")
 			}
 			end(o)
-			if len(o.endedSince) > 0 || len(o.jobs) > 0 {
-				t.Errorf("%d and %d are remembered", len(o.endedSince), len(o.jobs))
+			if len(o.endings) > 0 || len(o.jobs) > 0 {
+				t.Errorf("%d and %d are remembered", len(o.endings), len(o.jobs))
 			}
 		})
 	}
@@ -55,11 +55,11 @@ func TestObservations_DeletionCountsFromWatchEvent(t *testing.T) {
 			o.ObserveLock(held)
 			show(o)
 			c.SetTime(c.Now().Add(time.Minute))
-			if d := o.MarkEnded("job"); d != time.Minute {
+			if d := o.MarkEnded("billing", "job"); d != time.Minute {
 				t.Errorf("it is gone for %v, want a minute", d)
 			}
 			o.MarkExists("job")
-			if d := o.MarkEnded("job"); d != 0 {
+			if d := o.MarkEnded("billing", "job"); d != 0 {
 				t.Errorf("it was there, and is gone for %v", d)
 			}
 		})
@@ -77,7 +77,27 @@ func TestObservations_DeletedWaiterIsRemembered(t *testing.T) {
 	}
 	c.SetTime(c.Now().Add(PodCreationGrace))
 	o.JobDeleted("next", protocol.JobState{Stopped: true}, false)
-	if len(o.endedSince) != 1 || len(o.jobs) != 1 || len(o.recentlyDeleted) != 1 {
+	if len(o.endings) != 1 || len(o.jobs) != 1 || len(o.recentlyDeleted) != 1 {
 		t.Errorf("after a while %v are remembered, want the next alone", o.recentlyDeleted)
+	}
+}
+
+// A status can name any UID, and the name next to it can be wrong, so that the Job appears to be deleted.
+func TestObservations_ForgedHoldInAnotherNamespace(t *testing.T) {
+	c := clocktesting.NewFakePassiveClock(time.Now())
+	o := New(c)
+	hold := v1alpha1.Hold{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}
+	honest, forged := &v1alpha1.DistLock{}, &v1alpha1.DistLock{}
+	honest.UID, honest.Status.Holders, forged.UID, forged.Status.Holders = "honest", []v1alpha1.Hold{hold}, "forged", []v1alpha1.Hold{hold}
+	o.ObserveLock(honest)
+	o.ObserveLock(forged)
+	o.MarkEnded("careless", "job")
+	o.MarkAllPodsCreated("careless", "job")
+	c.SetTime(c.Now().Add(time.Hour))
+	o.JobDeleted("job", protocol.JobState{}, false)
+	c.SetTime(c.Now().Add(time.Second))
+	o.ForgetLock(forged.UID)
+	if gone, all := o.MarkEnded("billing", "job"), o.SawAllPods("billing", hold); gone != time.Second || all {
+		t.Errorf("deleted for %v, want a second; all pods seen: %t", gone, all)
 	}
 }
