@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -72,4 +73,43 @@ func TestRunOnce_ClaimMarkedDone(t *testing.T) {
 		return len(c.Status.Conditions) == 1 && c.Status.Conditions[0].Message == "spec.once: the lock has no spec.remember: set it to the number of run-once records to keep"
 	})
 	untilFree(t, ns, "forgets")
+}
+
+// A claim whose creator was killed before it saw the grant ends. A confirmed one needs no renewal.
+func TestClaim_Unconfirmed(t *testing.T) {
+	t.Parallel()
+	ns, clk := namespace(t), &steppedClock{}
+	startController(t, ns, func(s *settings) { s.clock = clk })
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{Capacity: new(int32(2))})
+	confirmed, granted := untilClaim(t, claimWith(t, ns, "confirmed", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonGranted), claimWith(t, ns, "granted", v1alpha1.LockClaimSpec{})
+	untilClaim(t, granted, v1alpha1.ReasonGranted)
+	waiting := claimWith(t, ns, "waiting", v1alpha1.LockClaimSpec{})
+	for _, c := range []*v1alpha1.LockClaim{confirmed, granted, waiting} {
+		annotate(t, c, v1alpha1.UnconfirmedAnnotation, "true")
+	}
+	annotate(t, confirmed, v1alpha1.UnconfirmedAnnotation, "")
+	next := untilClaim(t, claimWith(t, ns, "next", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonWaiting) // by now the controller has seen the others
+	clk.step(2 * protocol.UnconfirmedPeriod)
+	annotate(t, next, "example.com/wake", "1")
+	untilClaim(t, next, v1alpha1.ReasonGranted)
+	untilLock(t, ns, "ledger", "held by the confirmed claim and the next", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Holders) == 2 && l.Status.Holders[0].Ref.Name == "confirmed" && len(l.Status.Queue) == 0
+	})
+}
+
+// The end of a hold is stored, so a new controller does not start its time again.
+func TestClaim_HoldForSurvivesRestart(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	first := startController(t, ns)
+	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	held := untilClaim(t, claimWith(t, ns, "held", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonGranted)
+	annotate(t, held, v1alpha1.HoldForAnnotation, "1h") // as if an older replica had granted it
+	held = until(t, held, &v1alpha1.LockClaimList{}, "given a grant time", func(c *v1alpha1.LockClaim) bool { return c.Status.GrantTime != nil })
+	next := untilClaim(t, claimWith(t, ns, "next", v1alpha1.LockClaimSpec{}), v1alpha1.ReasonWaiting)
+	first.kill()
+	held.Status.GrantTime.Time = held.Status.GrantTime.Add(-time.Hour)
+	fixture.Must(t, admin.Status().Update(t.Context(), held))
+	startController(t, ns)
+	untilClaim(t, next, v1alpha1.ReasonGranted)
 }

@@ -247,7 +247,7 @@ func TestSpecChange_ManifestsReapplied(t *testing.T) {
 }
 
 // A stalled resume that arrives after the revocation does not start the Job.
-func TestSpecChange_StalledResumeArrivesLate(t *testing.T) {
+func TestRevoke_DelayedResumeIsRejected(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	stalled := startController(t, ns)

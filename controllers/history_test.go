@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -256,4 +257,21 @@ func TestHistory_BusyLockIsRateLimited_Slow(t *testing.T) {
 	if recorded != turns {
 		t.Errorf("%d of %d turns are recorded", recorded, turns)
 	}
+}
+
+// Three skipped runs are a problem of the lock, on which an alert fires.
+func TestHistory_SkippedRunsMetric(t *testing.T) {
+	t.Parallel()
+	ns := namespace(t)
+	i := startLeader(t, ns)
+	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
+	earlier := &v1alpha1.LockHistory{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}, RecordedSince: l.CreationTimestamp, RecordedUntil: l.CreationTimestamp,
+		Skipped: []v1alpha1.SkippedRuns{{CronJob: "backup", Runs: 2, First: metav1.NewTime(time.Now().Add(-2 * time.Hour)), Last: metav1.NewTime(time.Now().Add(-time.Hour))}},
+	}
+	fixture.Must(t, admin.Create(t.Context(), earlier))
+	untilClaim(t, claimOn(t, ns, "forgotten", "ledger", nil), v1alpha1.ReasonGranted)
+	jobOn(t, ns, "backup-3", "ledger", fromCronJob(t, ns, "backup"), withRequest(v1alpha1.IfHeldAnnotation, "Skip"),
+		withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
+	i.awaitMetric(t, "distlock_lock_problem", 1, `lock="ledger"`, `reason="RunsSkipped"`)
 }

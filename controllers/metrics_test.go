@@ -20,7 +20,7 @@ import (
 )
 
 // Grants and ends of holds are counted regardless of who writes them.
-func TestMetrics_GrantsAndEndsByAnyWriter(t *testing.T) {
+func TestMetrics_CountsClientGrantsAndReleases(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
 	c := startController(t, ns)

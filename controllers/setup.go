@@ -32,6 +32,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/policies"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // New returns a Reconciler. It is equivalent to &Reconciler{Clock: clk}.
@@ -101,7 +102,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 	if err := mgr.Add(r.core.Hubs); err != nil {
 		return err
 	}
-	if r.core.Server, err = reconciler.NewServerClock(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient()); err != nil {
+	if r.core.Server, err = serverclock.New(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient()); err != nil {
 		return err
 	}
 	if err := addIndexes(ctx, mgr.GetFieldIndexer()); err != nil {
@@ -111,7 +112,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		return err
 	}
 	r.core.Keys.Max, r.core.Keys.Retention, r.core.Metrics.Keys = r.MaxKeys, r.KeyRetention, r.core.Keys.Usage
-	r.core.Metrics.OnHolds = r.histories.Observe
+	r.core.Metrics.OnHolds, r.core.OnSkip, r.histories.OnSkips = r.histories.Observe, r.histories.ObserveSkip, r.core.Metrics.SetRunsSkipped
 	if err := r.core.Metrics.Watch(ctx, mgr); err != nil {
 		return err
 	}

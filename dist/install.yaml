@@ -27,8 +27,8 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: Owners of the holds.
-      jsonPath: .status.holders[*].owner
+    - description: A holder's user, or else the name of its object, or else its owner.
+      jsonPath: .status['attributions','holders'][*]['user','declaredUser','ref.name','owner']
       name: Holder
       type: string
     - description: The last fencing token.
@@ -46,6 +46,11 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: The owner of the first hold.
+      jsonPath: .status.holders[*].owner
+      name: Owner
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -219,6 +224,48 @@ spec:
               The holders and waiters. Clients and the controller update it with optimistic concurrency.
               Do not edit it manually.
             properties:
+              attributions:
+                description: |-
+                  Who acquired a hold and why, for up to 16 holds from the lock's namespace. The controller
+                  copies them from LockClaims. An entry is removed with its hold.
+                items:
+                  description: HoldAttribution is the Attribution of one hold.
+                  properties:
+                    declaredUser:
+                      description: |-
+                        The name that the holder gives itself, such as anna@laptop or the user who started a
+                        pipeline. It is not verified.
+                      maxLength: 128
+                      type: string
+                    endTime:
+                      description: When the hold ends unless it is extended, in UTC
+                        and whole seconds.
+                      format: date-time
+                      pattern: ^.{10}T[0-9:]{8}Z$
+                      type: string
+                    link:
+                      description: The URL of the pipeline run or ticket.
+                      maxLength: 400
+                      type: string
+                    owner:
+                      description: The owner of the hold.
+                      maxLength: 320
+                      type: string
+                    reason:
+                      description: Why the lock is held.
+                      maxLength: 200
+                      type: string
+                    user:
+                      description: The username that the API server reports for the
+                        holder.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - owner
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
               closedSeconds:
                 description: |-
                   The length of the current cooldown in seconds, caused by spec.minHoldSeconds or
@@ -865,6 +912,13 @@ spec:
                 maximum: 9223372036854775000
                 minimum: 0
                 type: integer
+              grantTime:
+                description: |-
+                  When the claim was granted, by the API server's clock. It is set only on a claim with the
+                  annotation distlock.dev/hold-for, which counts from this time.
+                format: date-time
+                pattern: ^.{10}T[0-9:]{8}Z$
+                type: string
               revokedToken:
                 description: |-
                   The greatest fencing token that the controller withdrew before the claim was
@@ -959,6 +1013,46 @@ spec:
             description: The end of the recorded period.
             format: date-time
             type: string
+          skipped:
+            description: The scheduled runs that were skipped because the lock was
+              held, oldest first.
+            items:
+              description: SkippedRuns records consecutive runs of a CronJob that
+                were all skipped.
+              properties:
+                behindOwnRun:
+                  description: Whether an earlier run of the same CronJob held the
+                    lock.
+                  type: boolean
+                cronJob:
+                  description: The name of the CronJob, or NAMESPACE/NAME if it is
+                    not in the lock's namespace.
+                  maxLength: 128
+                  type: string
+                ended:
+                  description: Whether a later run has acquired the lock.
+                  type: boolean
+                first:
+                  description: When the first run was created.
+                  format: date-time
+                  type: string
+                last:
+                  description: When the last run was created.
+                  format: date-time
+                  type: string
+                runs:
+                  description: The number of runs.
+                  format: int64
+                  type: integer
+              required:
+              - cronJob
+              - first
+              - last
+              - runs
+              type: object
+            maxItems: 32
+            type: array
+            x-kubernetes-list-type: atomic
           turns:
             description: |-
               The holds, ordered by start time. When the list is full, the shortest and oldest entries are
@@ -968,6 +1062,35 @@ spec:
                 PastTurn is a recorded hold, an aggregate of several holds, or a gap in the record. Its times
                 are those at which the controller observed each change.
               properties:
+                attribution:
+                  description: Who acquired the hold and why, if that is known.
+                  properties:
+                    declaredUser:
+                      description: |-
+                        The name that the holder gives itself, such as anna@laptop or the user who started a
+                        pipeline. It is not verified.
+                      maxLength: 128
+                      type: string
+                    endTime:
+                      description: When the hold ends unless it is extended, in UTC
+                        and whole seconds.
+                      format: date-time
+                      pattern: ^.{10}T[0-9:]{8}Z$
+                      type: string
+                    link:
+                      description: The URL of the pipeline run or ticket.
+                      maxLength: 400
+                      type: string
+                    reason:
+                      description: Why the lock is held.
+                      maxLength: 200
+                      type: string
+                    user:
+                      description: The username that the API server reports for the
+                        holder.
+                      maxLength: 253
+                      type: string
+                  type: object
                 fencingToken:
                   description: The fencing token.
                   format: int64
@@ -2032,7 +2155,7 @@ spec:
         + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
 
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
-        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -2097,6 +2220,9 @@ spec:
   - expression: request.userInfo.username.contains('kueue') && variables.changed.exists(f,
       f.path == '/spec/suspend' && f.new == true)
     name: bypassesKueue
+  - expression: '!variables.bypassesKueue && variables.changed.exists(f, f.path ==
+      ''/spec/suspend'' && f.new == true)'
+    name: ignoresSuspension
   - expression: |
       lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
 
@@ -2197,6 +2323,64 @@ metadata:
   name: distlock-keep-jobs
 spec:
   policyName: distlock-keep-jobs
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-check-claims
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
+    name: described-or-limited
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - distlock.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - lockclaims
+  validations:
+  - expression: variables.changed.size() == 0 || variables.new[?'distlock.dev/user'].orValue(request.userInfo.username)
+      == request.userInfo.username
+    messageExpression: |
+      'metadata.annotations[distlock.dev/user]: must be your own username, ' + request.userInfo.username + ', when you set it or change the reason, link or declared user; correct it, or remove it'
+    reason: Forbidden
+  - expression: variables.tooLong.size() == 0
+    messageExpression: |
+      'metadata.annotations[' + variables.tooLong[0] + ']: has ' + string(size(variables.new[variables.tooLong[0]])) + ' characters; shorten it to ' + string(variables.limits[variables.tooLong[0]])
+  - expression: variables.keepsHoldFor || variables.holdFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
+    messageExpression: |
+      'metadata.annotations[distlock.dev/hold-for]: ' + strings.quote(size(variables.holdFor) > 40 ? variables.holdFor.substring(0, 40) : variables.holdFor) + ': must be a whole number of seconds, minutes or hours, such as 90s, 30m or 48h'
+  - expression: variables.keepsHoldFor || !has(object.spec.leaseDurationSeconds)
+    message: 'metadata.annotations[distlock.dev/hold-for]: cannot be combined with
+      spec.leaseDurationSeconds; remove one of them'
+  variables:
+  - expression: object.metadata.annotations
+    name: new
+  - expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
+    name: old
+  - expression: |
+      ['user', 'declared-user', 'reason', 'link'].map(k, 'distlock.dev/' + k).filter(k, variables.new[?k] != variables.old[?k])
+    name: changed
+  - expression: '{''distlock.dev/user'': 253, ''distlock.dev/declared-user'': 128,
+      ''distlock.dev/reason'': 200, ''distlock.dev/link'': 400}'
+    name: limits
+  - expression: variables.changed.filter(k, k in variables.new && size(variables.new[k])
+      > variables.limits[k])
+    name: tooLong
+  - expression: variables.new[?'distlock.dev/hold-for'].orValue('')
+    name: holdFor
+  - expression: '!(''distlock.dev/hold-for'' in variables.new) || variables.new[?''distlock.dev/hold-for'']
+      == variables.old[?''distlock.dev/hold-for'']'
+    name: keepsHoldFor
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -2970,6 +3154,14 @@ spec:
       read'
     reason: Forbidden
   - expression: |
+      variables.new.?attributions.orValue([]).all(a, a in variables.old.?attributions.orValue([])
+
+        || (a.owner in variables.mine || a.owner in variables.grantedTo && !(a.owner in variables.waited))
+          && a.?user.orValue(request.userInfo.username) == request.userInfo.username)
+    message: 'status.attributions: a pod can describe only its own holds, with its
+      own username; write the others back as they were read'
+    reason: Forbidden
+  - expression: |
       variables.new.?fencingToken.orValue(0) <= [variables.token + 1, int(oldObject.metadata.resourceVersion),
 
         int(variables.spec.?minFencingToken.orValue(0))].max()
@@ -3153,7 +3345,8 @@ spec:
     reason: Forbidden
   - expression: '!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)'
     message: 'spec.suspend: is managed by DistLock in a Job with distlock.dev/lock.
-      The Job resumes when it acquires the lock; to cancel it, delete it'
+      The Job resumes when it acquires the lock; to cancel it, delete it; to stop
+      and requeue a running Job, run kubectl distlock revoke'
     reason: Forbidden
   - expression: |
       !variables.gated || object.spec.?podReplacementPolicy.orValue('') == oldObject.spec.?podReplacementPolicy.orValue('')
@@ -3405,8 +3598,9 @@ spec:
   - expression: |
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
-  - expression: request.options.?fieldManager.orValue('') == ''
-    name: not-applied
+  - expression: |
+      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false)
+    name: not-applied-or-marked
   matchConstraints:
     objectSelector:
       matchExpressions:
@@ -3423,9 +3617,19 @@ spec:
       - jobs
   validations:
   - expression: |
-      object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels || object.metadata.?annotations != oldObject.metadata.?annotations
+      !variables.marks && (object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels
+
+        || object.metadata.?annotations != oldObject.metadata.?annotations)
     messageExpression: |
-      'the update had no effect: the Job ' + (oldObject.spec.?suspend.orValue(false) ? 'is waiting for' : 'holds') + ' DistLock ' + oldObject.metadata.annotations['distlock.dev/lock'] + ', and only DistLock can resume or suspend it'
+      (variables.marks ? 'spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds') + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it' + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
+  variables:
+  - expression: oldObject.metadata.annotations['distlock.dev/lock']
+    name: lock
+  - expression: oldObject.spec.?suspend.orValue(false)
+    name: waits
+  - expression: |
+      'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !('gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations)
+    name: marks
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -3712,6 +3916,17 @@ spec:
     name: lockable
   - expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
     name: podsLock
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: distlock
+  name: distlock-check-claims
+spec:
+  policyName: distlock-check-claims
+  validationActions:
+  - Deny
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

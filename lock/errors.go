@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 )
 
@@ -65,6 +66,9 @@ type HeldError struct {
 	Since time.Time
 	// Waiting is the approximate number of waiters.
 	Waiting int
+	// Attribution says who acquired the hold, why and until when. It is the zero value unless the
+	// holder has recorded that, as kubectl distlock does.
+	Attribution v1alpha1.Attribution
 
 	cause error
 }
@@ -74,7 +78,7 @@ func (e *HeldError) Error() string {
 	if e.cause != nil {
 		return e.cause.Error()
 	}
-	return (&lockerr.HeldError{Lock: e.Lock, Holder: e.Holder, HolderName: e.HolderName, Token: e.Token, Since: e.Since, Waiting: e.Waiting}).Error()
+	return (&lockerr.HeldError{Lock: e.Lock, Holder: e.Holder, HolderName: e.HolderName, Token: e.Token, Since: e.Since, Waiting: e.Waiting, Attribution: e.Attribution}).Error()
 }
 
 // Is reports whether target is [ErrHeld].
@@ -86,7 +90,7 @@ func (e *HeldError) Unwrap() error { return e.cause }
 // exported converts an error that matches ErrHeld to a *HeldError.
 func exported(err error) error {
 	if e, ok := errors.AsType[*lockerr.HeldError](err); ok {
-		return &HeldError{Lock: e.Lock, Holder: e.Holder, HolderName: e.HolderName, Token: e.Token, Since: e.Since, Waiting: e.Waiting, cause: err}
+		return &HeldError{Lock: e.Lock, Holder: e.Holder, HolderName: e.HolderName, Token: e.Token, Since: e.Since, Waiting: e.Waiting, Attribution: e.Attribution, cause: err}
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"reflect"
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -21,6 +22,8 @@ type Waiting struct {
 	Holders int
 	// Since is when HeldBy acquired the lock, on the granting process's clock.
 	Since time.Time
+	// Attribution is that of HeldBy, as in [HeldError].
+	Attribution v1alpha1.Attribution
 }
 
 // OnWait calls f when a request is queued and when its [Waiting] state changes, which is
@@ -33,7 +36,7 @@ func OnWait(f func(Waiting)) Option {
 		}
 		var reported Waiting
 		o.OnWait = new(func(l *v1alpha1.DistLock, owner string) {
-			if now := waitingFor(l, owner); now != reported {
+			if now := waitingFor(l, owner); !reflect.DeepEqual(now, reported) {
 				reported = now
 				f(now)
 			}
@@ -48,6 +51,7 @@ func waitingFor(l *v1alpha1.DistLock, owner string) Waiting {
 	if w.Holders > 0 {
 		first := l.Status.Holders[0]
 		w.HeldBy, w.Since = protocol.NameOf(first.Owner, first.Ref), first.AcquireTime.Time
+		w.Attribution = protocol.AttributionIn(l.Status, first.Owner)
 	}
 	return w
 }

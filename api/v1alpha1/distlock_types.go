@@ -31,11 +31,12 @@ const (
 // +kubebuilder:resource:shortName=dl
 // +kubebuilder:selectablefield:JSONPath=`.status.lastGranted`
 // +kubebuilder:selectablefield:JSONPath=`.status.lastClient`
-// +kubebuilder:printcolumn:name="Holder",type=string,JSONPath=`.status.holders[*].owner`,description="Owners of the holds."
+// +kubebuilder:printcolumn:name="Holder",type=string,JSONPath=`.status['attributions','holders'][*]['user','declaredUser','ref.name','owner']`,description="A holder's user, or else the name of its object, or else its owner."
 // +kubebuilder:printcolumn:name="Token",type=integer,JSONPath=`.status.fencingToken`,description="The last fencing token."
 // +kubebuilder:printcolumn:name="Expiry",type=string,JSONPath=`.status.holders[*].expiryTime`,description="Lease expiry times; empty for holds without a lease."
 // +kubebuilder:printcolumn:name="Waiting",type=integer,JSONPath=`.status.waiting`,description="The number of waiters; can lag by a few seconds."
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name="Owner",type=string,priority=1,JSONPath=`.status.holders[*].owner`,description="The owner of the first hold."
 // +kubebuilder:validation:XValidation:rule="self.?status.?fencingToken.orValue(0) >= oldSelf.?status.?fencingToken.orValue(0)",message="status.fencingToken must not decrease: write back the status as it was read"
 // +kubebuilder:validation:XValidation:rule="!self.?status.?holders.hasValue() || [self.?status.?fencingToken.orValue(0)].all(token, [oldSelf.?status.?fencingToken.orValue(0)].all(last, token > last && self.status.holders.all(h, h.fencingToken == token) || self.status.holders.all(h, h.fencingToken <= last || h.fencingToken == token) && (oldSelf.?status.?holders.hasValue() ? sets.contains(oldSelf.status.holders.map(o, [string(o.fencingToken), o.owner]), self.status.holders.map(h, h.fencingToken <= last, [string(h.fencingToken), h.owner])) : self.status.holders.all(h, h.fencingToken > last))))",message="status.holders: a new hold must carry status.fencingToken, which must increase in the same write"
 // +kubebuilder:validation:XValidation:rule="self.?status.?holders.orValue([]).size() <= 1 || self.status.holders.all(h, h.mode == 'Shared')",message="status.holders: an Exclusive hold must be the only hold"
@@ -266,6 +267,12 @@ type DistLockStatus struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=256
 	Pinned []PinnedRequest `json:"pinned,omitempty"`
+	// Who acquired a hold and why, for up to 16 holds from the lock's namespace. The controller
+	// copies them from LockClaims. An entry is removed with its hold.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=16
+	Attributions []HoldAttribution `json:"attributions,omitempty"`
 	// The protocol revision of the last writer. Older clients omit it and would drop fields that
 	// they do not know, so their writes are rejected on locks with spec.remember, slots,
 	// minFencingToken or hub.

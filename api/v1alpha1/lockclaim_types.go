@@ -140,6 +140,12 @@ type LockClaimStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=9223372036854774784
 	RevokedToken int64 `json:"revokedToken,omitempty"`
+	// When the claim was granted, by the API server's clock. It is set only on a claim with the
+	// annotation distlock.dev/hold-for, which counts from this time.
+	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:Pattern=`^.{10}T[0-9:]{8}Z$`
+	GrantTime *metav1.Time `json:"grantTime,omitempty"`
 	// The comma-separated names of the assigned slots, if the lock has spec.slots.
 	// +optional
 	// +kubebuilder:validation:MaxLength=16384

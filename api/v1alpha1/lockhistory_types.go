@@ -33,6 +33,34 @@ type LockHistory struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=128
 	Turns []PastTurn `json:"turns,omitempty"`
+	// The scheduled runs that were skipped because the lock was held, oldest first.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=32
+	Skipped []SkippedRuns `json:"skipped,omitempty"`
+}
+
+// SkippedRuns records consecutive runs of a CronJob that were all skipped.
+type SkippedRuns struct {
+	// The name of the CronJob, or NAMESPACE/NAME if it is not in the lock's namespace.
+	// +required
+	// +kubebuilder:validation:MaxLength=128
+	CronJob string `json:"cronJob"`
+	// The number of runs.
+	// +required
+	Runs int64 `json:"runs"`
+	// When the first run was created.
+	// +required
+	First metav1.Time `json:"first"`
+	// When the last run was created.
+	// +required
+	Last metav1.Time `json:"last"`
+	// Whether an earlier run of the same CronJob held the lock.
+	// +optional
+	BehindOwnRun bool `json:"behindOwnRun,omitempty"`
+	// Whether a later run has acquired the lock.
+	// +optional
+	Ended bool `json:"ended,omitempty"`
 }
 
 // PastTurn is a recorded hold, an aggregate of several holds, or a gap in the record. Its times
@@ -70,6 +98,9 @@ type PastTurn struct {
 	// The duration of the longest hold in an aggregate.
 	// +optional
 	Longest *metav1.Duration `json:"longest,omitempty"`
+	// Who acquired the hold and why, if that is known.
+	// +optional
+	Attribution *Attribution `json:"attribution,omitempty"`
 }
 
 // The states of a PastTurn.

@@ -50,6 +50,27 @@ const (
 	SlotCountAnnotation = "distlock.dev/slot-count"
 	// HubAnnotation is the member cluster's name for this hub.
 	HubAnnotation = "distlock.dev/hub"
+	// HoldForAnnotation is a whole number of seconds, minutes or hours, such as 2h. The controller
+	// deletes the claim that long after status.grantTime. Increase it to extend the hold.
+	HoldForAnnotation = "distlock.dev/hold-for"
+	// UnconfirmedAnnotation is "true" until the claim's creator has seen the grant. Until then, the
+	// controller deletes the claim if RenewedAnnotation does not change for a minute.
+	UnconfirmedAnnotation = "distlock.dev/unconfirmed"
+)
+
+// Annotations of any LockClaim that describe its creator. No lock decision depends on them.
+const (
+	// UserAnnotation is Attribution.User. The policy distlock-check-claims verifies it.
+	UserAnnotation = "distlock.dev/user"
+	// DeclaredUserAnnotation is Attribution.DeclaredUser.
+	DeclaredUserAnnotation = "distlock.dev/declared-user"
+	// ReasonAnnotation is Attribution.Reason.
+	ReasonAnnotation = "distlock.dev/reason"
+	// LinkAnnotation is Attribution.Link.
+	LinkAnnotation = "distlock.dev/link"
+	// HoldingAnnotation lists the holds that the creator keeps while it waits, so that a wait cycle
+	// can be reported.
+	HoldingAnnotation = "distlock.dev/holding"
 )
 
 // PauseAnnotation makes an Exclusive LockClaim a pause, and gives the reason. A pause precedes all

@@ -125,6 +125,12 @@ spec:
   - expression: "!has(variables.new.pinned) || variables.new.?pinned == variables.old.?pinned"
     message: "status.pinned: only the controller changes it; write it back as it was read"
     reason: Forbidden
+  - expression: >
+      variables.new.?attributions.orValue([]).all(a, a in variables.old.?attributions.orValue([])
+        || (a.owner in variables.mine || a.owner in variables.grantedTo && !(a.owner in variables.waited))
+          && a.?user.orValue(request.userInfo.username) == request.userInfo.username)
+    message: "status.attributions: a pod can describe only its own holds, with its own username; write the others back as they were read"
+    reason: Forbidden
   # Mirrors nextToken in internal/protocol/grant.go, so that a pod cannot exhaust the tokens.
   - expression: >
       variables.new.?fencingToken.orValue(0) <= [variables.token + 1, int(oldObject.metadata.resourceVersion),

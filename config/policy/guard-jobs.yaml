@@ -58,7 +58,7 @@ spec:
   - expression: "!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)"
     message: >-
       spec.suspend: is managed by DistLock in a Job with distlock.dev/lock. The Job resumes when it acquires the lock; to
-      cancel it, delete it
+      cancel it, delete it; to stop and requeue a running Job, run kubectl distlock revoke
     reason: Forbidden
   - expression: >
       !variables.gated || object.spec.?podReplacementPolicy.orValue('') == oldObject.spec.?podReplacementPolicy.orValue('')

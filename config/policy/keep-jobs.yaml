@@ -86,6 +86,9 @@ spec:
   # With manageJobsWithoutQueueName, Kueue tries to suspend a Job that runs without quota. The controller reports the mark.
   - name: bypassesKueue
     expression: request.userInfo.username.contains('kueue') && variables.changed.exists(f, f.path == '/spec/suspend' && f.new == true)
+  # A validating policy sees only the restored Job, so distlock-warn-jobs needs this mark to tell that a suspension was ignored.
+  - name: ignoresSuspension
+    expression: "!variables.bypassesKueue && variables.changed.exists(f, f.path == '/spec/suspend' && f.new == true)"
   # What each field manager owns of the spec, and where that stands.
   - name: managers
     expression: >
@@ -125,6 +128,7 @@ spec:
         + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
         + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : [])
+        + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : [])
         + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
         + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]})
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,

@@ -17,6 +17,7 @@ resources:
 - check-request.yaml
 - check-gated.yaml
 - check-cronjobs.yaml
+- check-claims.yaml
 - check-pods.yaml
 - check-skew.yaml
 - guard-jobs.yaml

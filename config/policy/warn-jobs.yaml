@@ -1,5 +1,5 @@
 # Explains why suspending or resuming a gated Job had no effect: distlock-keep-jobs has restored spec.suspend. Tools that apply
-# manifests set a field manager and get no warning.
+# manifests set a field manager, and are warned only once distlock-keep-jobs has marked the Job.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -23,15 +23,27 @@ spec:
   - name: not-the-controller
     expression: > # generated: not-the-controller
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
-  - name: not-applied
-    expression: request.options.?fieldManager.orValue('') == ''
+  - name: not-applied-or-marked
+    expression: >
+      request.options.?fieldManager.orValue('') == ''
+      || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false)
+  variables:
+  - name: lock
+    expression: oldObject.metadata.annotations['distlock.dev/lock']
+  - name: waits
+    expression: oldObject.spec.?suspend.orValue(false)
+  - name: marks
+    expression: >
+      'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})
+      && !('gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations)
   validations:
   - expression: >
-      object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels
-      || object.metadata.?annotations != oldObject.metadata.?annotations
+      !variables.marks && (object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels
+        || object.metadata.?annotations != oldObject.metadata.?annotations)
     messageExpression: >
-      'the update had no effect: the Job ' + (oldObject.spec.?suspend.orValue(false) ? 'is waiting for' : 'holds')
-      + ' DistLock ' + oldObject.metadata.annotations['distlock.dev/lock'] + ', and only DistLock can resume or suspend it'
+      (variables.marks ? 'spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds')
+      + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it'
+      + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

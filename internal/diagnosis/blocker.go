@@ -159,10 +159,15 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 	return b
 }
 
+// StartRemedy is the remedy for a holder that can't run for a known reason.
+func StartRemedy(j *batchv1.Job) string {
+	return fmt.Sprintf("Fix the cause, or free the lock: kubectl delete -n %s job %s", j.Namespace, j.Name)
+}
+
 // starting diagnoses a Job that should be running.
 func (h Holder) starting(now time.Time) Blocker {
 	j := h.Job
-	b := Blocker{Reason: ForStart, Remedy: fmt.Sprintf("Fix the cause, or free the lock: kubectl delete -n %s job %s", j.Namespace, j.Name)}
+	b := Blocker{Reason: ForStart, Remedy: StartRemedy(j)}
 	for i := range h.Pods {
 		if pod := &h.Pods[i]; PodProblem(pod) != "" {
 			b.Detail, b.Lasts = fmt.Sprintf("its pod %s is not running: %s", pod.Name, PodProblem(pod)), now.Sub(pod.CreationTimestamp.Time)
@@ -170,6 +175,8 @@ func (h Holder) starting(now time.Time) Blocker {
 		}
 	}
 	switch {
+	case len(h.Pods) > 0 && !slices.ContainsFunc(h.Pods, func(p corev1.Pod) bool { return partlyExited(&p, now).Detail == "" }):
+		return partlyExited(&h.Pods[0], now)
 	case len(h.Pods) > 0 || j.Status.Active > 0 || ptr.Deref(j.Status.Terminating, 0) > 0:
 		return Blocker{Reason: ForHolder}
 	case ptr.Deref(j.Spec.Parallelism, 1) == 0:
@@ -178,6 +185,7 @@ func (h Holder) starting(now time.Time) Blocker {
 		return Blocker{Reason: ForHolder}
 	case IsWaiting(j):
 		b.Detail = "the Job is still suspended"
+		b.Remedy = fmt.Sprintf("Either a policy rejects its update, which kubectl describe -n %s job %s shows, or the controller is down.", j.Namespace, j.Name)
 	case j.Status.Failed > 0:
 		b.Detail = "the Job has no pod: it is backing off after a pod failure"
 	default:
@@ -187,6 +195,31 @@ func (h Holder) starting(now time.Time) Blocker {
 		b.Lasts = h.Held
 	}
 	return b
+}
+
+// partlyExited diagnoses a pod in which some containers have exited for good while others are running. Native sidecars
+// are init containers, which the kubelet stops.
+func partlyExited(pod *corev1.Pod, now time.Time) Blocker {
+	var exited, running []string
+	var last time.Time
+	for _, c := range pod.Status.ContainerStatuses {
+		switch t := c.State.Terminated; {
+		case c.State.Running != nil:
+			running = append(running, c.Name)
+		case t != nil && (t.ExitCode == 0 || pod.Spec.RestartPolicy == corev1.RestartPolicyNever):
+			if exited = append(exited, fmt.Sprintf("%s (code %d)", c.Name, t.ExitCode)); t.FinishedAt.After(last) {
+				last = t.FinishedAt.Time
+			}
+		}
+	}
+	if len(exited) == 0 || len(running) == 0 || pod.DeletionTimestamp != nil {
+		return Blocker{Reason: ForHolder}
+	}
+	return Blocker{
+		Reason: ForHolder, Lasts: now.Sub(last),
+		Detail: fmt.Sprintf("in its pod %s, container %s has exited, and container %s keeps the lock", pod.Name, Summarize(exited), Summarize(running)),
+		Remedy: "If that is a sidecar, stop it, and make it an init container with restartPolicy: Always, which ends with the other containers.",
+	}
 }
 
 // ClaimText names a LockClaim in a sentence.

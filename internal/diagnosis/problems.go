@@ -38,6 +38,8 @@ const (
 	HolderStuck       = "HolderStuck"
 	QuotaBypassed     = "QuotaBypassed"
 	StatusMalformed   = "StatusMalformed"
+	WaitCycle         = "WaitCycle"
+	RunsSkipped       = "RunsSkipped"
 )
 
 // ControllerRemedy is the first step if the controller doesn't act.
@@ -49,17 +51,26 @@ const LeaderLease = "distlock-controller-manager.distlock.dev"
 // ResponseTime is far more than a running controller needs to act on a change.
 const ResponseTime = 15 * time.Second
 
-// Problems returns the problems of all locks. A stalled controller is reported once.
+// Problems returns the problems of all locks, including stuck holders if the snapshot has pods. A stalled
+// controller and each wait cycle are reported once.
 func (all Usages) Problems(now time.Time) (found []Problem) {
-	stalled := false
 	for _, u := range all.Sorted() {
-		for _, p := range u.Problems(now) {
-			if p.Reason != ControllerStalled || !stalled {
-				found, stalled = append(found, p), stalled || p.Reason == ControllerStalled
-			}
-		}
+		found = append(append(found, u.Problems(now)...), u.stuckHolders(now)...)
 	}
-	return found
+	return Distinct(found)
+}
+
+// Distinct removes repeated problems, and all but the first about a stalled controller.
+func Distinct(problems []Problem) []Problem {
+	seen := map[Problem]bool{}
+	return slices.DeleteFunc(problems, func(p Problem) bool {
+		if p.Reason == ControllerStalled {
+			p.Message = ""
+		}
+		repeated := seen[p]
+		seen[p] = true
+		return repeated
+	})
 }
 
 // Problems returns what a lock and the objects that name it show to be wrong.
@@ -79,7 +90,7 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 			"The gate was not in effect at creation. Reinstall the admission policies; the controller then suspends and queues such Jobs.",
 		})
 	}
-	found = append(found, u.bypassedQuota()...)
+	found = slices.Concat(found, u.bypassedQuota(), u.waitCycle())
 	if u.Lock == nil {
 		return append(found, u.missingLock(now)...)
 	}
@@ -150,9 +161,10 @@ func (u *Usage) missingKey(now time.Time) []Problem {
 	}}
 }
 
-// Stuck returns the problem with a holder whose blocker has persisted and needs an intervention.
+// Stuck returns the problem with a holder whose blocker has persisted and needs an intervention. A holder
+// that may still be working is a problem only if the lock has waiters.
 func (u *Usage) Stuck(b Blocker) []Problem {
-	if b.Remedy == "" || b.Lasts < Grace {
+	if b.Remedy == "" || b.Lasts < Grace || b.Reason == ForHolder && u.Lock.Status.Waiting == 0 && len(u.Lock.Status.Queue) == 0 {
 		return nil
 	}
 	return []Problem{{HolderStuck, fmt.Sprintf("%s holds DistLock %s, but %s", u.Name(b.Hold.Owner, b.Hold.Ref), u.Key, strings.TrimSuffix(b.Detail, ".")), b.Remedy}}
@@ -197,8 +209,6 @@ func (u *Usage) overdueFor(j *batchv1.Job, late func(time.Time) bool) string {
 		return "was revoked but has not been stopped"
 	case !IsWaiting(j) || r.MultiLock:
 		return ""
-	case holds && h.RevokeTime == nil && late(h.AcquireTime.Time) && s.Spec.Hub == nil:
-		return "was granted the lock but has not been started"
 	case !holds && late(r.Since) && u.belongsInStoredQueue(r):
 		return "has not been queued"
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
@@ -23,6 +24,9 @@ type Snapshot struct {
 	Jobs     []*batchv1.Job
 	CronJobs []*batchv1.CronJob
 	Claims   []*v1alpha1.LockClaim
+	// Pods are the gated pods of Namespace. HasPods reports whether they were read.
+	Pods    []*corev1.Pod
+	HasPods bool
 	// HasAllLocks reports whether Locks is complete for Namespace, or for the cluster if that is empty.
 	HasAllLocks bool
 	Namespace   string
@@ -47,6 +51,9 @@ type Usage struct {
 	MissesJobs bool
 
 	members map[types.UID]string // MemberName by claim
+	claims  map[types.UID]*v1alpha1.LockClaim
+	pods    map[types.UID][]corev1.Pod // that have not terminated, by Job; nil if they were not read
+	cycle   []string                   // the steps of the wait cycle that includes this lock
 }
 
 // Usages has a Usage for every lock that exists or is named.
@@ -80,7 +87,7 @@ func LockNamedBy(o metav1.Object) string {
 
 // Usages groups a snapshot by lock.
 func (s *Snapshot) Usages() Usages {
-	all := Usages{}
+	all, pods := Usages{}, s.podsByJob()
 	each := func(locks, from string, add func(*Usage)) {
 		for _, name := range protocol.LockNames(locks) {
 			var key types.NamespacedName
@@ -88,7 +95,7 @@ func (s *Snapshot) Usages() Usages {
 				continue
 			}
 			if all[key] == nil {
-				all[key] = &Usage{Key: key, MissesJobs: s.MissesJobs}
+				all[key] = &Usage{Key: key, MissesJobs: s.MissesJobs, pods: pods}
 			}
 			add(all[key])
 		}
@@ -106,7 +113,21 @@ func (s *Snapshot) Usages() Usages {
 		each(c.Spec.LockName, c.Namespace, func(u *Usage) { u.addClaim(c) })
 	}
 	s.markMissing(all)
+	s.markCycles(all)
 	return all
+}
+
+func (s *Snapshot) podsByJob() map[types.UID][]corev1.Pod {
+	if !s.HasPods || s.MissesJobs {
+		return nil
+	}
+	pods := map[types.UID][]corev1.Pod{}
+	for _, p := range s.Pods {
+		if job := types.UID(p.Labels[batchv1.ControllerUidLabel]); p.Status.Phase != corev1.PodSucceeded && p.Status.Phase != corev1.PodFailed {
+			pods[job] = append(pods[job], *p)
+		}
+	}
+	return pods
 }
 
 func (u *Usage) addJob(j *batchv1.Job) {
@@ -118,7 +139,10 @@ func (u *Usage) addJob(j *batchv1.Job) {
 }
 
 func (u *Usage) addClaim(c *v1alpha1.LockClaim) {
-	u.Claims = append(u.Claims, c)
+	if u.Claims = append(u.Claims, c); u.claims == nil {
+		u.claims = map[types.UID]*v1alpha1.LockClaim{}
+	}
+	u.claims[c.UID] = c
 	if name := MemberName(c); name != "" {
 		if u.members == nil {
 			u.members = map[types.UID]string{}
@@ -160,6 +184,14 @@ func (u *Usage) Name(owner string, ref *v1alpha1.ObjectRef) string {
 		return u.members[ref.UID]
 	}
 	return protocol.NameOf(owner, ref)
+}
+
+// Attribution returns who is behind a holder or waiter. A claim is more current than the lock's copy.
+func (u *Usage) Attribution(owner string, ref *v1alpha1.ObjectRef) v1alpha1.Attribution {
+	if ref != nil && u.claims[ref.UID] != nil {
+		return protocol.AttributionOf(u.claims[ref.UID])
+	}
+	return protocol.AttributionIn(u.state().Status, owner)
 }
 
 // ObjectName returns the display name of an object that names the lock.

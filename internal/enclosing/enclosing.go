@@ -6,11 +6,14 @@
 package enclosing
 
 import (
+	"fmt"
 	"os"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -100,6 +103,43 @@ func (h Holds) Tokens(lock *v1alpha1.DistLock, stored v1alpha1.Hold) (tokens []i
 // Include reports whether a stored hold of a lock is an enclosing hold.
 func (h Holds) Include(lock *v1alpha1.DistLock, stored v1alpha1.Hold) bool {
 	return slices.Contains(h.Tokens(lock, stored), stored.FencingToken)
+}
+
+// With returns a copy that has one more hold.
+func (h Holds) With(name string, token int64, scope Scope) Holds {
+	all := make(Holds, len(h)+1)
+	for lock, entries := range h {
+		all[lock] = slices.Clip(entries)
+	}
+	all.add(name+"="+strconv.FormatInt(token, 10), scope, "")
+	return all
+}
+
+// maxAnnotated is the greatest number of holds in HoldingAnnotation.
+const maxAnnotated = 16
+
+// Annotate records the holds in a new claim, as space-separated NAME=TOKEN=SCOPE.
+func (h Holds) Annotate(c *v1alpha1.LockClaim) {
+	var all []string
+	for name, entries := range h {
+		for _, e := range entries {
+			all = append(all, fmt.Sprintf("%s=%d=%s", name, e.token, e.scope))
+		}
+	}
+	if slices.Sort(all); len(all) > 0 {
+		metav1.SetMetaDataAnnotation(&c.ObjectMeta, v1alpha1.HoldingAnnotation, strings.Join(all[:min(len(all), maxAnnotated)], " "))
+	}
+}
+
+// OfClaim returns the holds that Annotate has recorded. One without a scope is in the claim's namespace.
+func OfClaim(c *v1alpha1.LockClaim) Holds {
+	holds, all := Holds{}, strings.Fields(c.Annotations[v1alpha1.HoldingAnnotation])
+	for _, one := range all[:min(len(all), maxAnnotated)] {
+		if parts := strings.SplitN(one, "=", 3); len(parts) == 3 {
+			holds.add(parts[0]+"="+parts[1], Scope(parts[2]), Namespace(c.Namespace))
+		}
+	}
+	return holds
 }
 
 // Environ returns the environment for a child process that runs under a hold with any of these scopes.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/printable"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -71,10 +72,11 @@ func NotMade(name string) error {
 type HeldError struct {
 	Lock, Holder string
 	// HolderName is shown instead of Holder if it is set.
-	HolderName string
-	Token      int64
-	Since      time.Time
-	Waiting    int
+	HolderName  string
+	Token       int64
+	Since       time.Time
+	Waiting     int
+	Attribution v1alpha1.Attribution
 	// Reason is the protocol's reason for not granting the lock.
 	Reason error
 
@@ -88,6 +90,7 @@ func Held(l *v1alpha1.DistLock, reason error) *HeldError {
 	if len(l.Status.Holders) > 0 && (errors.Is(reason, protocol.ErrHeld) || errors.Is(reason, protocol.ErrQueued)) {
 		h := l.Status.Holders[0]
 		e.Holder, e.Token, e.Since = h.Owner, h.FencingToken, h.AcquireTime.Time
+		e.Attribution = protocol.AttributionIn(l.Status, h.Owner)
 		e.HolderName, e.paused = HolderName(h), protocol.IsPauseHold(h)
 	}
 	return e
@@ -101,8 +104,8 @@ func (e *HeldError) Error() string {
 	if e.Holder == "" {
 		return fmt.Sprintf("DistLock %s: %v; %d waiting", LockName(e.Lock), cmp.Or(e.Reason, ErrHeld), e.Waiting)
 	}
-	return fmt.Sprintf("DistLock %s is held by %s with fencing token %d since %s; %d waiting",
-		LockName(e.Lock), printable.Line(cmp.Or(e.HolderName, e.Holder)), e.Token, e.Since.UTC().Format(time.RFC3339), e.Waiting)
+	return fmt.Sprintf("DistLock %s is held by %s with fencing token %d since %s%s; %d waiting",
+		LockName(e.Lock), printable.Line(cmp.Or(e.HolderName, e.Holder)), e.Token, e.Since.UTC().Format(time.RFC3339), attribution.Suffix(e.Attribution), e.Waiting)
 }
 
 // Is reports whether target is ErrHeld.

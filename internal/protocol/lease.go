@@ -71,11 +71,11 @@ func expiryOf(h v1alpha1.Hold) *metav1.MicroTime {
 // UntilClaimExpires returns how much longer a claim with spec.renewSeconds stays valid, after it was
 // observed without a renewal for the given time.
 func UntilClaimExpires(c *v1alpha1.LockClaim, unrenewed time.Duration) time.Duration {
-	period := time.Duration(*c.Spec.RenewSeconds) * time.Second
+	period := RenewalPeriod(c)
 	return period + Margin(period) - unrenewed
 }
 
 // ClaimRenewalIsDue reports whether the creator of a claim with spec.renewSeconds should renew it.
 func ClaimRenewalIsDue(c *v1alpha1.LockClaim, unrenewed time.Duration) bool {
-	return unrenewed >= time.Duration(*c.Spec.RenewSeconds)*time.Second/4
+	return unrenewed >= RenewalPeriod(c)/4
 }

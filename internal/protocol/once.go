@@ -48,6 +48,13 @@ func (s State) Remember(work string) State {
 	return next
 }
 
+// Forget removes the record of one piece of work, so that it can run again.
+func (s State) Forget(work string) State {
+	next := s.clone()
+	next.Status.Done = slices.DeleteFunc(next.Status.Done, func(done string) bool { return done == work })
+	return next
+}
+
 // isScheduledWork reports whether work is one scheduled run of a CronJob (see request.FromJob).
 func isScheduledWork(work string) bool { return strings.Contains(work, "@") }
 

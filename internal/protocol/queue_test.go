@@ -246,7 +246,7 @@ func TestQueue_ChangedRequestIsRewritten(t *testing.T) {
 }
 
 // The queue is updated along with any other write.
-func TestQueue_WrittenWithOtherChanges(t *testing.T) {
+func TestQueue_UpdatedInSameWrite(t *testing.T) {
 	s := heldBy("h")
 	s.Status.Queue = waiters("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8")
 	requests := ofOrder("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8", "w9")

@@ -77,6 +77,7 @@ func (s State) removeHold(owner string, token int64) (State, error) {
 	next := s.clone()
 	next.Status.Holders = slices.Delete(next.Status.Holders, i, i+1)
 	next.Status.Failing = slices.DeleteFunc(next.Status.Failing, func(f v1alpha1.FailingJob) bool { return f.Owner == owner })
+	next.Status.Attributions = slices.DeleteFunc(next.Status.Attributions, func(a v1alpha1.HoldAttribution) bool { return a.Owner == owner })
 	next.Status.Slots = slices.DeleteFunc(next.Status.Slots, func(held v1alpha1.HeldSlot) bool { return held.Owner == owner })
 	return next, nil
 }

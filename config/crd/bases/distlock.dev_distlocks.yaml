@@ -17,8 +17,8 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: Owners of the holds.
-      jsonPath: .status.holders[*].owner
+    - description: A holder's user, or else the name of its object, or else its owner.
+      jsonPath: .status['attributions','holders'][*]['user','declaredUser','ref.name','owner']
       name: Holder
       type: string
     - description: The last fencing token.
@@ -36,6 +36,11 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: The owner of the first hold.
+      jsonPath: .status.holders[*].owner
+      name: Owner
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -209,6 +214,48 @@ spec:
               The holders and waiters. Clients and the controller update it with optimistic concurrency.
               Do not edit it manually.
             properties:
+              attributions:
+                description: |-
+                  Who acquired a hold and why, for up to 16 holds from the lock's namespace. The controller
+                  copies them from LockClaims. An entry is removed with its hold.
+                items:
+                  description: HoldAttribution is the Attribution of one hold.
+                  properties:
+                    declaredUser:
+                      description: |-
+                        The name that the holder gives itself, such as anna@laptop or the user who started a
+                        pipeline. It is not verified.
+                      maxLength: 128
+                      type: string
+                    endTime:
+                      description: When the hold ends unless it is extended, in UTC
+                        and whole seconds.
+                      format: date-time
+                      pattern: ^.{10}T[0-9:]{8}Z$
+                      type: string
+                    link:
+                      description: The URL of the pipeline run or ticket.
+                      maxLength: 400
+                      type: string
+                    owner:
+                      description: The owner of the hold.
+                      maxLength: 320
+                      type: string
+                    reason:
+                      description: Why the lock is held.
+                      maxLength: 200
+                      type: string
+                    user:
+                      description: The username that the API server reports for the
+                        holder.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - owner
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
               closedSeconds:
                 description: |-
                   The length of the current cooldown in seconds, caused by spec.minHoldSeconds or

@@ -250,6 +250,13 @@ spec:
                 maximum: 9223372036854775000
                 minimum: 0
                 type: integer
+              grantTime:
+                description: |-
+                  When the claim was granted, by the API server's clock. It is set only on a claim with the
+                  annotation distlock.dev/hold-for, which counts from this time.
+                format: date-time
+                pattern: ^.{10}T[0-9:]{8}Z$
+                type: string
               revokedToken:
                 description: |-
                   The greatest fencing token that the controller withdrew before the claim was

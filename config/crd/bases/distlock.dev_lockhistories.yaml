@@ -66,6 +66,46 @@ spec:
             description: The end of the recorded period.
             format: date-time
             type: string
+          skipped:
+            description: The scheduled runs that were skipped because the lock was
+              held, oldest first.
+            items:
+              description: SkippedRuns records consecutive runs of a CronJob that
+                were all skipped.
+              properties:
+                behindOwnRun:
+                  description: Whether an earlier run of the same CronJob held the
+                    lock.
+                  type: boolean
+                cronJob:
+                  description: The name of the CronJob, or NAMESPACE/NAME if it is
+                    not in the lock's namespace.
+                  maxLength: 128
+                  type: string
+                ended:
+                  description: Whether a later run has acquired the lock.
+                  type: boolean
+                first:
+                  description: When the first run was created.
+                  format: date-time
+                  type: string
+                last:
+                  description: When the last run was created.
+                  format: date-time
+                  type: string
+                runs:
+                  description: The number of runs.
+                  format: int64
+                  type: integer
+              required:
+              - cronJob
+              - first
+              - last
+              - runs
+              type: object
+            maxItems: 32
+            type: array
+            x-kubernetes-list-type: atomic
           turns:
             description: |-
               The holds, ordered by start time. When the list is full, the shortest and oldest entries are
@@ -75,6 +115,35 @@ spec:
                 PastTurn is a recorded hold, an aggregate of several holds, or a gap in the record. Its times
                 are those at which the controller observed each change.
               properties:
+                attribution:
+                  description: Who acquired the hold and why, if that is known.
+                  properties:
+                    declaredUser:
+                      description: |-
+                        The name that the holder gives itself, such as anna@laptop or the user who started a
+                        pipeline. It is not verified.
+                      maxLength: 128
+                      type: string
+                    endTime:
+                      description: When the hold ends unless it is extended, in UTC
+                        and whole seconds.
+                      format: date-time
+                      pattern: ^.{10}T[0-9:]{8}Z$
+                      type: string
+                    link:
+                      description: The URL of the pipeline run or ticket.
+                      maxLength: 400
+                      type: string
+                    reason:
+                      description: Why the lock is held.
+                      maxLength: 200
+                      type: string
+                    user:
+                      description: The username that the API server reports for the
+                        holder.
+                      maxLength: 253
+                      type: string
+                  type: object
                 fencingToken:
                   description: The fencing token.
                   format: int64

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
@@ -27,9 +28,13 @@ type batch struct {
 	token   int64              // the lock's token then
 	since   time.Time          // when the first change was seen
 	entries []entry
+	uid     types.UID              // of the lock; empty in an empty batch
+	skipped []v1alpha1.SkippedRuns // one run each
 	// Whether this is the first or second write after an idle period.
 	isFirst, isSecond bool
 }
+
+func (b *batch) isEmpty() bool { return b.lock == nil && len(b.skipped) == 0 }
 
 // observe adds the turns from a lock update. before is nil for a new lock.
 func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldChange, at time.Time) {
@@ -39,7 +44,7 @@ func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldCh
 	if b.lock == nil {
 		b.before, b.token, b.since = versionBefore(before), before.Status.FencingToken, at
 	}
-	b.lock = now
+	b.lock, b.uid = now, now.UID
 	version, skipped := objects.VersionOf(now), skippedVersions(before, now)
 	for _, c := range changes {
 		from := now
@@ -50,7 +55,7 @@ func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldCh
 		if i < 0 {
 			continue // the lock was recreated
 		}
-		b.put(entryOf(from.Status.Holders[i], c, version, skipped, at))
+		b.put(entryOf(from.Status, from.Status.Holders[i], c, version, skipped, at))
 	}
 	slices.SortStableFunc(b.entries, compareEntries)
 	b.entries = compact(b.entries, maxPending, at)
@@ -72,10 +77,13 @@ func skippedVersions(before, now *v1alpha1.DistLock) bool {
 	})
 }
 
-func entryOf(h v1alpha1.Hold, c metrics.HoldChange, version int64, skipped bool, at time.Time) entry {
+func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChange, version int64, skipped bool, at time.Time) entry {
 	t := entry{PastTurn: v1alpha1.PastTurn{
 		Holder: protocol.HistoryNameOf(h.Owner, h.Ref), State: v1alpha1.TurnHolding, HeldSince: metav1.NewTime(c.Since), FencingToken: h.FencingToken,
 	}}
+	if a := protocol.AttributionIn(status, h.Owner); a != (v1alpha1.Attribution{}) {
+		t.Attribution = &a
+	}
 	if h.Mode != v1alpha1.Exclusive {
 		t.Mode = h.Mode
 	}
@@ -97,7 +105,8 @@ func entryOf(h v1alpha1.Hold, c metrics.HoldChange, version int64, skipped bool,
 func (b *batch) put(t entry) {
 	if i := slices.IndexFunc(b.entries, t.continues); i >= 0 {
 		t.startedAt, t.earlier = b.entries[i].startedAt, b.entries[i].earlier
-		if t.WaitingSince == nil { // the wait is unknown after a restart
+		t.Attribution = cmp.Or(t.Attribution, b.entries[i].Attribution) // an older version may have dropped it
+		if t.WaitingSince == nil {                                      // the wait is unknown after a restart
 			t.WaitingSince = b.entries[i].WaitingSince
 		}
 		b.entries[i] = t
@@ -117,8 +126,13 @@ func compareEntries(a, b entry) int {
 
 // followedBy returns the concatenation of two batches.
 func (b *batch) followedBy(later *batch) *batch {
+	b.uid, b.skipped = cmp.Or(later.uid, b.uid), append(b.skipped, later.skipped...)
+	b.skipped = b.skipped[:min(len(b.skipped), maxSkipped)]
 	if later.lock == nil {
 		return b
+	}
+	if b.lock == nil {
+		b.before, b.token, b.since = later.before, later.token, later.since
 	}
 	b.lock = later.lock
 	for _, t := range later.entries {

@@ -50,6 +50,9 @@ const (
 
 // Recorder records changes to holds while this replica is the leader. It is safe for concurrent use.
 type Recorder struct {
+	// OnSkips is called with the time until which a lock's skipped runs are a problem, or zero. Set it before Start.
+	OnSkips func(lock types.NamespacedName, until time.Time)
+
 	api   client.Client // without a cache: the histories are not kept in memory
 	locks client.Reader // the cache
 	clock clock.PassiveClock
@@ -77,7 +80,7 @@ func AddTo(mgr ctrl.Manager, clk clock.PassiveClock, leads func() bool) (*Record
 		return nil, fmt.Errorf("creating the LockHistory client: %w", err)
 	}
 	r := &Recorder{
-		api: api, locks: mgr.GetCache(), clock: clk, leads: leads,
+		OnSkips: func(types.NamespacedName, time.Time) {}, api: api, locks: mgr.GetCache(), clock: clk, leads: leads,
 		batches: map[types.NamespacedName]*batch{}, counts: map[string]int{},
 		queue: workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[types.NamespacedName]{
 			Queue: (&fair.Queue[types.NamespacedName]{Classify: fair.ByNamespace}).WorkQueue(),
@@ -94,22 +97,32 @@ func (r *Recorder) Observe(before, now *v1alpha1.DistLock, changes []metrics.Hol
 	key := client.ObjectKeyFromObject(now)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	b := r.batches[key]
+	if r.batches[key] == nil && protocol.ParentRef(now) != nil && !anyWaited(changes) {
+		return // per-key locks are numerous and mostly uncontended
+	}
+	b := r.batchOf(key)
 	if b == nil {
-		if !fair.HasShare(r.counts[key.Namespace], maxLocks-len(r.batches)) || protocol.ParentRef(now) != nil && !anyWaited(changes) {
-			return // per-key locks are numerous and mostly uncontended
-		}
-		b = &batch{isFirst: true}
-		r.batches[key] = b
-		r.counts[key.Namespace]++
-		r.queue.AddAfter(key, initialDelay)
-	} else if b.isSecond && b.lock == nil {
-		r.queue.AddAfter(key, initialDelay)
+		return
 	}
 	b.observe(before, now, changes, r.clock.Now())
 	if before != nil {
 		r.recordLateReleases(b, before)
 	}
+}
+
+// batchOf returns a lock's batch and schedules its write. It returns nil if the namespace has too many.
+func (r *Recorder) batchOf(key types.NamespacedName) *batch {
+	b := r.batches[key]
+	switch {
+	case b == nil && fair.HasShare(r.counts[key.Namespace], maxLocks-len(r.batches)):
+		b = &batch{isFirst: true}
+		r.batches[key] = b
+		r.counts[key.Namespace]++
+		r.queue.AddAfter(key, initialDelay)
+	case b != nil && b.isSecond && b.isEmpty():
+		r.queue.AddAfter(key, initialDelay)
+	}
+	return b
 }
 
 // recordLateReleases records when a Job finished, if its hold outlasted it. The Job may soon be deleted.
@@ -172,7 +185,7 @@ func (r *Recorder) take(key types.NamespacedName) *batch {
 	if b == nil {
 		return nil
 	}
-	if b.lock == nil {
+	if b.isEmpty() {
 		delete(r.batches, key)
 		fair.Decrement(r.counts, key.Namespace)
 		return nil
@@ -196,7 +209,7 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	ctx, cancel := context.WithTimeout(ctx, writeInterval) // a hung request must not block other histories
 	defer cancel()
 	lock := &v1alpha1.DistLock{}
-	if err := r.locks.Get(ctx, key, lock); apierrors.IsNotFound(err) || err == nil && lock.UID != b.lock.UID {
+	if err := r.locks.Get(ctx, key, lock); apierrors.IsNotFound(err) || err == nil && lock.UID != b.uid {
 		return nil // the history is deleted with the lock
 	}
 	h := &v1alpha1.LockHistory{}
@@ -209,7 +222,12 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 	if len(h.OwnerReferences) > 0 && h.OwnerReferences[0].UID != owner.UID {
 		return errPreviousLock
 	}
-	if !b.addTo(h, r.startedAt, r.clock.Now()) {
+	if isNew {
+		h.RecordedSince, h.RecordedUntil = lock.CreationTimestamp, lock.CreationTimestamp // for a batch without turns
+	}
+	skipsChanged := b.addSkippedTo(h, r.clock.Now())
+	r.OnSkips(key, skipsAreProblemUntil(h))
+	if turnsChanged := b.lock != nil && b.addTo(h, r.startedAt, r.clock.Now()); !turnsChanged && !skipsChanged {
 		return nil
 	}
 	h.OwnerReferences = []metav1.OwnerReference{owner}
@@ -263,7 +281,7 @@ func (r *Recorder) flush(ctx context.Context) {
 	var writers errgroup.Group
 	writers.SetLimit(flushWorkers)
 	for key, b := range left {
-		if b.lock != nil && ctx.Err() == nil {
+		if !b.isEmpty() && ctx.Err() == nil {
 			writers.Go(func() error {
 				_ = r.store(ctx, key, b) // if this fails, the next leader records a gap
 				return nil

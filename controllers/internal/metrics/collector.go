@@ -42,14 +42,15 @@ type Collector struct {
 	wait, hold                             *prometheus.HistogramVec
 	conflicts, jobsWithoutLock, rejections prometheus.Counter
 
-	mu          sync.Mutex
-	locks       map[types.NamespacedName]*lockStats
-	series      seriesIndex
-	namespaces  map[string]int             // their locks
-	since       map[types.UID]time.Time    // when a Job or claim was first seen to wait
-	problems    map[string]map[problem]int // by namespace
-	countedJobs map[types.UID]bool         // Jobs that ran without their lock and are already counted
-	missing     int                        // number of missing policies; negative if unknown
+	mu           sync.Mutex
+	locks        map[types.NamespacedName]*lockStats
+	series       seriesIndex
+	namespaces   map[string]int                     // their locks
+	since        map[types.UID]time.Time            // when a Job or claim was first seen to wait
+	problems     map[string]map[problem]int         // by namespace
+	skippedUntil map[types.NamespacedName]time.Time // see SetRunsSkipped
+	countedJobs  map[types.UID]bool                 // Jobs that ran without their lock and are already counted
+	missing      int                                // number of missing policies; negative if unknown
 }
 
 // buckets range from milliseconds to a day.
@@ -76,6 +77,7 @@ func New(clk clock.PassiveClock, leads func() bool) *Collector {
 		namespaces:      map[string]int{},
 		since:           map[types.UID]time.Time{},
 		problems:        map[string]map[problem]int{},
+		skippedUntil:    map[types.NamespacedName]time.Time{},
 		countedJobs:     map[types.UID]bool{},
 		missing:         -1,
 	}

@@ -1,6 +1,9 @@
 package metrics
 
 import (
+	"maps"
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -21,6 +24,8 @@ const (
 	UnknownHub Problem = "UnknownHub"
 	// ReconcileFailing means that the last reconcile of the lock failed.
 	ReconcileFailing Problem = "ReconcileFailing"
+	// RunsSkipped means that a CronJob's recent runs were all skipped.
+	RunsSkipped Problem = "RunsSkipped"
 )
 
 // maxProblems bounds the series of both metrics in each namespace.
@@ -46,6 +51,15 @@ func (m *Collector) SetProblem(lock types.NamespacedName, reason Problem, presen
 	m.setProblem(lock, reason, value)
 }
 
+// SetRunsSkipped reports the problem RunsSkipped until the given time, which may have passed.
+func (m *Collector) SetRunsSkipped(lock types.NamespacedName, until time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.skippedUntil[lock] = until; until.IsZero() {
+		delete(m.skippedUntil, lock)
+	}
+}
+
 func (m *Collector) setProblem(lock types.NamespacedName, reason Problem, value int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -66,6 +80,12 @@ func (m *Collector) setProblem(lock types.NamespacedName, reason Problem, value 
 func (m *Collector) problemMetrics() (all []prometheus.Metric) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	maps.DeleteFunc(m.skippedUntil, func(lock types.NamespacedName, until time.Time) bool {
+		return m.locks[lock] == nil || m.clock.Now().After(until)
+	})
+	for lock := range m.skippedUntil {
+		all = append(all, prometheus.MustNewConstMetric(problemDesc, prometheus.GaugeValue, 1, lock.Namespace, lock.Name, string(RunsSkipped)))
+	}
 	for namespace, problems := range m.problems {
 		for p, value := range problems {
 			if p.reason == "" {

@@ -36,7 +36,7 @@ func (r *Reconciler) apply(ctx context.Context, d *decision) (time.Duration, err
 	}
 	errs = append(errs, r.restoreStartTimes(ctx, d)...)
 	errs = append(errs, r.suspendJobsWithoutLock(ctx, d, d.Effects.Waiting)...)
-	errs = append(errs, errors.Join(r.reportWaitingClaims(ctx, d), r.endLostClaims(ctx, d)))
+	errs = append(errs, errors.Join(r.reportWaitingClaims(ctx, d), r.endLostClaims(ctx, d)), r.restoreGrantTimes(ctx, d))
 	for _, ready := range d.Effects.MultiLockReady {
 		r.Index.SetReported(d.Key, ready.Ref.UID, true) // the lock that is not free reports why
 	}
@@ -67,7 +67,7 @@ func (r *Reconciler) confirmHold(ctx context.Context, d *decision, h v1alpha1.Ho
 	lock := d.Stored
 	if !d.Written {
 		lock = &v1alpha1.DistLock{}
-		if err := r.Live.Get(ctx, d.Key, lock); err != nil {
+		if err := r.Cluster.Live.Get(ctx, d.Key, lock); err != nil {
 			return "", fmt.Errorf("proving that %s holds DistLock %s: %w", h.Owner, d.Key, err)
 		}
 	}
@@ -91,7 +91,7 @@ func (r *Reconciler) confirmUnchanged(ctx context.Context, d *decision) error {
 		return nil
 	}
 	lock := &v1alpha1.DistLock{}
-	if err := r.Live.Get(ctx, d.Key, lock); client.IgnoreNotFound(err) != nil {
+	if err := r.Cluster.Live.Get(ctx, d.Key, lock); client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("reading DistLock %s: %w", d.Key, err)
 	}
 	if lock.ResourceVersion != d.Stored.ResourceVersion {

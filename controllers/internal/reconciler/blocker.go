@@ -64,7 +64,7 @@ func (r *Reconciler) diagnose(ctx context.Context, d *decision) diagnosis.Blocke
 	case len(e.Waiting) == 0, errors.Is(e.BlockedBy, protocol.ErrHeld):
 	case errors.Is(e.BlockedBy, protocol.ErrCooldown):
 		return diagnosis.Blocker{Reason: diagnosis.ForCooldown}
-	case errors.Is(e.BlockedBy, protocol.ErrTokenBehind), errors.Is(e.BlockedBy, protocol.ErrAtHub) && d.Hub.needsAttention(d.Key, e.Waiting[0], r.Clock.Now()):
+	case errors.Is(e.BlockedBy, protocol.ErrTokenBehind), errors.Is(e.BlockedBy, protocol.ErrAtHub) && d.Hub.needsAttention(d.Key, e.Waiting[0], r.Cluster.Clock.Now()):
 		return diagnosis.Blocker{Reason: diagnosis.ForHub, Detail: e.BlockedBy.Error()}
 	case errors.Is(e.BlockedBy, protocol.ErrAtHub):
 		return diagnosis.Blocker{Reason: diagnosis.ForHub}
@@ -72,7 +72,7 @@ func (r *Reconciler) diagnose(ctx context.Context, d *decision) diagnosis.Blocke
 		return diagnosis.Blocker{Reason: diagnosis.ForRepair}
 	}
 	for _, h := range d.Stored.Status.Holders {
-		b := r.observeHolder(ctx, d, h).Blocker(r.Clock.Now())
+		b := r.observeHolder(ctx, d, h).Blocker(r.Cluster.Clock.Now())
 		if b.Reason == diagnosis.ForStart || contended && (b.Detail != "" || b.Reason != diagnosis.ForHolder) {
 			return b
 		}
@@ -92,7 +92,7 @@ func (r *Reconciler) observeHolder(ctx context.Context, d *decision, h v1alpha1.
 		return holder
 	}
 	var stuck corev1.PodList
-	if r.Client.List(ctx, &stuck, client.InNamespace(holder.Job.Namespace), client.MatchingFields{StuckIndex: string(uid)}, client.UnsafeDisableDeepCopy) == nil {
+	if r.Cluster.Client.List(ctx, &stuck, client.InNamespace(holder.Job.Namespace), client.MatchingFields{StuckIndex: string(uid)}, client.UnsafeDisableDeepCopy) == nil {
 		holder.Pods = stuck.Items
 	}
 	return holder
@@ -102,7 +102,7 @@ func (r *Reconciler) observeHolder(ctx context.Context, d *decision, h v1alpha1.
 // quota.
 func (r *Reconciler) explainNoPod(ctx context.Context, job *batchv1.Job) string {
 	var said eventsv1.EventList
-	if err := r.Live.List(ctx, &said, client.InNamespace(job.Namespace),
+	if err := r.Cluster.Live.List(ctx, &said, client.InNamespace(job.Namespace),
 		client.MatchingFields{"regarding.uid": string(job.UID)}); err != nil {
 		log.FromContext(ctx).Error(err, "can't determine why a Job has no pod", "job", job.Name)
 		return ""

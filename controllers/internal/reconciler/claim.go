@@ -33,6 +33,15 @@ func newClaimsSnapshot() claimsSnapshot {
 	return claimsSnapshot{Claims: map[types.UID]*v1alpha1.LockClaim{}, sessionPods: map[types.UID]*v1alpha1.ObjectRef{}}
 }
 
+// attributions returns what each claim says about its creator, by owner.
+func (s claimsSnapshot) attributions() map[string]v1alpha1.Attribution {
+	all := make(map[string]v1alpha1.Attribution, len(s.Claims))
+	for uid, c := range s.Claims {
+		all[protocol.ClaimOwner(uid)] = protocol.AttributionOf(c)
+	}
+	return all
+}
+
 // findClaim returns the referenced claim, or nil if it is gone or does not request the lock.
 func (r *Reconciler) findClaim(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
 	claim, err := findOnce(ctx, r, l, l.Claims, ref)
@@ -120,6 +129,9 @@ func (r *Reconciler) applyToClaim(ctx context.Context, d *decision, h v1alpha1.H
 func (r *Reconciler) grantClaim(ctx context.Context, c *v1alpha1.LockClaim, h v1alpha1.Hold, slots string) error {
 	next := c.DeepCopy()
 	next.Status.FencingToken, next.Status.Slot = h.FencingToken, slots
+	if err := r.setGrantTime(ctx, next); err != nil {
+		return err
+	}
 	message := fmt.Sprintf("holds DistLock %s with fencing token %d%s", c.Spec.LockName, h.FencingToken, report.PermitsUnused(h, "spec.permits", c.Spec.Permits))
 	if c.Spec.Once != "" {
 		message += "; when the work has succeeded, annotate this LockClaim with distlock.dev/done=true, and wait for Granted=False before deleting it"
@@ -207,7 +219,7 @@ func (r *Reconciler) reportWaitingClaim(ctx context.Context, d *decision, w prot
 	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
 	pauseMatters := single && (r.reported.Clear(c.UID, events.Paused) || d.Pause != nil)
 	var err error
-	if shown != nil && shown.Message != message && r.Leads() && (pauseMatters || w.AtHub.Reason != "" && d.Hub.Rejects(d.Key, w, r.Clock.Now())) {
+	if shown != nil && shown.Message != message && r.Cluster.Leads() && (pauseMatters || w.AtHub.Reason != "" && d.Hub.Rejects(d.Key, w, r.Cluster.Clock.Now())) {
 		err = r.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {
 		err = r.setNotGranted(ctx, c, reason, message)
@@ -240,7 +252,12 @@ func (r *Reconciler) writeGrantedCondition(ctx context.Context, next *v1alpha1.L
 	meta.SetStatusCondition(&next.Status.Conditions, metav1.Condition{
 		Type: v1alpha1.GrantedCondition, Status: status, Reason: reason, Message: message, ObservedGeneration: next.Generation,
 	})
-	err := r.Client.Status().Update(ctx, next)
+	return r.writeClaimStatus(ctx, next)
+}
+
+// writeClaimStatus returns ErrStale if the claim has changed since it was read.
+func (r *Reconciler) writeClaimStatus(ctx context.Context, next *v1alpha1.LockClaim) error {
+	err := r.Cluster.Client.Status().Update(ctx, next)
 	if apierrors.IsConflict(err) {
 		return fmt.Errorf("%w: %w", ErrStale, err)
 	}

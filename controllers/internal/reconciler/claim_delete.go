@@ -30,13 +30,13 @@ type expiredClaim struct {
 // findExpiredClaims finds the renewable claims that have expired.
 func (r *Reconciler) findExpiredClaims(s *snapshot) {
 	for _, c := range queue.ByUID(s.Claims) {
-		if c.Spec.RenewSeconds == nil || protocol.IsPause(c) {
+		if protocol.RenewalPeriod(c) == 0 || protocol.IsPause(c) {
 			continue
 		}
 		if left := protocol.UntilClaimExpires(c, r.Tracker.ObserveRenewal(c)); left > 0 {
 			s.recheckAfter(left)
 		} else {
-			s.ClaimsExpired = append(s.ClaimsExpired, expiredClaim{c, fmt.Sprintf("was not renewed within %d seconds", *c.Spec.RenewSeconds)})
+			s.ClaimsExpired = append(s.ClaimsExpired, expiredClaim{c, fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())})
 		}
 	}
 }
@@ -45,7 +45,8 @@ func (r *Reconciler) findExpiredClaims(s *snapshot) {
 // does not delete the claim, the controller does after claimDeletionGrace.
 func (r *Reconciler) finishLeasedClaim(l *load, claim *v1alpha1.LockClaim) {
 	r.Index.SetFinding(l.Key, claim.UID, queue.Finished)
-	if left := claimDeletionGrace - r.Tracker.MarkEnded(claim.Namespace, claim.UID); left > 0 {
+	r.Tracker.MarkEnded(claim.Namespace, claim.UID)
+	if left := claimDeletionGrace - r.Tracker.SinceEnded(claim.Namespace, claim.UID); left > 0 {
 		l.recheckAfter(left)
 	} else {
 		l.ClaimsToDelete = append(l.ClaimsToDelete, claim)
@@ -77,7 +78,7 @@ func (r *Reconciler) deleteEndedClaims(ctx context.Context, d *decision) (errs [
 // If admission rejects the deletion, the claim's status records the end of the hold, which keeps it out of the queue.
 func (r *Reconciler) deleteClaimFirst(ctx context.Context, d *decision, h v1alpha1.Hold) error {
 	lock := &v1alpha1.DistLock{}
-	if err := r.Live.Get(ctx, d.Key, lock); err != nil {
+	if err := r.Cluster.Live.Get(ctx, d.Key, lock); err != nil {
 		return fmt.Errorf("reading DistLock %s: %w", d.Key, err) // the claims of a deleted lock wait for its replacement
 	}
 	r.observeLock(lock)
@@ -87,7 +88,11 @@ func (r *Reconciler) deleteClaimFirst(ctx context.Context, d *decision, h v1alph
 	}
 	claim := d.Claims[h.Ref.UID]
 	err := r.deleteClaim(ctx, claim)
-	if err == nil || r.Tracker.MarkEnded(claim.Namespace, claim.UID) < claimDeletionGrace {
+	if err == nil {
+		return nil
+	}
+	r.Tracker.MarkEnded(claim.Namespace, claim.UID)
+	if r.Tracker.SinceEnded(claim.Namespace, claim.UID) < claimDeletionGrace {
 		return err
 	}
 	next := claim.DeepCopy()
@@ -101,22 +106,22 @@ func (r *Reconciler) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) err
 		return nil
 	}
 	// The cache may never have had this claim, and then every later list would wait for its deletion in vain.
-	err := r.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
+	err := r.Cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
 	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 		return fmt.Errorf("deleting LockClaim %s/%s: %w", c.Namespace, c.Name, err)
 	}
 	return nil
 }
 
-// expireClaim deletes a claim that was not renewed. A concurrent renewal makes the deletion conflict.
+// expireClaim deletes an expired claim. A concurrent renewal or extension makes the deletion conflict.
 func (r *Reconciler) expireClaim(ctx context.Context, d *decision, c expiredClaim) error {
-	err := r.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
+	err := r.Cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return ErrStale
 	}
 	if err != nil {
-		return fmt.Errorf("deleting LockClaim %s/%s, which was not renewed: %w", c.Namespace, c.Name, err)
+		return fmt.Errorf("deleting LockClaim %s/%s, which %s: %w", c.Namespace, c.Name, c.Why, err)
 	}
-	r.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "LockClaim %s %s", c.Name, c.Why)
+	r.Cluster.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "LockClaim %s %s", c.Name, c.Why)
 	return nil
 }

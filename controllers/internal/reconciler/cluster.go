@@ -64,7 +64,7 @@ func (r *Reconciler) isUninstalled(ctx context.Context) (bool, error) {
 func (r *Reconciler) crd(ctx context.Context) (*metav1.PartialObjectMetadata, error) {
 	crd := &metav1.PartialObjectMetadata{}
 	crd.SetGroupVersionKind(schema.GroupVersionKind{Group: "apiextensions.k8s.io", Version: "v1", Kind: "CustomResourceDefinition"})
-	return crd, r.Live.Get(ctx, types.NamespacedName{Name: "distlocks." + v1alpha1.GroupVersion.Group}, crd)
+	return crd, r.Cluster.Live.Get(ctx, types.NamespacedName{Name: "distlocks." + v1alpha1.GroupVersion.Group}, crd)
 }
 
 // ClusterID returns a unique name for this cluster: the UID of the DistLock CRD.

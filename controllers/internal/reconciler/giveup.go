@@ -16,6 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
@@ -67,10 +68,16 @@ func (r *Reconciler) giveUp(ctx context.Context, d *decision, req protocol.Reque
 	} else {
 		err = r.endWaitingJob(ctx, d, job, reason, jobGiveUpMessage(d, job, req, reason))
 	}
-	if err == nil {
-		r.recordGiveUp(d, req, reason)
+	if err != nil {
+		return err
 	}
-	return err
+	r.recordGiveUp(d, req, reason)
+	if reason == v1alpha1.ReasonLockHeld && job != nil && isUnstartedScheduledRun(job) && !req.Ineligible && !d.State.Missing {
+		if cronJob := diagnosis.CronJobOf(protocol.NameOf(req.Owner, req.Ref)); cronJob != "" {
+			r.OnSkip(d.Stored, cronJob, job.CreationTimestamp.Time)
+		}
+	}
+	return nil
 }
 
 func (r *Reconciler) recordGiveUp(d *decision, req protocol.Request, reason string) {
@@ -123,7 +130,7 @@ func isUnstartedScheduledRun(job *batchv1.Job) bool {
 
 // deleteScheduledRun deletes a Job unless it has changed, and records an event on its CronJob.
 func (r *Reconciler) deleteScheduledRun(ctx context.Context, d *decision, job *batchv1.Job, message string) error {
-	err := r.Client.Delete(ctx, job.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationBackground),
+	err := r.Cluster.Client.Delete(ctx, job.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationBackground),
 		client.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion})
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return ErrStale
@@ -133,7 +140,7 @@ func (r *Reconciler) deleteScheduledRun(ctx context.Context, d *decision, job *b
 	}
 	owner := metav1.GetControllerOfNoCopy(job)
 	cron := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
-	r.Events.Eventf(cron, d.Stored, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
+	r.Cluster.Events.Eventf(cron, d.Stored, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
 		job.Annotations[batchv1.CronJobScheduledTimestampAnnotation], job.Name, message)
 	return nil
 }

@@ -59,6 +59,7 @@ func (r *Reconciler) readHub(ctx context.Context, s *snapshot) (h hubSnapshot) {
 	if s.Lock.Spec.Hub == nil || s.State.Missing {
 		return h
 	}
+	h.confirmed, h.stops = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}
 	if h.Hub, h.Err = r.Hubs.Get(s.Lock.Spec.Hub.Name); h.Hub != nil {
 		h.Claims, h.Err = h.Hub.Claims(ctx, s.Key)
 	}
@@ -71,7 +72,7 @@ func (r *Reconciler) readHub(ctx context.Context, s *snapshot) (h hubSnapshot) {
 // LocksHeldAt returns the locks of a hub that are held in this cluster.
 func (r *Reconciler) LocksHeldAt(ctx context.Context, name string) (held []types.NamespacedName) {
 	var locks v1alpha1.DistLockList
-	if err := r.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
+	if err := r.Cluster.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 		return nil // the cache has not started, and will enqueue every lock when it does
 	}
 	for i := range locks.Items {
@@ -98,10 +99,9 @@ func (r *Reconciler) addHubRequests(ctx context.Context, l *load) error {
 // renewHoldsAtHub renews the holders' hub claims, and adds the results to their facts. It runs before the waiters are
 // read, so that a failing read can't make the hub expire a running holder.
 func (r *Reconciler) renewHoldsAtHub(ctx context.Context, l *load) error {
-	if l.Lock.Spec.Hub == nil || l.State.Missing {
+	if l.Lock == nil || l.Lock.Spec.Hub == nil || l.State.Missing {
 		return nil
 	}
-	l.Hub.confirmed, l.Hub.stops = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}
 	for _, h := range l.Lock.Status.Holders {
 		facts := l.Observed.Holds[h.Owner]
 		if err := r.evaluateHoldAtHub(ctx, &l.snapshot, h, &facts); err != nil {
@@ -226,7 +226,7 @@ func (r *Reconciler) addHubResponse(ctx context.Context, s *snapshot, request *p
 			response.Token, response.HasSlots, response.ConfirmedAt = status.FencingToken, status.Slot != "", now
 		}
 	default:
-		response.Reason = s.Hub.whyWaiting(s.Key, c, r.Clock.Now())
+		response.Reason = s.Hub.whyWaiting(s.Key, c, r.Cluster.Clock.Now())
 	}
 	request.TimedOut = request.TimedOutAtHub(c, s.Hub.Hub != nil && s.Hub.Unreachable())
 	return nil

@@ -36,7 +36,7 @@ func (r *Reconciler) applyToHub(ctx context.Context, d *decision, e protocol.Eff
 		return nil
 	}
 	if err != nil && d.Hub.Hub.Err() == nil {
-		d.Hub.BackOff(d.Key, r.Clock.Now().Add(PollInterval), err)
+		d.Hub.BackOff(d.Key, r.Cluster.Clock.Now().Add(PollInterval), err)
 	}
 	return errors.Join(ErrStale, err)
 }
@@ -46,7 +46,7 @@ func (r *Reconciler) writeToHub(ctx context.Context, d *decision, e protocol.Eff
 	waiting := make(map[types.UID]protocol.Request, len(e.Waiting))
 	for _, w := range e.Waiting {
 		waiting[w.Ref.UID] = w
-		if !w.Running && d.Hub.Claims[w.Ref.UID] == nil && d.Hub.BackoffReason(d.Key, r.Clock.Now()) == nil {
+		if !w.Running && d.Hub.Claims[w.Ref.UID] == nil && d.Hub.BackoffReason(d.Key, r.Cluster.Clock.Now()) == nil {
 			errs = append(errs, r.claimAtHub(ctx, d, w))
 		}
 	}
@@ -54,7 +54,7 @@ func (r *Reconciler) writeToHub(ctx context.Context, d *decision, e protocol.Eff
 		w, waits := waiting[uid]
 		tooLow := d.checkHubToken(w)
 		if tooLow != nil && !d.hubHasReachedLocalToken() { // the hub needs a raise
-			d.Hub.BackOff(d.Key, r.Clock.Now().Add(hubBackoff), tooLow)
+			d.Hub.BackOff(d.Key, r.Cluster.Clock.Now().Add(hubBackoff), tooLow)
 		}
 		if !waits || tooLow != nil || !d.State.CanServe(c, w) {
 			errs = append(errs, r.releaseAtHub(ctx, d, uid, c))
@@ -185,7 +185,7 @@ func (r *Reconciler) releaseAtFormerHubs(ctx context.Context, d *decision) (time
 			continue // the lock is enqueued when the hub recovers
 		}
 		live := &v1alpha1.DistLock{} // the cached lock may predate its move to this hub
-		if err := r.Live.Get(ctx, d.Key, live); client.IgnoreNotFound(err) != nil || live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name {
+		if err := r.Cluster.Live.Get(ctx, d.Key, live); client.IgnoreNotFound(err) != nil || live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name {
 			again, errs = PollInterval, append(errs, client.IgnoreNotFound(err))
 			continue
 		}

@@ -38,7 +38,7 @@ func (r *Reconciler) memberLeaseLeft(ctx context.Context, namespace string) (lef
 	now, err := r.Server.Time(ctx)
 	lease := &coordinationv1.Lease{}
 	if err == nil {
-		err = r.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
+		err = r.Cluster.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
 	}
 	if client.IgnoreNotFound(err) != nil {
 		log.FromContext(ctx).Error(err, "can't check whether a member cluster is lost", "member", namespace)

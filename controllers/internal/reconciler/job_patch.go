@@ -22,12 +22,12 @@ import (
 // PatchJob patches a Job. It returns ErrStale if the Job is gone, has changed, or can't be changed yet. It records an
 // event if admission rejects the patch.
 func (r *Reconciler) PatchJob(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
-	return r.handlePatchError(ctx, job, r.Client.Patch(ctx, job.DeepCopy(), ops, patchOptions(job)))
+	return r.handlePatchError(ctx, job, r.Cluster.Client.Patch(ctx, job.DeepCopy(), ops, patchOptions(job)))
 }
 
 // patchJobStatus is like PatchJob for the status subresource.
 func (r *Reconciler) patchJobStatus(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
-	return r.handlePatchError(ctx, job, r.Client.Status().Patch(ctx, job.DeepCopy(), ops, &client.SubResourcePatchOptions{PatchOptions: *patchOptions(job)}))
+	return r.handlePatchError(ctx, job, r.Cluster.Client.Status().Patch(ctx, job.DeepCopy(), ops, &client.SubResourcePatchOptions{PatchOptions: *patchOptions(job)}))
 }
 
 // patchOptions returns the options for a patch. An ungated Job is never cached, so the client must not wait for it.
@@ -72,7 +72,7 @@ func (r *Reconciler) reportRejection(job *batchv1.Job, err error) {
 	}
 	r.Metrics.CountRejection()
 	if r.reported.MarkIfNew(job.UID, events.UpdateRejected) {
-		r.Events.Eventf(job, nil, corev1.EventTypeWarning, events.UpdateRejected, "Update", "Cannot be started or suspended: %s", err.Error())
+		r.Cluster.Events.Eventf(job, nil, corev1.EventTypeWarning, events.UpdateRejected, "Update", "Cannot be started or suspended: %s", err.Error())
 	}
 }
 

@@ -60,7 +60,8 @@ func (r *Reconciler) podsEndedAndCounted(ctx context.Context, l *load, job *batc
 // policy keeps the Job controller from updating its pods. The grace period is that of a deleted Job. A
 // revocation shortens it if the Job controller decided the outcome, because no pod was being created then.
 func (r *Reconciler) podsOfDecidedJobEnded(ctx context.Context, l *load, h v1alpha1.Hold, job *batchv1.Job) (bool, error) {
-	grace, waited := tracker.PodCreationGrace, r.Tracker.MarkEnded(l.Key.Namespace, job.UID)
+	r.Tracker.MarkEnded(l.Key.Namespace, job.UID)
+	grace, waited := tracker.PodCreationGrace, r.Tracker.SinceEnded(l.Key.Namespace, job.UID)
 	if h.RevokeTime != nil && jobstate.Of(job).DecidedByKubernetes {
 		grace = tracker.ShortPodCreationGrace
 	}
@@ -76,7 +77,8 @@ func (r *Reconciler) podsOfDecidedJobEnded(ctx context.Context, l *load, h v1alp
 
 // podsOfDeletedJobEnded reports whether a deleted or terminating Job has no running pods, and can get no more.
 func (r *Reconciler) podsOfDeletedJobEnded(ctx context.Context, l *load, job types.UID, allPodsSeen bool) (bool, error) {
-	gone := r.Tracker.MarkEnded(l.Key.Namespace, job)
+	r.Tracker.MarkEnded(l.Key.Namespace, job)
+	gone := r.Tracker.SinceEnded(l.Key.Namespace, job)
 	if !allPodsSeen && gone >= tracker.ShortPodCreationGrace && gone < tracker.PodCreationGrace {
 		var err error
 		if allPodsSeen, err = r.deletedJobHasAllPods(ctx, l, job); err != nil {
@@ -127,7 +129,7 @@ func (r *Reconciler) podsEnded(ctx context.Context, l *load, job types.UID) (boo
 		return err == nil, err
 	}
 	l.PodsLeft[job] = pods
-	err = r.Client.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
+	err = r.Cluster.Client.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
 	if apierrors.IsNotFound(err) || err == nil && !slices.Contains(objects.LocksOf(&pods[0]), l.Key) {
 		l.RecheckAfter, err = protocol.Soonest(l.RecheckAfter, PollInterval), nil
 	}
@@ -146,7 +148,7 @@ func (r *Reconciler) podsOf(ctx context.Context, namespace string, job types.UID
 	var found []corev1.Pod
 	for next := ""; ; {
 		var page corev1.PodList
-		err := r.Live.List(ctx, &page, client.InNamespace(namespace), client.Limit(limit), client.Continue(next),
+		err := r.Cluster.Live.List(ctx, &page, client.InNamespace(namespace), client.Limit(limit), client.Continue(next),
 			client.MatchingLabels{batchv1.ControllerUidLabel: string(job)}, client.MatchingFieldsSelector{Selector: which})
 		if err != nil {
 			return nil, fmt.Errorf("listing the pods of the Job with uid %s: %w", job, err)

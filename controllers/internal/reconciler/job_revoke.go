@@ -65,7 +65,7 @@ func (r *Reconciler) restoreStartTimes(ctx context.Context, d *decision) (errs [
 // endOfQueue returns a queue time later than that of every waiter. Their times come from the API server's clock, which
 // may be ahead.
 func (r *Reconciler) endOfQueue(lock types.NamespacedName) time.Time {
-	now, last := r.Clock.Now(), r.Index.LatestSince(lock)
+	now, last := r.Cluster.Clock.Now(), r.Index.LatestSince(lock)
 	if now.Unix() <= last.Unix() {
 		return last.Add(time.Second) // the queue is ordered by the second
 	}

@@ -36,7 +36,7 @@ func (r *Reconciler) confirmRunsWithoutLock(ctx context.Context, l *load, job *b
 		return live, !ended, err
 	}
 	lock := &v1alpha1.DistLock{}
-	if err := r.Live.Get(ctx, l.Key, lock); client.IgnoreNotFound(err) != nil {
+	if err := r.Cluster.Live.Get(ctx, l.Key, lock); client.IgnoreNotFound(err) != nil {
 		return nil, false, fmt.Errorf("reading DistLock %s: %w", l.Key, err)
 	}
 	if lock.ResourceVersion != l.Lock.ResourceVersion {

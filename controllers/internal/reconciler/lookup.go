@@ -31,18 +31,18 @@ func (r *Reconciler) read(ctx context.Context, l *load, key types.NamespacedName
 	if !l.lagging {
 		cached, cancel := context.WithTimeout(ctx, maxCacheLag)
 		defer cancel()
-		err := r.Client.Get(cached, key, o)
+		err := r.Cluster.Client.Get(cached, key, o)
 		if err == nil && objects.IsTruncated(o) {
 			reflect.ValueOf(o).Elem().SetZero() // decoding merges maps
 			defer objects.Trim(o)               // a snapshot can hold hundreds
-			return r.Live.Get(ctx, key, o)
+			return r.Cluster.Live.Get(ctx, key, o)
 		}
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
 		l.lagging = true
 	}
-	return r.Live.Get(ctx, key, o)
+	return r.Cluster.Live.Get(ctx, key, o)
 }
 
 // find reads a referenced object, and reports whether it exists. After a cache miss it uses a live read. If that finds
@@ -75,7 +75,7 @@ func canExist(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
 // findLive reads the referenced object from the API server, and reports whether it exists.
 func (r *Reconciler) findLive(ctx context.Context, namespace string, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	namespace = protocol.NamespaceOf(ref, namespace)
-	err := r.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, o)
+	err := r.Cluster.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, o)
 	if apierrors.IsNotFound(err) || (err == nil && o.GetUID() != ref.UID) {
 		return false, nil
 	}

@@ -71,7 +71,7 @@ func IsOrdinary(o client.Object) []string {
 // suggestLock sets the remedy for a misspelled name. Only the lock's own namespace ever sees it.
 func (r *Reconciler) suggestLock(ctx context.Context, l *load) error {
 	var list v1alpha1.DistLockList
-	if err := r.Client.List(ctx, &list, client.InNamespace(l.Key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},
+	if err := r.Cluster.Client.List(ctx, &list, client.InNamespace(l.Key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 		return fmt.Errorf("listing the DistLocks in namespace %s: %w", l.Key.Namespace, err)
 	}

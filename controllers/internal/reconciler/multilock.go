@@ -76,13 +76,13 @@ func (r *Reconciler) loadMultiLock(ctx context.Context, l *load, ref *v1alpha1.O
 	if _, watched := r.Index.Find(l.Key, ref.UID); !watched || m.Requester == nil || !m.AwaitsStart() {
 		return false, nil
 	}
-	if m.lockSet, err = r.readLocksFor(ctx, r.Client, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
+	if m.lockSet, err = r.readLocksFor(ctx, r.Cluster.Client, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
 	}
 	if m.Requester, err = r.liveRequester(ctx, ref, l.Key.Namespace); err != nil || m.Requester == nil || !m.AwaitsStart() {
 		return false, err
 	}
-	if m.lockSet, err = r.readLocksFor(ctx, r.Live, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
+	if m.lockSet, err = r.readLocksFor(ctx, r.Cluster.Live, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
 	}
 	l.MultiLocks[ref.UID], l.Observed.MultiLocks = m, append(l.Observed.MultiLocks, facts())
@@ -107,7 +107,7 @@ func (r *Reconciler) hasEarlierWaiter(ctx context.Context, lock types.Namespaced
 		}
 		key := types.NamespacedName{Namespace: cmp.Or(entry.Namespace, lock.Namespace), Name: entry.Name}
 		waiter, object := objects.NewRequester(entry.Kind)
-		if r.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
+		if r.Cluster.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
 			return true // its event is still being processed
 		}
 		if waiter.AwaitsStart() && s.PrecedesMultiLock(waiter.Request(s.Spec), lock.Namespace) {
@@ -149,7 +149,7 @@ func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
 			return err
 		}
 		names := objects.LocksIn(l.Key.Namespace, entry.Locks)
-		set, err := readLocks(ctx, r.Client, names) // with a stale cache, the request at worst joins another queue
+		set, err := readLocks(ctx, r.Cluster.Client, names) // with a stale cache, the request at worst joins another queue
 		if err != nil {
 			return err
 		}
@@ -179,7 +179,7 @@ func (r *Reconciler) multiLockBeyondLimit(ctx context.Context, l *load) (found [
 	for _, entry := range r.Index.MultiLockWaiters(l.Key, math.MaxInt) {
 		waiter, object := objects.NewRequester(entry.Kind)
 		key := types.NamespacedName{Namespace: l.Key.Namespace, Name: entry.Name}
-		if r.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
+		if r.Cluster.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
 			continue // its event is still being processed
 		}
 		req := waiter.Request(protocol.AnySemaphore())
@@ -187,7 +187,7 @@ func (r *Reconciler) multiLockBeyondLimit(ctx context.Context, l *load) (found [
 		if _, holds := l.State.Hold(req.Owner); holds || req.Invalid != nil || !waiter.AwaitsStart() || blocked.Has(kind) {
 			continue
 		}
-		set, err := r.readLocksFor(ctx, r.Client, waiter.Locks(), entry.UID)
+		set, err := r.readLocksFor(ctx, r.Cluster.Client, waiter.Locks(), entry.UID)
 		if err == nil && (protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}).CanAcquire() {
 			return append(found, entry)
 		}
@@ -209,7 +209,7 @@ func (r *Reconciler) findReserver(ctx context.Context, l *load) (types.UID, erro
 		}
 		// The turn to reserve can pass on without any event for this lock.
 		l.recheckAfter(PollInterval)
-		if set, err := readLocks(ctx, r.Client, objects.LocksIn(l.Key.Namespace, oldest.Locks)); err != nil || protocol.CanReserve(set.States) {
+		if set, err := readLocks(ctx, r.Cluster.Client, objects.LocksIn(l.Key.Namespace, oldest.Locks)); err != nil || protocol.CanReserve(set.States) {
 			return oldest.UID, err
 		}
 	}
@@ -266,7 +266,7 @@ func (r *Reconciler) startMultiLock(ctx context.Context, d *decision, requester 
 	}
 	err := r.resume(ctx, job, h, strings.Join(slots, ","))
 	if err == nil && r.reported.MarkIfNew(job.UID, events.Granted) {
-		r.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Granted, "Grant",
+		r.Cluster.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Granted, "Grant",
 			"Holds DistLocks %s with fencing token %s", request.LockOf(job), diagnosis.EventHold{Token: h.FencingToken})
 	}
 	return err

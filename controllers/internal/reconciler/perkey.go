@@ -29,7 +29,7 @@ func (r *Reconciler) findParent(ctx context.Context, l *load) error {
 		return r.suggestLock(ctx, l)
 	}
 	parent := &v1alpha1.DistLock{}
-	err := r.Live.Get(ctx, types.NamespacedName{Namespace: l.Key.Namespace, Name: name}, parent)
+	err := r.Cluster.Live.Get(ctx, types.NamespacedName{Namespace: l.Key.Namespace, Name: name}, parent)
 	if apierrors.IsNotFound(err) {
 		err := r.suggestLock(ctx, l)
 		if protocol.ParentOf(name) != "" {
@@ -60,17 +60,14 @@ func (r *Reconciler) createKey(ctx context.Context, s snapshot) (snapshot, error
 		}
 		return r.leaveMissing(ctx, s)
 	}
-	err := r.Client.Create(ctx, s.KeyToCreate)
+	err := r.Cluster.Client.Create(ctx, s.KeyToCreate)
 	if err != nil {
 		r.Keys.Cancel(s.Key)
 	}
 	switch {
 	case err == nil:
 		log.FromContext(ctx).V(1).Info("created a per-key lock", "lock", s.Key.String())
-		if s, err = r.readSnapshot(ctx, justCreated{r.Live, s.KeyToCreate}, s.Key); err == nil && s.KeyToCreate != nil {
-			err = ErrStale
-		}
-		return s, err
+		return r.readNewKey(ctx, s.KeyToCreate)
 	case apierrors.IsAlreadyExists(err):
 		return s, ErrStale
 	case IsRejection(err):
@@ -80,6 +77,18 @@ func (r *Reconciler) createKey(ctx context.Context, s snapshot) (snapshot, error
 	default:
 		return s, fmt.Errorf("creating DistLock %s: %w", s.Key, err)
 	}
+}
+
+// readNewKey returns the snapshot of a key that was just created. It returns ErrStale if the key is already gone or held.
+func (r *Reconciler) readNewKey(ctx context.Context, key *v1alpha1.DistLock) (snapshot, error) {
+	l, err := r.readHolders(ctx, justCreated{r.Cluster.Live, key}, client.ObjectKeyFromObject(key))
+	if err != nil {
+		return snapshot{}, err
+	}
+	if l.KeyToCreate != nil || l.Lock != nil && l.Lock.Spec.Hub != nil && len(l.Lock.Status.Holders) > 0 { // its holds need a renewal
+		return snapshot{}, ErrStale
+	}
+	return r.readWaiters(ctx, l)
 }
 
 // leaveMissing schedules a retry. During an uninstall it clears the snapshot's lock, so that no running Job is
@@ -120,7 +129,7 @@ func (r *Reconciler) rejectClients(ctx context.Context, s snapshot) error {
 			continue
 		}
 		meta.SetStatusCondition(&next.Status.Conditions, rejected)
-		if err := r.Client.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
+		if err := r.Cluster.Client.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("writing the status of LockClaim %s/%s: %w", claim.Namespace, claim.Name, err)
 		}
 	}
@@ -133,11 +142,11 @@ func (r *Reconciler) followParent(ctx context.Context, s snapshot, planned proto
 	if protocol.ParentRef(s.Lock) == nil {
 		return s, nil
 	}
-	next, err := inherit(ctx, r.Client, s.Lock)
+	next, err := inherit(ctx, r.Cluster.Client, s.Lock)
 	// A write to the key doesn't conflict with an edit of the parent, so the cache can't justify a
 	// grant to a Job or a bound claim, nor an update.
 	if err != nil || next != nil || slices.ContainsFunc(planned.Granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil }) {
-		next, err = inherit(ctx, r.Live, s.Lock)
+		next, err = inherit(ctx, r.Cluster.Live, s.Lock)
 	}
 	if err != nil || next == nil {
 		return s, err
@@ -161,7 +170,7 @@ func (r *Reconciler) followParent(ctx context.Context, s snapshot, planned proto
 // updateKey stores what a key inherits. next comes from the cache, which lacks most of its metadata.
 func (r *Reconciler) updateKey(ctx context.Context, next *v1alpha1.DistLock) error {
 	stored := &v1alpha1.DistLock{}
-	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(next), stored); err != nil {
+	if err := r.Cluster.Live.Get(ctx, client.ObjectKeyFromObject(next), stored); err != nil {
 		return err
 	}
 	stored.ResourceVersion, stored.Spec = next.ResourceVersion, next.Spec
@@ -169,7 +178,7 @@ func (r *Reconciler) updateKey(ctx context.Context, next *v1alpha1.DistLock) err
 	if hub := next.Annotations[v1alpha1.InheritedHubAnnotation]; hub != "" {
 		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, v1alpha1.InheritedHubAnnotation, hub)
 	}
-	return r.Client.Update(ctx, stored)
+	return r.Cluster.Client.Update(ctx, stored)
 }
 
 // inherit reads the parent of a per-key lock, and returns the result of protocol.FollowParent.
@@ -204,7 +213,7 @@ func (r *Reconciler) deleteIdleKey(ctx context.Context, d *decision) (time.Durat
 	if err := r.saveTokenInParent(ctx, types.NamespacedName{Namespace: d.Key.Namespace, Name: parent.Name}, state.TokenToKeep()); err != nil {
 		return 0, err
 	}
-	err = r.Client.Delete(ctx, d.Stored.DeepCopy(), client.Preconditions{UID: &d.Stored.UID, ResourceVersion: &d.Stored.ResourceVersion})
+	err = r.Cluster.Client.Delete(ctx, d.Stored.DeepCopy(), client.Preconditions{UID: &d.Stored.UID, ResourceVersion: &d.Stored.ResourceVersion})
 	switch {
 	case apierrors.IsNotFound(err) || apierrors.IsConflict(err):
 		return 0, nil // the watch reports the change
@@ -222,7 +231,7 @@ func (r *Reconciler) saveTokenInParent(ctx context.Context, parent types.Namespa
 		return nil
 	}
 	lock := &v1alpha1.DistLock{}
-	if err := r.Live.Get(ctx, parent, lock); err != nil {
+	if err := r.Cluster.Live.Get(ctx, parent, lock); err != nil {
 		return client.IgnoreNotFound(err) // without its parent the lock is removed anyway
 	}
 	before, err := protocol.StateOf(lock)
@@ -244,7 +253,7 @@ func (r *Reconciler) enqueueRequestedKeys(q workQueue, parent *v1alpha1.DistLock
 // enqueueExistingKeys enqueues the existing keys of a parent, so that they inherit its changes.
 func (r *Reconciler) enqueueExistingKeys(q workQueue, parent *v1alpha1.DistLock) {
 	var locks v1alpha1.DistLockList
-	err := r.Client.List(context.Background(), &locks, client.InNamespace(parent.Namespace), client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	err := r.Cluster.Client.List(context.Background(), &locks, client.InNamespace(parent.Namespace), client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
 	if err != nil { // the cache has not started, and will enqueue every lock when it does
 		return
 	}

@@ -24,17 +24,18 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // Reconciler reconciles locks for one replica. It is safe for concurrent use for different locks.
 type Reconciler struct {
-	*Cluster
+	Cluster *Cluster
 	Index   *queue.Index
 	Tracker *tracker.Tracker
 	Keys    *keys.Index
 	Metrics *metrics.Collector
 	Pods    *HolderPodWatcher
-	Server  *ServerClock
+	Server  *serverclock.Clock
 	Hubs    *hub.Hubs
 	// InScope reports whether the controller serves a namespace.
 	InScope func(namespace string) bool
@@ -42,6 +43,8 @@ type Reconciler struct {
 	IsEntering func(namespace string) bool
 	// Backoff blocks for at least d before a conflicting write is retried. By default it adds jitter.
 	Backoff func(d time.Duration)
+	// OnSkip is called when a CronJob's run was skipped because its lock was held. It must not block.
+	OnSkip func(lock *v1alpha1.DistLock, cronJob string, created time.Time)
 	// Wake enqueues a lock without delay. It must not block.
 	Wake func(lock types.NamespacedName)
 
@@ -56,6 +59,7 @@ func New(c *Cluster) *Reconciler {
 	return &Reconciler{
 		Cluster: c, Index: index, Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(), Metrics: metrics.New(c.Clock, c.Leads),
 		InScope: func(string) bool { return true }, IsEntering: func(string) bool { return false },
+		OnSkip:   func(*v1alpha1.DistLock, string, time.Time) {},
 		Backoff:  func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
 		reported: reported, hubWorkers: newHubWorkers(),
 		reporter: &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: index, Reported: reported},
@@ -87,10 +91,10 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 }
 
 func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
-	d, err := r.decide(ctx, r.Client, key)
+	d, err := r.decide(ctx, r.Cluster.Client, key)
 	for retries := conflictBackoff; isStale(err) && retries.Steps > 0; {
 		r.Backoff(retries.Step())
-		d, err = r.decide(ctx, r.Live, key) // after a conflict the cache may lag
+		d, err = r.decide(ctx, r.Cluster.Live, key) // after a conflict the cache may lag
 	}
 	// Without a permit here, the lock has only just moved to its hub, so there is nothing to apply yet.
 	if err != nil || d.Hub.Hub != nil && !r.hubWorkers.admit(key) {
@@ -125,7 +129,14 @@ type decision struct {
 
 // decide reads a snapshot, with the lock from the given reader, decides, and stores the decision.
 func (r *Reconciler) decide(ctx context.Context, locks client.Reader, key types.NamespacedName) (*decision, error) {
-	s, err := r.readSnapshot(ctx, locks, key)
+	l, err := r.readHolders(ctx, locks, key)
+	if err == nil {
+		err = r.renewHoldsAtHub(ctx, l)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s, err := r.readWaiters(ctx, l)
 	if err == nil && s.KeyToCreate != nil {
 		s, err = r.createKey(ctx, s)
 	}
@@ -135,15 +146,15 @@ func (r *Reconciler) decide(ctx context.Context, locks client.Reader, key types.
 	if err != nil || s.Lock == nil {
 		return &decision{snapshot: s}, err
 	}
-	next, effects := protocol.Decide(s.State, s.Observed, r.Clock.Now())
+	next, effects := protocol.Decide(s.State, s.Observed, r.Cluster.Clock.Now())
 	if s, err = r.followParent(ctx, s, effects); err != nil {
 		return nil, err
 	}
 	if s.State.Outdated {
-		next, effects = protocol.Decide(s.State, s.Observed, r.Clock.Now())
+		next, effects = protocol.Decide(s.State, s.Observed, r.Cluster.Clock.Now())
 	}
 	r.Metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
-	stored, err := r.store(ctx, s.Lock, next)
+	stored, err := r.store(ctx, s.Lock, next.Attribute(s.attributions()))
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.Metrics.CountConflict(err)
 }
 
@@ -152,7 +163,7 @@ func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Dura
 	afterMultiLocks, multiLockErr := r.commitMultiLocks(ctx, d, d.Effects.MultiLocks)
 	report.LogDecisions(ctx, d.Key, d.Effects)
 	var afterDiagnosis, afterHubReport, afterReport time.Duration
-	if r.Leads() {
+	if r.Cluster.Leads() {
 		d.Blocker, afterDiagnosis = r.findBlocker(ctx, d)
 		afterHubReport = r.reporter.HubState(d.view())
 	}
@@ -196,7 +207,7 @@ func (r *Reconciler) store(ctx context.Context, read *v1alpha1.DistLock, next pr
 	}
 	lock := read.DeepCopy()
 	lock.Status = next.Status
-	err := r.Client.Status().Update(ctx, lock)
+	err := r.Cluster.Client.Status().Update(ctx, lock)
 	if apierrors.IsInvalid(err) {
 		err = protocol.ExplainInvalid(next.Status, err)
 	}

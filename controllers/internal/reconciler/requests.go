@@ -23,7 +23,7 @@ type requestSet struct {
 	reserver  types.UID                       // the multi-lock request that may reserve locks, if any
 }
 
-// unseen is the FirstVersion of a request that is not cached yet.
+// notYetWatched is the FirstVersion of a request that is not cached yet.
 const notYetWatched = math.MaxInt64
 
 // loadRequests loads the requests that can affect this decision: the holders, the stored queue, the first waiters, and

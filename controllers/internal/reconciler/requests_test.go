@@ -11,12 +11,15 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/rest"
 	testingclock "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // arrivals serves one lock and its Jobs to a Reader, and lets a test deliver watch events
@@ -41,7 +44,7 @@ func newArrivals(spec v1alpha1.DistLockSpec) *arrivals {
 	}
 	clock := testingclock.NewFakeClock(a.now)
 	a.reader = New(&Cluster{Client: a, Live: a, Clock: clock})
-	a.reader.Server = &ServerClock{local: clock, client: &http.Client{Transport: a}, url: serverTime}
+	a.reader.Server, _ = serverclock.New(clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: a})
 	return a
 }
 
@@ -85,7 +88,9 @@ func (a *arrivals) arrive(name string, age time.Duration, annotations ...string)
 // wantGranted reconciles once and checks which Jobs acquire the lock.
 func (a *arrivals) wantGranted(t *testing.T, want ...string) {
 	t.Helper()
-	g, err := a.reader.readSnapshot(t.Context(), a, client.ObjectKeyFromObject(a.lock))
+	l, err := a.reader.readHolders(t.Context(), a, client.ObjectKeyFromObject(a.lock))
+	fixture.Must(t, err)
+	g, err := a.reader.readWaiters(t.Context(), l)
 	if err != nil || len(a.during) > 0 {
 		t.Fatalf("error %v, undelivered events %v", err, a.during)
 	}

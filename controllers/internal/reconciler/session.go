@@ -70,7 +70,7 @@ func (r *Reconciler) loadSessionPod(ctx context.Context, l *load, session types.
 // waiters are rate limited.
 func (r *Reconciler) enqueueSessionLocks(q workQueue, session *v1alpha1.DistLock) {
 	var bound v1alpha1.DistLockList
-	err := r.Client.List(context.Background(), &bound, client.InNamespace(session.Namespace), client.UnsafeDisableDeepCopy,
+	err := r.Cluster.Client.List(context.Background(), &bound, client.InNamespace(session.Namespace), client.UnsafeDisableDeepCopy,
 		client.MatchingFields{SessionIndex: string(session.UID)}, client.DisableReadYourWritesConsistency)
 	if err != nil { // the cache has not started, and will enqueue every lock when it does
 		return

@@ -70,24 +70,33 @@ type load struct {
 	lagging bool // the cache is too slow to reflect this process's own writes
 }
 
-// readSnapshot reads the lock from the given reader, and everything else that its decision needs. Its only
-// writes are those of renewHoldsAtHub. An object that is not in the cache counts as deleted only after a live read.
-func (r *Reconciler) readSnapshot(ctx context.Context, locks client.Reader, key types.NamespacedName) (snapshot, error) {
+// readHolders begins a snapshot with the lock, from the given reader, and the facts about its holds. Like readWaiters, it
+// sends no write, and records only in the tracker and the index what its live reads have shown. An object that is not
+// in the cache counts as deleted only after a live read.
+func (r *Reconciler) readHolders(ctx context.Context, locks client.Reader, key types.NamespacedName) (*load, error) {
 	l := &load{
 		snapshot:   snapshot{Key: key, jobsSnapshot: newJobsSnapshot(), claimsSnapshot: newClaimsSnapshot(), multiLockSnapshot: newMultiLockSnapshot()},
 		requestSet: requestSet{requests: map[types.UID]*protocol.Request{}, contested: map[types.UID]bool{}},
 	}
 	if err := r.loadLock(ctx, locks, l); err != nil || l.Lock == nil {
-		return l.snapshot, err
+		return l, err
 	}
 	l.Hub = r.readHub(ctx, &l.snapshot)
-	for _, step := range []func(context.Context, *load) error{r.loadHolds, r.renewHoldsAtHub, r.loadRequests, r.loadPause} {
+	return l, r.loadHolds(ctx, l)
+}
+
+// readWaiters completes a snapshot with everything else that its decision needs.
+func (r *Reconciler) readWaiters(ctx context.Context, l *load) (snapshot, error) {
+	if l.Lock == nil {
+		return l.snapshot, nil
+	}
+	for _, step := range []func(context.Context, *load) error{r.loadRequests, r.loadPause, r.findEndedHolds} {
 		if err := step(ctx, l); err != nil {
 			return snapshot{}, err
 		}
 	}
 	// A status can name any Job. Without its request, the controller neither changes nor describes it.
-	maps.DeleteFunc(l.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, key) })
+	maps.DeleteFunc(l.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, l.Key) })
 	r.findExpiredClaims(&l.snapshot)
 	r.findUnusedGrants(ctx, l)
 	err := r.loadMultiLocks(ctx, l)
@@ -96,14 +105,14 @@ func (r *Reconciler) readSnapshot(ctx context.Context, locks client.Reader, key 
 
 func (r *Reconciler) loadLock(ctx context.Context, locks client.Reader, l *load) (err error) {
 	lock := &v1alpha1.DistLock{}
-	if locks == r.Client {
+	if locks == r.Cluster.Client {
 		err = r.read(ctx, l, l.Key, lock)
 	} else {
 		err = locks.Get(ctx, l.Key, lock)
 	}
 	// A stale cache could return an old version, which would be mistaken for a new change.
 	if apierrors.IsNotFound(err) || (err == nil && r.Tracker.IsOutdated(lock)) {
-		err = r.Live.Get(ctx, l.Key, lock)
+		err = r.Cluster.Live.Get(ctx, l.Key, lock)
 	}
 	if apierrors.IsNotFound(err) {
 		return r.loadMissingLock(ctx, l)

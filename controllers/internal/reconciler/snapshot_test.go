@@ -10,7 +10,7 @@ import (
 )
 
 // The revocation is reported after the Job was deleted.
-func TestEvents_ForgottenWithHold(t *testing.T) {
+func TestEvents_DeduplicationEndsWithHold(t *testing.T) {
 	r := New(&Cluster{Clock: clock.RealClock{}})
 	held := &v1alpha1.DistLock{}
 	held.UID = "lock"

@@ -80,7 +80,7 @@ func (r *Reconciler) supersede(ctx context.Context, d *decision, p protocol.Supe
 			return err
 		}
 		r.recordGiveUp(d, req, v1alpha1.ReasonSuperseded)
-		r.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Superseded, "Supersede", "Superseded %s", by)
+		r.Cluster.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Superseded, "Supersede", "Superseded %s", by)
 	}
 	return nil
 }

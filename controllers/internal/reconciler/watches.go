@@ -114,7 +114,7 @@ func (r *Reconciler) Transform(obj any) (any, error) {
 // OnClaims returns the handler for LockClaim events.
 func (r *Reconciler) OnClaims() handler.EventHandler {
 	return watchOf(func(q workQueue, _, now *v1alpha1.LockClaim) {
-		if now.Spec.RenewSeconds != nil {
+		if protocol.RenewalPeriod(now) > 0 {
 			r.Tracker.ObserveRenewal(now)
 		}
 		enqueueAll(q, objects.LocksOfClaim(now))
@@ -205,7 +205,7 @@ func (r *Reconciler) OnElection(q workQueue) {
 // pods before the next). Otherwise it would start only when the replica first reconciles the lock.
 func (r *Reconciler) FindDeletedHolders(ctx context.Context) {
 	var locks v1alpha1.DistLockList
-	if err := r.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy); err != nil {
+	if err := r.Cluster.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy); err != nil {
 		log.FromContext(ctx).Error(err, "can't list the locks; holds of deleted Jobs are found later")
 	}
 	for _, l := range diagnosis.Pointers(locks.Items) {

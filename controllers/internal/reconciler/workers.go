@@ -28,7 +28,7 @@ const (
 // would otherwise starve their deletion.
 func (r *Reconciler) Classify(lock types.NamespacedName) fair.Class {
 	class := fair.Class{Namespace: r.Index.RequestingNamespace(lock)}
-	if class.Namespace != lock.Namespace && r.Client.Get(context.Background(), lock, &v1alpha1.DistLock{}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) == nil {
+	if class.Namespace != lock.Namespace && r.Cluster.Client.Get(context.Background(), lock, &v1alpha1.DistLock{}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) == nil {
 		class.Namespace = lock.Namespace // only a missing lock uses the turn of the namespace that names it
 	}
 	switch {
@@ -90,7 +90,7 @@ func (r *Reconciler) needsHub(ctx context.Context, key types.NamespacedName) boo
 		return false
 	}
 	lock := &v1alpha1.DistLock{}
-	if err := r.Client.Get(ctx, key, lock, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err == nil && lock.Spec.Hub != nil {
+	if err := r.Cluster.Client.Get(ctx, key, lock, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err == nil && lock.Spec.Hub != nil {
 		return true
 	}
 	return slices.ContainsFunc(hubs, func(h *hub.Hub) bool {

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -67,6 +70,11 @@ func heldBy(v View) string {
 		h = v.Blocker.Hold
 	}
 	s := fmt.Sprintf("held by %s with fencing token %d since %s", holderName(v, h), h.FencingToken, diagnosis.TimeText(h.AcquireTime.Time))
+	if c := v.Claims[ptr.Deref(h.Ref, v1alpha1.ObjectRef{}).UID]; c != nil && c.Namespace == v.Key.Namespace {
+		s += attribution.Suffix(protocol.AttributionOf(c)) // the lock has only the first few
+	} else {
+		s += attribution.Suffix(protocol.AttributionIn(v.Lock.Status, h.Owner))
+	}
 	if more := len(holders) - 1; more > 0 {
 		s += fmt.Sprintf(" and %d more", more)
 	}

@@ -253,13 +253,13 @@ func TestHub_RenewalWhileWaiterIsUnreadable(t *testing.T) {
 		waiter := w.local.submit(request{kind: job, locks: "a"})
 		w.runFor(time.Second)
 		for _, r := range w.local.replicas {
-			r.engine.Client = unreadable{r.engine.Client, waiter.object.GetName()}
+			r.engine.Cluster.Client = unreadable{r.engine.Cluster.Client, waiter.object.GetName()}
 		}
 		if w.runUntil(20*time.Minute, remote.started) {
 			w.failf("the hub has granted the lock while the holder is running")
 		}
 		for _, r := range w.local.replicas {
-			r.engine.Client = r.engine.Client.(unreadable).Client
+			r.engine.Cluster.Client = r.engine.Cluster.Client.(unreadable).Client
 		}
 	})
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/finish"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // replica is one controller process: the real engine, with a model of the manager and its work queue.
@@ -54,9 +55,9 @@ func (c *cluster) startReplica() *replica {
 		Clock: clock.RealClock{}, Events: &clientevents.FakeRecorder{}, Elected: r.elected,
 	})
 	r.engine, e.Backoff, e.Pods = e, w.sleep, reconciler.NewHolderPodWatcher(w.ctx, nil)
-	e.Server = must(reconciler.NewServerClock(e.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live}))
+	e.Server = must(serverclock.New(e.Cluster.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live}))
 	e.Wake = func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) }
-	e.Hubs = hub.New(w.ctx, "", e.ClusterID, e.Leads, e.LocksHeldAt)
+	e.Hubs = hub.New(w.ctx, "", e.ClusterID, e.Cluster.Leads, e.LocksHeldAt)
 	r.watch(c, "DistLock", e.OnLocks())
 	r.watch(c, "LockClaim", e.OnClaims())
 	r.watch(c, "Job", e.OnJobs())
@@ -93,7 +94,7 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 
 // finishJob runs the controller in package finish for one event. A conflict is followed by another event.
 func (r *replica) finishJob(job *batchv1.Job) {
-	finisher := finish.Reconciler{Client: r.engine.Client, Events: r.engine.Events}
+	finisher := finish.Reconciler{Client: r.engine.Cluster.Client, Events: r.engine.Cluster.Events}
 	for range 20 {
 		if _, err := finisher.Reconcile(r.world.ctx, clone(job)); err == nil {
 			return
@@ -130,7 +131,7 @@ func (r *replica) Add(lock reconcile.Request) { r.AddAfter(lock, 0) }
 // AddAfter keeps only the earliest deadline of a lock, like controller-runtime's priority queue.
 func (r *replica) AddAfter(lock reconcile.Request, d time.Duration) {
 	w, key := r.world, lock.NamespacedName
-	if !r.engine.Leads() {
+	if !r.engine.Cluster.Leads() {
 		d += w.followerDelay
 	}
 	at := w.now + d
@@ -174,7 +175,7 @@ func (c *cluster) liveReplicas() []*replica {
 
 // elect makes the oldest live replica the leader.
 func (c *cluster) elect() {
-	if live := c.liveReplicas(); len(live) > 0 && !live[0].engine.Leads() {
+	if live := c.liveReplicas(); len(live) > 0 && !live[0].engine.Cluster.Leads() {
 		close(live[0].elected)
 		live[0].engine.OnElection(live[0])
 	}

@@ -18,7 +18,7 @@ func TestRunOnce_Handover(t *testing.T) {
 }
 
 // A member does not repeat work that an application finished at the hub.
-func TestRunOnce_FinishedByApplicationAtHub(t *testing.T) {
+func TestRunOnce_MemberSkipsWorkDoneAtHub(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{Remember: 10})
 		w.hub.start(request{kind: program, locks: "a", once: "w", duration: 5 * time.Second})

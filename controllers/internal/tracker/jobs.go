@@ -41,11 +41,17 @@ func (t *Tracker) SawAllPods(namespace string, h v1alpha1.Hold) bool {
 }
 
 // MarkEnded records, for the locks of a namespace, that a Job is deleted or decided, or that a leased claim's hold
-// has ended. It returns the time since the first such call, or since the watch showed the deletion.
-func (t *Tracker) MarkEnded(namespace string, job types.UID) time.Duration {
+// has ended. Only the first call counts.
+func (t *Tracker) MarkEnded(namespace string, job types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.markEnded(namespace, job)
+}
+
+// SinceEnded returns the time since MarkEnded or since the watch showed the deletion, whichever was first.
+func (t *Tracker) SinceEnded(namespace string, job types.UID) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	return max(t.since(t.endings[job][namespace].since), t.since(t.endings[job][byWatch].since))
 }
 

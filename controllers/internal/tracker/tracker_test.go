@@ -55,11 +55,11 @@ func TestObservations_DeletionCountsFromWatchEvent(t *testing.T) {
 			o.ObserveLock(held)
 			show(o)
 			c.SetTime(c.Now().Add(time.Minute))
-			if d := o.MarkEnded("billing", "job"); d != time.Minute {
+			if d := o.SinceEnded("billing", "job"); d != time.Minute {
 				t.Errorf("it is gone for %v, want a minute", d)
 			}
 			o.MarkExists("job")
-			if d := o.MarkEnded("billing", "job"); d != 0 {
+			if d := o.SinceEnded("billing", "job"); d != 0 {
 				t.Errorf("it was there, and is gone for %v", d)
 			}
 		})
@@ -97,7 +97,7 @@ func TestObservations_ForgedHoldInAnotherNamespace(t *testing.T) {
 	o.JobDeleted("job", protocol.JobState{}, false)
 	c.SetTime(c.Now().Add(time.Second))
 	o.ForgetLock(forged.UID)
-	if gone, all := o.MarkEnded("billing", "job"), o.SawAllPods("billing", hold); gone != time.Second || all {
+	if gone, all := o.SinceEnded("billing", "job"), o.SawAllPods("billing", hold); gone != time.Second || all {
 		t.Errorf("deleted for %v, want a second; all pods seen: %t", gone, all)
 	}
 }

@@ -35,6 +35,9 @@ func (t *target) decide(lock *v1alpha1.DistLock) decision {
 	granted, denied := state.Acquire(w, now)
 	switch {
 	case denied == nil:
+		if a := t.request.attribution; a != (v1alpha1.Attribution{}) {
+			granted = granted.Attribute(map[string]v1alpha1.Attribution{w.Owner: a})
+		}
 		return decision{next: &granted, expired: expired}
 	case errors.Is(denied, protocol.ErrTooManyPermits):
 		denied = lockerr.Invalid("%s: %d: DistLock %s has only %d: request fewer, or raise its capacity", lockerr.Permits, w.Permits, lockerr.LockName(lock.Name), *lock.Spec.Permits())

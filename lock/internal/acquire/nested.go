@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
@@ -41,6 +42,15 @@ func CheckNested(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLoc
 		return lockerr.Nested(lockerr.Held(lock, protocol.ErrHeld), own[0].FencingToken)
 	}
 	return nil
+}
+
+// outerHolds returns the holds that the caller keeps while it waits, on any lock.
+func outerHolds(ctx context.Context, b *backend.Backend) enclosing.Holds {
+	holds := b.Inherited
+	for _, h := range hold.Enclosing(ctx) {
+		holds = holds.With(h.Name, h.Token, enclosing.Owner(h.Owner))
+	}
+	return holds
 }
 
 func enclosingHolds(ctx context.Context, b *backend.Backend, lock *v1alpha1.DistLock) []v1alpha1.Hold {

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock/internal/backend"
@@ -25,12 +26,13 @@ import (
 
 // request is one acquisition under one owner name. It is not safe for concurrent use.
 type request struct {
-	backend  *backend.Backend
-	options  Options
-	progress *Progress
-	owner    string
-	targets  []*target
-	sub      *watches.Subscription
+	backend     *backend.Backend
+	options     Options
+	progress    *Progress
+	owner       string
+	attribution v1alpha1.Attribution
+	targets     []*target
+	sub         *watches.Subscription
 
 	claimName string              // set once the claim might exist
 	claim     *v1alpha1.LockClaim // set once it is known to exist
@@ -55,6 +57,7 @@ func (r *request) name() string {
 // run calls obtain and starts a lease on each target. On failure or panic, it withdraws the request.
 func (r *request) run(ctx context.Context, obtain func(context.Context) error) (leases []*lease.Lease, err error) {
 	granted := false
+	r.attribution = attribution.FromContext(ctx)
 	defer func() {
 		r.sub.Close()
 		if !granted {
@@ -120,6 +123,8 @@ func (r *request) enqueue(ctx context.Context, spec v1alpha1.DistLockSpec) error
 			LeaseDurationSeconds: r.waiter(spec).LeaseDurationSeconds, Client: b.ID,
 		},
 	}
+	protocol.Annotate(claim, r.attribution)
+	outerHolds(ctx, b).Annotate(claim)
 	for delays := retry.Backoff(); ; retry.Sleep(ctx, delays.Step()) {
 		created, err := b.Requests.CreateClaim(ctx, claim)
 		if !transport.NotSent(err) && !retry.Rejected(err) {

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 )
 
@@ -52,19 +52,11 @@ func detect(dir string, getenv func(string) string) Identity {
 		id.Namespace = strings.TrimSpace(string(mounted))
 	}
 	if id.pod == "" || id.uid == "" {
-		id.pod, id.uid, id.name = "", "", "client/"+userAndHost()
+		id.pod, id.uid, id.name = "", "", "client/"+attribution.UserAndHost()
 		return id
 	}
 	id.name = fmt.Sprintf("pod/%s/%s", id.pod, id.uid)
 	return id
-}
-
-func userAndHost() string {
-	host, _ := os.Hostname()
-	if u, err := user.Current(); err == nil {
-		return u.Username + "@" + host
-	}
-	return host
 }
 
 // readToken extracts the pod from the process's own service account token. No other party relies on

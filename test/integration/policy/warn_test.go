@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -86,4 +87,19 @@ func TestWarnLocks_PerKeyParentDeletedOrMoved(t *testing.T) {
 	parent.Spec.Hub = &v1alpha1.Hub{Name: "main"}
 	expectWarning(t, "spec.hub: a key of this lock moves only when it is free", update)
 	expectWarning(t, "kubectl distlock raise orders -n ", func(c client.Client) error { return c.Delete(t.Context(), parent) })
+}
+
+// A tool that sets a field manager is told that its suspension had no effect, and is not bothered otherwise.
+func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
+	job := runningJob(t, newNamespace(t))
+	patch := func(body string) func(client.Client) error {
+		return func(c client.Client) error {
+			return c.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(body)), client.FieldOwner("night-scheduler"))
+		}
+	}
+	const suspend = `{"spec": {"suspend": true}}`
+	expectWarning(t, "", patch(`{"spec": {"suspend": false}}`))
+	expectWarning(t, "spec.suspend had no effect", patch(`{"metadata": {"labels": {"night": "true"}}, "spec": {"suspend": true}}`))
+	fixture.Must(t, patch(suspend)(author))
+	expectWarning(t, "To stop it, run kubectl distlock revoke", patch(suspend))
 }

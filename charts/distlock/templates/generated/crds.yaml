@@ -21,8 +21,8 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: Owners of the holds.
-      jsonPath: .status.holders[*].owner
+    - description: A holder's user, or else the name of its object, or else its owner.
+      jsonPath: .status['attributions','holders'][*]['user','declaredUser','ref.name','owner']
       name: Holder
       type: string
     - description: The last fencing token.
@@ -40,6 +40,11 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: The owner of the first hold.
+      jsonPath: .status.holders[*].owner
+      name: Owner
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -213,6 +218,48 @@ spec:
               The holders and waiters. Clients and the controller update it with optimistic concurrency.
               Do not edit it manually.
             properties:
+              attributions:
+                description: |-
+                  Who acquired a hold and why, for up to 16 holds from the lock's namespace. The controller
+                  copies them from LockClaims. An entry is removed with its hold.
+                items:
+                  description: HoldAttribution is the Attribution of one hold.
+                  properties:
+                    declaredUser:
+                      description: |-
+                        The name that the holder gives itself, such as anna@laptop or the user who started a
+                        pipeline. It is not verified.
+                      maxLength: 128
+                      type: string
+                    endTime:
+                      description: When the hold ends unless it is extended, in UTC
+                        and whole seconds.
+                      format: date-time
+                      pattern: ^.{10}T[0-9:]{8}Z$
+                      type: string
+                    link:
+                      description: The URL of the pipeline run or ticket.
+                      maxLength: 400
+                      type: string
+                    owner:
+                      description: The owner of the hold.
+                      maxLength: 320
+                      type: string
+                    reason:
+                      description: Why the lock is held.
+                      maxLength: 200
+                      type: string
+                    user:
+                      description: The username that the API server reports for the
+                        holder.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - owner
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
               closedSeconds:
                 description: |-
                   The length of the current cooldown in seconds, caused by spec.minHoldSeconds or
@@ -860,6 +907,13 @@ spec:
                 maximum: 9223372036854775000
                 minimum: 0
                 type: integer
+              grantTime:
+                description: |-
+                  When the claim was granted, by the API server's clock. It is set only on a claim with the
+                  annotation distlock.dev/hold-for, which counts from this time.
+                format: date-time
+                pattern: ^.{10}T[0-9:]{8}Z$
+                type: string
               revokedToken:
                 description: |-
                   The greatest fencing token that the controller withdrew before the claim was
@@ -955,6 +1009,46 @@ spec:
             description: The end of the recorded period.
             format: date-time
             type: string
+          skipped:
+            description: The scheduled runs that were skipped because the lock was
+              held, oldest first.
+            items:
+              description: SkippedRuns records consecutive runs of a CronJob that
+                were all skipped.
+              properties:
+                behindOwnRun:
+                  description: Whether an earlier run of the same CronJob held the
+                    lock.
+                  type: boolean
+                cronJob:
+                  description: The name of the CronJob, or NAMESPACE/NAME if it is
+                    not in the lock's namespace.
+                  maxLength: 128
+                  type: string
+                ended:
+                  description: Whether a later run has acquired the lock.
+                  type: boolean
+                first:
+                  description: When the first run was created.
+                  format: date-time
+                  type: string
+                last:
+                  description: When the last run was created.
+                  format: date-time
+                  type: string
+                runs:
+                  description: The number of runs.
+                  format: int64
+                  type: integer
+              required:
+              - cronJob
+              - first
+              - last
+              - runs
+              type: object
+            maxItems: 32
+            type: array
+            x-kubernetes-list-type: atomic
           turns:
             description: |-
               The holds, ordered by start time. When the list is full, the shortest and oldest entries are
@@ -964,6 +1058,35 @@ spec:
                 PastTurn is a recorded hold, an aggregate of several holds, or a gap in the record. Its times
                 are those at which the controller observed each change.
               properties:
+                attribution:
+                  description: Who acquired the hold and why, if that is known.
+                  properties:
+                    declaredUser:
+                      description: |-
+                        The name that the holder gives itself, such as anna@laptop or the user who started a
+                        pipeline. It is not verified.
+                      maxLength: 128
+                      type: string
+                    endTime:
+                      description: When the hold ends unless it is extended, in UTC
+                        and whole seconds.
+                      format: date-time
+                      pattern: ^.{10}T[0-9:]{8}Z$
+                      type: string
+                    link:
+                      description: The URL of the pipeline run or ticket.
+                      maxLength: 400
+                      type: string
+                    reason:
+                      description: Why the lock is held.
+                      maxLength: 200
+                      type: string
+                    user:
+                      description: The username that the API server reports for the
+                        holder.
+                      maxLength: 253
+                      type: string
+                  type: object
                 fencingToken:
                   description: The fencing token.
                   format: int64

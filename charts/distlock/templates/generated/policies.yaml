@@ -5,6 +5,64 @@ kind: ValidatingAdmissionPolicy
 metadata:
   labels:
     {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-check-claims
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: |
+      has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
+    name: described-or-limited
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - distlock.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - lockclaims
+  validations:
+  - expression: variables.changed.size() == 0 || variables.new[?'distlock.dev/user'].orValue(request.userInfo.username)
+      == request.userInfo.username
+    messageExpression: |
+      'metadata.annotations[distlock.dev/user]: must be your own username, ' + request.userInfo.username + ', when you set it or change the reason, link or declared user; correct it, or remove it'
+    reason: Forbidden
+  - expression: variables.tooLong.size() == 0
+    messageExpression: |
+      'metadata.annotations[' + variables.tooLong[0] + ']: has ' + string(size(variables.new[variables.tooLong[0]])) + ' characters; shorten it to ' + string(variables.limits[variables.tooLong[0]])
+  - expression: variables.keepsHoldFor || variables.holdFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
+    messageExpression: |
+      'metadata.annotations[distlock.dev/hold-for]: ' + strings.quote(size(variables.holdFor) > 40 ? variables.holdFor.substring(0, 40) : variables.holdFor) + ': must be a whole number of seconds, minutes or hours, such as 90s, 30m or 48h'
+  - expression: variables.keepsHoldFor || !has(object.spec.leaseDurationSeconds)
+    message: 'metadata.annotations[distlock.dev/hold-for]: cannot be combined with
+      spec.leaseDurationSeconds; remove one of them'
+  variables:
+  - expression: object.metadata.annotations
+    name: new
+  - expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
+    name: old
+  - expression: |
+      ['user', 'declared-user', 'reason', 'link'].map(k, 'distlock.dev/' + k).filter(k, variables.new[?k] != variables.old[?k])
+    name: changed
+  - expression: '{''distlock.dev/user'': 253, ''distlock.dev/declared-user'': 128,
+      ''distlock.dev/reason'': 200, ''distlock.dev/link'': 400}'
+    name: limits
+  - expression: variables.changed.filter(k, k in variables.new && size(variables.new[k])
+      > variables.limits[k])
+    name: tooLong
+  - expression: variables.new[?'distlock.dev/hold-for'].orValue('')
+    name: holdFor
+  - expression: '!(''distlock.dev/hold-for'' in variables.new) || variables.new[?''distlock.dev/hold-for'']
+      == variables.old[?''distlock.dev/hold-for'']'
+    name: keepsHoldFor
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
   name: distlock-check-cronjobs
 spec:
   failurePolicy: Fail
@@ -772,6 +830,14 @@ spec:
       read'
     reason: Forbidden
   - expression: |
+      variables.new.?attributions.orValue([]).all(a, a in variables.old.?attributions.orValue([])
+
+        || (a.owner in variables.mine || a.owner in variables.grantedTo && !(a.owner in variables.waited))
+          && a.?user.orValue(request.userInfo.username) == request.userInfo.username)
+    message: 'status.attributions: a pod can describe only its own holds, with its
+      own username; write the others back as they were read'
+    reason: Forbidden
+  - expression: |
       variables.new.?fencingToken.orValue(0) <= [variables.token + 1, int(oldObject.metadata.resourceVersion),
 
         int(variables.spec.?minFencingToken.orValue(0))].max()
@@ -955,7 +1021,8 @@ spec:
     reason: Forbidden
   - expression: '!variables.gated || object.spec.?suspend.orValue(false) == oldObject.spec.?suspend.orValue(false)'
     message: 'spec.suspend: is managed by DistLock in a Job with distlock.dev/lock.
-      The Job resumes when it acquires the lock; to cancel it, delete it'
+      The Job resumes when it acquires the lock; to cancel it, delete it; to stop
+      and requeue a running Job, run kubectl distlock revoke'
     reason: Forbidden
   - expression: |
       !variables.gated || object.spec.?podReplacementPolicy.orValue('') == oldObject.spec.?podReplacementPolicy.orValue('')
@@ -1207,8 +1274,9 @@ spec:
   - expression: |
       request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
-  - expression: request.options.?fieldManager.orValue('') == ''
-    name: not-applied
+  - expression: |
+      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false)
+    name: not-applied-or-marked
   matchConstraints:
     objectSelector:
       matchExpressions:
@@ -1225,9 +1293,19 @@ spec:
       - jobs
   validations:
   - expression: |
-      object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels || object.metadata.?annotations != oldObject.metadata.?annotations
+      !variables.marks && (object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels
+
+        || object.metadata.?annotations != oldObject.metadata.?annotations)
     messageExpression: |
-      'the update had no effect: the Job ' + (oldObject.spec.?suspend.orValue(false) ? 'is waiting for' : 'holds') + ' DistLock ' + oldObject.metadata.annotations['distlock.dev/lock'] + ', and only DistLock can resume or suspend it'
+      (variables.marks ? 'spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds') + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it' + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
+  variables:
+  - expression: oldObject.metadata.annotations['distlock.dev/lock']
+    name: lock
+  - expression: oldObject.spec.?suspend.orValue(false)
+    name: waits
+  - expression: |
+      'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !('gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations)
+    name: marks
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1514,6 +1592,17 @@ spec:
     name: lockable
   - expression: variables.jobs[?'gate.distlock.dev/replaced-lock'].or(variables.pods[?'distlock.dev/lock']).orValue('')
     name: podsLock
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    {{- include "distlock.labels" . | nindent 4 }}
+  name: distlock-check-claims
+spec:
+  policyName: distlock-check-claims
+  validationActions:
+  - Deny
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,4 +1,5 @@
-package reconciler
+// Package serverclock reads the API server's time, on which all clients and controller replicas agree.
+package serverclock
 
 import (
 	"context"
@@ -11,9 +12,9 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// ServerClock estimates the API server's time from the local clock and a measured offset. It is safe for concurrent
+// Clock estimates the API server's time from the local clock and a measured offset. It is safe for concurrent
 // use.
-type ServerClock struct {
+type Clock struct {
 	local  clock.PassiveClock
 	client *http.Client
 	url    string
@@ -26,24 +27,24 @@ type ServerClock struct {
 // offsetLifetime is how long a measured clock offset is trusted, because either clock can be reset.
 const offsetLifetime = 10 * time.Second
 
-// NewServerClock returns a clock that queries the API server.
-func NewServerClock(local clock.PassiveClock, config *rest.Config, client *http.Client) (*ServerClock, error) {
+// New returns a clock that queries the API server.
+func New(local clock.PassiveClock, config *rest.Config, client *http.Client) (*Clock, error) {
 	base, _, err := rest.DefaultServerUrlFor(config)
 	if err != nil {
 		return nil, fmt.Errorf("the API server's address: %w", err)
 	}
-	return &ServerClock{local: local, client: client, url: base.JoinPath("/version").String()}, nil
+	return &Clock{local: local, client: client, url: base.JoinPath("/version").String()}, nil
 }
 
 // Now returns the API server's estimated time, and whether the estimate is fresh.
-func (c *ServerClock) Now() (now time.Time, fresh bool) {
+func (c *Clock) Now() (now time.Time, fresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.local.Now().Add(c.ahead), !c.queriedAt.IsZero() && c.local.Since(c.queriedAt) < offsetLifetime
 }
 
 // Time returns the API server's time, and queries the server if the estimate is stale.
-func (c *ServerClock) Time(ctx context.Context) (time.Time, error) {
+func (c *Clock) Time(ctx context.Context) (time.Time, error) {
 	if now, fresh := c.Now(); fresh {
 		return now, nil
 	}
@@ -51,7 +52,7 @@ func (c *ServerClock) Time(ctx context.Context) (time.Time, error) {
 }
 
 // Ask queries the API server's time. The result is up to one second behind, and never ahead.
-func (c *ServerClock) Ask(ctx context.Context) (time.Time, error) {
+func (c *Clock) Ask(ctx context.Context) (time.Time, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url, http.NoBody)
 	if err != nil {
 		return time.Time{}, err

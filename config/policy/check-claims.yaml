@@ -1,0 +1,59 @@
+# Verifies that a LockClaim's distlock.dev/user names its creator, so that tools can show it as authenticated, and checks the
+# other annotations that describe or limit its hold. Claims without them stop at the match condition.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: distlock-check-claims
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [distlock.dev]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE]
+      resources: [lockclaims]
+  matchConditions:
+  - name: described-or-limited
+    expression: >
+      has(object.metadata.annotations) && ['user', 'declared-user', 'reason', 'link', 'hold-for'].exists(k, 'distlock.dev/' + k in object.metadata.annotations)
+  variables:
+  - name: new
+    expression: object.metadata.annotations
+  - name: old
+    expression: "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})"
+  # An update that only renews or extends a claim is not checked again, whoever makes it.
+  - name: changed
+    expression: >
+      ['user', 'declared-user', 'reason', 'link'].map(k, 'distlock.dev/' + k).filter(k, variables.new[?k] != variables.old[?k])
+  - name: limits
+    expression: "{'distlock.dev/user': 253, 'distlock.dev/declared-user': 128, 'distlock.dev/reason': 200, 'distlock.dev/link': 400}"
+  - name: tooLong
+    expression: variables.changed.filter(k, k in variables.new && size(variables.new[k]) > variables.limits[k])
+  - name: holdFor
+    expression: variables.new[?'distlock.dev/hold-for'].orValue('')
+  - name: keepsHoldFor
+    expression: "!('distlock.dev/hold-for' in variables.new) || variables.new[?'distlock.dev/hold-for'] == variables.old[?'distlock.dev/hold-for']"
+  validations:
+  - expression: variables.changed.size() == 0 || variables.new[?'distlock.dev/user'].orValue(request.userInfo.username) == request.userInfo.username
+    messageExpression: >
+      'metadata.annotations[distlock.dev/user]: must be your own username, ' + request.userInfo.username
+      + ', when you set it or change the reason, link or declared user; correct it, or remove it'
+    reason: Forbidden
+  - expression: variables.tooLong.size() == 0
+    messageExpression: >
+      'metadata.annotations[' + variables.tooLong[0] + ']: has ' + string(size(variables.new[variables.tooLong[0]]))
+      + ' characters; shorten it to ' + string(variables.limits[variables.tooLong[0]])
+  - expression: variables.keepsHoldFor || variables.holdFor.matches('^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$')
+    messageExpression: >
+      'metadata.annotations[distlock.dev/hold-for]: ' + strings.quote(size(variables.holdFor) > 40 ? variables.holdFor.substring(0, 40) : variables.holdFor)
+      + ': must be a whole number of seconds, minutes or hours, such as 90s, 30m or 48h'
+  - expression: variables.keepsHoldFor || !has(object.spec.leaseDurationSeconds)
+    message: "metadata.annotations[distlock.dev/hold-for]: cannot be combined with spec.leaseDurationSeconds; remove one of them"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: distlock-check-claims
+spec:
+  policyName: distlock-check-claims
+  validationActions: [Deny]

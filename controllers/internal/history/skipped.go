@@ -1,0 +1,83 @@
+package history
+
+import (
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// maxSkipped limits the entries of LockHistory.Skipped, and the unwritten skipped runs of a lock.
+const maxSkipped = 32
+
+// ObserveSkip records that a CronJob's run was skipped because a lock was held. It does not block.
+func (r *Recorder) ObserveSkip(lock *v1alpha1.DistLock, cronJob string, created time.Time) {
+	if !r.leads() {
+		return
+	}
+	own := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool { return diagnosis.CronJobOf(protocol.NameOf(h.Owner, h.Ref)) == cronJob })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if b := r.batchOf(client.ObjectKeyFromObject(lock)); b != nil && len(b.skipped) < maxSkipped {
+		at := metav1.NewTime(created)
+		b.uid, b.skipped = lock.UID, append(b.skipped, v1alpha1.SkippedRuns{CronJob: cronJob, Runs: 1, First: at, Last: at, BehindOwnRun: own})
+	}
+}
+
+// addSkippedTo adds the batch's skipped runs to a history, and ends the series whose CronJob has since acquired the
+// lock. It reports whether the history changed. A run that is already present, after a lost response, is ignored.
+func (b *batch) addSkippedTo(h *v1alpha1.LockHistory, now time.Time) bool {
+	before := slices.Clone(h.Skipped)
+	for _, run := range b.skipped {
+		switch latest := latestOf(h.Skipped, run.CronJob); {
+		case latest == nil:
+			h.Skipped = append(h.Skipped, run)
+		case !run.Last.After(latest.Last.Time):
+		case latest.Ended || latest.BehindOwnRun != run.BehindOwnRun || b.ranBetween(*latest, run.First.Time):
+			latest.Ended = true
+			h.Skipped = append(h.Skipped, run)
+		default:
+			latest.Runs, latest.Last = latest.Runs+1, run.Last
+		}
+	}
+	for i, s := range h.Skipped {
+		h.Skipped[i].Ended = s.Ended || b.ranBetween(s, now)
+	}
+	h.Skipped = slices.DeleteFunc(h.Skipped, func(s v1alpha1.SkippedRuns) bool { return s.Ended && now.Sub(s.Last.Time) > maxAge })
+	for len(h.Skipped) > maxSkipped {
+		oldest := max(slices.IndexFunc(h.Skipped, func(s v1alpha1.SkippedRuns) bool { return s.Ended }), 0)
+		h.Skipped = slices.Delete(h.Skipped, oldest, oldest+1)
+	}
+	return !slices.Equal(before, h.Skipped)
+}
+
+func latestOf(all []v1alpha1.SkippedRuns, cronJob string) *v1alpha1.SkippedRuns {
+	for i, s := range slices.Backward(all) {
+		if s.CronJob == cronJob {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// ranBetween reports whether a run of the CronJob acquired the lock after its last skipped run, and by a given time.
+func (b *batch) ranBetween(s v1alpha1.SkippedRuns, until time.Time) bool {
+	return slices.ContainsFunc(b.entries, func(t entry) bool {
+		return diagnosis.CronJobOf(t.Holder) == s.CronJob && t.HeldSince.After(s.Last.Time) && !t.HeldSince.After(until)
+	})
+}
+
+// skipsAreProblemUntil returns the latest time until which any of a history's skipped runs are a problem.
+func skipsAreProblemUntil(h *v1alpha1.LockHistory) (until time.Time) {
+	for _, s := range h.Skipped {
+		if t := diagnosis.SkipsAreProblemUntil(s); t.After(until) {
+			until = t
+		}
+	}
+	return until
+}

@@ -1,0 +1,49 @@
+package history
+
+import (
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// skippedAt returns a batch with a run of the CronJob backup that was skipped at each of these hours.
+func skippedAt(hours ...int) *batch {
+	b := &batch{}
+	for _, hour := range hours {
+		at := metav1.NewTime(start.Add(time.Duration(hour) * time.Hour))
+		b.skipped = append(b.skipped, v1alpha1.SkippedRuns{CronJob: "backup", Runs: 1, First: at, Last: at})
+	}
+	return b
+}
+
+func TestSkipped_ProblemFromThirdRunUntilOneRuns(t *testing.T) {
+	h, now := &v1alpha1.LockHistory{}, start.Add(9*time.Hour)
+	skippedAt(0, 1).addSkippedTo(h, now)
+	if skippedAt(1).addSkippedTo(h, now) || !skipsAreProblemUntil(h).IsZero() {
+		t.Fatalf("two runs, one of them written twice: %+v", h.Skipped)
+	}
+	skippedAt(2).addSkippedTo(h, now)
+	if until := skipsAreProblemUntil(h); until.Sub(start) != 4*time.Hour+5*time.Minute {
+		t.Fatalf("three runs are a problem until %v", until)
+	}
+	b := skippedAt(4)
+	b.entries = []entry{{PastTurn: v1alpha1.PastTurn{Holder: "Job/backup-29", HeldSince: metav1.NewTime(start.Add(3 * time.Hour))}}}
+	b.addSkippedTo(h, now)
+	if len(h.Skipped) != 2 || !h.Skipped[0].Ended || h.Skipped[1].Ended || !skipsAreProblemUntil(h).IsZero() {
+		t.Errorf("after a run between two skipped ones: %+v", h.Skipped)
+	}
+}
+
+// A run that outlasts its interval skips the next ones by design.
+func TestSkipped_BehindOwnRun(t *testing.T) {
+	h, b := &v1alpha1.LockHistory{}, skippedAt(0, 1, 2, 3)
+	for i := range b.skipped {
+		b.skipped[i].BehindOwnRun = true
+	}
+	if b.addSkippedTo(h, start); len(h.Skipped) != 1 || h.Skipped[0].Runs != 4 || !skipsAreProblemUntil(h).IsZero() {
+		t.Errorf("got %+v", h.Skipped)
+	}
+}

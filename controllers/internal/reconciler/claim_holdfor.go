@@ -1,0 +1,67 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// findEndedHolds finds the claims whose HoldForAnnotation has elapsed. Their times are stored and come from the
+// API server's clock, so a restart or another replica computes the same end.
+func (r *Reconciler) findEndedHolds(ctx context.Context, l *load) error {
+	for _, c := range queue.ByUID(l.Claims) {
+		end := protocol.HoldEnd(c)
+		if end.IsZero() {
+			continue
+		}
+		now, err := r.Server.Time(ctx)
+		if err != nil {
+			return err
+		}
+		if l.recheckAfter(end.Sub(now)); !end.After(now) {
+			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, fmt.Sprintf("reached its end time, %s", diagnosis.TimeText(end))})
+		}
+	}
+	return nil
+}
+
+// setGrantTime starts the time limit of a granted claim, if it has one that has not started.
+func (r *Reconciler) setGrantTime(ctx context.Context, c *v1alpha1.LockClaim) error {
+	if !lacksGrantTime(c) {
+		return nil
+	}
+	now, err := r.Server.Time(ctx)
+	if err == nil {
+		c.Status.GrantTime = &metav1.Time{Time: now}
+	}
+	return err
+}
+
+func lacksGrantTime(c *v1alpha1.LockClaim) bool {
+	return c.Status.FencingToken != 0 && c.Status.GrantTime == nil && protocol.HoldFor(c) > 0
+}
+
+// restoreGrantTimes starts the time limit of each claim whose status an older replica has written. The hold then
+// ends later than requested, but never earlier.
+func (r *Reconciler) restoreGrantTimes(ctx context.Context, d *decision) error {
+	var errs []error
+	for _, c := range queue.ByUID(d.Claims) {
+		if !lacksGrantTime(c) {
+			continue
+		}
+		next := c.DeepCopy()
+		err := r.setGrantTime(ctx, next)
+		if err == nil {
+			err = r.writeClaimStatus(ctx, next)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}

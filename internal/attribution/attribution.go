@@ -1,0 +1,64 @@
+// Package attribution detects and formats who acquires a lock and why.
+package attribution
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/printable"
+)
+
+// Text formats an attribution as one printable line, which is empty for the zero value. Text that the
+// holder chose is quoted, so that it can't pass for another part.
+func Text(a v1alpha1.Attribution) string {
+	var parts []string
+	add := func(format, value string) {
+		if value != "" {
+			parts = append(parts, fmt.Sprintf(format, value))
+		}
+	}
+	add("user %s (authenticated)", a.User)
+	add("%q (self-declared)", a.DeclaredUser)
+	if a.EndTime != nil {
+		add("until %s", a.EndTime.UTC().Format(time.RFC3339))
+	}
+	add("reason %q", a.Reason)
+	if IsWebLink(a.Link) {
+		add("link %s", a.Link)
+	} else {
+		add("link %q", a.Link)
+	}
+	return printable.Line(strings.Join(parts, ", "))
+}
+
+// Suffix returns Text in brackets after a space, or "" for the zero value.
+func Suffix(a v1alpha1.Attribution) string {
+	if text := Text(a); text != "" {
+		return " [" + text + "]"
+	}
+	return ""
+}
+
+// IsWebLink reports whether a link is an http or https URL without credentials, and so may be clickable.
+func IsWebLink(link string) bool {
+	u, err := url.Parse(link)
+	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil &&
+		!strings.ContainsAny(link, ` "\`) && printable.Line(link) == link
+}
+
+type contextKey struct{}
+
+// NewContext returns a context with which package lock attributes the holds that it acquires.
+func NewContext(ctx context.Context, a v1alpha1.Attribution) context.Context {
+	return context.WithValue(ctx, contextKey{}, a)
+}
+
+// FromContext returns the attribution from NewContext, or the zero value.
+func FromContext(ctx context.Context) v1alpha1.Attribution {
+	a, _ := ctx.Value(contextKey{}).(v1alpha1.Attribution)
+	return a
+}

@@ -1,0 +1,87 @@
+package diagnosis
+
+import (
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// State summarizes a lock in one word.
+type State string
+
+// The values of State, in order of precedence.
+const (
+	Stuck    State = "Stuck"    // it needs an intervention before it is granted again
+	Paused   State = "Paused"   // see Usage.Pause
+	Held     State = "Held"     // it has a holder
+	Cooldown State = "Cooldown" // minHoldSeconds or lockDelaySeconds delays the next grant
+	Free     State = "Free"
+)
+
+// Summary is the row of an existing lock in an overview.
+type Summary struct {
+	*Usage
+	State    State
+	Problems []Problem
+	// WaitingSince is when the longest wait began, or zero if no waiter was read.
+	WaitingSince time.Time
+}
+
+// Summary returns the summary of an existing lock. It finds stuck holders only if the snapshot has pods.
+func (u *Usage) Summary(now time.Time) Summary {
+	s := Summary{Usage: u, State: Free, Problems: append(u.Problems(now), u.stuckHolders(now)...)}
+	switch {
+	case slices.ContainsFunc(s.Problems, func(p Problem) bool {
+		return p.Reason == HolderStuck || p.Reason == WaitCycle || p.Reason == ControllerStalled
+	}):
+		s.State = Stuck
+	case u.Pause() != nil:
+		s.State = Paused
+	case len(u.Lock.Status.Holders) > 0:
+		s.State = Held
+	case u.Lock.Status.ClosedSeconds > 0:
+		s.State = Cooldown
+	}
+	queue, unqueued := u.Queue()
+	for _, w := range slices.Concat(queue, unqueued) {
+		if !w.Since.IsZero() && (s.WaitingSince.IsZero() || w.Since.Before(s.WaitingSince)) {
+			s.WaitingSince = w.Since
+		}
+	}
+	return s
+}
+
+// Overview summarizes locks. Those with problems come first, and the order is otherwise kept.
+func (all Usages) Overview(locks []*v1alpha1.DistLock, now time.Time) []Summary {
+	var troubled, healthy []Summary
+	for _, l := range locks {
+		if s := all.Of(l).Summary(now); len(s.Problems) > 0 {
+			troubled = append(troubled, s)
+		} else {
+			healthy = append(healthy, s)
+		}
+	}
+	return append(troubled, healthy...)
+}
+
+// stuckHolders diagnoses the holders from the snapshot, except for Jobs in other namespaces, whose pods it may lack.
+func (u *Usage) stuckHolders(now time.Time) (found []Problem) {
+	if u.pods == nil || u.Lock == nil {
+		return nil
+	}
+	for _, h := range u.Lock.Status.Holders {
+		if h.Ref == nil || protocol.NamespaceOf(h.Ref, "") != "" {
+			continue
+		}
+		holder := Holder{Hold: h, Held: now.Sub(h.AcquireTime.Time), Claim: u.claims[h.Ref.UID], Pods: u.pods[h.Ref.UID]}
+		if i := slices.IndexFunc(u.Jobs, func(j *batchv1.Job) bool { return j.UID == h.Ref.UID }); i >= 0 {
+			holder.Job = u.Jobs[i]
+		}
+		found = append(found, u.Stuck(holder.Blocker(now))...)
+	}
+	return found
+}

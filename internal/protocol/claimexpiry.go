@@ -1,0 +1,51 @@
+package protocol
+
+import (
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
+// Both ways in which a claim can expire here are annotations. An older controller ignores them and keeps the
+// hold, whereas spec.renewSeconds would make it end the hold early.
+
+// UnconfirmedPeriod is how long a claim with UnconfirmedAnnotation lasts without a renewal.
+const UnconfirmedPeriod = time.Minute
+
+// RenewalPeriod returns how often a claim must be renewed, or zero if it needs no renewal.
+func RenewalPeriod(c *v1alpha1.LockClaim) time.Duration {
+	switch {
+	case c.Spec.RenewSeconds != nil:
+		return time.Duration(*c.Spec.RenewSeconds) * time.Second
+	case c.Spec.LeaseDurationSeconds == nil && c.Annotations[v1alpha1.UnconfirmedAnnotation] == "true":
+		return UnconfirmedPeriod
+	}
+	return 0
+}
+
+// holdFor matches the values of HoldForAnnotation, as distlock-check-claims does.
+var holdFor = regexp.MustCompile(`^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$`)
+
+// HoldFor returns how long a claim holds its lock after the grant, or zero if there is no valid limit.
+func HoldFor(c *v1alpha1.LockClaim) time.Duration {
+	value := c.Annotations[v1alpha1.HoldForAnnotation]
+	if value == "" || c.Spec.LeaseDurationSeconds != nil || !holdFor.MatchString(value) {
+		return 0
+	}
+	d, _ := time.ParseDuration(value) // it is valid
+	return d
+}
+
+// HoldForValue returns the HoldForAnnotation for a positive duration, rounded up to whole seconds.
+func HoldForValue(d time.Duration) string { return fmt.Sprintf("%ds", (d+time.Second-1)/time.Second) }
+
+// HoldEnd returns when a claim's hold ends by the API server's clock. It is zero without a limit, and until the
+// controller has stored the time of the grant.
+func HoldEnd(c *v1alpha1.LockClaim) time.Time {
+	if HoldFor(c) == 0 || c.Status.GrantTime == nil {
+		return time.Time{}
+	}
+	return c.Status.GrantTime.Add(HoldFor(c) + time.Second) // the timestamp is truncated
+}

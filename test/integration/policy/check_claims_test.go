@@ -1,0 +1,70 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+func TestCheckClaims_Creation(t *testing.T) {
+	namespace := newNamespace(t)
+	for name, c := range map[string]struct{ key, value, want string }{
+		"own user":           {v1alpha1.UserAnnotation, authorUser, ""},
+		"other user":         {v1alpha1.UserAnnotation, "root", "must be your own username, ada"},
+		"longest reason":     {v1alpha1.ReasonAnnotation, strings.Repeat("ä", v1alpha1.MaxReason), ""},
+		"long reason":        {v1alpha1.ReasonAnnotation, strings.Repeat("ä", v1alpha1.MaxReason+1), "has 201 characters; shorten it to 200"},
+		"long link":          {v1alpha1.LinkAnnotation, strings.Repeat("x", v1alpha1.MaxLink+1), "shorten it to 400"},
+		"long declared user": {v1alpha1.DeclaredUserAnnotation, strings.Repeat("x", v1alpha1.MaxDeclaredUser+1), "shorten it to 128"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			claim := newClaim(namespace, "mine", nil)
+			claim.Annotations = map[string]string{c.key: c.value}
+			expect(t, author.Create(t.Context(), claim, client.DryRunAll), c.want)
+		})
+	}
+}
+
+// The policy accepts exactly the durations that the controller applies.
+func TestCheckClaims_HoldFor(t *testing.T) {
+	namespace := newNamespace(t)
+	for _, value := range []string{"90s", "30m", "99999h", "999999h", "0s", "1d", "1h30m", "-1h", " 2h", "2", ""} {
+		claim, want := newClaim(namespace, "mine", nil), ""
+		if claim.Annotations = map[string]string{v1alpha1.HoldForAnnotation: value}; protocol.HoldFor(claim) == 0 {
+			want = "such as 90s"
+		}
+		expect(t, author.Create(t.Context(), claim, client.DryRunAll), want)
+	}
+	leased := newClaim(namespace, "leased", new(int32(15)))
+	leased.Annotations = map[string]string{v1alpha1.HoldForAnnotation: "1h"}
+	expect(t, author.Create(t.Context(), leased), "cannot be combined with spec.leaseDurationSeconds")
+}
+
+// Another user can extend a claim, but can't put words into its creator's mouth.
+func TestCheckClaims_UpdateByAnotherUser(t *testing.T) {
+	claim := newClaim(newNamespace(t), "mine", nil)
+	protocol.Annotate(claim, v1alpha1.Attribution{User: authorUser, Reason: "load test"})
+	fixture.Must(t, author.Create(t.Context(), claim))
+	claim.Annotations[v1alpha1.HoldForAnnotation] = "3h"
+	expect(t, admin.Update(t.Context(), claim), "")
+	claim.Annotations[v1alpha1.ReasonAnnotation] = "sabotage"
+	expect(t, admin.Update(t.Context(), claim), "must be your own username")
+}
+
+func TestGuardHolds_AttributionsOfOthers(t *testing.T) {
+	namespace := guardedNamespace(t)
+	a, b := newCaller(t, namespace, "a", "distlock-holder-role"), newCaller(t, namespace, "b", "distlock-holder-role")
+	l := stored(t, namespace, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{a.request(v1alpha1.Shared), b.request(v1alpha1.Shared)}, nil)
+	describe := func(owner string, as v1alpha1.Attribution) error {
+		return try(t, a, l, by(t, func(s protocol.State) (protocol.State, error) {
+			return s.Attribute(map[string]v1alpha1.Attribution{owner: as}), nil
+		}))
+	}
+	expect(t, describe(a.owner(), v1alpha1.Attribution{Reason: "mine"}), "")
+	expect(t, describe(a.owner(), v1alpha1.Attribution{User: "root"}), "status.attributions")
+	expect(t, describe(b.owner(), v1alpha1.Attribution{Reason: "not mine"}), "status.attributions")
+}
