@@ -27,7 +27,7 @@ import (
 // Missing policies are reported, and the Jobs that the gate missed are adopted when they return.
 func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 	s := newTestNamespace(t, shared)
-	s.lock("ledger")
+	s.CreateLock("ledger")
 	before := s.cron("before", "ledger")
 	leader, standby := s.startManager(), s.startManager()
 	leader.untilReady()
@@ -49,15 +49,15 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 	s.worker("done", "ledger", runs("true"))
 	cron := s.cron("cron", "ledger")
 	for _, j := range []*batchv1.Job{first, second} {
-		if now := s.job(j.Name, "running", running); gated(now) {
+		if now := s.AwaitJob(j.Name, "running", running); gated(now) {
 			t.Fatalf("%s is gated", j.Name)
 		}
 	}
-	s.job("done", "complete", complete)
+	s.AwaitJob("done", "complete", complete)
 
 	s.restorePolicies()
 	for _, j := range []*batchv1.Job{first, second, waiting} {
-		s.job(j.Name, "taken in", adopted)
+		s.AwaitJob(j.Name, "taken in", adopted)
 		s.untilEvent(s.ns, "Job", j.Name, "TakenIn", "It is suspended until it acquires DistLock ledger")
 	}
 	until(s, cron, "handed down", inheritedRequest)
@@ -83,7 +83,7 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 		s.end(left[holder])
 		left = append(left[:holder:holder], left[holder+1:]...)
 	}
-	if gated(s.job("done", "there", exists)) {
+	if gated(s.AwaitJob("done", "there", exists)) {
 		t.Error("a finished Job was taken in")
 	}
 	was := before.ResourceVersion
@@ -108,7 +108,7 @@ func inheritedRequest(c *batchv1.CronJob) bool {
 func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
 	s := newTestNamespace(t, shared)
 	s.deletePolicies()
-	s.lock("ledger")
+	s.CreateLock("ledger")
 	ungated := s.worker("ungated", "ledger")
 	cron := s.cron("cron", "ledger", func(c *batchv1.CronJob) {
 		c.Spec.JobTemplate.Annotations = map[string]string{v1alpha1.LockAnnotation: "another"}
@@ -116,32 +116,32 @@ func TestAdoption_PoliciesInstalledAfterJobs(t *testing.T) {
 	for i := range 510 { // more than one page, sorted before the others
 		s.worker(fmt.Sprintf("foreign-%03d", i), "", paused)
 	}
-	s.job("ungated", "running", running)
+	s.AwaitJob("ungated", "running", running)
 	s.restorePolicies()
 	gated := s.worker("gated", "ledger")
 
 	m := s.startManager()
-	s.job("ungated", "taken in", adopted)
+	s.AwaitJob("ungated", "taken in", adopted)
 	until(s, cron, "handed down", inheritedRequest)
 	m.untilReady()
 	s.untilEvent(s.ns, "Job", "ungated", "TakenIn", "suspended")
-	s.job("ungated", "suspended", suspended)
+	s.AwaitJob("ungated", "suspended", suspended)
 	s.heldBy("ledger", gated) // the Jobs that were suspended wait at the end of the queue
 	s.end(gated)
 	s.heldBy("ledger", ungated)
-	s.job("ungated", "running", running)
-	if foreign := s.job("foreign-000", "there", exists); foreign.Labels[v1alpha1.GatedLabel] != "" || foreign.Generation != 1 {
+	s.AwaitJob("ungated", "running", running)
+	if foreign := s.AwaitJob("foreign-000", "there", exists); foreign.Labels[v1alpha1.GatedLabel] != "" || foreign.Generation != 1 {
 		t.Error("a Job without the annotation was touched")
 	}
 }
 
 // No lock is granted before the scan has ended, however long it takes.
-func TestAdoption_NoGrantsDuringSweep(t *testing.T) {
+func TestAdoption_NoGrantsDuringScan(t *testing.T) {
 	s := newTestNamespace(t, shared)
 	s.deletePolicies()
-	s.lock("ledger")
+	s.CreateLock("ledger")
 	s.worker("ungated", "ledger")
-	s.job("ungated", "running", running)
+	s.AwaitJob("ungated", "running", running)
 	s.restorePolicies()
 	gated := s.worker("gated", "ledger")
 
@@ -168,7 +168,7 @@ func TestAdoption_NoGrantsDuringSweep(t *testing.T) {
 			return resp, err
 		})
 	})
-	s.job("ungated", "taken in", adopted)
+	s.AwaitJob("ungated", "taken in", adopted)
 	s.heldBy("ledger", gated) // package invariants checks that no pods of the other Job still run
 }
 
@@ -176,13 +176,13 @@ func TestAdoption_NoGrantsDuringSweep(t *testing.T) {
 func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	s := newTestNamespace(t, shared)
 	s.deletePolicies()
-	s.lock("ledger")
-	s.lock("other")
+	s.CreateLock("ledger")
+	s.CreateLock("other")
 	end := filepath.Join(t.TempDir(), "end")
 	s.worker("ungated", "ledger", runs("trap '' TERM; until [ -e "+end+" ]; do sleep .1; done"), func(j *batchv1.Job) {
 		j.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(3600)) // it is suspended at once
 	})
-	s.job("ungated", "running", running)
+	s.AwaitJob("ungated", "running", running)
 	s.restorePolicies()
 	gated, elsewhere := s.worker("gated", "ledger"), s.worker("elsewhere", "other")
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: v1alpha1.ControllerNamespace, Name: "distlock-controller-manager.distlock.dev"}}
@@ -191,7 +191,7 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 		fixture.Must(t, client.IgnoreNotFound(s.Client().Delete(context.WithoutCancel(t.Context()), lease.DeepCopy())))
 	}
 	leave()
-	s.create(lease)
+	s.Create(lease)
 	t.Cleanup(leave)
 
 	s.startWith(func(next http.RoundTripper) http.RoundTripper { return next }, func(o *ctrl.Options) {
@@ -200,11 +200,11 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	s.heldBy("other", elsewhere)
 	s.end(elsewhere)
 	s.heldBy("other", s.worker("next", "other"))
-	if now := s.job("gated", "there", exists); !suspended(now) {
+	if now := s.AwaitJob("gated", "there", exists); !suspended(now) {
 		t.Error("it was started beside a Job that runs without the lock")
 	}
 	leave()
-	s.job("ungated", "taken in", adopted)
+	s.AwaitJob("ungated", "taken in", adopted)
 	fixture.Must(t, os.WriteFile(end, nil, 0o600))
 	s.heldBy("ledger", gated)
 }
@@ -218,14 +218,14 @@ func (f roundTripper) RoundTrip(req *http.Request) (*http.Response, error) { ret
 func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 	s := newTestNamespace(t, shared)
 	s.deletePolicies()
-	s.lock("ledger")
-	s.lock("other")
+	s.CreateLock("ledger")
+	s.CreateLock("other")
 	unwritable := map[string]string{"example.com/webhook": "down"}
 	ungated := s.worker("ungated", "ledger", func(j *batchv1.Job) { j.Labels = unwritable })
 	cron := s.cron("a", "ledger", func(c *batchv1.CronJob) { c.Labels = unwritable })
 	later := s.cron("z", "ledger")
 	s.worker("z", "third", paused)
-	s.job("ungated", "running", running)
+	s.AwaitJob("ungated", "running", running)
 	s.restorePolicies()
 	webhook := s.unresponsiveWebhook(unwritable)
 	gated, elsewhere := s.worker("gated", "ledger"), s.worker("elsewhere", "other")
@@ -233,14 +233,14 @@ func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 	m := s.startManager()
 	s.heldBy("other", elsewhere)
 	m.untilReady()
-	s.job("z", "taken in", adopted)
+	s.AwaitJob("z", "taken in", adopted)
 	until(s, later, "handed down", inheritedRequest)
 	s.untilEvent(s.ns, "Job", "ungated", "NotTakenIn", "retrying")
 	s.untilEvent(s.ns, "CronJob", "a", "NotTakenIn", "retrying")
 	s.untilEvent(s.ns, "Job", "gated", "WaitingForLock", "ungated")
 
 	fixture.Must(t, s.Client().Delete(t.Context(), webhook))
-	s.job("ungated", "taken in", adopted)
+	s.AwaitJob("ungated", "taken in", adopted)
 	until(s, cron, "handed down", inheritedRequest)
 	s.heldBy("ledger", gated)
 	s.end(gated)
@@ -250,8 +250,8 @@ func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 // The controller runs already when it finds the missed Jobs. One of its writes hangs.
 func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
 	s := newTestNamespace(t, shared)
-	s.lock("ledger")
-	s.lock("other")
+	s.CreateLock("ledger")
+	s.CreateLock("other")
 	s.startWith(func(next http.RoundTripper) http.RoundTripper {
 		return roundTripper(func(req *http.Request) (*http.Response, error) {
 			if req.Method == http.MethodPatch && strings.HasSuffix(req.URL.Path, "/jobs/ungated") {
@@ -265,7 +265,7 @@ func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
 	s.end(first)
 	s.deletePolicies()
 	s.worker("ungated", "ledger")
-	s.job("ungated", "running", running)
+	s.AwaitJob("ungated", "running", running)
 	s.restorePolicies()
 	s.heldBy("other", s.worker("elsewhere", "other"))
 }
@@ -275,14 +275,14 @@ func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
 func TestAdoption_PoliciesInstalledAfterController(t *testing.T) {
 	s := newTestNamespace(t, shared)
 	s.deletePolicies()
-	s.lock("ledger")
+	s.CreateLock("ledger")
 	m := s.startManager()
 	m.untilReadyz("policies", http.StatusInternalServerError, "distlock-gate-jobs is missing")
 	ungated := s.worker("ungated", "ledger")
-	s.job("ungated", "running", running)
+	s.AwaitJob("ungated", "running", running)
 	s.restorePolicies()
 	m.untilReady()
-	s.job("ungated", "taken in", adopted)
+	s.AwaitJob("ungated", "taken in", adopted)
 	s.heldBy("ledger", ungated)
 }
 
@@ -312,7 +312,7 @@ func TestAdoption_InvalidJobNotAdopted(t *testing.T) {
 	s.startManager().untilReady()
 	for name, r := range refused {
 		s.untilEvent(s.ns, "Job", name, "NotTakenIn", r.why)
-		if gated(s.job(name, "there", exists)) {
+		if gated(s.AwaitJob(name, "there", exists)) {
 			t.Errorf("%s: taken in", name)
 		}
 	}

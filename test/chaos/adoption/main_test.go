@@ -47,22 +47,22 @@ func TestMain(m *testing.M) {
 // testNamespace is a namespace on a control plane, and what a test does there.
 type testNamespace struct {
 	*env.Env
+	fixture.Workspace
 	t  *testing.T
 	ns string
 }
 
-// newTestNamespace creates a fixture. Every stored version in its namespace is checked against the
+func inNamespace(t *testing.T, e *env.Env, ns string) testNamespace {
+	return testNamespace{e, fixture.In(t, e.Client(), ns, waitTimeout), t, ns}
+}
+
+// newTestNamespace creates a namespace. Every stored version in its namespace is checked against the
 // rules (package invariants).
 func newTestNamespace(t *testing.T, e *env.Env) testNamespace {
 	t.Helper()
-	s := testNamespace{e, t, e.Namespace(t)}
+	s := inNamespace(t, e, e.Namespace(t))
 	invariants.Enforce(t, e.Client(), s.ns)
 	return s
-}
-
-func (s testNamespace) lock(name string) {
-	s.t.Helper()
-	s.create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}})
 }
 
 // worker returns a Job whose pod runs until it is killed, two seconds after it was asked to
@@ -76,7 +76,7 @@ func (s testNamespace) worker(name, lock string, change ...func(*batchv1.Job)) *
 	for _, f := range change {
 		f(j)
 	}
-	s.create(j)
+	s.Create(j)
 	return j
 }
 
@@ -104,13 +104,8 @@ func (s testNamespace) cron(name, lock string, change ...func(*batchv1.CronJob))
 	for _, f := range change {
 		f(c)
 	}
-	s.create(c)
+	s.Create(c)
 	return c
-}
-
-func (s testNamespace) create(o client.Object) {
-	s.t.Helper()
-	fixture.Must(s.t, s.Client().Create(s.t.Context(), o))
 }
 
 // until polls an object until it matches.
@@ -119,14 +114,9 @@ func until[T client.Object](s testNamespace, o T, what string, wanted func(T) bo
 	return fixture.Await(s.t, s.Client(), waitTimeout, o, what, wanted)
 }
 
-func (s testNamespace) job(name, what string, wanted func(*batchv1.Job) bool) *batchv1.Job {
-	s.t.Helper()
-	return until(s, &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}}, what, wanted)
-}
-
 func (s testNamespace) heldBy(lock string, j *batchv1.Job) *v1alpha1.DistLock {
 	s.t.Helper()
-	return until(s, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: lock}}, "held by "+j.Name, func(l *v1alpha1.DistLock) bool {
+	return s.AwaitLock(lock, "held by "+j.Name, func(l *v1alpha1.DistLock) bool {
 		return granted(l, j)
 	})
 }
@@ -159,7 +149,7 @@ func complete(j *batchv1.Job) bool {
 // end deletes a Job and its pods, once it runs. Before that it would keep its lock for another minute.
 func (s testNamespace) end(j *batchv1.Job) {
 	s.t.Helper()
-	s.job(j.Name, "running", running)
+	s.AwaitJob(j.Name, "running", running)
 	fixture.Must(s.t, s.Client().Delete(s.t.Context(), j, client.PropagationPolicy(metav1.DeletePropagationForeground)))
 }
 
@@ -183,7 +173,7 @@ func (s testNamespace) unresponsiveWebhook(labels map[string]string) client.Obje
 			}},
 		}},
 	}
-	s.create(w)
+	s.Create(w)
 	s.t.Cleanup(func() {
 		if err := s.Client().Delete(context.WithoutCancel(s.t.Context()), w); client.IgnoreNotFound(err) != nil {
 			s.t.Error(err)

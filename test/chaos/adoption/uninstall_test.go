@@ -24,11 +24,11 @@ func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	e, err := env.Start(t.Context(), env.Pods)
 	fixture.Must(t, err)
 	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
-	s := testNamespace{e, t, e.Namespace(t)}
-	s.lock("ledger")
+	s := inNamespace(t, e, e.Namespace(t))
+	s.CreateLock("ledger")
 	seen := s.startInProcess()
 	s.worker("holder", "ledger")
-	was := s.job("holder", "running", running)
+	was := s.AwaitJob("holder", "running", running)
 	seen.forget()
 
 	s.kubectl("delete", "crd", "distlocks.distlock.dev", "lockclaims.distlock.dev")
@@ -37,10 +37,10 @@ func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	s.worker("later", "ledger")
 	seen.awaitCRDCheck(t, "a Job that came after it")
 
-	if now := s.job("holder", "there", exists); suspended(now) || now.Generation != was.Generation {
+	if now := s.AwaitJob("holder", "there", exists); suspended(now) || now.Generation != was.Generation {
 		t.Errorf("the Job that ran is suspended: %t, generation %d, before %d", suspended(now), now.Generation, was.Generation)
 	}
-	if now := s.job("later", "there", exists); !suspended(now) {
+	if now := s.AwaitJob("later", "there", exists); !suspended(now) {
 		t.Error("a Job was started without the lock")
 	}
 	if told := s.kubectl("get", "events", "-n", s.ns, "--field-selector", "reason=LockNotFound", "-o", "name"); told != "" {

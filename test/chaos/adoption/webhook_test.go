@@ -21,7 +21,7 @@ func TestWebhook_StaysReady(t *testing.T) {
 	fixture.Must(t, err)
 	t.Cleanup(func() { fixture.Must(t, e.Stop()) })
 	e.StopGate()
-	s := testNamespace{Env: e, t: t, ns: metav1.NamespaceDefault}
+	s := inNamespace(t, e, metav1.NamespaceDefault)
 	older, err := e.NeedsWebhook()
 	fixture.Must(t, err)
 	if !older {

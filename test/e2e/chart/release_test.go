@@ -4,7 +4,6 @@ package chart
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,9 +14,7 @@ import (
 	"github.com/go-logr/logr"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -33,6 +30,7 @@ const waitTimeout = time.Minute
 // helmCluster is a control plane on which a chart is installed.
 type helmCluster struct {
 	*cluster.Cluster
+	fixture.Workspace
 	t     *testing.T
 	admin client.Client
 	try   func(ctx context.Context, args ...string) (string, error) // runs helm
@@ -48,8 +46,8 @@ func newHelmCluster(t *testing.T) helmCluster {
 	t.Cleanup(func() { fixture.Must(t, c.Stop()) })
 	admin, err := client.New(c.Config(), client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	s := helmCluster{Cluster: c, t: t, admin: admin, try: env.Helm(t, c)}
-	s.create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "work"}})
+	s := helmCluster{Cluster: c, Workspace: fixture.In(t, admin, "work", waitTimeout), t: t, admin: admin, try: env.Helm(t, c)}
+	s.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "work"}})
 	return s
 }
 
@@ -58,11 +56,6 @@ func (s helmCluster) helm(args ...string) string {
 	out, err := s.try(s.t.Context(), args...)
 	fixture.Must(s.t, err)
 	return out
-}
-
-func (s helmCluster) create(o client.Object) {
-	s.t.Helper()
-	fixture.Must(s.t, s.admin.Create(s.t.Context(), o))
 }
 
 // gates returns which gates are installed.
@@ -86,16 +79,16 @@ func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 	s.helm("install", "one", env.Chart(t), "--namespace=locks", "--create-namespace")
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	stop := s.startController("locks")
-	s.create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "work", Name: "ledger"}})
+	s.CreateLock("ledger")
 	end := filepath.Join(t.TempDir(), "end")
-	s.create(job("first", "sh", "-c", "until [ -e "+end+" ]; do sleep 0.1; done"))
-	first := s.until("first", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
-	s.create(job("second", "sleep", "1000"))
-	second := s.until("second", func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 })
+	s.Create(job("first", "sh", "-c", "until [ -e "+end+" ]; do sleep 0.1; done"))
+	first := s.AwaitJob("first", "as expected", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
+	s.Create(job("second", "sleep", "1000"))
+	second := s.AwaitJob("second", "as expected", func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 })
 	asBefore := func(after string) {
 		t.Helper()
 		for _, before := range []*batchv1.Job{first, second} {
-			if now := s.until(before.Name, func(*batchv1.Job) bool { return true }); now.UID != before.UID || now.Generation != before.Generation || now.DeletionTimestamp != nil {
+			if now := s.AwaitJob(before.Name, "as expected", func(*batchv1.Job) bool { return true }); now.UID != before.UID || now.Generation != before.Generation || now.DeletionTimestamp != nil {
 				t.Errorf("after %s, %s is %+v", after, now.Name, now)
 			}
 		}
@@ -126,7 +119,7 @@ func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 	defer s.startController("other")()
 	asBefore("another installation")
 	fixture.Must(t, os.WriteFile(end, nil, 0o600))
-	second = s.until("second", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
+	second = s.AwaitJob("second", "as expected", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
 	if one, two := token(first), token(second); one == 0 || two <= one {
 		t.Errorf("the tokens are %d and %d", one, two)
 	}
@@ -182,21 +175,4 @@ func job(name string, command ...string) *batchv1.Job {
 			Containers: []corev1.Container{{Name: "main", Image: "example.com/work", Command: command}},
 		}}},
 	}
-}
-
-// until waits until a Job matches.
-func (s helmCluster) until(name string, wanted func(*batchv1.Job) bool) *batchv1.Job {
-	s.t.Helper()
-	j := &batchv1.Job{}
-	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
-		err := s.admin.Get(ctx, client.ObjectKey{Namespace: "work", Name: name}, j)
-		if apierrors.IsNotFound(err) {
-			return false, fmt.Errorf("it is gone: %w", err)
-		}
-		return err == nil && wanted(j), nil
-	})
-	if err != nil {
-		s.t.Fatalf("Job %s: %v; last seen %+v", name, err, j)
-	}
-	return j
 }

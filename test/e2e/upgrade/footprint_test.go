@@ -34,7 +34,7 @@ func (s *releasedCluster) cronJob(t *testing.T, name string, own, jobs annotatio
 		Schedule: "0 0 1 1 *", Suspend: new(true),
 		JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Annotations: maps.Clone(jobs)}, Spec: s.job(name).Spec},
 	}}
-	s.create(t, cron)
+	s.Create(cron)
 	return cron
 }
 
@@ -95,13 +95,13 @@ func (s *releasedCluster) checksItsToken(t *testing.T, name string) *batchv1.Job
 	job.Spec.BackoffLimit = new(int32(0))
 	c := &job.Spec.Template.Spec.Containers[0]
 	c.Command, c.Env = []string{"sh", "-c", `[ "$DISTLOCK_FENCING_TOKEN" -gt 0 ]`}, []corev1.EnvVar{{Name: "A", Value: "a"}}
-	s.create(t, job)
+	s.Create(job)
 	return job
 }
 
 func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	s := newReleasedCluster(t, thirdRelease)
-	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}})
+	s.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}})
 	stored := s.checksItsToken(t, "stored")
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	fixture.Must(t, s.AwaitPolicies(t.Context()))

@@ -73,10 +73,10 @@ func TestUpgrade_EveryLockType(t *testing.T) {
 func upgradeEveryLockType(t *testing.T, s, hub *releasedCluster) {
 	hubs := hub.join(t, "east")
 	stopOld, stopOldHub := s.startController(t, "old", s.manager, hubs), hub.startController(t, "old-hub", hub.manager)
-	hub.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
-	s.create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team"}})
+	hub.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
+	s.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team"}})
 	for name, spec := range lockSpecs {
-		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec})
+		s.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec})
 	}
 	s.awaitLeader(t)
 	if !s.runsOnce(t, "before") {
@@ -88,7 +88,7 @@ func upgradeEveryLockType(t *testing.T, s, hub *releasedCluster) {
 	old := s.createJobs(t, "old")
 	s.awaitStart(t, old, nil)
 	mixed := s.createJobs(t, "mixed")
-	hub.untilLock(t, "global", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	hub.AwaitLock("global", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	before := s.stored(t)
 
 	for _, c := range []*releasedCluster{hub, s} {
@@ -159,7 +159,7 @@ func (s *releasedCluster) createJobs(t *testing.T, phase string) map[string]*bat
 		j.Spec.BackoffLimit = new(int32(0))
 		c := &j.Spec.Template.Spec.Containers[0]
 		c.Command = append([]string{"sh", "-ec", `mkdir "$0"; "$@"; rmdir "$0"`, filepath.Join(s.dir, name)}, c.Command...)
-		s.create(t, j)
+		s.Create(j)
 		jobs[name] = j
 	}
 	return jobs

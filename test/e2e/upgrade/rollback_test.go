@@ -24,14 +24,14 @@ import (
 func TestRollback_EveryFeature(t *testing.T) {
 	s, hub := newReleasedCluster(t, thirdRelease), newReleasedCluster(t, thirdRelease)
 	hubs := hub.join(t, "east")
-	hub.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
+	hub.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "global"}, Spec: v1alpha1.DistLockSpec{AllowedNamespaces: []string{"east"}}})
 	defer hub.startController(t, "hub", hub.manager)()
-	s.create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team"}})
+	s.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team"}})
 	specs := maps.Clone(lockSpecs)
 	specs["jobs"] = v1alpha1.DistLockSpec{MinHoldSeconds: 7200, MaxHoldSeconds: new(int32(9000)), MaxHoldPolicy: v1alpha1.MaxHoldFail, LockDelaySeconds: 5}
 	specs["paused"] = v1alpha1.DistLockSpec{}
 	for name, spec := range specs {
-		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: annotations{v1alpha1.AlertAfterAnnotation: "never"}}, Spec: spec})
+		s.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: annotations{v1alpha1.AlertAfterAnnotation: "never"}}, Spec: spec})
 	}
 	stop := s.startController(t, "released", s.manager, hubs)
 	old := s.createJobs(t, "old")
@@ -45,13 +45,13 @@ func TestRollback_EveryFeature(t *testing.T) {
 	shell := s.documentedShell(t)
 	crons := s.useNewFeatures(t, shell)
 	blocker := s.job("blocker")
-	s.create(t, blocker)
+	s.Create(blocker)
 	if out, err := shell(env.Commands(t, "docs/operations/upgrade.md", "rollback-check")); err == nil || strings.Count(out, "JobNeedsPodGate") != 1 || !strings.Contains(out, "Job work/blocker") {
 		t.Fatalf("the check reports %v:\n%s", err, out)
 	}
 	s.finish(t, "blocker")
 	s.until(t, blocker, func() bool { return faults.Ended(blocker) })
-	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 3600 })
+	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 3600 })
 	mustRun(t, shell, env.Commands(t, "docs/operations/upgrade.md", "rollback-check"))
 	before := s.stored(t)
 
@@ -84,7 +84,7 @@ func TestRollback_EveryFeature(t *testing.T) {
 func (s *releasedCluster) useNewFeatures(t *testing.T, shell func(string) (string, error)) map[string]*batchv1.CronJob {
 	t.Helper()
 	mustRun(t, shell, "kubectl distlock pause paused --reason=rollback -n "+s.namespace)
-	s.untilLock(t, "paused", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	s.AwaitLock("paused", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	crons := map[string]*batchv1.CronJob{}
 	for name, l := range layouts {
 		crons[name] = s.cronJob(t, name, l.own, l.jobs)

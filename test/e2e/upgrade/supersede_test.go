@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -20,12 +19,12 @@ func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
 	defer s.startController(t, "old", s.manager)()
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	stopNew := s.startController(t, "new", env.BuildController(t))
-	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "site"}})
+	s.CreateLock("site")
 	create := func(name string, request annotations) *batchv1.Job {
 		j := s.job(name)
 		j.Annotations[v1alpha1.LockAnnotation] = "site"
 		maps.Copy(j.Annotations, request)
-		s.create(t, j)
+		s.Create(j)
 		return j
 	}
 	holder := create("holder", nil)

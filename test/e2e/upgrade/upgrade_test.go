@@ -16,7 +16,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/watch"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -68,6 +67,7 @@ func released(t *testing.T, version string) *release {
 type releasedCluster struct {
 	*cluster.Cluster
 	*release
+	fixture.Workspace
 	admin     client.WithWatch
 	namespace string
 	dir       string // the directory of the files that end Jobs and commands
@@ -84,20 +84,20 @@ func TestUpgrade_HoldersAndWaiters(t *testing.T) {
 func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 	stopOld := s.startController(t, "old", s.manager)
 	for _, name := range []string{"jobs", "programs"} {
-		s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: name}})
+		s.CreateLock(name)
 	}
 	s.jobOn(t, "first")
-	held := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	held := s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	s.jobOn(t, "second")
-	s.create(t, &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: "claim"}, Spec: v1alpha1.LockClaimSpec{LockName: "jobs"}})
-	before := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 2 })
+	s.Create(&v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: "claim"}, Spec: v1alpha1.LockClaimSpec{LockName: "jobs"}})
+	before := s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 2 })
 	oldHolder := s.oldProgram(t, "old-holder")
-	one := s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }).Status.FencingToken
+	one := s.AwaitLock("programs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 }).Status.FencingToken
 
 	fixture.Must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
 	stopNew := s.startController(t, "new", env.BuildController(t))
 	defer stopNew()
-	now := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
+	now := s.AwaitLock("jobs", "as expected", func(*v1alpha1.DistLock) bool { return true })
 	if !reflect.DeepEqual(now.Status.Holders, held.Status.Holders) || !reflect.DeepEqual(now.Status.Queue, before.Status.Queue) {
 		t.Errorf("before the upgrade %+v, after it %+v", before.Status, now.Status)
 	}
@@ -107,12 +107,12 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 	waits.Spec.Template.Spec.Containers[0].Env = nil
 	fixture.Must(t, s.admin.Update(t.Context(), &waits))
 	s.finish(t, "first") // either the old controller or the new one leads now; the next Job has the lock
-	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
+	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "second"
 	})
 	stopOld()
 	s.finish(t, "second")
-	last := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
+	last := s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "claim"
 	})
 	if last.Status.FencingToken <= before.Status.FencingToken {
@@ -122,17 +122,17 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 	// The lock passes from an old program to a new one, and back.
 	two := make(chan int64)
 	go func() { two <- s.newProgram(t, "new-holder") }()
-	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	s.AwaitLock("programs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	s.finish(t, "old-holder")
 	if code := oldHolder.ExitCode(); code != 0 {
 		t.Errorf("the old program ended with %d", code)
 	}
-	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && l.Status.FencingToken > one })
+	s.AwaitLock("programs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && l.Status.FencingToken > one })
 	again := s.oldProgram(t, "old-again")
-	s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	s.AwaitLock("programs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 	s.finish(t, "new-holder")
 	second := <-two
-	third := s.untilLock(t, "programs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && l.Status.FencingToken > second }).Status.FencingToken
+	third := s.AwaitLock("programs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 && l.Status.FencingToken > second }).Status.FencingToken
 	s.finish(t, "old-again")
 	if code := again.ExitCode(); code != 0 || one >= second || second >= third {
 		t.Errorf("the old program ended with %d; the tokens were %d, %d, %d", code, one, second, third)
@@ -146,11 +146,11 @@ func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 	stopOld := s.startController(t, "old", s.manager)
 	fixture.Must(t, s.InstallFrom(t.Context(), filepath.Join(env.Root(t), "config", "default")))
 	fixture.Must(t, s.AwaitGate(t.Context()))
-	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}})
+	s.CreateLock("jobs")
 	both := s.job("both")
 	both.Annotations[v1alpha1.LockAnnotation] = "jobs,other"
-	s.create(t, both)
-	l := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
+	s.Create(both)
+	l := s.AwaitLock("jobs", "as expected", func(*v1alpha1.DistLock) bool { return true })
 	state, err := protocol.StateOf(l)
 	fixture.Must(t, err)
 	waiter := protocol.JobRequest(l.Spec, both).Waiter
@@ -159,18 +159,18 @@ func TestUpgrade_MultiLockWithFirstVersion(t *testing.T) {
 	l.Status = state.Status
 	fixture.Must(t, s.admin.Status().Update(t.Context(), l))
 	s.jobOn(t, "next")
-	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 }) // the old controller has looked
+	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 }) // the old controller has looked
 	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(both), both))
 	if !*both.Spec.Suspend {
 		t.Error("it runs")
 	}
 	stopOld()
-	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "other"}})
+	s.CreateLock("other")
 	defer s.startController(t, "new", env.BuildController(t))()
-	s.untilLock(t, "other", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	s.AwaitLock("other", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	s.finish(t, "both")
 	s.finish(t, "next")
-	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
+	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 0 && l.Status.LastGranted != waiter.Owner
 	})
 }
@@ -182,22 +182,22 @@ func TestUpgrade_HelmAdoptsFirstVersion(t *testing.T) {
 	s := newReleasedCluster(t, firstRelease)
 	helm := env.Helm(t, s.Cluster)
 	stopOld := s.startController(t, "old", s.manager)
-	s.create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}})
+	s.CreateLock("jobs")
 	s.jobOn(t, "first")
-	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
+	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	s.jobOn(t, "second")
-	before := s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	before := s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
 
 	_, err := helm(t.Context(), "install", "locks", env.Chart(t), "--namespace="+v1alpha1.ControllerNamespace, "--take-ownership")
 	fixture.Must(t, err)
 	defer s.startController(t, "new", env.BuildController(t))()
-	now := s.untilLock(t, "jobs", func(*v1alpha1.DistLock) bool { return true })
+	now := s.AwaitLock("jobs", "as expected", func(*v1alpha1.DistLock) bool { return true })
 	if !reflect.DeepEqual(now.Status.Holders, before.Status.Holders) || !reflect.DeepEqual(now.Status.Queue, before.Status.Queue) {
 		t.Errorf("before the upgrade %+v, after it %+v", before.Status, now.Status)
 	}
 	stopOld()
 	s.finish(t, "first")
-	s.untilLock(t, "jobs", func(l *v1alpha1.DistLock) bool {
+	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.Name == "second" && l.Status.FencingToken > before.Status.FencingToken
 	})
 }
@@ -213,8 +213,8 @@ func newReleasedCluster(t *testing.T, version string) *releasedCluster {
 	fixture.Must(t, c.AwaitGate(t.Context()))
 	admin, err := client.NewWithWatch(c.Config(), client.Options{Scheme: env.Scheme()})
 	fixture.Must(t, err)
-	s := &releasedCluster{Cluster: c, release: old, admin: admin, namespace: "work", dir: t.TempDir()}
-	s.create(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}})
+	s := &releasedCluster{Cluster: c, release: old, Workspace: fixture.In(t, admin, "work", waitTimeout), admin: admin, namespace: "work", dir: t.TempDir()}
+	s.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: s.namespace}})
 	return s
 }
 
@@ -237,14 +237,6 @@ func (s *releasedCluster) startController(t *testing.T, name, program string, fl
 	return func() { cancel(); fixture.Must(t, <-ended) }
 }
 
-func (s *releasedCluster) create(t *testing.T, o client.Object) {
-	t.Helper()
-	if _, ok := o.(*corev1.Namespace); !ok && o.GetNamespace() == "" {
-		o.SetNamespace(s.namespace)
-	}
-	fixture.Must(t, s.admin.Create(t.Context(), o))
-}
-
 // commandUntilFinished returns a command that runs until finish is called with its name.
 func (s *releasedCluster) commandUntilFinished(name string) []string {
 	return []string{"sh", "-c", fmt.Sprintf("until [ -e '%s/%s' ]; do sleep 0.1; done", s.dir, name)}
@@ -257,7 +249,7 @@ func (s *releasedCluster) finish(t *testing.T, name string) {
 
 func (s *releasedCluster) jobOn(t *testing.T, name string) {
 	t.Helper()
-	s.create(t, s.job(name))
+	s.Create(s.job(name))
 }
 
 func (s *releasedCluster) job(name string) *batchv1.Job {
@@ -298,24 +290,4 @@ func (s *releasedCluster) newProgram(t *testing.T, name string) (token int64) {
 		t.Error(err)
 	}
 	return token
-}
-
-// untilLock watches a lock until it matches.
-func (s *releasedCluster) untilLock(t *testing.T, name string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	w, err := s.admin.Watch(ctx, &v1alpha1.DistLockList{}, client.InNamespace(s.namespace), client.MatchingFields{"metadata.name": name})
-	fixture.Must(t, err)
-	defer w.Stop()
-	var last *v1alpha1.DistLock
-	for e := range w.ResultChan() {
-		if l, ok := e.Object.(*v1alpha1.DistLock); ok && e.Type != watch.Deleted {
-			if last = l; wanted(l) {
-				return l
-			}
-		}
-	}
-	t.Fatalf("%s was never as wanted; last seen: %+v", name, last)
-	return nil
 }

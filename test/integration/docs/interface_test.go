@@ -24,7 +24,7 @@ var update = flag.Bool("update", false, "add new flags, exit codes, metrics and 
 // Scripts, dashboards and alerts depend on each line of the golden file, so -update only adds lines.
 func TestInterface_NamesAreStable(t *testing.T) {
 	t.Parallel()
-	plugin := buildPlugin(t)
+	plugin := env.BuildPlugin(t)
 	_, global, _ := strings.Cut(output(t, plugin, "list", "--help"), "Global Flags:")
 	current := slices.Concat(
 		matches(output(t, env.BuildController(t), "--help"), `^  -([\w-]+)( \w+)?$`, "flag manager --$1$2"),

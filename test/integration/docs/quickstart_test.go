@@ -145,5 +145,5 @@ func stable(output string) string {
 // withPlugin returns a script in which kubectl finds the plugin.
 func withPlugin(t *testing.T, script string) string {
 	t.Helper()
-	return "PATH='" + filepath.Dir(buildPlugin(t)) + "':$PATH\n" + script
+	return "PATH='" + filepath.Dir(env.BuildPlugin(t)) + "':$PATH\n" + script
 }

@@ -1,4 +1,4 @@
-package docs
+package env
 
 import (
 	"context"
@@ -9,15 +9,16 @@ import (
 	"testing"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
-	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
-// buildPlugin returns the path of the kubectl plugin, which it builds once for all tests.
-func buildPlugin(t *testing.T) string {
+// BuildPlugin builds the kubectl plugin once, and returns its path.
+func BuildPlugin(t *testing.T) string {
 	t.Helper()
 	plugin, err := builtPlugin()
-	fixture.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	return plugin
 }
 
