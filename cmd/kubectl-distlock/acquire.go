@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -30,8 +33,11 @@ const formatShell = "sh"
 type acquireOptions struct {
 	acquisition.LockFlags
 	acquisition.KeyFlag
-	claim  string
-	format string
+	acquisition.AttributionFlags
+	claim     string
+	holdFor   time.Duration
+	tokenFile string
+	format    string
 }
 
 func acquireCommand(p *cli.Plugin) *cobra.Command {
@@ -39,17 +45,20 @@ func acquireCommand(p *cli.Plugin) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "acquire NAME",
 		Aliases: []string{"lock"},
-		Short:   "Acquire a lock from a script",
+		Short:   "Acquire a lock for yourself, a script or a pipeline",
 		Long: fmt.Sprintf(`Create a LockClaim, wait until it is granted, and print shell assignments for DISTLOCK_CLAIM,
 DISTLOCK_NAME, DISTLOCK_FENCING_TOKEN and DISTLOCK_SLOT.
 
-The claim holds the lock until it is released, even if the script crashes. Release it in a trap, or
-use run instead. On a timeout or interruption, acquire deletes the claim. On failure, it prints
-the shell command "(exit N)", so that eval fails with the same exit code.
+The claim holds the lock until it is released or --for has elapsed, even if the script crashes. Release
+it in a trap, or use run instead. On a timeout or interruption, acquire deletes the claim, and if it is
+killed while waiting, the controller does. On failure, it prints the shell command "(exit N)", so that
+eval fails with the same exit code.
 
 Exit codes: %d lock not found, %d lock held (--no-wait), %d timed out (--wait), %d claim revoked or
 deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitSignal),
 		Example: cli.Examples(`
+			# Reserve an environment for two hours
+			kubectl distlock acquire staging --for 2h --reason "load test"
 			# Acquire the lock and release it when the script exits
 			lock=$(kubectl distlock acquire ledger) || exit
 			eval "$lock"
@@ -66,6 +75,9 @@ deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitH
 	}
 	o.Add(cmd)
 	o.AddKey(cmd)
+	o.AddAttribution(cmd)
+	addHoldFor(cmd, &o.holdFor, "End the hold this long after the grant, such as 2h, unless it is extended. By default, it does not end.")
+	cmd.Flags().StringVar(&o.tokenFile, "token-file", "", "Also write the fencing token to this `file`, for a container without a shell.")
 	cmd.Flags().StringVar(&o.claim, "claim", "", "Name of the LockClaim. Defaults to the lock name plus a random suffix.")
 	cli.Restrict(cmd, "claim", "must be lowercase letters, digits, - and .", func() bool { return o.claim == "" || len(validation.IsDNS1123Subdomain(o.claim)) == 0 })
 	cmd.Flags().StringVarP(&o.format, "output", "o", formatShell, "Output format: sh (for eval), json, yaml or name.")
@@ -88,27 +100,81 @@ func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 	if err != nil {
 		return err
 	}
-	claim, err := acquisition.CreateClaim(ctx, c, o.newClaim(c, names))
-	if err != nil {
+	claim, err := o.acquire(ctx, c, names)
+	if claim == nil {
 		return err
 	}
-	granted, err := o.waitForGrant(ctx, c, claim)
-	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
-		err = printer.PrintObj(granted, c.Out)
+	if err = cmp.Or(err, context.Cause(ctx)); err == nil && o.tokenFile != "" {
+		err = os.WriteFile(o.tokenFile, strconv.AppendInt(nil, claim.Status.FencingToken, 10), 0o644)
+	}
+	if err == nil {
+		err = printer.PrintObj(claim, c.Out)
 	}
 	if err != nil {
 		return errors.Join(err, acquisition.DeleteClaim(ctx, c, claim))
 	}
-	if o.format == formatShell && printers.IsTerminal(c.Stdout) {
-		c.Infof("the lock is held until you release it: kubectl distlock release %s", acquisition.Handle(granted))
+	if o.holdFor > 0 && claim.Status.GrantTime == nil || o.format == formatShell && printers.IsTerminal(c.Stdout) {
+		c.Infof("the lock is %s; to release it: kubectl distlock release %s", heldUntil(claim), acquisition.Handle(claim))
 	}
 	return nil
+}
+
+// errLapsed means that a claim is gone after it could not be renewed, as during an outage.
+var errLapsed = errors.New("the claim was not renewed in time")
+
+// acquire returns a granted claim or, with an error, the claim to delete, if there is one.
+func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names string) (*v1alpha1.LockClaim, error) {
+	template := o.newClaim(c, names)
+	protocol.Annotate(template, o.Attribution(ctx, c))
+	enclosing.FromEnv("").Annotate(template)
+	if acquisition.MayConfirm(ctx, c, template) {
+		metav1.SetMetaDataAnnotation(&template.ObjectMeta, v1alpha1.UnconfirmedAnnotation, "true")
+	}
+	inTime, cancel := o.withTimeout(ctx, names)
+	defer cancel()
+	for {
+		claim, err := acquisition.CreateClaim(ctx, c, template.DeepCopy())
+		if err != nil {
+			return nil, err
+		}
+		granted, err := o.waitAndConfirm(ctx, inTime, c, claim)
+		if !errors.Is(err, errLapsed) {
+			return granted, err
+		}
+		c.Infof("%v: queuing again", err)
+	}
+}
+
+// waitAndConfirm renews an unconfirmed claim until it is granted or inTime ends. It always returns the claim.
+func (o *acquireOptions) waitAndConfirm(ctx, inTime context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+	if protocol.RenewalPeriod(claim) == 0 {
+		return o.waitForGrant(ctx, inTime, c, claim)
+	}
+	renewing, stop := context.WithCancel(ctx)
+	defer stop()
+	lapsed := acquisition.KeepWaiting(renewing, c, claim)
+	granted, err := o.waitForGrant(ctx, inTime, c, claim)
+	if err == nil {
+		if granted, err = acquisition.Confirm(ctx, c, claim); apierrors.IsNotFound(err) {
+			err = cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted while waiting", claim.Name)
+		}
+	}
+	switch {
+	case err == nil:
+		return granted, nil
+	case cli.ExitCode(err) == cli.ExitLost && lapsed():
+		return claim, cmp.Or(acquisition.DeleteClaim(ctx, c, claim), errLapsed)
+	}
+	return claim, err
 }
 
 func (o *acquireOptions) newClaim(c *cli.Cluster, lock string) *v1alpha1.LockClaim {
 	claim := &v1alpha1.LockClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: cmp.Or(o.claim, acquisition.NewClaimName(lock))},
 		Spec:       v1alpha1.LockClaimSpec{LockName: lock, Mode: o.Mode(), Permits: o.RequestedPermits()},
+	}
+	if o.holdFor > 0 {
+		metav1.SetMetaDataAnnotation(&claim.ObjectMeta, v1alpha1.HoldForAnnotation, protocol.HoldForValue(o.holdFor))
 	}
 	if o.Ahead > 0 {
 		claim.Spec.AheadSeconds = ptr.To(int32(o.Ahead / time.Second)) //nolint:gosec // at most an hour
@@ -123,10 +189,8 @@ func (o *acquireOptions) newClaim(c *cli.Cluster, lock string) *v1alpha1.LockCla
 }
 
 // waitForGrant returns the claim when it is granted.
-func (o *acquireOptions) waitForGrant(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	name := claim.Spec.LockName
-	inTime, cancel := o.withTimeout(ctx, name)
-	defer cancel()
 	w := acquisition.NewProgress(inTime, c.Plugin)
 	defer w.Stop()
 	late := time.AfterFunc(acquisition.ResponseWarningDelay, func() {

@@ -14,6 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/printable"
@@ -64,9 +65,10 @@ func (o *describeOptions) run(ctx context.Context, c *cli.Cluster, names []strin
 	if err := c.Inspector().AddUsers(ctx, snapshot); err != nil {
 		return err
 	}
+	c.Inspector().AddKeptLocks(ctx, snapshot)
 	usages := snapshot.Usages()
 	if printer != nil {
-		for _, l := range snapshot.Locks {
+		for _, l := range diagnosis.Pointers(locks.Items) {
 			queue, _ := usages.Of(l).Queue()
 			for _, w := range queue[len(l.Status.Queue):] {
 				l.Status.Queue = append(l.Status.Queue, w.Waiter)
@@ -98,6 +100,11 @@ func (o *describeOptions) describe(ctx context.Context, c *cli.Cluster, u *diagn
 	}
 	describeHolders(w, u)
 	for _, h := range u.Lock.Status.Holders {
+		if text := attribution.Text(u.Attribution(h.Owner, h.Ref)); text != "" {
+			field(w, "Acquired By", u.Name(h.Owner, h.Ref)+": "+text)
+		}
+	}
+	for _, h := range u.Lock.Status.Holders {
 		if what := report.WaitingFor[h.Owner]; what != "" {
 			field(w, "Waiting For", what)
 		}
@@ -119,7 +126,7 @@ func describeHolders(w io.Writer, u *diagnosis.Usage) {
 	rows := make([][]string, 0, len(l.Status.Holders))
 	for _, h := range l.Status.Holders {
 		rows = append(rows, []string{
-			u.Name(h.Owner, h.Ref), inspect.HoldMode(l, h), acquisition.TokenText(h), inspect.Age(h.AcquireTime.Time), inspect.Expiry(h), acquisition.Revoked(h), h.Owner,
+			u.Name(h.Owner, h.Ref), inspect.HoldMode(l, h), acquisition.TokenText(h), inspect.Age(h.AcquireTime.Time), inspect.Expiry(h, u.Attribution(h.Owner, h.Ref)), acquisition.Revoked(h), h.Owner,
 		})
 	}
 	section(w, "Holders", "", []string{"Holder", "Mode", "Token", "Age", "Expires", "Revoked", "Owner"}, rows)
@@ -129,7 +136,7 @@ func describeQueue(w io.Writer, u *diagnosis.Usage) {
 	queue, others := u.Queue()
 	rows := make([][]string, 0, len(queue)+len(others))
 	add := func(place string, x diagnosis.Waiter) {
-		rows = append(rows, []string{place, u.Name(x.Owner, x.Ref), inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since), x.Note})
+		rows = append(rows, []string{place, u.Name(x.Owner, x.Ref), inspect.Mode(x.Mode, x.Permits), inspect.Age(x.Since), strings.TrimSpace(x.Note + attribution.Suffix(u.Attribution(x.Owner, x.Ref)))})
 	}
 	for i, x := range queue {
 		add(fmt.Sprint(i+1), x)

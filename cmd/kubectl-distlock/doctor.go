@@ -27,7 +27,8 @@ func doctorCommand(p *cli.Plugin) *cobra.Command {
 		SuggestFor: []string{"check", "health", "diagnose", "debug"},
 		Short:      "Check the installation and the locks for problems",
 		Long: `Check the CRDs, versions, controller, gate, hubs, locks and annotations. Each finding comes with a
-remedy. Nothing is changed: the gate is tested with a server-side dry run.
+remedy. Nothing is changed: the gate is tested with a server-side dry run, and with -A in each namespace
+that uses a lock.
 
 Checks that lack the required permissions are reported as incomplete.
 

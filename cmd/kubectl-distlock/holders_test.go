@@ -25,8 +25,8 @@ func TestHolderName_Readable(t *testing.T) {
 	one, two := startRun(t, ns, printGroup+"read go"), startRun(t, ns, printGroup+"read go")
 	one.group(t)
 	two.group(t)
-	if rows := wordsOf(distlock(t, ns, "list", "ledger").ok(t).out); rows[1][1] != name {
-		t.Errorf("the holder is %q, want %q", rows[1][1], name)
+	if rows := wordsOf(distlock(t, ns, "list", "ledger").ok(t).out); rows[1][2] != name {
+		t.Errorf("the holder is %q, want %q", rows[1][2], name)
 	}
 	l := untilLock(t, ns, "ledger", "held by two", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 2 })
 	for _, arguments := range [][]string{{"revoke", "ledger"}, {"revoke", "ledger", name}} {

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/printable"
@@ -34,13 +35,13 @@ func listCommand(p *cli.Plugin) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list [NAME...]",
 		Aliases: []string{"ls", "get", "status"},
-		Short:   "List locks with their holders and waiters",
+		Short:   "List locks with their state, holders and waiters",
 		Example: cli.Examples(`
 			# List the locks in the current namespace
 			kubectl distlock list
 			# List one lock
 			kubectl distlock list ledger
-			# List the locks in all namespaces, with permits and owners
+			# List the locks in all namespaces, with the owners of their holds
 			kubectl distlock list -A -o wide
 			# Watch for changes
 			kubectl distlock list --watch
@@ -92,8 +93,11 @@ func (o *listOptions) run(ctx context.Context, c *cli.Cluster, names []string) e
 // printTable prints locks, and warns about problems. complete reports whether no lock was filtered out.
 func (o *listOptions) printTable(ctx context.Context, c *cli.Cluster, printer printers.ResourcePrinter, locks []v1alpha1.DistLock, complete bool) (err error) {
 	s := &diagnosis.Snapshot{Locks: diagnosis.Pointers(locks), Namespace: string(c.NamespaceOption(o.AllNamespaces)), HasAllLocks: complete}
-	if err := c.QuietInspector().AddUsers(ctx, s); err != nil {
+	if err := cmp.Or(c.QuietInspector().AddUsers(ctx, s), c.QuietInspector().AddPods(ctx, s)); err != nil {
 		c.Infof("can't check for problems: %v", err)
+	}
+	if !complete && !o.AllNamespaces {
+		c.QuietInspector().AddKeptLocks(ctx, s)
 	}
 	usages := s.Usages()
 	if len(locks) == 0 {
@@ -152,23 +156,24 @@ func (o *listOptions) printChanges(ctx context.Context, c *cli.Cluster, printer 
 
 // watchedWidths are the minimum column widths of a watched list. They leave room for later values.
 func (o *listOptions) watchedWidths() []int {
-	widths := []int{0, 33, 13, 9, 21, 10} // name, holder, token, held, expires, waiting
+	widths := []int{0, 11, 33, 13, 9, 21, 10, 10, 15, 9} // name, state, holder, token, held, expires, permits, waiting, longest wait, age
 	if o.AllNamespaces {
 		return append([]int{0}, widths...)
 	}
 	return widths
 }
 
+// locksTable returns a table with the locks that have problems first. Without usages, it shows only what the locks store.
 func locksTable(usages diagnosis.Usages, locks ...v1alpha1.DistLock) *metav1.Table {
-	t := cli.NewTable([]string{"Name", "Holder", "Token", "Held", "Expires", "Waiting", "Age"}, []string{"Permits", "Owners"})
-	for i := range locks {
-		l := &locks[i]
-		held, expires := cli.None, cli.None
+	t := cli.NewTable([]string{"Name", "State", "Holder", "Token", "Held", "Expires", "Permits", "Waiting", "Longest Wait", "Age", "Acquired By"}, []string{"Owners"})
+	for _, s := range usages.Overview(diagnosis.Pointers(locks), time.Now()) {
+		l, held, expires, by := s.Lock, cli.None, cli.None, inspect.FirstAttribution(s.Usage)
 		if len(l.Status.Holders) > 0 {
-			held, expires = inspect.Age(l.Status.Holders[0].AcquireTime.Time), inspect.Expiry(l.Status.Holders[0])
+			held, expires = inspect.Age(l.Status.Holders[0].AcquireTime.Time), inspect.Expiry(l.Status.Holders[0], by)
 		}
-		t.Rows = append(t.Rows, cli.Row(l, l.Name, inspect.Holders(usages.Of(l)), l.Status.FencingToken, held, expires,
-			l.Status.Waiting, inspect.Age(l.CreationTimestamp.Time), inspect.Permits(l), acquisition.Owners(l)))
+		by.EndTime = nil // it has its own column
+		t.Rows = append(t.Rows, cli.Row(l, l.Name, string(s.State), inspect.Holders(s.Usage), l.Status.FencingToken, held, expires, inspect.Permits(l),
+			l.Status.Waiting, inspect.Age(s.WaitingSince), inspect.Age(l.CreationTimestamp.Time), cli.OrNone(attribution.Text(by)), acquisition.Owners(l)))
 	}
 	return t
 }

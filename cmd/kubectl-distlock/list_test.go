@@ -29,13 +29,13 @@ func TestList_HoldersAndWaiterCount(t *testing.T) {
 
 	out := distlock(t, ns, "list").ok(t).out
 	rows := wordsOf(out)
-	if len(rows) != 3 || strings.Join(rows[0], " ") != "NAME HOLDER TOKEN HELD EXPIRES WAITING AGE" {
+	if len(rows) != 3 || strings.Join(rows[0], " ") != "NAME STATE HOLDER TOKEN HELD EXPIRES PERMITS WAITING LONGEST WAIT AGE ACQUIRED BY" {
 		t.Fatalf("prints\n%s", out)
 	}
-	if r := strings.Join(rows[1], " "); !strings.HasPrefix(r, "ledger LockClaim/first ") || !strings.Contains(r, " with its LockClaim 1 ") {
+	if r := strings.Join(rows[1], " "); !strings.HasPrefix(r, "ledger Held LockClaim/first ") || !strings.Contains(r, " with its LockClaim <none> 1 ") {
 		t.Errorf("of the held lock: %q", r)
 	}
-	if r := strings.Join(rows[2], " "); !strings.HasPrefix(r, "unused <none> 0 <none> <none> 0 ") {
+	if r := strings.Join(rows[2], " "); !strings.HasPrefix(r, "unused Free <none> 0 <none> <none> <none> 0 <none> ") {
 		t.Errorf("of the free lock: %q", r)
 	}
 
@@ -171,7 +171,7 @@ func wordsOf(out string) (all [][]string) {
 func TestList_SessionHoldHasNoExpiry(t *testing.T) {
 	t.Parallel()
 	h := v1alpha1.Hold{Ref: &v1alpha1.ObjectRef{Kind: "DistLock", Name: "sessions.worker-1"}, ExpiryTime: new(metav1.NowMicro())}
-	if got := inspect.Expiry(h); got != "with its session" {
+	if got := inspect.Expiry(h, v1alpha1.Attribution{}); got != "with its session" {
 		t.Errorf("ends %s", got)
 	}
 }

@@ -53,10 +53,8 @@ func rootCommand(p *cli.Plugin) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "kubectl-distlock",
 		Short: "Inspect and manage distributed locks",
-		Long: `Inspect and manage distributed locks, and run commands under them. Every subcommand accepts
-kubectl's flags, such as -n and --context.`,
+		Long:  `Inspect and manage distributed locks. Every subcommand accepts kubectl's flags, such as -n and --context.`,
 		Example: cli.Examples(`
-			# Create a lock, run a command while holding it, and list the holders
 			kubectl distlock create ledger
 			kubectl distlock run ledger -- sleep 60
 			kubectl distlock list`),
@@ -74,9 +72,9 @@ kubectl's flags, such as -n and --context.`,
 	p.CompleteKubectlFlags(root)
 	root.AddCommand(
 		createCommand(p), deleteHint(p), listCommand(p), describeCommand(p), timelineCommand(p), waitingCommand(p),
-		acquireCommand(p), releaseCommand(p), run.Command(p), keyCommand(p), agentCommand(p), uiCommand(p),
+		acquireCommand(p), extendCommand(p), releaseCommand(p), run.Command(p), keyCommand(p), agentCommand(p), uiCommand(p),
 		doctorCommand(p), pauseCommand(p), resumeCommand(p),
-		revokeCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p),
+		revokeCommand(p), forgetCommand(p), raiseCommand(p), fleetCommand(p), versionCommand(p),
 	)
 	return root
 }

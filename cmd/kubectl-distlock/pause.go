@@ -72,6 +72,7 @@ func (o *pauseOptions) run(ctx context.Context, c *cli.Cluster, args []string) e
 	}
 	claim := protocol.PauseClaim(c.Key(l.Name), o.reason, o.duration)
 	claim.Name = acquisition.NewClaimName(protocol.PausePrefix + l.Name)
+	protocol.Annotate(claim, (&acquisition.AttributionFlags{}).Attribution(ctx, c))
 	if claim, err = acquisition.CreateClaim(ctx, c, claim); err != nil {
 		return err
 	}

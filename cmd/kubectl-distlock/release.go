@@ -2,13 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/cli-runtime/pkg/printers"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -24,16 +23,19 @@ func releaseCommand(p *cli.Plugin) *cobra.Command {
 	return &cobra.Command{
 		Use:     "release [CLAIM]",
 		Aliases: []string{"unlock"},
-		Short:   "Release a lock held by a script",
+		Short:   "Release a lock that you acquired",
 		Long: fmt.Sprintf(`Delete a LockClaim that acquire created, which releases its lock or removes it from the queue.
 
 CLAIM defaults to $DISTLOCK_CLAIM. That value includes the claim's UID, so releasing it twice is
-safe. CLAIM can also be the name of a claim that acquire created.
+safe. CLAIM can also be the name of a claim that acquire created, or the name of a lock that you
+acquired with the same credentials, on the same machine or in the same pipeline run.
 
 Exit codes: %d if the claim had already lost its hold; the claim is still deleted. Code 0 does not
 prove that the lock was held throughout: a revoked or deleted claim also returns 0.`, cli.ExitLost),
 		Example: cli.Examples(`
 			kubectl distlock release "$DISTLOCK_CLAIM"
+			# Release your own hold of a lock
+			kubectl distlock release staging
 			# Release a claim left by a crashed script
 			kubectl distlock release ledger-x7k2pq9d`),
 		Args:              cli.CheckArguments,
@@ -43,48 +45,22 @@ prove that the lock was held throughout: a revoked or deleted claim also returns
 }
 
 func release(ctx context.Context, c *cli.Cluster, args []string) error {
-	claim := os.Getenv(claimEnv)
-	if len(args) > 0 {
-		claim = args[0]
+	claim, err := acquisition.FindClaim(ctx, c, args)
+	if errors.Is(err, acquisition.ErrNoClaim) {
+		c.Infof("%v: nothing to release", err)
+		return nil
 	}
-	if claim == "" {
-		return cli.UsageError("CLAIM: missing, and %s is not set: pass the value that acquire printed", claimEnv)
-	}
-	if parts := strings.Split(claim, "/"); len(parts) == 3 {
-		c.Namespace = parts[0]
-		return releaseClaim(ctx, c, parts[1], parts[2])
-	}
-	name, err := cli.NameOfKind("LockClaim", "CLAIM", claim)
 	if err != nil {
 		return err
 	}
-	return releaseClaim(ctx, c, name, "")
-}
-
-// releaseClaim deletes a claim that acquire created. With an empty UID, any claim of that name matches.
-func releaseClaim(ctx context.Context, c *cli.Cluster, name, uid string) error {
-	found, err := acquisition.ReadClaim(ctx, c, name)
-	switch {
-	case apierrors.IsNotFound(err):
-		if l, err := c.Lock(ctx, name); err == nil && uid == "" {
-			return cli.UsageError("CLAIM: %q is a lock; its holder is %s: pass the name of your claim, or run kubectl distlock revoke %s",
-				name, acquisition.Holder(l), name)
-		}
-		c.Infof("there is no LockClaim %q in namespace %q: nothing to release", name, c.Namespace)
-		return nil
-	case err != nil:
-		return err
-	case uid != "" && uid != string(found.UID):
-		c.Infof("LockClaim %q was already released; a newer claim with that name was not deleted", name)
-		return nil
-	case found.Annotations[acquisition.AttemptAnnotation] == "":
-		return cli.ExitWith(cli.ExitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours, run %s", name, acquisition.DeleteCommand(c.Namespace, name))
-	}
-	if err := acquisition.DeleteClaim(ctx, c, found); err != nil {
+	if err := acquisition.DeleteClaim(ctx, c, claim); err != nil {
 		return err
 	}
-	if condition := acquisition.GrantedCondition(found); condition != nil && condition.Reason == v1alpha1.ReasonLost {
-		return cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted, but had already lost DistLock %q: another holder may have overlapped", name, found.Spec.LockName)
+	if condition := acquisition.GrantedCondition(claim); condition != nil && condition.Reason == v1alpha1.ReasonLost {
+		return cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted, but had already lost DistLock %q: another holder may have overlapped", claim.Name, claim.Spec.LockName)
+	}
+	if printers.IsTerminal(c.Stdout) {
+		c.Infof("released DistLock %q", claim.Spec.LockName)
 	}
 	return nil
 }

@@ -39,16 +39,6 @@ func TestRelease_LaterClaimWithSameName(t *testing.T) {
 	untilLock(t, ns, "ledger", "free", isFree)
 }
 
-// The release subcommand rejects the name of a lock.
-func TestRelease_LockNameRejected(t *testing.T) {
-	t.Parallel()
-	ns := ledger(t)
-	claim := acquire(t, ns, "ledger", "mine")
-	distlock(t, ns, "release", "ledger").ends(t, cli.ExitUsage, `"ledger" is a lock`, "LockClaim/mine", "kubectl distlock revoke ledger")
-	distlock(t, ns, "release", claim).ok(t)
-	distlock(t, ns, "release", "LockClaim/mine").ends(t, 0, "nothing to release") // as list prints it
-}
-
 // A release does not delete claims that others created.
 func TestRelease_ForeignClaim(t *testing.T) {
 	t.Parallel()

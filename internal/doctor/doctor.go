@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	appsv1 "k8s.io/api/apps/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -20,7 +21,7 @@ import (
 
 // Options select what to check.
 type Options struct {
-	// Namespace is where the gate is tested and, without AllNamespaces, where workloads are checked.
+	// Namespace is where the gate is tested and workloads are checked. AllNamespaces adds those that use locks.
 	Namespace     string
 	AllNamespaces bool
 	// Version is the version of the plugin.
@@ -80,6 +81,7 @@ type doctor struct {
 	scope       client.InNamespace
 	unavailable bool // the API server or DistLock's API
 	deployment  *appsv1.Deployment
+	snapshot    func() (s *diagnosis.Snapshot, omitted []string, err error) // it reads once
 	locks       []*v1alpha1.DistLock
 	selector    *metav1.LabelSelector // of the namespaces that the installation serves
 	excluded    map[string]bool       // by namespace
@@ -94,6 +96,7 @@ func Run(ctx context.Context, c client.Client, o Options) *Report {
 	}
 	report := &Report{Namespace: string(d.scope), narrowed: narrowed}
 	d.readScope(ctx)
+	d.snapshot = d.snapshotReader(ctx)
 	for _, step := range d.steps() {
 		check := &Check{Name: step.name}
 		if d.unavailable {
@@ -104,6 +107,17 @@ func Run(ctx context.Context, c client.Client, o Options) *Report {
 		report.Checks, report.Problems = append(report.Checks, check), report.Problems+len(check.Problems)
 	}
 	return report
+}
+
+func (d *doctor) snapshotReader(ctx context.Context) func() (*diagnosis.Snapshot, []string, error) {
+	var reading Check
+	read := sync.OnceValues(func() (*diagnosis.Snapshot, error) {
+		return inspect.Client{Client: d.Client, Warn: reading.skipf}.Snapshot(ctx, string(d.scope))
+	})
+	return func() (*diagnosis.Snapshot, []string, error) {
+		s, err := read()
+		return s, reading.Unchecked, err
+	}
 }
 
 type step struct {

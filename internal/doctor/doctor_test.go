@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,18 +19,21 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/config/policy"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 var cluster *env.Env // without a controller
@@ -38,22 +42,16 @@ func TestMain(m *testing.M) {
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { cluster = e; return nil }))
 }
 
-// patient is a cluster that a test breaks step by step.
-type patient struct {
+// brokenCluster is a cluster that a test breaks step by step.
+type brokenCluster struct {
 	*testing.T
 	client.Client
 	config    *rest.Config
 	namespace string
+	all       bool // check all namespaces
 }
 
-func (p patient) must(err error) {
-	p.Helper()
-	if err != nil {
-		p.Fatal(err)
-	}
-}
-
-func (p patient) named(name string, annotations ...string) metav1.ObjectMeta {
+func (p brokenCluster) named(name string, annotations ...string) metav1.ObjectMeta {
 	m := metav1.ObjectMeta{Namespace: p.namespace, Name: name}
 	for pair := range slices.Chunk(annotations, 2) {
 		metav1.SetMetaDataAnnotation(&m, pair[0], pair[1])
@@ -62,15 +60,15 @@ func (p patient) named(name string, annotations ...string) metav1.ObjectMeta {
 }
 
 // shows waits until the report has all texts, because policies and CRDs take effect asynchronously.
-func (p patient) shows(texts ...string) {
+func (p brokenCluster) shows(texts ...string) {
 	p.Helper()
 	var report string
 	if err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		config := rest.CopyConfig(p.config)
 		config.WarningHandler = rest.NoWarnings{}
 		c, err := client.New(config, client.Options{Scheme: env.Scheme()})
-		p.must(err)
-		report = Run(ctx, c, Options{Namespace: p.namespace, AllNamespaces: p.config.Impersonate.UserName != "", Version: "v1.2.0"}).String()
+		fixture.Must(p, err)
+		report = Run(ctx, c, Options{Namespace: p.namespace, AllNamespaces: p.all, Version: "v1.2.0"}).String()
 		return !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(report, s) }), nil
 	}); err != nil {
 		p.Fatalf("want %q in:\n%s", texts, report)
@@ -79,17 +77,19 @@ func (p patient) shows(texts ...string) {
 
 // Each fault is reported with its reason.
 func TestDoctor_ReportsEachFault(t *testing.T) {
-	p := patient{t, cluster.Client(), cluster.Config(), cluster.Namespace(t)}
+	p := brokenCluster{t, cluster.Client(), cluster.Config(), cluster.Namespace(t), false}
 	p.breakController()
 	p.breakAccess()
 	p.breakWorkloads()
+	p.breakCronJob()
+	p.breakOtherNamespace()
 	p.breakMutations()
 	p.breakGate()
 	p.breakCRDs()
 }
 
 // breakController leaves a healthy installation.
-func (p patient) breakController() {
+func (p brokenCluster) breakController() {
 	ctx := p.Context()
 	p.shows("ControllerMissing", "Problems: 1.")
 	lease := &coordinationv1.Lease{ObjectMeta: p.named(diagnosis.LeaderLease), Spec: coordinationv1.LeaseSpec{
@@ -97,27 +97,27 @@ func (p patient) breakController() {
 	}}
 	d := &appsv1.Deployment{ObjectMeta: p.named("controller"), Spec: appsv1.DeploymentSpec{Replicas: new(int32(2)), Selector: &metav1.LabelSelector{MatchLabels: ControllerLabels}}}
 	d.Labels, d.Spec.Template.Labels, d.Spec.Template.Spec.Containers = ControllerLabels, ControllerLabels, []corev1.Container{{Name: "manager", Image: "example.com/distlock:v1.1.0"}}
-	p.must(p.Create(ctx, d))
+	fixture.Must(p, p.Create(ctx, d))
 	p.shows("ControllerDown", "0 of 2 replicas", "VersionSkew")
 	d.Status = appsv1.DeploymentStatus{Replicas: 2, ReadyReplicas: 1, UpdatedReplicas: 1}
-	p.must(errors.Join(p.Status().Update(ctx, d), p.Create(ctx, lease)))
+	fixture.Must(p, errors.Join(p.Status().Update(ctx, d), p.Create(ctx, lease)))
 	p.shows("ControllerDown: No replica is renewing", "RolloutIncomplete")
 	lease.Spec.RenewTime.Time = time.Now()
-	p.must(p.Update(ctx, lease))
+	fixture.Must(p, p.Update(ctx, lease))
 	p.shows("ControllerForbidden", "update distlocks/status", "Problems: 1.")
-	p.must(p.Create(ctx, &rbacv1.ClusterRoleBinding{
+	fixture.Must(p, p.Create(ctx, &rbacv1.ClusterRoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Name: p.namespace}, RoleRef: rbacv1.RoleRef{Kind: "ClusterRole", Name: "distlock-manager-role"},
 		Subjects: []rbacv1.Subject{{Kind: "ServiceAccount", Namespace: p.namespace, Name: "default"}},
 	}))
 	p.shows("ControllerDegraded", "Problems: 0. Incomplete checks: 0.")
 }
 
-func (p patient) breakAccess() {
+func (p brokenCluster) breakAccess() {
 	unknown := p
 	unknown.namespace = "no-such-namespace"
 	unknown.shows("NamespaceNotFound")
 	p.config = rest.CopyConfig(p.config)
-	p.config.Impersonate.UserName = "nobody"
+	p.config.Impersonate.UserName, p.all = "nobody", true
 	p.shows("no permission to read the controller's Deployment", "Problems: 0. Incomplete checks: 7. Scope: namespace "+p.namespace+" (no permission for all)")
 	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
 	defer broken.Close()
@@ -125,7 +125,7 @@ func (p patient) breakAccess() {
 	p.shows("RequestFailed", "Problems: 1.")
 }
 
-func (p patient) breakWorkloads() {
+func (p brokenCluster) breakWorkloads() {
 	spec := probeJob("").Spec
 	member := &coordinationv1.Lease{ObjectMeta: p.named(v1alpha1.MemberLease)}
 	member.Labels = map[string]string{v1alpha1.MemberLabel: "true"}
@@ -138,24 +138,56 @@ func (p patient) breakWorkloads() {
 		&batchv1.Job{ObjectMeta: p.named("prefix", "distlock.io/lock", "ledger"), Spec: spec},
 		&batchv1.Job{ObjectMeta: p.named("once", v1alpha1.LockAnnotation, "ledger", v1alpha1.OnceAnnotation, "w"), Spec: spec},
 	} {
-		p.must(client.IgnoreAlreadyExists(p.Create(p.Context(), o.DeepCopyObject().(client.Object))))
+		fixture.Must(p, client.IgnoreAlreadyExists(p.Create(p.Context(), o.DeepCopyObject().(client.Object))))
 	}
 	ledger := &v1alpha1.DistLock{ObjectMeta: p.named("ledger")}
-	p.must(errors.Join(p.Get(p.Context(), client.ObjectKeyFromObject(pause), pause), p.Get(p.Context(), client.ObjectKeyFromObject(ledger), ledger)))
+	fixture.Must(p, errors.Join(p.Get(p.Context(), client.ObjectKeyFromObject(pause), pause), p.Get(p.Context(), client.ObjectKeyFromObject(ledger), ledger)))
 	ledger.Status.Queue = []v1alpha1.Waiter{protocol.ClaimWaiter(ledger.Spec, pause)} // as the controller would
-	p.must(p.Status().Update(p.Context(), ledger))
+	fixture.Must(p, p.Status().Update(p.Context(), ledger))
 	p.shows("MemberLost", "LockPaused (warning)", "The pause began", "AnnotationMisplaced: Pod", "AnnotationMisspelled: Job", "RequestRejected: Job/once")
 }
 
+// breakCronJob lets a quota reject the runs of a CronJob.
+func (p brokenCluster) breakCronJob() {
+	quota := &corev1.ResourceQuota{ObjectMeta: p.named("jobs"), Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{"count/jobs.batch": resource.MustParse("0")}}}
+	fixture.Must(p, p.Create(p.Context(), quota))
+	quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: quota.Spec.Hard}
+	fixture.Must(p, client.IgnoreNotFound(p.Status().Patch(p.Context(), quota, client.Merge)))
+	cron := &batchv1.CronJob{ObjectMeta: p.named("nightly", v1alpha1.LockAnnotation, "ledger"), Spec: batchv1.CronJobSpec{Schedule: "0 * * * *"}}
+	cron.Spec.JobTemplate.Spec = probeJob("").Spec
+	fixture.Must(p, p.Create(p.Context(), cron))
+	missed := fmt.Appendf(nil, `{"status": {"lastScheduleTime": %q}}`, time.Now().Add(-2*time.Hour).UTC().Format(time.RFC3339))
+	fixture.Must(p, p.Status().Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, missed)))
+	fixture.Must(p, p.Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"schedule": "1 * * * *"}}`)))) // a run is now due
+	p.shows("RunsNotCreated: CronJob "+p.namespace+"/nightly", "quota")
+	fixture.Must(p, errors.Join(p.Delete(p.Context(), cron), p.Delete(p.Context(), quota)))
+}
+
+// breakOtherNamespace lets a policy reject gated Jobs in a namespace that is not the selected one.
+func (p brokenCluster) breakOtherNamespace() {
+	other := cluster.Namespace(p.T)
+	denial := &admissionregistrationv1.ValidatingAdmissionPolicy{}
+	fixture.Must(p, yaml.Unmarshal([]byte(`{metadata: {name: no-suspension}, spec: {validations: [{expression: "!object.spec.suspend"}], matchConstraints: {
+		namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: `+other+`}},
+		resourceRules: [{apiGroups: [batch], apiVersions: [v1], operations: [CREATE], resources: [jobs]}]}}}`), denial))
+	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: denial.ObjectMeta}
+	binding.Spec.PolicyName, binding.Spec.ValidationActions = denial.Name, []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny}
+	for _, o := range []client.Object{denial, binding, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: other, Name: "ledger"}}} {
+		fixture.Must(p, p.Create(p.Context(), o))
+	}
+	p.all = true
+	p.shows("GateRejects: A dry run of an annotated Job was rejected in namespace " + other)
+}
+
 // breakMutations damages parts of the gate that a dry run of a Job does not use.
-func (p patient) breakMutations() {
+func (p brokenCluster) breakMutations() {
 	ctx := p.Context()
 	webhook, err := cluster.NeedsWebhook()
-	p.must(err)
+	fixture.Must(p, err)
 	if webhook {
 		var c admissionregistrationv1.MutatingWebhookConfiguration
 		c.Name = policy.WebhookName
-		p.must(p.Patch(ctx, &c, client.RawPatch(types.StrategicMergePatchType, []byte(`{"webhooks": [
+		fixture.Must(p, p.Patch(ctx, &c, client.RawPatch(types.StrategicMergePatchType, []byte(`{"webhooks": [
 			{"name": "gate-claims.distlock.dev", "$patch": "delete"}, {"name": "gate-pod-status.distlock.dev", "objectSelector": {"matchLabels": {"a": "b"}}}]}`))))
 		p.shows("PoliciesMissing", "gate-claims.distlock.dev", "PolicyModified", "gate-pod-status.distlock.dev")
 		return
@@ -163,36 +195,36 @@ func (p patient) breakMutations() {
 	binding := func(name string) client.Object {
 		return &admissionregistrationv1.MutatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	}
-	p.must(p.Delete(ctx, binding("distlock-gate-claims")))
-	p.must(p.Patch(ctx, binding("distlock-gate-pod-status"), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"matchResources": {"objectSelector": {"matchLabels": {"a": "b"}}}}}`))))
+	fixture.Must(p, p.Delete(ctx, binding("distlock-gate-claims")))
+	fixture.Must(p, p.Patch(ctx, binding("distlock-gate-pod-status"), client.RawPatch(types.MergePatchType, []byte(`{"spec": {"matchResources": {"objectSelector": {"matchLabels": {"a": "b"}}}}}`))))
 	p.shows("PoliciesMissing", "distlock-gate-claims", "BindingModified", "distlock-gate-pod-status (spec.matchResources)")
 }
 
-func (p patient) breakGate() {
+func (p brokenCluster) breakGate() {
 	ctx := p.Context()
 	audited := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: "distlock-guard-jobs"}}
-	p.must(p.Patch(ctx, audited, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"validationActions": ["Audit"]}}`))))
+	fixture.Must(p, p.Patch(ctx, audited, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"validationActions": ["Audit"]}}`))))
 	p.shows("BindingModified", "distlock-guard-jobs (spec.validationActions)")
 	denial := &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "distlock-check-gated"}}
-	p.must(p.Patch(ctx, denial, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"validations": [{"expression": "false"}]}}`))))
+	fixture.Must(p, p.Patch(ctx, denial, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"validations": [{"expression": "false"}]}}`))))
 	p.shows("GateRejects", "PolicyModified", "distlock-check-gated (spec.validations)")
 	if err := p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingAdmissionPolicyBinding{}); !meta.IsNoMatchError(err) {
-		p.must(err)
+		fixture.Must(p, err)
 	}
-	p.must(p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingWebhookConfiguration{}))
+	fixture.Must(p, p.DeleteAllOf(ctx, &admissionregistrationv1.MutatingWebhookConfiguration{}))
 	p.shows("GateMissing")
-	p.must(p.DeleteAllOf(ctx, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}))
+	fixture.Must(p, p.DeleteAllOf(ctx, &admissionregistrationv1.ValidatingAdmissionPolicyBinding{}))
 	p.shows("GateOpen", "PoliciesMissing")
-	p.must(p.Create(ctx, &batchv1.Job{ObjectMeta: p.named("rogue", v1alpha1.LockAnnotation, "ledger"), Spec: probeJob("").Spec}))
+	fixture.Must(p, p.Create(ctx, &batchv1.Job{ObjectMeta: p.named("rogue", v1alpha1.LockAnnotation, "ledger"), Spec: probeJob("").Spec}))
 	p.shows("UnguardedJob", "Job/rogue", "ControllerStalled")
 }
 
-func (p patient) breakCRDs() {
+func (p brokenCluster) breakCRDs() {
 	crd := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}}
 	crd.SetName("distlocks.distlock.dev")
-	p.must(p.Patch(p.Context(), crd, client.RawPatch(types.JSONPatchType, []byte(`[{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/failing"}]`))))
+	fixture.Must(p, p.Patch(p.Context(), crd, client.RawPatch(types.JSONPatchType, []byte(`[{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/failing"}]`))))
 	p.shows("CRDOutdated", "lacks status.failing")
-	p.must(p.Delete(p.Context(), crd))
+	fixture.Must(p, p.Delete(p.Context(), crd))
 	p.shows("CRDMissing")
 }
 

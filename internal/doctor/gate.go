@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
@@ -10,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -19,27 +21,61 @@ import (
 
 func (d *doctor) checkGate(ctx context.Context, c *Check) {
 	d.checkPolicies(ctx, c)
-	if d.isExcluded(ctx, c, d.Namespace) {
+	namespaces := slices.DeleteFunc(d.namespacesInUse(), func(name string) bool { return d.isExcluded(ctx, c, name) })
+	if len(namespaces) == 0 {
 		c.skipf("namespace %s is outside the scope of DistLock, so the gate is not tested there; select another with -n", d.Namespace)
-		return
 	}
-	job := probeJob(d.Namespace)
+	if len(namespaces) > maxProbed {
+		c.skipf("the gate is tested in only %d namespaces; use -n for %s", maxProbed, diagnosis.Summarize(namespaces[maxProbed:]))
+	}
+	for _, namespace := range namespaces[:min(len(namespaces), maxProbed)] {
+		d.probeGate(ctx, c, namespace)
+		if last := len(c.Problems) - 1; last >= 0 && c.Problems[last].Reason == "GateMissing" {
+			return // it is missing everywhere
+		}
+	}
+}
+
+// maxProbed is the greatest number of namespaces in which the gate is tested.
+const maxProbed = 200
+
+// namespacesInUse returns the selected namespace and, with AllNamespaces, those that have locks or request them. A
+// webhook's selector or another policy can break the gate in only some.
+func (d *doctor) namespacesInUse() []string {
+	others := sets.New[string]()
+	if s, _, err := d.snapshot(); d.AllNamespaces && err == nil { // checkLocks reports an error
+		others = namespacesOf(s.Locks).Union(namespacesOf(s.Jobs)).Union(namespacesOf(s.CronJobs))
+	}
+	return append([]string{d.Namespace}, sets.List(others.Delete(d.Namespace))...)
+}
+
+func namespacesOf[T metav1.Object](objects []T) sets.Set[string] {
+	all := sets.New[string]()
+	for _, o := range objects {
+		all.Insert(o.GetNamespace())
+	}
+	return all
+}
+
+// probeGate creates an annotated Job in a dry run.
+func (d *doctor) probeGate(ctx context.Context, c *Check, namespace string) {
+	job := probeJob(namespace)
 	job.Annotations = map[string]string{v1alpha1.LockAnnotation: "doctor"}
 	switch err := d.Create(ctx, job, client.DryRunAll); {
 	case err == nil && (diagnosis.IsUnguarded(job) || !diagnosis.IsWaiting(job)):
-		c.problemf("GateOpen", reinstall, "A dry run admitted an annotated Job unsuspended in namespace %s, so new Jobs run without their lock", d.Namespace)
+		c.problemf("GateOpen", reinstall, "A dry run admitted an annotated Job unsuspended in namespace %s, so new Jobs run without their lock", namespace)
 	case err == nil:
 	case apierrors.IsNotFound(err):
-		c.problemf("NamespaceNotFound", "Select another with -n.", "Namespace %q does not exist", d.Namespace)
-	case d.Create(ctx, probeJob(d.Namespace), client.DryRunAll) != nil:
-		c.skipf("a dry run of a Job is rejected even without a lock: %v", err)
+		c.problemf("NamespaceNotFound", "Select another with -n.", "Namespace %q does not exist", namespace)
+	case d.Create(ctx, probeJob(namespace), client.DryRunAll) != nil:
+		c.skipf("a dry run of a Job is rejected in namespace %s even without a lock: %v", namespace, err)
 	case d.gateIsMissing(ctx):
 		c.problemf("GateMissing", reinstall, "Annotated Jobs are rejected, because neither MutatingWebhookConfiguration %s nor MutatingAdmissionPolicy %s with its binding is installed", policy.WebhookName, gatePolicy)
 	case strings.Contains(err.Error(), "scope of DistLock"):
 		c.problemf("GateRejects", "Ask a cluster administrator whether this namespace is in the scope of DistLock; see docs/operations/shared-clusters.md.",
-			"A dry run of an annotated Job was rejected: %v", err)
+			"A dry run of an annotated Job was rejected in namespace %s: %v", namespace, err)
 	default:
-		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, restore the policy that the message names.", "A dry run of an annotated Job was rejected: %v", err)
+		c.problemf("GateRejects", "With the webhook gate, check that the controller is running and reachable. Otherwise, restore the policy that the message names.", "A dry run of an annotated Job was rejected in namespace %s: %v", namespace, err)
 	}
 }
 

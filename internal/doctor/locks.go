@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -18,11 +19,13 @@ import (
 
 func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 	inspector := inspect.Client{Client: d.Client, Warn: c.skipf}
-	snapshot, err := inspector.Snapshot(ctx, string(d.scope))
-	if !c.read("the locks", err) {
+	snapshot, omitted, err := d.snapshot()
+	if c.Unchecked = append(c.Unchecked, omitted...); !c.read("the locks", err) {
 		return
 	}
 	d.locks = snapshot.Locks
+	defer func() { c.Problems = diagnosis.Distinct(c.Problems) }()
+	d.checkCronJobs(ctx, c, snapshot.CronJobs)
 	for _, u := range snapshot.Usages().Sorted() {
 		if !d.AllNamespaces && u.Key.Namespace != d.Namespace {
 			if u.IsNamedFrom(d.Namespace) {
@@ -36,6 +39,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		c.Problems = append(c.Problems, inspector.Diagnose(ctx, u).Problems...)
 		if u.Lock != nil {
 			checkClaims(c, u)
+			checkSkippedRuns(ctx, c, inspector, u)
 		}
 	}
 }
@@ -53,10 +57,11 @@ func checkClaims(c *Check, u *diagnosis.Usage) {
 	}
 	for _, claim := range u.Claims {
 		h, holds := protocol.State{Status: u.Lock.Status}.Hold(protocol.ClaimOwner(claim.UID))
-		managed := claim.Spec.LeaseDurationSeconds != nil || claim.Spec.RenewSeconds != nil || len(claim.OwnerReferences) > 0 || protocol.IsFromMember(claim)
+		managed := claim.Spec.LeaseDurationSeconds != nil || protocol.RenewalPeriod(claim) > 0 || protocol.HoldFor(claim) > 0 || len(claim.OwnerReferences) > 0 || protocol.IsFromMember(claim)
 		if holds && !managed && !protocol.IsPause(claim) && time.Since(h.AcquireTime.Time) > longClaim {
 			c.warnf("ClaimNeverExpires", fmt.Sprintf("If its work has stopped: kubectl delete -n %s lockclaim %s", claim.Namespace, claim.Name),
-				"LockClaim %s acquired DistLock %s %s, and holds it until it is deleted", claim.Name, u.Key, inspect.Relative(h.AcquireTime.Time))
+				"LockClaim %s acquired DistLock %s %s, and holds it until it is deleted%s",
+				claim.Name, u.Key, inspect.Relative(h.AcquireTime.Time), attribution.Suffix(protocol.AttributionOf(claim)))
 		}
 	}
 }

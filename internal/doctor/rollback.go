@@ -12,6 +12,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // checkRollback reports what must change before the previous release is installed again.
@@ -27,6 +28,12 @@ func (d *doctor) checkRollback(ctx context.Context, c *Check) {
 		if diagnosis.IsActive(j) && !diagnosis.IsUnguarded(j) && !hasTokenInTemplate(j) {
 			c.problemf("JobNeedsPodGate", "Let it finish, or delete it and recreate it after the rollback.",
 				"Job %s/%s would get no new pods, because the previous release does not add the fencing token to pods", j.Namespace, j.Name)
+		}
+	}
+	for _, claim := range snapshot.Claims {
+		if protocol.HoldFor(claim) > 0 {
+			c.warnf("HoldNeverEnds", "Release it, or delete it at its end time. The pipeline integrations need this version.",
+				"LockClaim %s/%s has an end time, which the previous release ignores", claim.Namespace, claim.Name)
 		}
 	}
 	for _, cron := range snapshot.CronJobs {

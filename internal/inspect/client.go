@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -24,6 +25,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/enclosing"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // Client inspects a cluster.
@@ -112,6 +115,38 @@ func (c Client) AddUsers(ctx context.Context, s *diagnosis.Snapshot) error {
 		return err
 	}
 	return c.AddGuests(ctx, s)
+}
+
+// AddPods adds the gated pods of a snapshot's namespace, if any Job holds a lock.
+func (c Client) AddPods(ctx context.Context, s *diagnosis.Snapshot) (err error) {
+	if slices.ContainsFunc(s.Locks, func(l *v1alpha1.DistLock) bool { return slices.ContainsFunc(l.Status.Holders, diagnosis.IsJob) }) {
+		s.Pods, err = List[*corev1.Pod](ctx, c, &corev1.PodList{}, nil, client.InNamespace(s.Namespace), client.HasLabels{v1alpha1.GatedLabel}, NotTerminated)
+	}
+	s.HasPods = err == nil
+	return c.tolerate("pods", err)
+}
+
+// AddKeptLocks adds the locks that a snapshot's waiters hold, and those that their waiters hold in turn, so that a
+// wait cycle is found from any of its locks. A lock that can't be read is left out.
+func (c Client) AddKeptLocks(ctx context.Context, s *diagnosis.Snapshot) {
+	known := sets.New[string]()
+	for _, l := range s.Locks {
+		known.Insert(l.Name)
+	}
+	for before := -1; before != len(known); {
+		before = len(known)
+		for _, claim := range s.Claims {
+			if !protocol.ClaimWaits(claim) || !known.HasAny(protocol.LockNames(claim.Spec.LockName)...) {
+				continue
+			}
+			for name := range enclosing.OfClaim(claim) {
+				if l := (&v1alpha1.DistLock{}); !known.Has(name) && c.Get(ctx, types.NamespacedName{Namespace: s.Namespace, Name: name}, l) == nil {
+					s.Locks = append(s.Locks, l)
+				}
+				known.Insert(name)
+			}
+		}
+	}
 }
 
 // AddGuests adds the Jobs, CronJobs and claims of the other namespaces that a snapshot's locks allow.

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -59,13 +60,21 @@ func Holders(u *diagnosis.Usage) string {
 	return s
 }
 
+// FirstAttribution returns the attribution of the holder that Holders names, or the zero value.
+func FirstAttribution(u *diagnosis.Usage) v1alpha1.Attribution {
+	if holds := u.Lock.Status.Holders; len(holds) > 0 {
+		return u.Attribution(holds[0].Owner, holds[0].Ref)
+	}
+	return v1alpha1.Attribution{}
+}
+
 // State continues "the lock is".
 func State(u *diagnosis.Usage) string {
 	switch l := u.Lock; {
 	case u.Pause() != nil:
 		return diagnosis.PauseText(u.Pause())
 	case len(l.Status.Holders) > 0:
-		return fmt.Sprintf("held by %s for %s", Holders(u), Age(l.Status.Holders[0].AcquireTime.Time))
+		return fmt.Sprintf("held by %s for %s%s", Holders(u), Age(l.Status.Holders[0].AcquireTime.Time), attribution.Suffix(FirstAttribution(u)))
 	case l.Spec.Hub != nil:
 		return "not held in this cluster; hub " + l.Spec.Hub.Name + " grants it"
 	case l.Status.ClosedSeconds > 0:
@@ -78,8 +87,10 @@ func State(u *diagnosis.Usage) string {
 
 // Expiry is when a hold ends unless it is renewed. That time is by the holder's clock, and is
 // compared with this machine's. So it is only a hint.
-func Expiry(h v1alpha1.Hold) string {
+func Expiry(h v1alpha1.Hold, a v1alpha1.Attribution) string {
 	switch {
+	case a.EndTime != nil:
+		return Relative(a.EndTime.Time)
 	case protocol.InSession(h):
 		return "with its session"
 	case h.ExpiryTime != nil:

@@ -37,15 +37,15 @@ func (c Client) events(ctx context.Context, namespace, field, value string, matc
 // Timeline builds the timeline of a lock for the given time before now. It also returns the lock's
 // events. After an error, both have what could be read.
 func (c Client) Timeline(ctx context.Context, u *diagnosis.Usage, since time.Duration) (timeline.Timeline, []corev1.Event, error) {
-	history, historyErr := c.history(ctx, u.Lock)
+	history, historyErr := c.History(ctx, u.Lock)
 	events, eventsErr := c.Events(ctx, u.Lock)
 	now := time.Now()
 	t := timeline.Build(timeline.Sources{Usage: u, History: history, Events: events}, now.Add(-since), now)
 	return t, events, cmp.Or(historyErr, c.tolerate("events", eventsErr))
 }
 
-// history returns what the controller has recorded about a lock, or nil.
-func (c Client) history(ctx context.Context, l *v1alpha1.DistLock) (*v1alpha1.LockHistory, error) {
+// History returns what the controller has recorded about a lock, or nil.
+func (c Client) History(ctx context.Context, l *v1alpha1.DistLock) (*v1alpha1.LockHistory, error) {
 	h := &v1alpha1.LockHistory{}
 	err := c.Get(ctx, client.ObjectKeyFromObject(l), h)
 	switch {

@@ -68,11 +68,15 @@ func (c Client) Blocker(ctx context.Context, namespace string, h v1alpha1.Hold) 
 		events, err := c.events(ctx, holder.Job.Namespace, "involvedObject.uid", string(holder.Job.UID), func(e *corev1.Event) bool { return diagnosis.ExplainsNoPod(e.Reason) })
 		if len(events) > 0 {
 			b.Detail += ": " + events[len(events)-1].Message
+			b.Remedy = diagnosis.StartRemedy(holder.Job)
 		}
 		return holder, b, c.tolerate("events", err)
 	}
 	return holder, b, nil
 }
+
+// NotTerminated selects the pods that may still run.
+var NotTerminated = client.MatchingFieldsSelector{Selector: fields.ParseSelectorOrDie("status.phase!=Succeeded,status.phase!=Failed")}
 
 // Observe reads the Job and pods, or the claim, behind a hold of a lock in the given namespace.
 func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) (diagnosis.Holder, error) {
@@ -96,8 +100,7 @@ func (c Client) Observe(ctx context.Context, namespace string, h v1alpha1.Hold) 
 	if job.UID == h.Ref.UID {
 		holder.Job = job
 	}
-	err := c.List(ctx, pods, client.InNamespace(key.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(h.Ref.UID)},
-		client.MatchingFieldsSelector{Selector: fields.ParseSelectorOrDie("status.phase!=Succeeded,status.phase!=Failed")})
+	err := c.List(ctx, pods, client.InNamespace(key.Namespace), client.MatchingLabels{batchv1.ControllerUidLabel: string(h.Ref.UID)}, NotTerminated)
 	holder.Pods = pods.Items
 	return holder, err
 }
@@ -115,6 +118,9 @@ func waitingFor(h diagnosis.Holder, b diagnosis.Blocker) string {
 		return ": the Job has finished, and the controller has yet to release the lock"
 	case h.Job != nil || diagnosis.MemberName(h.Claim) != "":
 		return " to finish" + podStates(h.Pods)
+	}
+	if h.Claim != nil && !protocol.HoldEnd(h.Claim).IsZero() {
+		return " to be released, or to reach its end time " + Relative(protocol.HoldEnd(h.Claim))
 	}
 	return " to be deleted"
 }

@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
@@ -96,10 +97,13 @@ func (b *builder) addHistory(from time.Time) {
 	if since := b.History.RecordedSince.Time; since.After(from) {
 		b.entries = append(b.entries, Entry{State: Gap, HeldSince: from, Until: since})
 	}
+	for _, s := range b.History.Skipped {
+		b.entries = append(b.entries, Entry{Holder: "CronJob/" + s.CronJob, State: Skipped, WaitingSince: s.First.Time, Until: s.Last.Time, Turns: s.Runs})
+	}
 	for _, t := range b.History.Turns {
 		e := Entry{
 			Holder: t.Holder, State: State(t.State), WaitingSince: timeOf(t.WaitingSince), HeldSince: t.HeldSince.Time, Until: timeOf(t.Until),
-			Token: t.FencingToken, Mode: t.Mode, Turns: t.Turns, FinishedAt: timeOf(t.FinishedAt),
+			Token: t.FencingToken, Mode: t.Mode, Turns: t.Turns, FinishedAt: timeOf(t.FinishedAt), Attribution: ptr.Deref(t.Attribution, v1alpha1.Attribution{}),
 		}
 		if e.Token > 0 {
 			e.Mode = cmp.Or(e.Mode, v1alpha1.Exclusive)
@@ -213,9 +217,12 @@ func (b *builder) narrowGap(gap *Entry) {
 // addHolders adds the current holders, and records the queue positions.
 func (b *builder) addHolders() {
 	for _, h := range b.Lock.Status.Holders {
-		if holder := protocol.HistoryNameOf(h.Owner, h.Ref); b.find(holder, h.FencingToken) == nil {
+		holder := protocol.HistoryNameOf(h.Owner, h.Ref)
+		if b.find(holder, h.FencingToken) == nil {
 			b.entries = append(b.entries, Entry{Holder: holder, State: Holding, HeldSince: h.AcquireTime.Time, Token: h.FencingToken, Mode: h.Mode})
 		}
+		e := b.find(holder, h.FencingToken)
+		e.Attribution = cmp.Or(b.Attribution(h.Owner, h.Ref), e.Attribution)
 	}
 	b.positions = map[string]int{}
 	queue, _ := b.Queue()

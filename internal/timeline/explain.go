@@ -17,7 +17,7 @@ import (
 const minExplainedDelay = 10 * time.Second
 
 // Explain returns the part of a timeline that explains a wait, and sets its Answer. name is an Entry's holder, with or
-// without its kind, or a CronJob. Of several matches, it picks the longest wait, and of several waits by one Job, the
+// without its kind, or a CronJob. Of several matches, it picks the latest skipped runs or the longest wait, and of several waits by one Job, the
 // last. ok is false if nothing matches.
 func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	found, called := t.find(DisplayName(name))
@@ -25,7 +25,7 @@ func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 		return t, false
 	}
 	late := t.Entries[found]
-	if late.began().IsZero() || late.State == Deleted || late.State == Unguarded || late.State == Superseded && late.Waited(t.To) < minExplainedDelay {
+	if late.began().IsZero() || late.State == Deleted || late.State == Skipped || late.State == Unguarded || late.State == Superseded && late.Waited(t.To) < minExplainedDelay {
 		part = t
 		part.Answer = t.Sentence(late) + "."
 		return part, true
@@ -84,7 +84,10 @@ func (t Timeline) find(name string) (found, called int) {
 			continue
 		}
 		all[e.Holder] = true
-		if found < 0 || e.isSameJob(t.Entries[found]) || e.Waited(t.To) >= t.Entries[found].Waited(t.To) {
+		if found >= 0 && t.Entries[found].State == Skipped && e.began().Before(t.Entries[found].Until) {
+			continue
+		}
+		if found < 0 || e.State == Skipped || e.isSameJob(t.Entries[found]) || e.Waited(t.To) >= t.Entries[found].Waited(t.To) {
 			found = i
 		}
 	}
@@ -181,6 +184,7 @@ func (e Entry) matchesName(name string) bool {
 		return false
 	}
 	kind, short, _ := strings.Cut(e.Holder, "/")
+	kind = strings.TrimPrefix(kind, "Cron") // as in DisplayName
 	return slices.ContainsFunc([]string{e.Holder, short, path.Base(e.Holder), kind + "/" + path.Base(e.Holder)}, func(s string) bool {
 		return s != "" && (strings.EqualFold(s, name) || strings.EqualFold(run.ReplaceAllString(s, ""), name))
 	})

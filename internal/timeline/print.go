@@ -9,6 +9,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
@@ -30,8 +32,11 @@ func (t Timeline) Text(w io.Writer) error {
 		t.writeTable(&b)
 	}
 	for _, e := range t.Entries {
-		if e.State == Unguarded || !e.FinishedAt.IsZero() && t.Answer == "" {
+		switch {
+		case e.State == Unguarded || (!e.FinishedAt.IsZero() || e.State == Skipped) && t.Answer == "":
 			b.WriteString(t.Sentence(e) + ".\n")
+		case e.Attribution != v1alpha1.Attribution{}:
+			fmt.Fprintf(&b, "%s at %s: %s\n", e.holderName(), t.clockTime(firstNonZero(e.HeldSince, e.WaitingSince)), attribution.Text(e.Attribution))
 		}
 	}
 	if t.Incomplete != "" {
@@ -53,7 +58,7 @@ func (t Timeline) writeTable(w io.Writer) {
 	row("NAME", "QUEUED", "WAITED", "ACQUIRED", "HELD", "STATE", "TOKEN", "|"+strings.Repeat("-", barLength)+"|")
 	for _, e := range t.Entries {
 		waited, held, token := "", "", ""
-		if !e.WaitingSince.IsZero() && e.State != Deleted {
+		if !e.WaitingSince.IsZero() && e.State != Deleted && e.State != Skipped {
 			waited = formatDuration(e.Waited(t.To))
 		}
 		if !e.HeldSince.IsZero() && (e.State != Unknown || !e.Until.IsZero()) {

@@ -86,6 +86,6 @@ func (b *builder) addClaim(c *v1alpha1.LockClaim) {
 		b.entries = append(b.entries, e)
 	}
 	if protocol.ClaimWaits(c) {
-		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since})
+		b.entries = append(b.entries, Entry{Holder: holder, State: Waiting, WaitingSince: since, Attribution: protocol.AttributionOf(c)})
 	}
 }

@@ -43,7 +43,9 @@ type Entry struct {
 	StartedAt time.Time `json:"startedAt,omitzero"`
 	// FinishedAt is when its Job finished, if the hold lasted much longer.
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
-	// Turns is the number of merged turns.
+	// Attribution says who acquired the hold and why, if that is known.
+	Attribution v1alpha1.Attribution `json:"attribution,omitzero"`
+	// Turns is the number of merged turns or skipped runs.
 	Turns int64 `json:"turns,omitempty"`
 	// LongestSeconds is how long the longest of them lasted.
 	LongestSeconds float64 `json:"longestSeconds,omitempty"`
@@ -56,6 +58,7 @@ type State string
 const (
 	Waiting     State = "Waiting"                  // it still waits
 	GaveUp      State = "GaveUp"                   // it stopped waiting and gave up
+	Skipped     State = "Skipped"                  // a CronJob's runs were skipped, from WaitingSince to Until
 	AlreadyDone State = v1alpha1.ReasonAlreadyDone // its run-once work had already succeeded
 	Superseded  State = v1alpha1.ReasonSuperseded  // a newer Job replaced it while it was waiting
 	Deleted     State = "Deleted"                  // it was deleted while waiting, at an unknown time
@@ -79,7 +82,7 @@ type Note struct {
 
 // Waited returns an entry's waiting time so far. It is never negative, despite clock skew.
 func (e Entry) Waited(now time.Time) time.Duration {
-	if e.WaitingSince.IsZero() {
+	if e.WaitingSince.IsZero() || e.State == Skipped {
 		return 0
 	}
 	return max(0, firstNonZero(e.HeldSince, e.end(now)).Sub(e.WaitingSince))

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/printable"
 )
 
@@ -76,7 +77,9 @@ func (e Entry) longest() string {
 }
 
 // Sentence describes an entry in words.
-func (t Timeline) Sentence(e Entry) string {
+func (t Timeline) Sentence(e Entry) string { return t.describe(e) + attribution.Suffix(e.Attribution) }
+
+func (t Timeline) describe(e Entry) string {
 	at, held := t.clockTime, formatDuration(e.Held(t.To))
 	switch e.State {
 	case Gap:
@@ -90,6 +93,11 @@ func (t Timeline) Sentence(e Entry) string {
 		return fmt.Sprintf("%s has waited since %s, for %s", e.holderName(), at(e.WaitingSince), formatDuration(e.Waited(t.To)))
 	case GaveUp:
 		return fmt.Sprintf("%s waited from %s to %s and gave up", e.holderName(), at(e.WaitingSince), at(e.Until))
+	case Skipped:
+		if e.Turns == 1 {
+			return fmt.Sprintf("The run of %s at %s was skipped, because the lock was held", e.holderName(), at(e.Until))
+		}
+		return fmt.Sprintf("All %d runs of %s from %s to %s were skipped, because the lock was held", e.Turns, e.holderName(), at(e.WaitingSince), at(e.Until))
 	case AlreadyDone:
 		return fmt.Sprintf("%s did not run at %s, because its work had already succeeded", e.holderName(), at(e.Until))
 	case Superseded:

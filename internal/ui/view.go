@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 )
@@ -66,6 +67,19 @@ type Lock struct {
 	Since     *time.Time `json:"since"`  // when the first hold was granted
 	Token     string     `json:"token"`  // JavaScript would round a number
 	Waiting   int32      `json:"waiting"`
+
+	State        diagnosis.State `json:"state"`
+	HasProblem   bool            `json:"hasProblem"`
+	Permits      string          `json:"permits"`      // such as 2/4; empty without a capacity
+	WaitingSince *time.Time      `json:"waitingSince"` // when the longest wait began
+	Attribution  Attribution     `json:"attribution"`  // of the first hold
+}
+
+// Attribution says who is behind a hold or a request.
+type Attribution struct {
+	v1alpha1.Attribution
+	// Clickable reports whether Link is an http or https URL.
+	Clickable bool `json:"clickable"`
 }
 
 // Request is somebody who waits for a lock, holds it, or had it.
@@ -112,6 +126,8 @@ type Holder struct {
 	IsJob    bool      `json:"isJob"`
 	WaitsFor string    `json:"waitsFor"` // what has to happen before the hold ends
 	Revoking string    `json:"revoking"` // what happens if the hold is revoked
+
+	Attribution Attribution `json:"attribution"`
 }
 
 // HoldRef names one hold, and no later one of the same owner.
@@ -132,6 +148,8 @@ type Waiter struct {
 	Mode  string     `json:"mode"`
 	Since *time.Time `json:"since"` // nil: not known
 	Note  string     `json:"note"`
+
+	Attribution Attribution `json:"attribution"`
 }
 
 // Event is something that happened to a lock, or to a Job because of it.

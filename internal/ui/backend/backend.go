@@ -12,12 +12,14 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -27,9 +29,9 @@ import (
 
 // Backend serves the web UI. It is safe for concurrent use.
 type Backend struct {
-	client                        client.WithWatch
-	server, namespace             string
-	locks, claims, jobs, cronJobs *watched
+	client                              client.WithWatch
+	server, namespace                   string
+	locks, claims, jobs, cronJobs, pods *watched
 
 	mu      sync.Mutex
 	changed chan struct{}
@@ -43,6 +45,7 @@ func New(ctx context.Context, c client.WithWatch, server, namespace string) *Bac
 	b.claims = b.watch(ctx, &v1alpha1.LockClaim{}, &v1alpha1.LockClaimList{}, all)
 	b.jobs = b.watch(ctx, &batchv1.Job{}, &batchv1.JobList{}, inspect.NamesLock)
 	b.cronJobs = b.watch(ctx, &batchv1.CronJob{}, &batchv1.CronJobList{}, inspect.NamesLock)
+	b.pods = b.watch(ctx, &corev1.Pod{}, &corev1.PodList{}, all, client.HasLabels{v1alpha1.GatedLabel}, inspect.NotTerminated)
 	return b
 }
 
@@ -51,6 +54,7 @@ func (b *Backend) snapshot() *diagnosis.Snapshot {
 		Namespace: b.namespace, HasAllLocks: b.locks.isCurrent(), MissesJobs: !b.jobs.isCurrent(),
 		Locks: objectsOf[*v1alpha1.DistLock](b.locks), Claims: objectsOf[*v1alpha1.LockClaim](b.claims),
 		Jobs: objectsOf[*batchv1.Job](b.jobs), CronJobs: objectsOf[*batchv1.CronJob](b.cronJobs),
+		Pods: objectsOf[*corev1.Pod](b.pods), HasPods: b.pods.isCurrent(),
 	}
 }
 
@@ -97,8 +101,8 @@ func (b *Backend) View(q ui.Query) ui.View {
 		shown = longestHeldFirst(waited)
 	}
 	v.From = min(q.From, max(len(shown)-1, 0)/ui.PageSize*ui.PageSize)
-	for _, l := range shown[v.From:min(v.From+ui.PageSize, len(shown))] {
-		v.Locks = append(v.Locks, lockRow(usages.Of(l)))
+	for _, s := range usages.Overview(shown, time.Now())[v.From:min(v.From+ui.PageSize, len(shown))] {
+		v.Locks = append(v.Locks, lockRow(s))
 	}
 	if search != "" {
 		requests := requestsLike(usages, search)
@@ -177,11 +181,22 @@ func longestHeldFirst(locks []*v1alpha1.DistLock) []*v1alpha1.DistLock {
 	return locks
 }
 
-func lockRow(u *diagnosis.Usage) ui.Lock {
-	l := u.Lock
+func attributionOf(a v1alpha1.Attribution) ui.Attribution {
+	return ui.Attribution{Attribution: a, Clickable: attribution.IsWebLink(a.Link)}
+}
+
+func lockRow(s diagnosis.Summary) ui.Lock {
+	u, l := s.Usage, s.Lock
 	row := ui.Lock{
 		Namespace: l.Namespace, Name: l.Name, Token: strconv.FormatInt(l.Status.FencingToken, 10),
 		Waiting: max(l.Status.Waiting, int32(len(l.Status.Queue))), //nolint:gosec // at most 32
+		State:   s.State, HasProblem: len(s.Problems) > 0, Attribution: attributionOf(inspect.FirstAttribution(u)),
+	}
+	if l.Spec.Permits() != nil {
+		row.Permits = inspect.Permits(l)
+	}
+	if !s.WaitingSince.IsZero() {
+		row.WaitingSince = &s.WaitingSince
 	}
 	if key, encoded := protocol.OriginalKey(l.Name); encoded {
 		row.Key = strconv.Quote(key)

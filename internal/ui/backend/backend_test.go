@@ -20,7 +20,7 @@ import (
 // storedBoard returns a Backend that shows what is put into it, without an API server.
 func storedBoard() *Backend {
 	b := &Backend{server: "https://cluster.example.com", namespace: "billing", changed: make(chan struct{})}
-	for _, w := range []**watched{&b.locks, &b.claims, &b.jobs, &b.cronJobs} {
+	for _, w := range []**watched{&b.locks, &b.claims, &b.jobs, &b.cronJobs, &b.pods} {
 		*w = &watched{Store: cache.NewStore(cache.MetaNamespaceKeyFunc), changed: b.change, match: func(metav1.Object) bool { return true }}
 	}
 	return b
@@ -65,18 +65,18 @@ func TestBackend_NoController(t *testing.T) {
 		object any
 		want   string // empty if there is no sign of a missing controller
 	}{
-		"a Job without a place":          {v1alpha1.DistLockStatus{}, job(), "Job/nightly has not been queued"},
-		"a new Job":                      {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.CreationTimestamp = justNow }), ""},
-		"a Job with a place":             {queued, job(), ""},
-		"a Job that asks for nonsense":   {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.Annotations[v1alpha1.ModeAnnotation] = "odd" }), ""},
-		"a Job that wants several locks": {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.Annotations[v1alpha1.LockAnnotation] = "ledger,other" }), ""},
-		"a Job that was not started":     {held(longAgo), job(), "Job/nightly was granted the lock but has not been started"},
-		"a Job that is about to start":   {held(justNow), job(), ""},
-		"a Job that runs":                {held(longAgo), job(func(j *batchv1.Job) { j.Spec.Suspend = new(false) }), ""},
-		"a Job that ended long ago":      {held(longAgo), job(ended(longAgo)), "Job/nightly has finished but still holds the lock"},
-		"a Job that has just ended":      {held(longAgo), job(ended(justNow)), ""},
-		"a claim without an answer":      {v1alpha1.DistLockStatus{}, claim, "LockClaim/patient has no status"},
-		"a claim that waits":             {v1alpha1.DistLockStatus{}, answered, ""},
+		"unqueued Job":                 {v1alpha1.DistLockStatus{}, job(), "Job/nightly has not been queued"},
+		"a new Job":                    {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.CreationTimestamp = justNow }), ""},
+		"queued Job":                   {queued, job(), ""},
+		"invalid request":              {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.Annotations[v1alpha1.ModeAnnotation] = "odd" }), ""},
+		"multi-lock Job":               {v1alpha1.DistLockStatus{}, job(func(j *batchv1.Job) { j.Annotations[v1alpha1.LockAnnotation] = "ledger,other" }), ""},
+		"a Job that was not started":   {held(longAgo), job(), "or the controller is down"},
+		"a Job that is about to start": {held(justNow), job(), ""},
+		"a Job that runs":              {held(longAgo), job(func(j *batchv1.Job) { j.Spec.Suspend = new(false) }), ""},
+		"a Job that ended long ago":    {held(longAgo), job(ended(longAgo)), "Job/nightly has finished but still holds the lock"},
+		"a Job that has just ended":    {held(longAgo), job(ended(justNow)), ""},
+		"claim without a status":       {v1alpha1.DistLockStatus{}, claim, "LockClaim/patient has no status"},
+		"a claim that waits":           {v1alpha1.DistLockStatus{}, answered, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := storedBoard()
@@ -84,7 +84,7 @@ func TestBackend_NoController(t *testing.T) {
 			if _, is := c.object.(*v1alpha1.LockClaim); is {
 				into = b.claims
 			}
-			fixture.Must(t, into.Replace([]any{c.object}, ""))
+			fixture.Must(t, errors.Join(b.pods.Replace(nil, ""), b.jobs.Replace(nil, ""), into.Replace([]any{c.object}, "")))
 			fixture.Must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Status: c.status}}, ""))
 			said := strings.Join(b.View(ui.Query{}).Missing, "\n")
 			if c.want == "" && strings.Contains(said, "controller") || !strings.Contains(said, c.want) {

@@ -55,6 +55,7 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 // usage returns a lock from the watches, with the requests from namespaces that they don't cover.
 func (b *Backend) usage(ctx context.Context, c inspect.Client, key types.NamespacedName) (*diagnosis.Usage, error) {
 	s := b.snapshot()
+	locks := s.Locks
 	s.Locks, s.HasAllLocks = choose(s.Locks, func(l *v1alpha1.DistLock) bool { return client.ObjectKeyFromObject(l) == key }), false
 	if len(s.Locks) == 0 {
 		return nil, c.NotFound(ctx, key)
@@ -62,6 +63,7 @@ func (b *Backend) usage(ctx context.Context, c inspect.Client, key types.Namespa
 	if err := c.AddGuests(ctx, s); err != nil {
 		c.Warn("requests from other namespaces are omitted: %v", inspect.Explain(err))
 	}
+	s.Locks = locks // for wait cycles
 	return s.Usages()[key], nil
 }
 
@@ -70,7 +72,8 @@ func (b *Backend) addHolders(ctx context.Context, d *ui.Details, u *diagnosis.Us
 	for _, h := range u.Lock.Status.Holders {
 		shown := ui.Holder{
 			Name: u.Name(h.Owner, h.Ref), Owner: h.Owner, Mode: inspect.HoldMode(u.Lock, h), Token: strconv.FormatInt(h.FencingToken, 10), Since: h.AcquireTime.Time,
-			Expires: inspect.Expiry(h), Revoked: h.RevokeTime != nil, Revoking: revocationEffect(h), WaitsFor: report.WaitingFor[h.Owner], IsJob: diagnosis.IsJob(h),
+			Expires: inspect.Expiry(h, u.Attribution(h.Owner, h.Ref)), Attribution: attributionOf(u.Attribution(h.Owner, h.Ref)),
+			Revoked: h.RevokeTime != nil, Revoking: revocationEffect(h), WaitsFor: report.WaitingFor[h.Owner], IsJob: diagnosis.IsJob(h),
 		}
 		if h.LeaseDurationSeconds != nil && !protocol.InSession(h) {
 			shown.Expires += " unless it is renewed"
@@ -91,7 +94,7 @@ func addQueue(d *ui.Details, u *diagnosis.Usage, owner string) {
 		if i >= ui.PageSize && x.Owner != owner {
 			continue
 		}
-		row := ui.Waiter{Name: u.Name(x.Owner, x.Ref), Owner: x.Owner, Mode: inspect.Mode(x.Mode, x.Permits), Note: x.Note}
+		row := ui.Waiter{Name: u.Name(x.Owner, x.Ref), Owner: x.Owner, Mode: inspect.Mode(x.Mode, x.Permits), Note: x.Note, Attribution: attributionOf(u.Attribution(x.Owner, x.Ref))}
 		if i < len(queue) {
 			row.Place = fmt.Sprint(i + 1)
 		}

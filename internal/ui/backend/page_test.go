@@ -97,11 +97,41 @@ func TestPage_FiveThousandChangingLocks_Slow(t *testing.T) {
 	}()
 	p.Shows(t, "1 to 100 of 5,000")
 	p.Eval(t, "[...document.querySelectorAll('nav a')].find((a) => a.innerText === 'Next').click()")
-	p.Shows(t, "101 to 200 of 5,000", "lock-0100")
+	p.Shows(t, "101 to 200 of 5,000", "lock-1008") // every tenth lock is stuck, and those come first
 	begun := time.Now()
 	p.Eval(t, "document.querySelector('#search').focus()")
 	p.Type(t, "export-4998-1")
 	p.Shows(t, "Job/export-4998-1", "is waiting at position", "and 0 locks in namespace billing.")
 	t.Logf("a search took %s", time.Since(begun))
 	p.Capture(t, "search")
+}
+
+// The overview starts with the stuck lock. A holder's text stays text, and only a web link is clickable.
+func TestPage_StatesAndAttributions_Slow(t *testing.T) {
+	held := func(name string, a v1alpha1.Attribution) *v1alpha1.DistLock {
+		l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: name}}
+		l.Status.Holders = []v1alpha1.Hold{{
+			Owner: "claim/x", Ref: protocol.ClaimRef(name+"-x7k2pq9d", "x"), Mode: v1alpha1.Shared, Permits: 1, AcquireTime: metav1.NewMicroTime(time.Now().Add(-time.Hour)),
+		}}
+		l.Status.Attributions = []v1alpha1.HoldAttribution{{Owner: "claim/x", Attribution: a}}
+		return l
+	}
+	staging := held("staging", v1alpha1.Attribution{
+		User: "anna@example.com", DeclaredUser: "anna@laptop", Reason: "load test", Link: "https://example.com/tickets/42", EndTime: &metav1.Time{Time: time.Now().Add(time.Hour)},
+	})
+	builders, stuck := held("builders", v1alpha1.Attribution{Reason: "<b>bold</b>", Link: "javascript:alert(1)"}), held("warehouse", v1alpha1.Attribution{})
+	builders.Spec.Capacity, stuck.Status.Holders[0].RevokeTime, stuck.Status.Waiting = new(int32(4)), &stuck.Status.Holders[0].AcquireTime, 1
+	cooling, free := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "mail"}}, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}
+	cooling.Status.ClosedSeconds = 60
+	waiter := &v1alpha1.LockClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "next", CreationTimestamp: metav1.NewTime(time.Now().Add(-42 * time.Minute))},
+		Spec:       v1alpha1.LockClaimSpec{LockName: "warehouse", LeaseDurationSeconds: new(int32(15))},
+	}
+	b := storedBoard()
+	fixture.Must(t, errors.Join(b.jobs.Replace(nil, ""), b.pods.Replace(nil, ""), b.claims.Replace([]any{waiter}, ""), b.locks.Replace([]any{staging, builders, stuck, cooling, free}, "")))
+	p := openBoard(t, browser.Start(t), b)
+	p.Shows(t, "anna@example.com (authenticated)", "“load test”", "<b>bold</b>", "javascript:alert(1)", "1/4 permits", "Cooldown", "Free", "42m")
+	p.Until(t, "/^warehouse\\s+Stuck/.test(document.querySelector('.locks tbody tr').innerText)")
+	p.Until(t, "[...document.querySelectorAll('.attribution a')].map((a) => a.href).join() === 'https://example.com/tickets/42'")
+	p.Capture(t, "states")
 }

@@ -33,9 +33,9 @@ type watched struct {
 
 // watch keeps the objects that match until ctx ends. It signals each change, including a change in
 // the API server's availability.
-func (b *Backend) watch(ctx context.Context, kind client.Object, list client.ObjectList, match func(metav1.Object) bool) *watched {
+func (b *Backend) watch(ctx context.Context, kind client.Object, list client.ObjectList, match func(metav1.Object) bool, where ...client.ListOption) *watched {
 	w := &watched{Store: cache.NewStore(cache.MetaNamespaceKeyFunc), changed: b.change, match: match}
-	c, in := b.client, client.InNamespace(b.namespace)
+	c, in := b.client, (&client.ListOptions{Namespace: b.namespace}).ApplyOptions(where)
 	discard := logr.Discard()
 	reflector := cache.NewReflectorWithOptions(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {

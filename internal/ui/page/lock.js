@@ -1,6 +1,6 @@
 // All about one lock, and how to take it from its holder.
 
-import { el, fill, plain, since, table } from "./dom.js";
+import { attributionOf, el, fill, plain, since, table } from "./dom.js";
 import { ask } from "./server.js";
 
 const again = 2_000; // milliseconds; pods and events change although the lock does not
@@ -92,6 +92,7 @@ function drawHolders(d) {
   const rows = d.holders.map((h) =>
     el("li", { "data-key": h.owner + h.token, ...marked(h.owner === asked.owner) },
       el("strong", {}, h.name),
+      attributionOf(h.attribution),
       el("p", {}, "Held for ", since(h.since), `, with token ${h.token}. ${h.mode}, ends ${h.expires}.`),
       h.waitsFor ? el("p", {}, `Waiting for ${h.waitsFor}.`) : undefined,
       h.revoked ? el("p", {}, "Revoked. The hold ends when the holder has stopped.") : undefined,
@@ -104,7 +105,7 @@ function drawQueue(d) {
   const rows = d.queue.map((w) =>
     el("tr", { "data-key": w.owner, ...marked(w.owner === asked.owner) },
       el("td", { class: "number" }, w.place || "-"),
-      el("th", { scope: "row" }, w.name, w.note ? el("p", { class: "faint" }, w.note) : undefined),
+      el("th", { scope: "row" }, w.name, attributionOf(w.attribution), w.note ? el("p", { class: "faint" }, w.note) : undefined),
       el("td", {}, w.mode),
       el("td", { class: "time" }, w.since ? since(w.since) : "")));
   const more = d.waiting > d.queue.length ? el("p", {}, `${(d.waiting - d.queue.length).toLocaleString()} more are waiting. Search for a name to see its position.`) : undefined;

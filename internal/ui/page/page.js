@@ -1,7 +1,7 @@
 // The list of locks, and who waits for them. The address behind # says what the page shows, so that reloading it and going
 // back work.
 
-import { el, fill, plain, since, table } from "./dom.js";
+import { attributionOf, el, fill, plain, since, table } from "./dom.js";
 import { showDetails } from "./lock.js";
 import { follow } from "./server.js";
 
@@ -67,12 +67,15 @@ function drawLocks(many, now) {
         many ? [el("span", { class: "faint" }, `${l.namespace}/`), el("wbr", {})] : undefined,
         el("a", { href: linkTo({ namespace: l.namespace, lock: l.name, owner: "" }), "aria-current": chosen && "true" }, l.name),
         l.key ? el("span", { class: "faint" }, ` key ${l.key}`) : undefined),
-      el("td", {}, l.holder || el("span", { class: "faint" }, "free")),
+      el("td", { class: "state" }, el("span", { class: l.hasProblem ? "problem" : l.state === "Free" && "faint" }, l.state, l.hasProblem ? " ⚠" : undefined),
+        l.permits ? el("p", { class: "faint" }, `${l.permits} permits`) : undefined),
+      el("td", {}, l.holder, attributionOf(l.attribution)),
       el("td", { class: "time" }, known(l.since)),
       el("td", { class: "number" }, l.waiting > 0 ? el("strong", {}, l.waiting.toLocaleString()) : ""),
+      el("td", { class: "time longest" }, known(l.waitingSince)),
       el("td", { class: "number token" }, l.token));
   });
-  return table("locks", "Locks", { Lock: "name", Holder: "", Held: "time", Waiting: "number", Token: "number token" }, rows);
+  return table("locks", "Locks", { Lock: "name", State: "state", Holder: "", Held: "time", Waiting: "number", "Longest wait": "time longest", Token: "number token" }, rows);
 }
 
 function drawPager(now) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/lock"
@@ -18,6 +19,7 @@ type WaitStatus struct {
 	position, waiting int       // one-based queue position and number of waiters; 0 if unknown
 	holder            string    // such as Job/nightly +2; empty if the lock is free
 	since             time.Time // when the first holder was granted the lock
+	attribution       string    // of the first holder, as attribution.Suffix formats it
 	Note              string    // additional detail
 }
 
@@ -34,7 +36,7 @@ func (s WaitStatus) String() string {
 		facts = append(facts, fmt.Sprintf("%d waiting", s.waiting))
 	}
 	if s.holder != "" {
-		facts = append(facts, fmt.Sprintf("held for %s by %s", inspect.Age(s.since), s.holder))
+		facts = append(facts, fmt.Sprintf("held for %s by %s%s", inspect.Age(s.since), s.holder, s.attribution))
 	}
 	if s.Note != "" {
 		facts = append(facts, s.Note)
@@ -44,7 +46,7 @@ func (s WaitStatus) String() string {
 
 // WaitStatusOf returns the status of a request of package lock.
 func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
-	s := WaitStatus{What: name, position: w.Place, waiting: w.Waiting, holder: w.HeldBy, since: w.Since}
+	s := WaitStatus{What: name, position: w.Place, waiting: w.Waiting, holder: w.HeldBy, since: w.Since, attribution: attribution.Suffix(w.Attribution)}
 	switch {
 	case w.Holders == 0:
 		s.Note = "in cooldown, or not yet granted to the next waiter"
@@ -70,6 +72,7 @@ func waitStatusFor(asked string, locks []*v1alpha1.DistLock, owner string) (s Wa
 		s.Note = lockState(l)
 	default:
 		s.holder, s.since = Holder(l), l.Status.Holders[0].AcquireTime.Time
+		s.attribution = attribution.Suffix(protocol.AttributionIn(l.Status, l.Status.Holders[0].Owner))
 	}
 	if !protocol.IsMultiLock(asked) { // multi-lock requests have no position
 		s.position, s.waiting = protocol.PositionIn(locks[0].Status, owner)

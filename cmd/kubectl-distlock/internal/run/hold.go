@@ -13,6 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/lockerr"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -49,6 +50,7 @@ func (o *runOptions) acquire(ctx context.Context, c *cli.Cluster, locks *lock.Cl
 		ctx, cancel = context.WithTimeout(ctx, o.Wait+preflightTimeout)
 		defer cancel()
 	}
+	ctx = attribution.NewContext(ctx, o.Attribution(ctx, c))
 	obtain, subject := o.acquireOne, fmt.Sprintf("DistLock %q is", name)
 	if protocol.IsMultiLock(name) {
 		obtain, subject = o.acquireAll, fmt.Sprintf("DistLocks %q are", name)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/enclosing"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/supervisor"
@@ -125,7 +126,7 @@ func clientsOf(ctx context.Context, p *cli.Plugin, contexts []string, lockName s
 func (o *runOptions) runUnderQuorum(ctx context.Context, q *lock.Quorum, name string, scopes []enclosing.Scope, cmd supervisor.Command, s *supervisor.Supervisor) error {
 	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.QuorumHold, error) {
 		defer time.AfterFunc(acquisition.ResponseWarningDelay, func() { s.Logf("waiting for %s in a majority of %s", name, strings.Join(o.contexts, ", ")) }).Stop()
-		return q.Acquire(ctx, name, o.lockOptions()...)
+		return q.Acquire(attribution.NewContext(ctx, o.Declared()), name, o.lockOptions()...)
 	})
 	if err != nil {
 		return o.withExitCode(name, err)

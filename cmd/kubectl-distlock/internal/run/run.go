@@ -32,6 +32,7 @@ import (
 type runOptions struct {
 	acquisition.LockFlags
 	acquisition.KeyFlag
+	acquisition.AttributionFlags
 	reentrant bool
 	once      string
 	lease     time.Duration
@@ -91,6 +92,7 @@ func Command(p *cli.Plugin) *cobra.Command {
 	})
 	cli.Restrict(cmd, "grace", "must be a duration such as 30s, and must not be negative", func() bool { return o.grace >= 0 })
 	o.AddKey(cmd)
+	o.AddAttribution(cmd)
 	cmd.Flags().BoolVar(&o.reentrant, "reentrant", false, "If an enclosing run or Job holds the lock, run under its hold and token.")
 	cmd.MarkFlagsMutuallyExclusive("once", "reentrant")
 	o.addContexts(p, cmd)
@@ -189,7 +191,9 @@ func findCommand(p *cli.Plugin, args []string) (supervisor.Command, error) {
 }
 
 func (o *runOptions) runUnderLock(ctx context.Context, c *cli.Cluster, locks *lock.Client, name string, cmd supervisor.Command, s *supervisor.Supervisor) error {
-	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.Hold, error) { return o.acquire(ctx, c, locks, name) })
+	h, err := untilSignal(ctx, s.Signals, func(ctx context.Context) (*lock.Hold, error) {
+		return o.acquire(ctx, c, locks, name)
+	})
 	if errors.Is(err, lock.ErrAlreadyDone) {
 		c.Infof("%s has already succeeded: nothing to do", o.once)
 		return nil

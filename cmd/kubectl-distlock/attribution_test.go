@@ -1,0 +1,103 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/lock"
+)
+
+const (
+	hostileReason = "load \x1b[2J$(test)"
+	shownReason   = `reason "load \x1b[2J$(test)"`
+	ticket        = "https://example.com/tickets/42"
+)
+
+// expectShownEverywhere checks each place that describes the holder of the lock ledger.
+func expectShownEverywhere(t *testing.T, ns string, texts ...string) {
+	t.Helper()
+	texts = append(texts, "(authenticated)", "(self-declared)", shownReason, ticket)
+	distlock(t, ns, "describe", "ledger").ends(t, 0, texts...)
+	distlock(t, ns, "timeline", "ledger").ends(t, 0, texts...)
+	distlock(t, ns, "list").ends(t, 0, "(authenticated)", shownReason, ticket)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, cli.ExitHeld, texts...)
+	locks, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns))
+	fixture.Must(t, err)
+	defer func() { fixture.Must(t, locks.Close(t.Context())) }()
+	_, err = locks.TryAcquire(t.Context(), "ledger")
+	if held, ok := errors.AsType[*lock.HeldError](err); !ok || held.Attribution.Reason != hostileReason {
+		t.Fatalf("got %v", err)
+	}
+	jobOn(t, ns, "next", "ledger", "true", 0)
+	event := untilEvent(t, ns, "next", "WaitingForLock", "")
+	for _, text := range texts {
+		if !strings.Contains(err.Error(), text) || !strings.Contains(event.Message, text) {
+			t.Errorf("want %q in %q and %q", text, err, event.Message)
+		}
+	}
+}
+
+func TestAttribution_Acquire(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "2h", "--reason", hostileReason, "--link", ticket).ok(t)
+	l := untilLock(t, ns, "ledger", "shown with its end", func(l *v1alpha1.DistLock) bool {
+		return len(l.Status.Attributions) == 1 && l.Status.Attributions[0].EndTime != nil
+	})
+	expectShownEverywhere(t, ns, "until "+l.Status.Attributions[0].EndTime.UTC().Format(time.RFC3339))
+	if table, err := testEnv.Kubectl(t.Context(), "get", "distlock", "-n", ns, "--no-headers"); err != nil || wordsOf(string(table))[0][1] != l.Status.Attributions[0].User {
+		t.Errorf("kubectl get prints %q, %v", table, err)
+	}
+}
+
+func TestAttribution_Run(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	startRun(t, ns, "sleep 3600", "--reason", hostileReason, "--link", ticket)
+	untilHeld(t, ns)
+	expectShownEverywhere(t, ns)
+}
+
+// The timeline still knows the reason after the claim is gone.
+func TestAttribution_KeptInHistory(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	distlock(t, ns, "acquire", "ledger", "--reason", hostileReason).ok(t)
+	distlock(t, ns, "release", "ledger").ok(t)
+	if l := untilLock(t, ns, "ledger", "free", isFree); len(l.Status.Attributions) > 0 {
+		t.Errorf("a free lock has %v", l.Status.Attributions)
+	}
+	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "written", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
+	distlock(t, ns, "timeline", "ledger").ends(t, 0, shownReason)
+}
+
+func TestAttribution_HiddenFromOtherNamespaces(t *testing.T) {
+	t.Parallel()
+	ns, guest := testEnv.Namespace(t), testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{guest} })
+	distlock(t, ns, "acquire", "ledger", "--reason", "secret").ok(t)
+	claimOn(t, guest, "guest", ns+"/ledger", func(c *v1alpha1.LockClaim) { protocol.Annotate(c, v1alpha1.Attribution{Reason: "secret"}) })
+	said := fmt.Sprint(untilClaim(t, guest, "guest", v1alpha1.ReasonWaiting).Status)
+	jobOn(t, guest, "guest", ns+"/ledger", "true", 0)
+	said += untilEvent(t, guest, "guest", "WaitingForLock", "").Message
+	distlock(t, ns, "release", "ledger").ok(t)
+	untilClaim(t, guest, "guest", v1alpha1.ReasonGranted)
+	jobOn(t, ns, "local", "ledger", "true", 0)
+	said += untilEvent(t, ns, "local", "WaitingForLock", "").Message + fmt.Sprint(untilHeld(t, ns).Status)
+	if strings.Contains(said, "secret") {
+		t.Error(said)
+	}
+}
+
+func TestAttribution_InvalidFlags(t *testing.T) {
+	t.Parallel()
+	distlock(t, "default", "acquire", "ledger", "--reason", strings.Repeat("x", 201)).ends(t, cli.ExitUsage, "--reason", "200 characters")
+	distlock(t, "default", "run", "ledger", "--link", "javascript:alert(1)", "--", "true").ends(t, cli.ExitUsage, "--link", "http or https")
+}

@@ -1,0 +1,193 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/clock"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
+)
+
+type extendOptions struct {
+	duration time.Duration
+	whilePID int
+}
+
+func extendCommand(p *cli.Plugin) *cobra.Command {
+	o := &extendOptions{}
+	cmd := &cobra.Command{
+		Use:        "extend [CLAIM]",
+		SuggestFor: []string{"renew", "refresh", "prolong"},
+		Short:      "Extend a hold that has an end time",
+		Long: fmt.Sprintf(`Move the end of a hold from acquire --for to the given time from now, unless it is already later.
+CLAIM is as for release.
+
+Exit codes: %d if the hold has ended or was revoked. Code 0 proves that the lock was held throughout.`, cli.ExitLost),
+		Example: cli.Examples(`
+			# Keep the lock for one more hour from now
+			kubectl distlock extend staging --for 1h
+			# Keep the lock while this script is alive, and for at most two minutes longer
+			kubectl distlock extend "$DISTLOCK_CLAIM" --for 2m --while-pid $$ &`),
+		Args:              cli.CheckArguments,
+		ValidArgsFunction: claimCompletion(p),
+		RunE:              p.RunE(o.run),
+	}
+	addHoldFor(cmd, &o.duration, "Hold the lock for at least this long from now, such as 1h. Required.")
+	cmd.Flags().IntVar(&o.whilePID, "while-pid", 0, "Keep extending the hold while the process with this `ID` is running, even after a revocation.")
+	cli.Restrict(cmd, "while-pid", "must be a process ID", func() bool { return o.whilePID > 0 })
+	return cmd
+}
+
+// addHoldFor registers the flag --for of acquire and extend.
+func addHoldFor(cmd *cobra.Command, d *time.Duration, usage string) {
+	cli.DurationFlag(cmd, d, "for", 0, usage)
+	cli.Restrict(cmd, "for", "must be a duration from 5s to 30d, such as 2h", func() bool { return *d >= 5*time.Second && *d <= 30*24*time.Hour })
+}
+
+func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
+	if o.duration == 0 {
+		return cli.UsageError("--for: missing: say how long to hold the lock from now, such as --for 1h")
+	}
+	server, err := serverClockOf(c)
+	if err != nil {
+		return err
+	}
+	claim, err := acquisition.FindClaim(ctx, c, args)
+	switch {
+	case errors.Is(err, acquisition.ErrNoClaim):
+		return cli.ExitError{Code: cli.ExitLost, Err: err}
+	case err != nil:
+		return err
+	case o.whilePID != 0:
+		return o.keepExtending(ctx, c, server, claim)
+	}
+	if err := checkStillHeld(ctx, c, claim); err != nil {
+		return err
+	}
+	if claim, err = o.extend(ctx, c, server, claim); err != nil {
+		return err
+	}
+	return c.Printf("distlock.distlock.dev/%s %s", claim.Spec.LockName, heldUntil(claim))
+}
+
+func serverClockOf(c *cli.Cluster) (*serverclock.Clock, error) {
+	httpClient, err := rest.HTTPClientFor(c.Config)
+	if err != nil {
+		return nil, err
+	}
+	return serverclock.New(clock.RealClock{}, c.Config, httpClient)
+}
+
+// checkStillHeld verifies that each of a claim's locks has its hold, unrevoked. The claim's status lags behind the
+// locks, for example while the controller is down.
+func checkStillHeld(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
+	if claim.Status.FencingToken == 0 {
+		return cli.ExitWith(cli.ExitLost, "LockClaim %q has not been granted, so it has no hold to extend", claim.Name)
+	}
+	for _, name := range protocol.LockNames(claim.Spec.LockName) {
+		l, err := c.Lock(ctx, name)
+		if err != nil {
+			return err
+		}
+		switch h, holds := (protocol.State{Status: l.Status}).Hold(protocol.ClaimOwner(claim.UID)); {
+		case !holds || h.FencingToken != claim.Status.FencingToken:
+			return cli.ExitWith(cli.ExitLost, "LockClaim %q has lost DistLock %q: stop the work, then release the claim", claim.Name, name)
+		case h.RevokeTime != nil:
+			return cli.ExitWith(cli.ExitLost, "the hold of DistLock %q was revoked: stop the work, then release LockClaim %q", name, claim.Name)
+		}
+	}
+	return nil
+}
+
+// extend returns the extended claim. Its write and the controller's deletion are both conditional, so only one succeeds.
+func (o *extendOptions) extend(ctx context.Context, c *cli.Cluster, server *serverclock.Clock, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
+	next := &v1alpha1.LockClaim{}
+	return next, retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		*next = v1alpha1.LockClaim{}
+		if err := c.Get(ctx, client.ObjectKeyFromObject(claim), next); client.IgnoreNotFound(err) != nil {
+			return err
+		}
+		if next.UID != claim.UID {
+			return cli.ExitWith(cli.ExitLost, "the hold has ended: LockClaim %q reached its end time or was deleted", claim.Name)
+		}
+		if protocol.HoldFor(next) == 0 {
+			return cli.UsageError("CLAIM: LockClaim %q has no end time, and holds its lock until it is released", claim.Name)
+		}
+		wanted := o.duration
+		if next.Status.GrantTime != nil { // otherwise the time has yet to start
+			now, err := server.Ask(ctx)
+			if err != nil {
+				return err
+			}
+			wanted += now.Sub(next.Status.GrantTime.Time)
+		}
+		if wanted <= protocol.HoldFor(next) {
+			return nil
+		}
+		patch := client.MergeFromWithOptions(next.DeepCopy(), client.MergeFromWithOptimisticLock{})
+		metav1.SetMetaDataAnnotation(&next.ObjectMeta, v1alpha1.HoldForAnnotation, protocol.HoldForValue(wanted))
+		err := c.Patch(ctx, next, patch)
+		if apierrors.IsNotFound(err) {
+			return cli.ExitWith(cli.ExitLost, "the hold has ended: LockClaim %q reached its end time or was deleted", claim.Name)
+		}
+		return err
+	})
+}
+
+// keepExtending extends a claim until the process or the claim is gone. It continues through errors, and after a
+// revocation, because the process may still be working.
+func (o *extendOptions) keepExtending(ctx context.Context, c *cli.Cluster, server *serverclock.Clock, claim *v1alpha1.LockClaim) error {
+	interval := min(o.duration/4, time.Minute)
+	return wait.PollUntilContextCancel(ctx, interval, true, func(ctx context.Context) (bool, error) {
+		if !isRunning(o.whilePID) {
+			return true, nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, interval)
+		defer cancel()
+		_, err := o.extend(ctx, c, server, claim)
+		if _, final := errors.AsType[cli.ExitError](err); final {
+			return true, err
+		}
+		if err != nil {
+			c.Infof("the hold was not extended; retrying: %v", err)
+		}
+		return false, nil
+	})
+}
+
+// isRunning reports whether a process exists. On Windows, finding it is the test.
+func isRunning(pid int) bool {
+	p, err := os.FindProcess(pid)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = p.Release() }()
+	return !errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
+}
+
+// heldUntil describes the end of a granted claim's hold.
+func heldUntil(claim *v1alpha1.LockClaim) string {
+	switch end := protocol.HoldEnd(claim); {
+	case !end.IsZero():
+		return "held until " + end.Local().Format(time.DateTime+" MST")
+	case protocol.HoldFor(claim) > 0:
+		return "held with no end time yet, which requires a controller of this version"
+	}
+	return "held until you release it"
+}
