@@ -1,0 +1,39 @@
+# Holds a DistLock from the start of a pipeline to its end. Each job needs kubectl-distlock and a kubeconfig, and a job that
+# needs the lock extends .distlock. See docs/tasks/pipelines.md for the variables.
+#
+# A canceled pipeline starts no further job, so its hold ends DISTLOCK_TTL after its last job has stopped. Releasing in
+# after_script would be unsafe, because other jobs can still be running.
+
+distlock-acquire:
+  stage: .pre
+  variables:
+    GIT_STRATEGY: none
+  script:
+  - >-
+    kubectl-distlock acquire --namespace="${DISTLOCK_NAMESPACE:-}" --for="${DISTLOCK_TTL:-10m}" --wait="${DISTLOCK_WAIT:-0s}"
+    --reason="${DISTLOCK_REASON:-}" -- "${DISTLOCK_LOCK:?set it to the name of the lock}" >distlock.sh
+  - sed -n 's/^export \(.*=..*\)/\1/p' distlock.sh >distlock.env
+  artifacts:
+    reports:
+      dotenv: distlock.env
+
+.distlock:
+  before_script:
+  # This fails unless the pipeline still holds the lock.
+  - kubectl-distlock extend --for="${DISTLOCK_TTL:-10m}" -- "${DISTLOCK_CLAIM:?add distlock-acquire to needs or dependencies}"
+  - kubectl-distlock extend --for="${DISTLOCK_TTL:-10m}" --while-pid=$$ -- "$DISTLOCK_CLAIM" </dev/null >/dev/null 2>&1 &
+
+distlock-release:
+  stage: .post
+  when: always
+  dependencies: [distlock-acquire]
+  variables:
+    GIT_STRATEGY: none
+  script:
+  - |
+    if [ -n "${DISTLOCK_CLAIM:-}" ]; then
+      held=0
+      kubectl-distlock extend --for=5s -- "$DISTLOCK_CLAIM" || held=$?
+      kubectl-distlock release -- "$DISTLOCK_CLAIM"
+      exit "$held"
+    fi

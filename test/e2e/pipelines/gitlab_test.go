@@ -1,0 +1,74 @@
+package pipelines
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+)
+
+// gitlabJob starts a job of the template in one shell, followed by more commands. It gets the variables of the dotenv report.
+func (r *runner) gitlabJob(t *testing.T, name, ttl string, more ...string) *process.Process {
+	t.Helper()
+	var jobs map[string]struct {
+		BeforeScript []string `json:"before_script"`
+		Script       []string `json:"script"`
+	}
+	fixture.Must(t, yaml.Unmarshal(readManifest(t, "gitlab/distlock.yml"), &jobs))
+	report, _ := os.ReadFile(filepath.Join(r.dir, "distlock.env"))
+	variables := append(strings.Fields(string(report)), "DISTLOCK_LOCK=staging", "DISTLOCK_REASON="+hostile, "DISTLOCK_TTL="+ttl,
+		"GITLAB_CI=true", "GITLAB_USER_LOGIN=anna", "CI_PIPELINE_URL="+gitlabPipeline)
+	return r.start(t, variables, "sh", "-ec", strings.Join(slices.Concat(jobs[name].BeforeScript, jobs[name].Script, more), "\n"))
+}
+
+const (
+	gitlabPipeline = "https://gitlab.example.com/acme/shop/-/pipelines/7"
+	saveToken      = `printf %s "$DISTLOCK_FENCING_TOKEN" >token`
+)
+
+func TestGitLab_HoldsOverSeveralJobs(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	expectExit(t, r.gitlabJob(t, "distlock-acquire", ""), 0)
+	for range 2 {
+		expectExit(t, r.gitlabJob(t, ".distlock", "", saveToken), 0)
+		r.expectHold(t, r.read(t, "token"), "anna", gitlabPipeline)
+	}
+	expectExit(t, r.gitlabJob(t, "distlock-release", ""), 0)
+	r.untilFree(t)
+	expectExit(t, r.gitlabJob(t, ".distlock", "", "true"), 79) // a retry must not run without the lock
+}
+
+// Only the job's shell is signaled, so its background process must notice.
+func TestGitLab_JobCanceledOrKilled(t *testing.T) {
+	for name, signal := range map[string]syscall.Signal{"canceled": syscall.SIGTERM, "killed": syscall.SIGKILL} {
+		t.Run(name, func(t *testing.T) {
+			r := newRunner(t)
+			expectExit(t, r.gitlabJob(t, "distlock-acquire", shortTTL), 0)
+			expectExit(t, r.gitlabJob(t, ".distlock", shortTTL, saveToken), 0)
+			job := r.gitlabJob(t, ".distlock", shortTTL, "exec sleep 3600")
+			r.untilExtended(t, r.expectHold(t, r.read(t, "token"), "anna", gitlabPipeline))
+			fixture.Must(t, syscall.Kill(job.PID(), signal))
+			r.untilFree(t)
+			expectExit(t, r.gitlabJob(t, "distlock-release", shortTTL), 79)
+		})
+	}
+}
+
+func TestGitLab_CanceledWhileWaiting(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	r.admin(t, "kubectl distlock acquire staging")
+	job := r.gitlabJob(t, "distlock-acquire", "")
+	r.untilWaiting(t, 1)
+	fixture.Must(t, job.Signal(syscall.SIGTERM))
+	r.untilWaiting(t, 0)
+	expectExit(t, r.gitlabJob(t, "distlock-release", ""), 0)
+}

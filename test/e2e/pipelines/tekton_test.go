@@ -1,0 +1,85 @@
+package pipelines
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/process"
+)
+
+// tektonTask starts the step of a Task, after substituting its parameters, results and downward API fields.
+func (r *runner) tektonTask(t *testing.T, name string, params map[string]string) *process.Process {
+	t.Helper()
+	for document := range bytes.SplitSeq(readManifest(t, "tekton/tasks.yaml"), []byte("\n---\n")) {
+		var task struct {
+			Metadata struct{ Name string }
+			Spec     struct {
+				Params []struct{ Name, Default string }
+				Steps  []corev1.Container
+			}
+		}
+		if fixture.Must(t, yaml.Unmarshal(document, &task)); task.Metadata.Name != name {
+			continue
+		}
+		pairs := []string{"$(results.token.path)", "token"}
+		for _, p := range task.Spec.Params {
+			pairs = append(pairs, "$(params."+p.Name+")", cmp.Or(params[p.Name], p.Default))
+		}
+		substitute, step := strings.NewReplacer(pairs...).Replace, task.Spec.Steps[0]
+		fields := map[string]string{"metadata.namespace": "ci", "metadata.labels['tekton.dev/pipelineRun']": "deploy-7"}
+		var variables []string
+		for _, v := range step.Env {
+			if v.ValueFrom != nil {
+				v.Value = fields[v.ValueFrom.FieldRef.FieldPath]
+			}
+			variables = append(variables, v.Name+"="+substitute(v.Value))
+		}
+		command := []string{"env"} // it finds the program on the step's PATH
+		for _, word := range slices.Concat(step.Command, step.Args) {
+			command = append(command, substitute(word))
+		}
+		return r.start(t, variables, command...)
+	}
+	t.Fatalf("there is no Task %s", name)
+	return nil
+}
+
+func tektonParams(duration string) map[string]string {
+	return map[string]string{"lock": "staging", "claim": "tekton-7", "reason": hostile, "dashboard": "https://tekton.example.com", "for": duration}
+}
+
+func TestTekton_HoldsUntilFinally(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	expectExit(t, r.tektonTask(t, "distlock-acquire", tektonParams("")), 0)
+	r.expectHold(t, r.read(t, "token"), "PipelineRun/deploy-7", "https://tekton.example.com/#/namespaces/ci/pipelineruns/deploy-7")
+	expectExit(t, r.tektonTask(t, "distlock-release", tektonParams("")), 0)
+	r.untilFree(t)
+}
+
+// A killed step leaves its claim, which finally deletes.
+func TestTekton_CanceledWhileWaiting(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	r.admin(t, "kubectl distlock acquire staging")
+	step := r.tektonTask(t, "distlock-acquire", tektonParams(""))
+	r.untilWaiting(t, 1)
+	step.Kill()
+	expectExit(t, r.tektonTask(t, "distlock-release", tektonParams("")), 0)
+	r.adminUntil(t, "kubectl get lockclaim tekton-7 2>&1", "NotFound")
+}
+
+func TestTekton_FinallyNeverRuns(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t)
+	expectExit(t, r.tektonTask(t, "distlock-acquire", tektonParams("5s")), 0)
+	r.untilFree(t)
+	expectExit(t, r.tektonTask(t, "distlock-release", tektonParams("")), 0)
+}
