@@ -44,7 +44,7 @@ func expectShownEverywhere(t *testing.T, ns string, texts ...string) {
 	}
 }
 
-func TestAttribution_Acquire(t *testing.T) {
+func TestAttribution_ShownForAcquire(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	distlock(t, ns, "acquire", "ledger", "--for", "2h", "--reason", hostileReason, "--link", ticket).ok(t)
@@ -57,7 +57,7 @@ func TestAttribution_Acquire(t *testing.T) {
 	}
 }
 
-func TestAttribution_Run(t *testing.T) {
+func TestAttribution_ShownForRun(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	startRun(t, ns, "sleep 3600", "--reason", hostileReason, "--link", ticket)

@@ -15,39 +15,37 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 )
 
-// Terms are how long the certificates of a webhook are good for.
+// Terms are the lifetimes of the webhook's certificates.
 //
-// Each certificate comes with an authority of its own. So that no request is refused when a
-// certificate is renewed, API servers trust the new one first, and it is served later. They
-// trust the old one until it ends.
+// Each certificate has its own authority. So that no request fails during a rotation, API servers trust a new
+// certificate before it is served, and trust the old one until it expires.
 type Terms struct {
-	// Valid is how long after its making a certificate ends.
+	// Valid is the lifetime of a certificate.
 	Valid time.Duration
-	// Renew is how long before the end of the last one a new one is made.
+	// Renew is how long before the newest certificate expires its successor is created.
 	Renew time.Duration
-	// Trusted is how long a new one is trusted before it is served. All API servers and
-	// replicas must have learned of it by then.
+	// Trusted is how long a new certificate is trusted before it is served. All API servers and replicas must have
+	// observed it by then.
 	Trusted time.Duration
 }
 
-// usual are the terms unless a test sets others.
-var usual = Terms{Valid: 365 * 24 * time.Hour, Renew: 90 * 24 * time.Hour, Trusted: time.Hour}
+// defaultTerms has the default terms.
+var defaultTerms = Terms{Valid: 365 * 24 * time.Hour, Renew: 90 * 24 * time.Hour, Trusted: time.Hour}
 
-// skew is how far behind the clock of an API server may be: so long before its making a
-// certificate begins.
+// skew is how far a certificate is backdated, for API servers whose clocks are behind.
 const skew = time.Hour
 
-// certificate is one of the webhook's, with its key.
+// certificate is a serving certificate with its key.
 type certificate struct {
 	tls  tls.Certificate
 	made time.Time
 	ends time.Time
-	cert []byte // PEM, with its authority's
+	cert []byte // PEM, including its authority
 	key  []byte // PEM
 }
 
-// newCertificate makes one for the webhook's Service, and for this machine, where the
-// controller runs beside the API server.
+// newCertificate creates a certificate for the webhook's Service, and for loopback, in case the controller runs next
+// to the API server.
 func newCertificate(terms Terms, namespace string) (*certificate, error) {
 	cert, key, err := certutil.GenerateSelfSignedCertKeyWithOptions(certutil.SelfSignedCertKeyOptions{
 		Host:         policy.WebhookName + "." + namespace + ".svc",
@@ -69,10 +67,10 @@ func readCertificate(cert, key []byte) (*certificate, error) {
 	return &certificate{tls: pair, made: pair.Leaf.NotBefore.Add(skew), ends: pair.Leaf.NotAfter, cert: cert, key: key}, nil
 }
 
-// certificates are those of the webhook, the oldest first.
+// certificates are the webhook's certificates, oldest first.
 type certificates []*certificate
 
-// readCertificates reads those of a Secret. What is none is left out, and so replaced.
+// readCertificates parses a Secret. It omits invalid entries, which are then replaced.
 func readCertificates(data map[string][]byte) certificates {
 	var cs certificates
 	for name, cert := range data {
@@ -86,7 +84,7 @@ func readCertificates(data map[string][]byte) certificates {
 	return cs
 }
 
-// data is what readCertificates reads.
+// data is the inverse of readCertificates.
 func (cs certificates) data() map[string][]byte {
 	data := map[string][]byte{}
 	for _, c := range cs {
@@ -96,7 +94,7 @@ func (cs certificates) data() map[string][]byte {
 	return data
 }
 
-// renewed drops those that have ended, and adds a new one when that is due.
+// renewed drops the expired certificates, and adds a new one if that is due.
 func (cs certificates) renewed(terms Terms, namespace string) (certificates, error) {
 	now := time.Now()
 	left := slices.DeleteFunc(slices.Clone(cs), func(c *certificate) bool { return !now.Before(c.ends) })
@@ -110,8 +108,8 @@ func (cs certificates) renewed(terms Terms, namespace string) (certificates, err
 	return append(left, c), nil
 }
 
-// served is the one that clients are shown: the newest of those that have been trusted
-// for long enough, else the oldest. nil: there is none.
+// served returns the newest certificate that has been trusted for long enough, or else the oldest. It returns nil if
+// there is none.
 func (cs certificates) served(terms Terms) *certificate {
 	now := time.Now()
 	for _, c := range slices.Backward(cs) {
@@ -125,7 +123,7 @@ func (cs certificates) served(terms Terms) *certificate {
 	return cs[0]
 }
 
-// bundle are those that API servers trust, in PEM.
+// bundle returns the CA bundle, in PEM.
 func (cs certificates) bundle() []byte {
 	var all []byte
 	for _, c := range cs {

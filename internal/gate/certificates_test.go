@@ -44,7 +44,7 @@ func TestCertificates_TrustedBeforeServed(t *testing.T) {
 func TestCertificates_InvalidSecretIsReplaced(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		ended := made(t).data()
-		<-time.After(2 * usual.Valid)
+		<-time.After(2 * defaultTerms.Valid)
 		good, now := made(t), time.Now()
 		for name, data := range map[string]map[string][]byte{
 			"nothing":                 nil,
@@ -53,13 +53,13 @@ func TestCertificates_InvalidSecretIsReplaced(t *testing.T) {
 			"a key, no certificate":   {"a.key": good[0].key},
 			"one that has long ended": ended,
 		} {
-			renewed, err := readCertificates(data).renewed(usual, "distlock-system")
-			if err != nil || len(renewed) != 1 || renewed.served(usual).ends.Before(now.Add(usual.Valid)) {
+			renewed, err := readCertificates(data).renewed(defaultTerms, "distlock-system")
+			if err != nil || len(renewed) != 1 || renewed.served(defaultTerms).ends.Before(now.Add(defaultTerms.Valid)) {
 				t.Errorf("%s became %d certificates, error %v", name, len(renewed), err)
 			}
 		}
 		<-time.After(time.Hour)
-		if kept, err := readCertificates(good.data()).renewed(usual, "distlock-system"); err != nil || !bytes.Equal(kept.bundle(), good.bundle()) {
+		if kept, err := readCertificates(good.data()).renewed(defaultTerms, "distlock-system"); err != nil || !bytes.Equal(kept.bundle(), good.bundle()) {
 			t.Errorf("a good one was not kept, error %v", err)
 		}
 	})
@@ -67,7 +67,7 @@ func TestCertificates_InvalidSecretIsReplaced(t *testing.T) {
 
 func made(t *testing.T) certificates {
 	t.Helper()
-	cs, err := certificates(nil).renewed(usual, "distlock-system")
+	cs, err := certificates(nil).renewed(defaultTerms, "distlock-system")
 	fixture.Must(t, err)
 	return cs
 }

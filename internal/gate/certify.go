@@ -19,9 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/config/policy"
 )
 
-// certify renews the certificates when that is due, and has the API servers trust them. It
-// returns the one to serve; nil where the webhook is not configured. address is where the API
-// servers look for the webhook; empty: behind its Service.
+// certify renews the certificates if that is due, and updates the CA bundle. It returns the certificate to serve, or
+// nil if the webhook is not configured. address is that of the webhook's URL, or empty if it uses a Service.
 func (s *Server) certify(ctx context.Context) (served *tls.Certificate, address string, err error) {
 	err = retry.RetryOnConflict(retry.DefaultBackoff, func() error { // another replica does the same
 		configurations := s.Client.AdmissionregistrationV1().MutatingWebhookConfigurations()
@@ -52,7 +51,7 @@ func (s *Server) certify(ctx context.Context) (served *tls.Certificate, address 
 	return served, address, err
 }
 
-// addressIn is the host and port of the webhook, where its configuration names a URL.
+// addressIn returns the webhook's host and port, if its configuration names a URL.
 func addressIn(configuration *admissionregistrationv1.MutatingWebhookConfiguration) string {
 	for _, w := range configuration.Webhooks {
 		if place, err := url.Parse(ptr.Deref(w.ClientConfig.URL, "")); err == nil && place.Host != "" {
@@ -62,7 +61,7 @@ func addressIn(configuration *admissionregistrationv1.MutatingWebhookConfigurati
 	return ""
 }
 
-// renew returns the certificates of the Secret, which it stores when they change.
+// renew returns the Secret's certificates, and stores them if they have changed.
 func (s *Server) renew(ctx context.Context) (certificates, error) {
 	secrets := s.Client.CoreV1().Secrets(s.Namespace)
 	secret, err := secrets.Get(ctx, policy.WebhookName, metav1.GetOptions{})
@@ -79,5 +78,5 @@ func (s *Server) renew(ctx context.Context) (certificates, error) {
 	}
 	secret.Data, secret.Type = data, corev1.SecretTypeOpaque
 	_, err = secrets.Update(ctx, secret, metav1.UpdateOptions{})
-	return renewed, err // a conflict as it is, for the retry
+	return renewed, err // unwrapped, so that a conflict is retried
 }

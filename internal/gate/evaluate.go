@@ -25,7 +25,7 @@ import (
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 )
 
-// evaluator is a mutating policy, compiled. Safe for concurrent use.
+// evaluator is a compiled mutating policy. It is safe for concurrent use.
 type evaluator struct {
 	name     string
 	compiler *cel.CompositedCompiler
@@ -33,8 +33,7 @@ type evaluator struct {
 	patchers []patch.Patcher
 }
 
-// compile fails for what a policy of DistLock does not have: parameters, and mutations
-// that are no JSON Patches.
+// compile supports only what DistLock's policies use: JSON patches, and no parameters.
 func compile(policy *admissionregistrationv1.MutatingAdmissionPolicy) (*evaluator, error) {
 	compiler, err := cel.NewCompositedCompiler(environment.MustBaseEnvSet(environment.DefaultCompatibilityVersion()))
 	if err != nil {
@@ -66,7 +65,7 @@ func compile(policy *admissionregistrationv1.MutatingAdmissionPolicy) (*evaluato
 	return e, nil
 }
 
-// variable makes a policy's variable known to the compiler.
+// variable adapts a policy's variable to the compiler.
 type variable struct {
 	admissionregistrationv1.Variable
 }
@@ -77,10 +76,10 @@ func (v *variable) GetName() string { return v.Name }
 // GetExpression is a method of cel.NamedExpressionAccessor.
 func (v *variable) GetExpression() string { return v.Expression }
 
-// ReturnTypes says that a variable may be anything.
+// ReturnTypes allows any type.
 func (v *variable) ReturnTypes() []*celgo.Type { return []*celgo.Type{celgo.AnyType, celgo.DynType} }
 
-// admit returns the object of a request as the policy changes it, in JSON.
+// admit returns the mutated object of a request, in JSON.
 func (e *evaluator) admit(ctx context.Context, request *admissionv1.AdmissionRequest) ([]byte, error) {
 	attributes, err := attributesOf(request)
 	if err != nil {
@@ -108,7 +107,7 @@ func (e *evaluator) admit(ctx context.Context, request *admissionv1.AdmissionReq
 	return json.Marshal(attributes.VersionedObject.Object())
 }
 
-// attributesOf is a request as the API server's admission plugins see it.
+// attributesOf converts a request to the form that admission plugins use.
 func attributesOf(request *admissionv1.AdmissionRequest) (*admission.VersionedAttributes, error) {
 	kind := schema.GroupVersionKind(request.Kind)
 	var objects [3]runtime.Object

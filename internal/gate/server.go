@@ -24,48 +24,47 @@ import (
 
 const (
 	defaultAddress = ":9443"
-	// certificatesReadEvery is how often the certificates are read again, because another
-	// replica may have renewed them. That is well before a new one is served.
-	certificatesReadEvery = 10 * time.Minute
-	// retryAfter is the pause after a failure.
+	// rereadInterval is how often the certificates are reread, because another replica may have renewed them. It is
+	// much shorter than Terms.Trusted.
+	rereadInterval = 10 * time.Minute
+	// retryAfter is the delay after a failure.
 	retryAfter = time.Second
-	// servedAfterStop is how long a server that is told to stop goes on, until the API servers
-	// know that it stops.
-	servedAfterStop = 3 * time.Second
+	// drainTime is how long a terminating server keeps serving, until the API servers have removed its endpoint.
+	drainTime = 3 * time.Second
 )
 
-// Server serves the gate on every replica, once the webhook is configured. Until then it only
-// waits, so that it never listens on a cluster that needs no webhook.
+// Server serves the gate on every replica, once the webhook is configured. It never listens on a cluster that needs no
+// webhook.
 type Server struct {
 	// Client reads and writes the webhook's configuration and its Secret.
 	Client kubernetes.Interface
-	// Namespace is the controller's.
+	// Namespace is the controller's namespace.
 	Namespace string
-	// Address is where to listen. By default it is defaultAddress or, where the
-	// configuration names a URL and no Service, that of the URL; "0" serves nothing.
+	// Address is the listen address. It defaults to that of the configuration's URL or, with a Service, to defaultAddress.
+	// "0" disables the server.
 	Address string
 	// Terms of the certificates; the zero value is a year.
 	Terms Terms
 
 	configured  func(context.Context) (bool, error)
 	changed     chan struct{} // the configuration was created or changed
-	listening   *http.Server  // nil: not yet
+	listening   *http.Server  // nil until it listens
 	certificate atomic.Pointer[tls.Certificate]
 	problem     atomic.Pointer[error]
 }
 
-// NewServer returns a Server to Start where the webhook is configured.
+// NewServer returns a Server that has not started.
 func NewServer(c kubernetes.Interface, namespace, address string) *Server {
 	s := &Server{
-		Client: c, Namespace: namespace, Address: address, Terms: usual, changed: make(chan struct{}, 1),
+		Client: c, Namespace: namespace, Address: address, Terms: defaultTerms, changed: make(chan struct{}, 1),
 		configured: func(context.Context) (bool, error) { return true, nil },
 	}
-	s.problem.Store(&errNotLooked)
+	s.problem.Store(&errNotChecked)
 	return s
 }
 
-// AddTo adds a Server to a manager, which watches for its configuration. Where there is none,
-// the controller may not read the rest.
+// AddTo adds a Server to a manager, and watches the webhook's configuration. Without a configuration, the controller
+// has no permission to read the Secret.
 func AddTo(ctx context.Context, mgr ctrl.Manager, namespace, address string) (*Server, error) {
 	c, err := kubernetes.NewForConfigAndClient(mgr.GetConfig(), mgr.GetHTTPClient())
 	if err != nil {
@@ -84,7 +83,7 @@ func AddTo(ctx context.Context, mgr ctrl.Manager, namespace, address string) (*S
 		if c, ok := o.(*admissionregistrationv1.MutatingWebhookConfiguration); ok && c.Name == policy.WebhookName {
 			select {
 			case s.changed <- struct{}{}:
-			default: // it will look anyway
+			default: // a check is already pending
 			}
 		}
 	}
@@ -107,7 +106,7 @@ func (s *Server) Ready(*http.Request) error {
 	return nil
 }
 
-var errNotLooked = errors.New("the webhook configuration has not been checked yet")
+var errNotChecked = errors.New("the webhook configuration has not been checked yet")
 
 // Start implements manager.Runnable.
 func (s *Server) Start(ctx context.Context) error {
@@ -116,7 +115,7 @@ func (s *Server) Start(ctx context.Context) error {
 		return nil
 	}
 	for {
-		pause := min(certificatesReadEvery, s.Terms.Trusted/2)
+		pause := min(rereadInterval, s.Terms.Trusted/2)
 		if err := s.serve(ctx); err != nil && ctx.Err() == nil {
 			ctrl.LoggerFrom(ctx).WithName("gate").Error(err, "Failed to serve the webhook; annotated Jobs and CronJobs may be rejected")
 			s.problem.Store(&err)
@@ -133,8 +132,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 }
 
-// serve brings the certificates up to date, and begins to listen where the webhook is
-// configured.
+// serve updates the certificates, and starts listening if the webhook is configured.
 func (s *Server) serve(ctx context.Context) error {
 	if configured, err := s.configured(ctx); err != nil || !configured {
 		return err
@@ -150,8 +148,7 @@ func (s *Server) serve(ctx context.Context) error {
 	return s.listen(ctx, cmp.Or(s.Address, address, defaultAddress))
 }
 
-// listen begins to serve. It fails for a moment where another replica on the same machine is
-// about to end, and still has the address.
+// listen starts serving. It fails while a terminating replica on the same machine still has the address.
 func (s *Server) listen(ctx context.Context, address string) error {
 	handler, err := newHandler(s.Namespace)
 	if err != nil {
@@ -180,13 +177,13 @@ func (s *Server) stop(ctx context.Context) error {
 	if s.listening == nil {
 		return nil
 	}
-	<-time.After(servedAfterStop)
+	<-time.After(drainTime)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), policy.WebhookTimeoutSeconds*time.Second)
 	defer cancel()
 	return s.listening.Shutdown(ctx)
 }
 
-// newHandler answers for each policy under its own path.
+// newHandler serves each policy under its own path.
 func newHandler(namespace string) (http.Handler, error) {
 	policies, err := policy.Mutating(namespace)
 	if err != nil {
@@ -208,7 +205,7 @@ func newHandler(namespace string) (http.Handler, error) {
 	return mux, nil
 }
 
-// handle answers with the changes that the policy makes.
+// handle responds with the policy's patch.
 func (e *evaluator) handle(ctx context.Context, request admission.Request) admission.Response {
 	changed, err := e.admit(ctx, &request.AdmissionRequest)
 	if err != nil {

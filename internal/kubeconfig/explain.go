@@ -1,4 +1,4 @@
-// Package kubeconfig says what is wrong if there is no usable kubeconfig.
+// Package kubeconfig explains why there is no usable kubeconfig.
 package kubeconfig
 
 import (
@@ -11,9 +11,8 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// Explain returns an error that says what to do, if it knows more than err, with which
-// clientcmd refused these files. Otherwise, it returns err. The flags are added as another way
-// out; they may be "".
+// Explain adds a remedy to an error from clientcmd, if it knows one. The remedy mentions the flags unless they are
+// empty.
 func Explain(files clientcmd.ConfigAccess, err error, flags string) error {
 	if flags != "" {
 		flags = ", or use " + flags

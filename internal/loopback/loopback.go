@@ -1,5 +1,5 @@
-// Package loopback is for HTTP servers of one user that nobody else may use: neither other machines,
-// nor other users of this one, nor websites in the user's browser.
+// Package loopback protects a single user's HTTP server from other machines, other local users, and websites in the
+// user's browser.
 package loopback
 
 import (
@@ -14,8 +14,8 @@ import (
 	"syscall"
 )
 
-// Listen listens on a port of 127.0.0.1, to which nobody outside of this machine can connect, or
-// outside of this pod. Port 0 is any free one.
+// Listen listens on a port of 127.0.0.1, which is unreachable from outside the machine or pod. Port 0 selects a free
+// one.
 func Listen(ctx context.Context, port int) (net.Listener, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -27,8 +27,7 @@ func Listen(ctx context.Context, port int) (net.Listener, error) {
 	return l, nil
 }
 
-// IsHost reports whether the Host of a request, with or without a port, is this machine. If a
-// website's name was made to lead here, Host has that name.
+// IsHost reports whether a Host header, with or without a port, names this machine. That detects DNS rebinding.
 func IsHost(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	if err != nil {
@@ -37,8 +36,7 @@ func IsHost(hostPort string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// HasSecret reports whether the sender of a request knows the secret: Authorization is Bearer and the
-// secret.
+// HasSecret reports whether a request has the secret as its bearer token.
 func HasSecret(r *http.Request, secret string) bool {
 	return subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+secret)) == 1
 }

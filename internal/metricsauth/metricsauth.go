@@ -1,7 +1,7 @@
-// Package metricsauth lets only those read the controller's metrics whom the API server lets.
+// Package metricsauth authorizes requests for the controller's metrics through the API server.
 //
-// The filter of controller-runtime does the same, but needs the libraries of an API server. With these, the
-// controller would be half as large again, and need more memory.
+// The filter of controller-runtime does the same, but needs the libraries of an API server, which would increase the
+// controller's size and memory use.
 package metricsauth
 
 import (
@@ -19,10 +19,10 @@ import (
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 )
 
-// reviewTime is how long the API server may take to answer.
-const reviewTime = 10 * time.Second
+// reviewTimeout limits the requests to the API server.
+const reviewTimeout = 10 * time.Second
 
-// Filter asks the API server about each request: whose token it has, and whether they may get this path.
+// Filter authenticates each request's token, and authorizes its path.
 func Filter(config *rest.Config, httpClient *http.Client) (metricsserver.Filter, error) {
 	api, err := kubernetes.NewForConfigAndClient(config, httpClient)
 	if err != nil {
@@ -43,14 +43,14 @@ func Filter(config *rest.Config, httpClient *http.Client) (metricsserver.Filter,
 	}, nil
 }
 
-// review returns the status of the answer: 200 if the request is allowed.
+// review returns the HTTP status, which is 200 if the request is allowed.
 func review(r *http.Request, api kubernetes.Interface) (status int, err error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
 	if !strings.EqualFold(scheme, "Bearer") || token == "" {
 		return http.StatusUnauthorized, nil
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), reviewTime)
+	ctx, cancel := context.WithTimeout(r.Context(), reviewTimeout)
 	defer cancel()
 	who, err := api.AuthenticationV1().TokenReviews().Create(ctx,
 		&authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token}}, metav1.CreateOptions{})

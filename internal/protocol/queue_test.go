@@ -134,7 +134,7 @@ func TestQueue_FIFO(t *testing.T) {
 }
 
 // A request that is giving up is either granted immediately or leaves the queue.
-func TestQueue_GivingUpIsGrantedOrLeaves(t *testing.T) {
+func TestQueue_TimedOutWaiterIsGrantedOrRemoved(t *testing.T) {
 	free := protocol.State{Version: 100}
 	readers := heldBy("r")
 	readers.Status.Holders[0].Mode = v1alpha1.Shared

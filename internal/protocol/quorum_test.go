@@ -45,7 +45,7 @@ func TestQuorum_TokenAfterMark(t *testing.T) {
 }
 
 // Only a holder can mark the lock with a token.
-func TestQuorum_OnlyHolderMarks(t *testing.T) {
+func TestQuorum_OnlyHolderStoresToken(t *testing.T) {
 	held := State{Status: v1alpha1.DistLockStatus{FencingToken: 10, Holders: []v1alpha1.Hold{{Owner: "a", FencingToken: 10}}}}
 	revoked := held.clone()
 	revoked.Status.Holders[0].RevokeTime = &metav1.MicroTime{}

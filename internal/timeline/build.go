@@ -89,7 +89,7 @@ func (b *builder) compareEntries(x, y Entry) int {
 	return cmp.Or(got(x).Compare(got(y)), cmp.Compare(x.Token, y.Token))
 }
 
-// addHistory adds the recorded turns.
+// addHistory adds the recorded holds.
 func (b *builder) addHistory(from time.Time) {
 	if b.History == nil {
 		return
@@ -153,7 +153,7 @@ func (b *builder) addUnwritten(from time.Time) string {
 	return ""
 }
 
-// endBeforeNext ends each turn no later than the next one starts, unless both are shared. A turn's own end may be
+// endBeforeNext ends each hold no later than the next one starts, unless both are shared. A hold's own end may be
 // unknown, or be a Job's completion time, which can follow the release.
 func (b *builder) endBeforeNext() {
 	for i := range b.entries {

@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 )
 
-// addGrants adds the unrecorded turns of deleted Jobs from their events, which have no end time.
+// addGrants adds the unrecorded holds of deleted Jobs from their events, which have no end time.
 func (b *builder) addGrants() {
 	var written int64
 	if b.History != nil {
@@ -65,7 +65,7 @@ func (b *builder) addDeletedWaiters() {
 	}
 }
 
-// addRevocations marks the unrecorded turns that ended by revocation. The end is known only if a waiter then got the
+// addRevocations marks the unrecorded holds that ended by revocation. The end is known only if a waiter then got the
 // lock.
 func (b *builder) addRevocations() {
 	for _, event := range b.Events {

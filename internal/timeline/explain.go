@@ -129,7 +129,7 @@ func laterOf(a, b time.Time) time.Time {
 
 // describeHolders describes the known holders during a period.
 func (e Entry) describeHolders(d time.Duration) string {
-	switch e.State { //nolint:exhaustive // all others are ordinary turns
+	switch e.State { //nolint:exhaustive // all others are ordinary holds
 	case Gap:
 		return fmt.Sprintf("unrecorded holders, if any, for %s", formatDuration(d))
 	case SummedUp:

@@ -18,15 +18,15 @@ type Timeline struct {
 	Answer string `json:"answer,omitempty"`
 	// Incomplete is a warning that recent holds may be missing, or empty.
 	Incomplete string `json:"incomplete,omitempty"`
-	// Entries are the turns and gaps in grant order, followed by the waiters in arrival order.
+	// Entries are the holds and gaps in grant order, followed by the waiters in arrival order.
 	Entries []Entry `json:"entries"`
 	// Notes are the events that the entries don't cover, oldest first.
 	Notes []Note `json:"notes,omitempty"`
 }
 
-// Entry is a turn, a wait, several merged turns, or a gap in the record.
+// Entry is a hold, a wait, several merged holds, or a gap in the record.
 type Entry struct {
-	// Holder is the holder or waiter, such as Job/nightly. Programs can use any text. For merged turns it is the
+	// Holder is the holder or waiter, such as Job/nightly. Programs can use any text. For merged holds it is the
 	// longest holder, and for a gap it is empty.
 	Holder string `json:"who,omitempty"`
 	State  State  `json:"state"`
@@ -45,7 +45,7 @@ type Entry struct {
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
 	// Attribution says who acquired the hold and why, if that is known.
 	Attribution v1alpha1.Attribution `json:"attribution,omitzero"`
-	// Turns is the number of merged turns or skipped runs.
+	// Turns is the number of merged holds or skipped runs.
 	Turns int64 `json:"turns,omitempty"`
 	// LongestSeconds is how long the longest of them lasted.
 	LongestSeconds float64 `json:"longestSeconds,omitempty"`
@@ -56,7 +56,7 @@ type State string
 
 // The states of an Entry.
 const (
-	Waiting     State = "Waiting"                  // it still waits
+	Waiting     State = "Waiting"                  // it is still waiting
 	GaveUp      State = "GaveUp"                   // it stopped waiting and gave up
 	Skipped     State = "Skipped"                  // a CronJob's runs were skipped, from WaitingSince to Until
 	AlreadyDone State = v1alpha1.ReasonAlreadyDone // its run-once work had already succeeded
@@ -64,12 +64,12 @@ const (
 	Deleted     State = "Deleted"                  // it was deleted while waiting, at an unknown time
 	Unguarded   State = "Unguarded"                // it ran without the lock, from HeldSince
 	Holding     State = v1alpha1.TurnHolding       // it still holds the lock
-	Released    State = v1alpha1.TurnReleased      // it gave the lock back
-	Expired     State = v1alpha1.TurnExpired       // its lease ran out
+	Released    State = v1alpha1.TurnReleased      // it released the lock
+	Expired     State = v1alpha1.TurnExpired       // its lease expired
 	Revoked     State = v1alpha1.TurnRevoked       // it stopped after a revocation
 	Unknown     State = v1alpha1.TurnUnknown       // the end of the hold was not observed
-	SummedUp    State = v1alpha1.TurnsSummedUp     // several merged turns
-	Gap         State = v1alpha1.TurnsMissing      // turns may be missing
+	SummedUp    State = v1alpha1.TurnsSummedUp     // several merged holds
+	Gap         State = v1alpha1.TurnsMissing      // holds may be missing
 )
 
 // Note is an event about the lock.

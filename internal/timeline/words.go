@@ -62,7 +62,7 @@ func (t Timeline) clockTime(at time.Time) string {
 
 // holderName names an entry in a row.
 func (e Entry) holderName() string {
-	switch e.State { //nolint:exhaustive // all others are somebody
+	switch e.State { //nolint:exhaustive // the other states have a holder
 	case Gap:
 		return "(not recorded)"
 	case SummedUp:
@@ -71,7 +71,7 @@ func (e Entry) holderName() string {
 	return printable.Line(e.Holder)
 }
 
-// longest returns the maximum duration of merged turns.
+// longest returns the maximum duration of merged holds.
 func (e Entry) longest() string {
 	return formatDuration(time.Duration(e.LongestSeconds * float64(time.Second)))
 }

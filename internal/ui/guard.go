@@ -6,7 +6,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/loopback"
 )
 
-// headers keep the page from running, showing or telling anything that is not its own.
+// headers prevent the page from running, loading or sending to anything outside its origin.
 var headers = map[string]string{
 	"Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' blob:; " +
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
@@ -17,8 +17,7 @@ var headers = map[string]string{
 	"Cache-Control":                "no-store",
 }
 
-// guard refuses other websites. A browser sends the Origin of the website that asks. And if a
-// website's name was made to lead to this machine, Host has that name.
+// guard rejects requests from other websites by their Origin header, and DNS rebinding by the Host header.
 func guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, value := range headers {
@@ -26,9 +25,9 @@ func guard(next http.Handler) http.Handler {
 		}
 		switch origin := r.Header.Get("Origin"); {
 		case !loopback.IsHost(r.Host):
-			refuse(w, http.StatusForbidden, "Host: %q: must be localhost or 127.0.0.1: use it in the URL", r.Host)
+			writeError(w, http.StatusForbidden, "Host: %q: must be localhost or 127.0.0.1: use it in the URL", r.Host)
 		case origin != "" && origin != "http://"+r.Host:
-			refuse(w, http.StatusForbidden, "Origin: %q: other websites may not use this page", origin)
+			writeError(w, http.StatusForbidden, "Origin: %q: other websites may not use this page", origin)
 		default:
 			next.ServeHTTP(w, r)
 		}

@@ -1,10 +1,9 @@
-// Package ui serves a page about the locks of a cluster to the browser of one user, on this machine
-// alone. The page shows a View that follows the cluster, and the Details of one lock.
+// Package ui serves a web page about a cluster's locks to one user's browser, on loopback only. The page shows a live
+// View, and the Details of one lock.
 //
-// A browser knows the secret only from the part of the start URL behind #. It sends that part to no
-// server, and the page takes it out of the address bar. Each request for data has the secret in a
-// header. A cookie would be simpler, but a browser sends it to all ports of this machine, and other
-// users may listen on those.
+// The browser gets the secret from the fragment of the start URL, which it sends to no server and which the page
+// removes from the address bar. Each data request carries the secret in a header. A cookie would be sent to every port
+// of this machine, on which other users may listen.
 package ui
 
 import (
@@ -25,16 +24,16 @@ import (
 )
 
 const (
-	// calm is how long the page gets nothing after a change, so that a busy cluster costs little.
-	calm = 300 * time.Millisecond
-	// beat is how often the page gets at least an empty line. So it learns when the connection is dead.
-	beat = 5 * time.Second
-	// requestTime is how long the browser may take to send a request.
-	requestTime = 10 * time.Second
-	// timeToEnd is how long a revocation may take to end when the server has to.
-	timeToEnd = 5 * time.Second
-	// largestRequest is the size of a request's body at most, in bytes.
-	largestRequest = 16 << 10
+	// minUpdateInterval is the minimum time between updates, so that a busy cluster costs little.
+	minUpdateInterval = 300 * time.Millisecond
+	// heartbeatInterval is the interval of empty lines, with which the page detects a dead connection.
+	heartbeatInterval = 5 * time.Second
+	// requestTimeout limits how long the browser may take to send a request.
+	requestTimeout = 10 * time.Second
+	// shutdownTimeout is how long a revocation in progress can delay the shutdown.
+	shutdownTimeout = 5 * time.Second
+	// maxRequestSize is the maximum size of a request body, in bytes.
+	maxRequestSize = 16 << 10
 )
 
 //go:embed page
@@ -43,13 +42,13 @@ var files embed.FS
 // Server serves the page.
 type Server struct {
 	Source Source
-	// Secret is what the page has to send.
+	// Secret authenticates the page's requests.
 	Secret string
 }
 
-// Serve answers requests until ctx ends.
+// Serve serves requests until ctx ends.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
-	server := &http.Server{Handler: s.handler(ctx), ReadHeaderTimeout: requestTime, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
+	server := &http.Server{Handler: s.handler(ctx), ReadHeaderTimeout: requestTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(l) }()
 	select {
@@ -57,7 +56,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		return err
 	case <-ctx.Done():
 	}
-	inTime, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeToEnd)
+	inTime, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if server.Shutdown(inTime) != nil {
 		return server.Close()
@@ -65,11 +64,11 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// handler answers requests. Views go on until stopping ends.
+// handler returns the routes. Streams of views end with stopping.
 func (s *Server) handler(stopping context.Context) http.Handler {
 	page, err := fs.Sub(files, "page")
 	if err != nil {
-		panic(err) // the folder is in the program
+		panic(err) // the directory is embedded
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /", http.FileServerFS(page))
@@ -79,11 +78,11 @@ func (s *Server) handler(stopping context.Context) http.Handler {
 	return guard(mux)
 }
 
-// view sends a View, and again when it has changed, one in each line.
+// view streams a View whenever it changes, one per line.
 func (s *Server) view(stopping context.Context, w http.ResponseWriter, r *http.Request) {
 	from, err := strconv.Atoi(r.FormValue("from"))
 	if err != nil || from < 0 {
-		refuse(w, http.StatusBadRequest, "from: %q: must be a non-negative integer", r.FormValue("from"))
+		writeError(w, http.StatusBadRequest, "from: %q: must be a non-negative integer", r.FormValue("from"))
 		return
 	}
 	q := Query{Search: r.FormValue("search"), Show: r.FormValue("show"), From: from}
@@ -97,19 +96,19 @@ func (s *Server) view(stopping context.Context, w http.ResponseWriter, r *http.R
 		} else {
 			sent = line
 		}
-		if !send(w, line) || !wait(stopping, r, calm, nil) || !wait(stopping, r, beat, changed) {
+		if !send(w, line) || !wait(stopping, r, minUpdateInterval, nil) || !wait(stopping, r, heartbeatInterval, changed) {
 			return
 		}
 	}
 }
 
-// send writes a line, which may be empty, and reports whether somebody may read it.
+// send writes a line, which may be empty, and reports whether the client is still connected.
 func send(w http.ResponseWriter, line []byte) bool {
 	_, err := w.Write(append(slices.Clip(line), '\n'))
 	return err == nil && http.NewResponseController(w).Flush() == nil
 }
 
-// wait waits for a time or for a change. It reports whether the request goes on.
+// wait waits for a timeout or a change. It reports whether the request is still active.
 func wait(stopping context.Context, r *http.Request, most time.Duration, changed <-chan struct{}) bool {
 	timer := time.NewTimer(most)
 	defer timer.Stop()
@@ -131,33 +130,33 @@ func (s *Server) details(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) revoke(w http.ResponseWriter, r *http.Request) {
 	var h HoldRef
-	if err := json.NewDecoder(io.LimitReader(r.Body, largestRequest)).Decode(&h); err != nil {
-		refuse(w, http.StatusBadRequest, "the request must be a JSON object: %v", err)
+	if err := json.NewDecoder(io.LimitReader(r.Body, maxRequestSize)).Decode(&h); err != nil {
+		writeError(w, http.StatusBadRequest, "the request must be a JSON object: %v", err)
 		return
 	}
-	next, err := s.Source.Revoke(context.WithoutCancel(r.Context()), h) // also if the page is closed meanwhile
+	next, err := s.Source.Revoke(context.WithoutCancel(r.Context()), h) // even if the page is closed meanwhile
 	answer(w, map[string]string{"next": next}, err)
 }
 
 func answer(w http.ResponseWriter, value any, err error) {
 	if err != nil {
-		refuse(w, http.StatusBadGateway, "%v", err)
+		writeError(w, http.StatusBadGateway, "%v", err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(value) //nolint:errchkjson // if it can't be written, the page is gone
 }
 
-// refuse answers with an error, as text.
-func refuse(w http.ResponseWriter, status int, format string, args ...any) {
+// writeError responds with a plain-text error.
+func writeError(w http.ResponseWriter, status int, format string, args ...any) {
 	http.Error(w, fmt.Sprintf(format, args...), status)
 }
 
-// secret lets only those through who know the secret.
+// secret rejects requests without the secret.
 func (s *Server) secret(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !loopback.HasSecret(r, s.Secret) {
-			refuse(w, http.StatusUnauthorized, "unauthorized: open the complete URL that kubectl distlock ui printed")
+			writeError(w, http.StatusUnauthorized, "unauthorized: open the complete URL that kubectl distlock ui printed")
 			return
 		}
 		next(w, r)

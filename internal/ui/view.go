@@ -9,50 +9,49 @@ import (
 	"github.com/distlock-dev/distlock/internal/inspect"
 )
 
-// PageSize is how many locks a View has at most, and how many requests.
+// PageSize is the maximum number of locks, and of requests, in a View.
 const PageSize = 100
 
-// Source knows the cluster, and acts there as the user.
+// Source reads and changes the cluster with the user's permissions.
 type Source interface {
-	// Changed returns a channel that is closed when the next View may be another one.
+	// Changed returns a channel that is closed when the View may have changed.
 	Changed() <-chan struct{}
-	// View returns what fits a query.
+	// View returns the locks and requests that match a query.
 	View(q Query) View
-	// Details returns all about one lock. If owner is one that waits for the lock, holds it or had
-	// it, they say why it has to wait, or had to.
+	// Details describes one lock. If owner is a current or former waiter or holder, it also explains that owner's wait.
 	Details(ctx context.Context, namespace, lock, owner string) (*Details, error)
-	// Revoke asks a holder to stop. It returns in words what happens next, or that nobody knows
-	// whether the hold was revoked. After an error, nothing was.
+	// Revoke revokes a hold. It returns a message about what happens next, or that the outcome is unknown. After an error,
+	// nothing was revoked.
 	Revoke(ctx context.Context, h HoldRef) (string, error)
 }
 
-// Query says what a View has to show.
+// Query selects the content of a View.
 type Query struct {
-	// Search is part of the name of a lock, or of somebody who wants it or has it.
+	// Search is a substring of the name of a lock, a holder or a waiter.
 	Search string
-	// Show is "all", "held" or "waited": for those for which somebody waits.
+	// Show is "all", "held", or "waited" for locks with waiters.
 	Show string
-	// From is how many locks to leave out in front.
+	// From is the number of locks to skip.
 	From int
 }
 
-// View is what the page shows beside the details of one lock.
+// View is the overview of the locks.
 type View struct {
 	Server    string    `json:"server"`    // the URL of the API server
-	Namespace string    `json:"namespace"` // empty: all
-	Reading   bool      `json:"reading"`   // the locks are not known yet
-	Old       *Old      `json:"old"`       // nil: all is as it is now
-	Missing   []string  `json:"missing"`   // what the user may not read, and why; or that no controller runs
-	All       int       `json:"all"`       // how many locks fit the search
-	Held      int       `json:"held"`      // how many of these are held
-	Waited    int       `json:"waited"`    // for how many of these somebody waits
-	From      int       `json:"from"`      // how many of those that the query asks for come before Locks
+	Namespace string    `json:"namespace"` // empty for all namespaces
+	Reading   bool      `json:"reading"`   // the locks have not been listed yet
+	Old       *Old      `json:"old"`       // nil if the data is current
+	Missing   []string  `json:"missing"`   // permission errors and problems
+	All       int       `json:"all"`       // the number of matching locks
+	Held      int       `json:"held"`      // the number of those that are held
+	Waited    int       `json:"waited"`    // the number of those that have waiters
+	From      int       `json:"from"`      // the offset of the first entry of Locks
 	Locks     []Lock    `json:"locks"`
-	Requests  []Request `json:"requests"` // who fits the search; none without one
-	Found     int       `json:"found"`    // how many do; Requests may have the first alone
+	Requests  []Request `json:"requests"` // the matching requests; empty without a search
+	Found     int       `json:"found"`    // their total number, which can exceed len(Requests)
 }
 
-// Old says since when data is old, and why.
+// Old describes since when the data has been stale, and why.
 type Old struct {
 	Since time.Time `json:"since"`
 	Why   string    `json:"why"`
@@ -63,7 +62,7 @@ type Lock struct {
 	Namespace string     `json:"namespace"`
 	Name      string     `json:"name"`
 	Key       string     `json:"key"`    // the quoted key that Name encodes, if any
-	Holder    string     `json:"holder"` // empty: nobody
+	Holder    string     `json:"holder"` // empty if the lock is free
 	Since     *time.Time `json:"since"`  // when the first hold was granted
 	Token     string     `json:"token"`  // JavaScript would round a number
 	Waiting   int32      `json:"waiting"`
@@ -82,30 +81,30 @@ type Attribution struct {
 	Clickable bool `json:"clickable"`
 }
 
-// Request is somebody who waits for a lock, holds it, or had it.
+// Request is a waiter, a holder or a former holder.
 type Request struct {
 	Name      string    `json:"name"` // such as Job/nightly
 	Owner     string    `json:"owner"`
-	Namespace string    `json:"namespace"` // that of the lock
+	Namespace string    `json:"namespace"` // the lock's namespace
 	Lock      string    `json:"lock"`
 	State     string    `json:"state"`
 	Since     time.Time `json:"since"`
-	Ended     bool      `json:"ended"` // it is a Job that needs the lock no more
+	Ended     bool      `json:"ended"` // whether it is a finished Job
 }
 
-// Details are all about one lock.
+// Details describes one lock.
 type Details struct {
 	Namespace   string              `json:"namespace"`
 	Name        string              `json:"name"`
 	State       string              `json:"state"`
-	Answer      string              `json:"answer"` // why the owner that was asked for has to wait; empty without one
+	Answer      string              `json:"answer"` // why the selected owner is waiting; empty without a selection
 	Holders     []Holder            `json:"holders"`
-	NoRevoke    string              `json:"noRevoke"`    // why the user may not revoke a hold; empty: he may
-	Queue       []Waiter            `json:"queue"`       // the first ones, and the owner that was asked for
-	Waiting     int                 `json:"waiting"`     // how many wait
-	Picture     string              `json:"picture"`     // an SVG of who waited for the lock and who held it
-	Turns       []string            `json:"turns"`       // the same in words
-	NotRecorded []string            `json:"notRecorded"` // why turns may be missing there
+	NoRevoke    string              `json:"noRevoke"`    // why the user can't revoke a hold; empty if the user can
+	Queue       []Waiter            `json:"queue"`       // the first waiters, and the selected owner
+	Waiting     int                 `json:"waiting"`     // the total number of waiters
+	Picture     string              `json:"picture"`     // the timeline as an SVG
+	Turns       []string            `json:"turns"`       // the timeline as sentences
+	NotRecorded []string            `json:"notRecorded"` // why the timeline may be incomplete
 	Events      []Event             `json:"events"`
 	Settings    []inspect.Setting   `json:"settings"`
 	CronJobs    []inspect.Setting   `json:"cronJobs"` // with their schedules
@@ -114,7 +113,7 @@ type Details struct {
 	Missing     []string            `json:"missing"` // what could not be read, and why
 }
 
-// Holder is somebody who holds a lock.
+// Holder is a current hold.
 type Holder struct {
 	Name     string    `json:"name"`
 	Owner    string    `json:"owner"`
@@ -140,24 +139,24 @@ type HoldRef struct {
 	Fail bool `json:"fail"`
 }
 
-// Waiter is somebody who waits for a lock.
+// Waiter is a queued request.
 type Waiter struct {
-	Place string     `json:"place"` // empty: it has none, and Note says why
+	Place string     `json:"place"` // the queue position; if it is empty, Note gives the reason
 	Name  string     `json:"name"`
 	Owner string     `json:"owner"`
 	Mode  string     `json:"mode"`
-	Since *time.Time `json:"since"` // nil: not known
+	Since *time.Time `json:"since"` // nil if unknown
 	Note  string     `json:"note"`
 
 	Attribution Attribution `json:"attribution"`
 }
 
-// Event is something that happened to a lock, or to a Job because of it.
+// Event is a Kubernetes event about a lock or one of its Jobs.
 type Event struct {
 	Time    time.Time `json:"time"`
 	Reason  string    `json:"reason"`
 	About   string    `json:"about"`
 	Message string    `json:"message"`
 	Warning bool      `json:"warning"`
-	Asked   bool      `json:"asked"` // it is about the owner that was asked for
+	Asked   bool      `json:"asked"` // whether it is about the selected owner
 }

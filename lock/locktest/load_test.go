@@ -120,7 +120,7 @@ func TestRelease_Burst(t *testing.T) {
 }
 
 // Renewals that are due together do not wait for each other.
-func TestRenewal_MoreThanOneConnectionCarries(t *testing.T) {
+func TestRenewal_SimultaneousRenewalsRunConcurrently(t *testing.T) {
 	simulate(t, "slow", func(t *testing.T, s *locktest.Server) {
 		c, w := wiredClient(t, s)
 		holds := acquireEach(t, c, createLocks(s, "l", 500))

@@ -96,7 +96,7 @@ func TestRelease_OwnContext(t *testing.T) {
 }
 
 // The cause of a caller's context is never taken for the result of a request.
-func TestCalls_ContextCauseLooksLikeAResult(t *testing.T) {
+func TestCalls_ContextCauseIsNotReturnedAsResult(t *testing.T) {
 	for _, cause := range []error{lock.ErrLost, lock.ErrNotHeld, lock.ErrAlreadyDone, lock.ErrHeld, apierrors.NewNotFound(schema.GroupResource{}, "order")} {
 		simulate(t, cause.Error(), func(t *testing.T, s *locktest.Server) {
 			c, w := wiredClient(t, s)

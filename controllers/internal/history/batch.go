@@ -14,14 +14,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Retention limits. A stored turn takes about 160 bytes, so a full history takes about 11 KiB.
+// Retention limits. A stored hold takes about 160 bytes, so a full history takes about 11 KiB.
 const (
-	maxStored  = 64                 // turns per LockHistory
-	maxPending = 16                 // unwritten turns per lock
-	maxAge     = 7 * 24 * time.Hour // of a turn in a LockHistory
+	maxStored  = 64                 // holds per LockHistory
+	maxPending = 16                 // unwritten holds per lock
+	maxAge     = 7 * 24 * time.Hour // of a hold in a LockHistory
 )
 
-// batch holds the unwritten turns of one lock. The zero value is empty.
+// batch holds the unwritten holds of one lock. The zero value is empty.
 type batch struct {
 	lock    *v1alpha1.DistLock // the last version in which a hold began or ended
 	before  int64              // the lock's version before the first change
@@ -36,7 +36,7 @@ type batch struct {
 
 func (b *batch) isEmpty() bool { return b.lock == nil && len(b.skipped) == 0 }
 
-// observe adds the turns from a lock update. before is nil for a new lock.
+// observe adds the holds from a lock update. before is nil for a new lock.
 func (b *batch) observe(before, now *v1alpha1.DistLock, changes []metrics.HoldChange, at time.Time) {
 	if before == nil {
 		before = &v1alpha1.DistLock{}
@@ -101,7 +101,7 @@ func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChan
 	return t
 }
 
-// put adds a turn, or replaces the record of its start.
+// put adds a hold, or replaces the record of its start.
 func (b *batch) put(t entry) {
 	if i := slices.IndexFunc(b.entries, t.continues); i >= 0 {
 		t.startedAt, t.earlier = b.entries[i].startedAt, b.entries[i].earlier
@@ -115,7 +115,7 @@ func (b *batch) put(t entry) {
 	b.entries = append(b.entries, t)
 }
 
-// continues reports whether a turn is the continuation of an open one.
+// continues reports whether a hold is the continuation of an open one.
 func (t entry) continues(earlier entry) bool {
 	return earlier.isOpen() && protocol.MatchesName(earlier.Holder, t.Holder) && earlier.FencingToken == t.FencingToken
 }
@@ -142,7 +142,7 @@ func (b *batch) followedBy(later *batch) *batch {
 	return b
 }
 
-// addTo adds the turns to a history, and reports whether it changed. They may already be present if the response to a
+// addTo adds the holds to a history, and reports whether it changed. They may already be present if the response to a
 // write was lost. This process has observed all changes since watchedSince.
 func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool {
 	version := objects.VersionOf(b.lock)
@@ -168,8 +168,8 @@ func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool
 	}
 	for _, t := range b.entries {
 		switch {
-		case max(t.startedAt, t.ended) <= h.LockVersion: // it is in there
-		case t.State == v1alpha1.TurnsSummedUp && t.startedAt <= h.LockVersion: // a part of it is
+		case max(t.startedAt, t.ended) <= h.LockVersion: // already stored
+		case t.State == v1alpha1.TurnsSummedUp && t.startedAt <= h.LockVersion: // partly stored
 			all.put(gap(h.RecordedUntil.Time, t.end()))
 		default:
 			all.put(t)
@@ -185,7 +185,7 @@ func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool
 	return true
 }
 
-// gap returns a period in which turns may be missing. Its length is never negative, despite clock skew.
+// gap returns a period in which holds may be missing. Its length is never negative, despite clock skew.
 func gap(from, to time.Time) entry {
 	if to.Before(from) {
 		to = from
@@ -193,7 +193,7 @@ func gap(from, to time.Time) entry {
 	return entry{PastTurn: v1alpha1.PastTurn{State: v1alpha1.TurnsMissing, HeldSince: metav1.NewTime(from), Until: &metav1.Time{Time: to}}}
 }
 
-// closeUnobserved closes the stored open turns that ended while no replica was watching.
+// closeUnobserved closes the stored open holds that ended while no replica was watching.
 func (b *batch) closeUnobserved(lock *v1alpha1.DistLock, watchedSince time.Time) {
 	for i, t := range b.entries {
 		held := slices.ContainsFunc(lock.Status.Holders, func(h v1alpha1.Hold) bool {
@@ -206,7 +206,7 @@ func (b *batch) closeUnobserved(lock *v1alpha1.DistLock, watchedSince time.Time)
 	}
 }
 
-// trim applies the retention limits, and advances RecordedSince past the turns that it drops.
+// trim applies the retention limits, and advances RecordedSince past the holds that it drops.
 func trim(h *v1alpha1.LockHistory, turns []entry, now time.Time) []v1alpha1.PastTurn {
 	turns = compact(turns, maxStored, now)
 	kept := make([]v1alpha1.PastTurn, 0, len(turns))
@@ -214,7 +214,7 @@ func trim(h *v1alpha1.LockHistory, turns []entry, now time.Time) []v1alpha1.Past
 		tooMany := len(turns)-i > maxStored
 		if !tooMany && (t.isOpen() || now.Sub(t.end()) <= maxAge) {
 			kept = append(kept, t.PastTurn)
-		} else if !t.isOpen() && t.end().After(h.RecordedSince.Time) { // open turns are also in the lock's status
+		} else if !t.isOpen() && t.end().After(h.RecordedSince.Time) { // open holds are also in the lock's status
 			h.RecordedSince = metav1.NewTime(t.end())
 		}
 	}

@@ -136,7 +136,7 @@ func TestHistory_NoDuplicates(t *testing.T) {
 	want(t, h, "a Released 1m, b Released 1m")
 }
 
-// One replica has merged turns of which another has stored some.
+// One replica has merged holds of which another has stored some.
 func TestHistory_PartialSummaryIsGap(t *testing.T) {
 	w, h, b, other := newLock(t), &v1alpha1.LockHistory{}, &batch{}, &batch{}
 	for i := range 10 * maxPending {
@@ -207,7 +207,7 @@ func TestHistory_InterruptedWatch(t *testing.T) {
 	want(t, h, "a Unknown 4m, c Holding")
 }
 
-// A busy lock changes hands hundreds of times a second. No turn is lost, and long ones can still be
+// A busy lock changes hands hundreds of times a second. No hold is lost, and long ones can still be
 // seen.
 func TestHistory_HotLockStaysSmall(t *testing.T) {
 	w, h, turns := newLock(t), &v1alpha1.LockHistory{}, int64(0)

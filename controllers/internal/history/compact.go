@@ -14,14 +14,14 @@ import (
 type entry struct {
 	v1alpha1.PastTurn
 	startedAt int64 // zero if unknown
-	ended     int64 // zero if the turn is open
-	// earlier means that the turn started before its batch, so the history may already contain its start.
+	ended     int64 // zero if the hold is open
+	// earlier means that the hold started before its batch, so the history may already contain its start.
 	earlier bool
 }
 
 func (t entry) isOpen() bool { return t.State == v1alpha1.TurnHolding }
 
-// end returns the end of a turn, or its start if it is open.
+// end returns the end of a hold, or its start if it is open.
 func (t entry) end() time.Time {
 	if t.Until == nil {
 		return t.HeldSince.Time
@@ -29,7 +29,7 @@ func (t entry) end() time.Time {
 	return t.Until.Time
 }
 
-// longest returns the duration of a turn, or the maximum duration of merged turns.
+// longest returns the duration of a hold, or the maximum duration of merged holds.
 func (t entry) longest() time.Duration {
 	if t.Longest != nil {
 		return t.Longest.Duration
@@ -37,8 +37,8 @@ func (t entry) longest() time.Duration {
 	return max(0, t.end().Sub(t.HeldSince.Time))
 }
 
-// compact merges adjacent turns, which are sorted by start, until they fit the limit. It prefers turns that are short
-// relative to their age. Open turns and those that continue a stored turn are never merged, so the result can exceed
+// compact merges adjacent holds, which are sorted by start, until they fit the limit. It prefers holds that are short
+// relative to their age. Open holds and those that continue a stored hold are never merged, so the result can exceed
 // the limit.
 func compact(turns []entry, most int, now time.Time) []entry {
 	for len(turns) > most {
@@ -52,8 +52,8 @@ func compact(turns []entry, most int, now time.Time) []entry {
 	return turns
 }
 
-// cheapestPair returns the index of the adjacent turns whose merge loses the least detail, or -1. A gap is never
-// merged with a turn.
+// cheapestPair returns the index of the adjacent holds whose merge loses the least detail, or -1. A gap is never
+// merged with a hold.
 func cheapestPair(turns []entry, now time.Time) (first, second int) {
 	first, second = -1, -1
 	least, before := math.Inf(1), -1
@@ -75,7 +75,7 @@ func cheapestPair(turns []entry, now time.Time) (first, second int) {
 
 func isGap(t entry) bool { return t.State == v1alpha1.TurnsMissing }
 
-// merge combines two turns.
+// merge combines two holds.
 func merge(a, b entry) entry {
 	until := a.end()
 	if b.end().After(until) {

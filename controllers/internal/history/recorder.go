@@ -1,4 +1,4 @@
-// Package history records each lock's turns in a LockHistory, for kubectl distlock timeline. Histories are
+// Package history records each lock's holds in a LockHistory, for kubectl distlock timeline. Histories are
 // informational: a failed write never delays a grant.
 package history
 
@@ -35,12 +35,12 @@ const (
 	// initialDelay delays the first write after a change, so that a release and the next grant are written together.
 	initialDelay = 2 * time.Second
 	// writeInterval is the minimum time between writes of one history. The first two writes after an idle period use
-	// initialDelay instead, so that a short turn's end is recorded promptly.
+	// initialDelay instead, so that a short hold's end is recorded promptly.
 	writeInterval = time.Minute
 	// writesPerSecond limits the writes of all histories. At this rate, the old versions that etcd retains take about
 	// 30 MB.
 	writesPerSecond = 10
-	// maxLocks limits the number of locks with unwritten turns. Turns beyond the limit are recorded as a gap.
+	// maxLocks limits the number of locks with unwritten holds. Holds beyond the limit are recorded as a gap.
 	maxLocks = 20_000
 	// flushTimeout limits the final writes at shutdown, for which the process has five seconds.
 	flushTimeout = 4 * time.Second
@@ -150,7 +150,7 @@ func anyWaited(changes []metrics.HoldChange) bool {
 	return false
 }
 
-// Start implements manager.Runnable, and runs only on the leader. When ctx ends, it flushes the pending turns. The
+// Start implements manager.Runnable, and runs only on the leader. When ctx ends, it flushes the pending holds. The
 // manager keeps its lease until then.
 func (r *Recorder) Start(ctx context.Context) error {
 	r.startedAt = r.clock.Now()
@@ -177,7 +177,7 @@ func (r *Recorder) Start(ctx context.Context) error {
 	}
 }
 
-// take removes and returns a lock's pending turns. If there are none, it forgets the lock.
+// take removes and returns a lock's pending holds. If there are none, it forgets the lock.
 func (r *Recorder) take(key types.NamespacedName) *batch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -223,7 +223,7 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 		return errPreviousLock
 	}
 	if isNew {
-		h.RecordedSince, h.RecordedUntil = lock.CreationTimestamp, lock.CreationTimestamp // for a batch without turns
+		h.RecordedSince, h.RecordedUntil = lock.CreationTimestamp, lock.CreationTimestamp // for a batch without holds
 	}
 	skipsChanged := b.addSkippedTo(h, r.clock.Now())
 	r.OnSkips(key, skipsAreProblemUntil(h))
@@ -238,7 +238,7 @@ func (r *Recorder) store(ctx context.Context, key types.NamespacedName, b *batch
 		err = r.api.Update(ctx, h)
 	}
 	if apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
-		return nil // its locks go, too
+		return nil // its locks are deleted too
 	}
 	return err
 }

@@ -19,7 +19,7 @@ func skippedAt(hours ...int) *batch {
 	return b
 }
 
-func TestSkipped_ProblemFromThirdRunUntilOneRuns(t *testing.T) {
+func TestSkipped_ThreeInARowAreAProblem(t *testing.T) {
 	h, now := &v1alpha1.LockHistory{}, start.Add(9*time.Hour)
 	skippedAt(0, 1).addSkippedTo(h, now)
 	if skippedAt(1).addSkippedTo(h, now) || !skipsAreProblemUntil(h).IsZero() {

@@ -83,7 +83,7 @@ func TestAdmit_Shares(t *testing.T) {
 	}
 }
 
-func TestAdmit_KeysThatUsersCreated(t *testing.T) {
+func TestAdmit_ManualKeys(t *testing.T) {
 	x := NewIndex()
 	x.Max = 200
 	for n := range 500 {
@@ -94,7 +94,7 @@ func TestAdmit_KeysThatUsersCreated(t *testing.T) {
 	}
 }
 
-func TestAdmit_KeysThatUsersCreatedLater(t *testing.T) {
+func TestAdmit_ManualKeysCreatedLater(t *testing.T) {
 	x := NewIndex()
 	x.Max = 200
 	for n := range 12 {
@@ -125,7 +125,7 @@ func TestEvict_LargestNamespaceFirst(t *testing.T) {
 }
 
 // Keys that users create themselves can fill the limit exactly, without exceeding the share of an empty cluster.
-func TestAdmit_KeysThatUsersCreatedFillLimit(t *testing.T) {
+func TestAdmit_ManualKeysFillLimit(t *testing.T) {
 	x := NewIndex()
 	x.Max = 200
 	fill(x, "other", func(n int) string { return fmt.Sprint("p", n) })

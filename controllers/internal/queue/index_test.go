@@ -82,7 +82,7 @@ func TestQueue_FormerWaitersLeave(t *testing.T) {
 }
 
 // Requests that need a check are found regardless of their position.
-func TestQueue_ChecksFoundAtAnyPosition(t *testing.T) {
+func TestQueue_NeedingCheckIgnoresPosition(t *testing.T) {
 	leased := waiter("leased", 1, 1)
 	leased.Kind, leased.Phase, leased.Leased = Claim, Waiting, true
 	running := waiter("running", 3, 3)

@@ -13,7 +13,7 @@ import (
 )
 
 // This holds for every ending, including a removal by force and the lock's deletion.
-func TestObservations_ForgottenWithHold(t *testing.T) {
+func TestTracker_ForgottenWithHold(t *testing.T) {
 	job := types.UID("job")
 	held := &v1alpha1.DistLock{}
 	held.UID = "lock"
@@ -42,7 +42,7 @@ func TestObservations_ForgottenWithHold(t *testing.T) {
 
 // A standby counts, too, so that the time after a deletion does not begin again with each
 // leader.
-func TestObservations_DeletionCountsFromWatchEvent(t *testing.T) {
+func TestTracker_DeletionCountsFromWatchEvent(t *testing.T) {
 	held := &v1alpha1.DistLock{}
 	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}}
 	for name, show := range map[string]func(*Tracker){
@@ -67,7 +67,7 @@ func TestObservations_DeletionCountsFromWatchEvent(t *testing.T) {
 }
 
 // The lock may be granted to the Job as long as it is in the stored queue.
-func TestObservations_DeletedWaiterIsRemembered(t *testing.T) {
+func TestTracker_DeletedWaiterIsRemembered(t *testing.T) {
 	c := clocktesting.NewFakePassiveClock(time.Now())
 	o := New(c)
 	o.JobDeleted("finished", protocol.JobState{Stopped: true, Finished: true}, false)
@@ -83,7 +83,7 @@ func TestObservations_DeletedWaiterIsRemembered(t *testing.T) {
 }
 
 // A status can name any UID, and the name next to it can be wrong, so that the Job appears to be deleted.
-func TestObservations_ForgedHoldInAnotherNamespace(t *testing.T) {
+func TestTracker_ForgedHoldInAnotherNamespace(t *testing.T) {
 	c := clocktesting.NewFakePassiveClock(time.Now())
 	o := New(c)
 	hold := v1alpha1.Hold{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}

@@ -78,16 +78,16 @@ func (b *Backend) change() {
 	b.changed = make(chan struct{})
 }
 
-// View returns the locks and the requests that fit a query.
+// View returns the locks and the requests that match a query.
 func (b *Backend) View(q ui.Query) ui.View {
 	search := strings.ToLower(timeline.DisplayName(strings.TrimSpace(q.Search)))
 	snapshot := b.snapshot()
 	usages := snapshot.Usages()
-	found := choose(snapshot.Locks, func(l *v1alpha1.DistLock) bool {
+	found := filter(snapshot.Locks, func(l *v1alpha1.DistLock) bool {
 		return strings.Contains(l.Namespace+"/"+l.Name, search) || matchesKey(l, q.Search)
 	})
-	held := choose(found, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) > 0 })
-	waited := choose(found, func(l *v1alpha1.DistLock) bool { return l.Status.Waiting > 0 || len(l.Status.Queue) > 0 })
+	held := filter(found, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) > 0 })
+	waited := filter(found, func(l *v1alpha1.DistLock) bool { return l.Status.Waiting > 0 || len(l.Status.Queue) > 0 })
 	v := ui.View{Server: b.server, Namespace: b.namespace, All: len(found), Held: len(held), Waited: len(waited), Locks: []ui.Lock{}, Requests: []ui.Request{}}
 	v.Reading, v.Old, v.Missing = b.trouble()
 	if !v.Reading && v.Old == nil {
@@ -105,7 +105,7 @@ func (b *Backend) View(q ui.Query) ui.View {
 		v.Locks = append(v.Locks, lockRow(s))
 	}
 	if search != "" {
-		requests := requestsLike(usages, search)
+		requests := matchingRequests(usages, search)
 		v.Found = len(requests)
 		v.Requests = append(v.Requests, requests[:min(len(requests), ui.PageSize)]...)
 	}
@@ -120,7 +120,7 @@ func matchesKey(l *v1alpha1.DistLock, search string) bool {
 	return protocol.KeyName(protocol.ParentOf(l.Name), search) == l.Name
 }
 
-// trouble returns what keeps the view from being complete and current.
+// trouble returns why the view is incomplete or stale.
 func (b *Backend) trouble() (reading bool, old *ui.Old, missing []string) {
 	missing = []string{}
 	for what, w := range map[string]*watched{"DistLocks": b.locks, "LockClaims": b.claims, "Jobs": b.jobs, "CronJobs": b.cronJobs} {
@@ -151,7 +151,7 @@ func problems(usages diagnosis.Usages) (lines []string) {
 	return lines
 }
 
-// objectsOf returns what a watch shows, by namespace and name.
+// objectsOf returns the watched objects, sorted by namespace and name.
 func objectsOf[T client.Object](w *watched) []T {
 	stored := w.List()
 	all := make([]T, 0, len(stored))
@@ -164,11 +164,11 @@ func objectsOf[T client.Object](w *watched) []T {
 	return all
 }
 
-func choose[T any](all []T, fits func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(one T) bool { return !fits(one) })
+func filter[T any](all []T, matches func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(one T) bool { return !matches(one) })
 }
 
-// longestHeldFirst sorts locks so that one that is stuck comes early.
+// longestHeldFirst sorts locks by the age of their first hold, oldest first.
 func longestHeldFirst(locks []*v1alpha1.DistLock) []*v1alpha1.DistLock {
 	slices.SortStableFunc(locks, func(a, b *v1alpha1.DistLock) int {
 		switch {

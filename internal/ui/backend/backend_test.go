@@ -58,8 +58,8 @@ func TestBackend_NoController(t *testing.T) {
 	}
 	queued := v1alpha1.DistLockStatus{Queue: []v1alpha1.Waiter{{Owner: owner, Ref: ref, Mode: v1alpha1.Exclusive, Permits: 1}}}
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "patient", CreationTimestamp: longAgo}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
-	answered := claim.DeepCopy()
-	answered.Status.Conditions = []metav1.Condition{{Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonWaiting}}
+	recordResult := claim.DeepCopy()
+	recordResult.Status.Conditions = []metav1.Condition{{Type: v1alpha1.GrantedCondition, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonWaiting}}
 	for name, c := range map[string]struct {
 		status v1alpha1.DistLockStatus
 		object any
@@ -76,7 +76,7 @@ func TestBackend_NoController(t *testing.T) {
 		"a Job that ended long ago":    {held(longAgo), job(ended(longAgo)), "Job/nightly has finished but still holds the lock"},
 		"a Job that has just ended":    {held(longAgo), job(ended(justNow)), ""},
 		"claim without a status":       {v1alpha1.DistLockStatus{}, claim, "LockClaim/patient has no status"},
-		"a claim that waits":           {v1alpha1.DistLockStatus{}, answered, ""},
+		"a claim that waits":           {v1alpha1.DistLockStatus{}, recordResult, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := storedBoard()

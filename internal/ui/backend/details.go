@@ -21,15 +21,15 @@ import (
 )
 
 const (
-	// detailsTime is how long the API server may take to tell more about a lock than the watches do.
-	detailsTime = 10 * time.Second
-	// shownTime is how far the timeline on the page goes back.
-	shownTime = 24 * time.Hour
+	// detailsTimeout limits the API requests for one lock's details.
+	detailsTimeout = 10 * time.Second
+	// timelineSpan is how far the timeline on the page goes back.
+	timelineSpan = 24 * time.Hour
 )
 
-// Details returns all about one lock, and why an owner has to wait for it, or had to.
+// Details implements ui.Source.
 func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*ui.Details, error) {
-	ctx, cancel := context.WithTimeout(ctx, detailsTime)
+	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
 	d := &ui.Details{Namespace: namespace, Name: lock}
 	c := b.inspector(&d.Missing)
@@ -40,7 +40,7 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 	d.State, d.Settings, d.CronJobs, d.Paused = inspect.State(u), inspect.Settings(u.Lock), inspect.CronJobs(u), u.Pause() != nil
 	b.addHolders(ctx, d, u, c.Diagnose(ctx, u))
 	addQueue(d, u, owner)
-	t, events, err := b.inspector(&d.NotRecorded).Timeline(ctx, u, shownTime)
+	t, events, err := b.inspector(&d.NotRecorded).Timeline(ctx, u, timelineSpan)
 	if err != nil {
 		c.Warn("the history is incomplete: %v", inspect.Explain(err))
 	}
@@ -56,7 +56,7 @@ func (b *Backend) Details(ctx context.Context, namespace, lock, owner string) (*
 func (b *Backend) usage(ctx context.Context, c inspect.Client, key types.NamespacedName) (*diagnosis.Usage, error) {
 	s := b.snapshot()
 	locks := s.Locks
-	s.Locks, s.HasAllLocks = choose(s.Locks, func(l *v1alpha1.DistLock) bool { return client.ObjectKeyFromObject(l) == key }), false
+	s.Locks, s.HasAllLocks = filter(s.Locks, func(l *v1alpha1.DistLock) bool { return client.ObjectKeyFromObject(l) == key }), false
 	if len(s.Locks) == 0 {
 		return nil, c.NotFound(ctx, key)
 	}
@@ -85,7 +85,7 @@ func (b *Backend) addHolders(ctx context.Context, d *ui.Details, u *diagnosis.Us
 	}
 }
 
-// addQueue adds the first that wait, and the owner wherever it stands.
+// addQueue adds the first waiters, and the selected owner at any position.
 func addQueue(d *ui.Details, u *diagnosis.Usage, owner string) {
 	d.Queue = []ui.Waiter{}
 	queue, others := u.Queue()
@@ -105,7 +105,7 @@ func addQueue(d *ui.Details, u *diagnosis.Usage, owner string) {
 	}
 }
 
-// addEvents adds the latest events of the lock and its Jobs, the last one first.
+// addEvents adds the latest events of the lock and its Jobs, newest first.
 func addEvents(d *ui.Details, events []corev1.Event, owner string) {
 	d.Events = []ui.Event{}
 	for _, e := range slices.Backward(events[max(len(events)-inspect.ShownEvents, 0):]) {
@@ -116,8 +116,7 @@ func addEvents(d *ui.Details, events []corev1.Event, owner string) {
 	}
 }
 
-// explainTo answers why an owner has to wait for a lock, or had to. It returns the part of the
-// timeline that shows it.
+// explainTo explains an owner's current or past wait, and returns the relevant part of the timeline.
 func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner string) timeline.Timeline {
 	i := slices.IndexFunc(requests, func(r ui.Request) bool { return r.Owner == owner })
 	if i < 0 {
@@ -130,18 +129,18 @@ func explainTo(d *ui.Details, t timeline.Timeline, requests []ui.Request, owner 
 	}
 	r := requests[i]
 	d.Answer = r.Name + " " + r.State + "."
-	if !strings.HasPrefix(r.Name, "Job/") && !strings.HasPrefix(r.Name, "LockClaim/") { // a program has many turns
+	if !strings.HasPrefix(r.Name, "Job/") && !strings.HasPrefix(r.Name, "LockClaim/") { // an application's name covers many holds
 		return t
 	}
 	part, _ := t.Explain(r.Name)
-	var latest timeline.Entry // its last turn or wait
+	var latest timeline.Entry // its last hold or wait
 	for _, e := range part.Entries {
 		if e.Holder == r.Name {
 			latest = e
 		}
 	}
 	if !latest.HeldSince.IsZero() {
-		d.Answer = "" // the timeline says more
+		d.Answer = "" // the timeline's answer is more detailed
 	}
 	d.Answer = strings.TrimSpace(d.Answer + " " + part.Answer)
 	return part
@@ -151,9 +150,9 @@ func addTimeline(d *ui.Details, t timeline.Timeline) {
 	if t.Incomplete != "" {
 		d.NotRecorded = append(d.NotRecorded, t.Incomplete)
 	}
-	t.Answer, t.Incomplete = "", "" // the page has it
+	t.Answer, t.Incomplete = "", "" // the page shows both separately
 	var picture strings.Builder
-	_ = t.SVG(&picture) // a Builder takes all
+	_ = t.SVG(&picture) // writing to a Builder can't fail
 	d.Picture, d.Turns = picture.String(), []string{}
 	for _, e := range t.Entries {
 		d.Turns = append(d.Turns, t.Sentence(e)+".")

@@ -19,9 +19,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/ui"
 )
 
-// requestsLike returns who has a name that fits a search, and waits for a lock, holds it or had it.
-// Those that came last are first, and Jobs that have ended are behind the others.
-func requestsLike(usages diagnosis.Usages, search string) (found []ui.Request) {
+// matchingRequests returns the waiters, holders and former holders whose names match a search. They are sorted newest
+// first, with finished Jobs last.
+func matchingRequests(usages diagnosis.Usages, search string) (found []ui.Request) {
 	for _, u := range usages {
 		for _, r := range requestsOn(u) {
 			if strings.Contains(strings.ToLower(r.Name+" "+r.Owner), search) {
@@ -73,7 +73,7 @@ func requestsOn(u *diagnosis.Usage) (all []ui.Request) {
 	return all
 }
 
-// afterWaiting says how long the Job of a hold waited for it.
+// afterWaiting describes how long a hold's Job waited.
 func afterWaiting(jobs []*batchv1.Job, h v1alpha1.Hold) string {
 	i := slices.IndexFunc(jobs, func(j *batchv1.Job) bool { return h.Ref != nil && j.UID == h.Ref.UID })
 	if i < 0 {

@@ -20,7 +20,7 @@ import (
 
 // Revoke implements ui.Source.
 func (b *Backend) Revoke(ctx context.Context, ref ui.HoldRef) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, detailsTime)
+	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
 	c, l := b.inspector(new([]string)), &v1alpha1.DistLock{}
 	if err := c.Get(ctx, types.NamespacedName{Namespace: ref.Namespace, Name: ref.Lock}, l); err != nil {
@@ -44,13 +44,13 @@ func (b *Backend) Revoke(ctx context.Context, ref ui.HoldRef) (string, error) {
 	return fmt.Sprintf("Revoked the hold of %s with token %s: %s.", protocol.NameOf(h.Owner, h.Ref), ref.Token, c.AfterRevocation(ctx, l.Namespace, h, ref.Fail)), nil
 }
 
-// whyNoRevoke says why the user may not revoke a hold on a lock. It is empty otherwise.
+// whyNoRevoke returns why the user can't revoke a hold on a lock, or "".
 func (b *Backend) whyNoRevoke(ctx context.Context, lock types.NamespacedName) string {
 	c := b.client
 	needed := []authorizationv1.ResourceAttributes{{Verb: "update", Subresource: "status"}}
 	ns := &corev1.Namespace{}
 	if c.Get(ctx, client.ObjectKey{Name: lock.Namespace}, ns) == nil && ns.Labels[v1alpha1.GuardHoldsLabel] == "true" {
-		needed = append(needed, authorizationv1.ResourceAttributes{Verb: "oversee"}) // only the holder ends its hold there
+		needed = append(needed, authorizationv1.ResourceAttributes{Verb: "oversee"}) // with hold ownership, only a holder can end its hold
 	}
 	for _, one := range needed {
 		one.Namespace, one.Group, one.Resource, one.Name = lock.Namespace, v1alpha1.GroupVersion.Group, "distlocks", lock.Name

@@ -16,19 +16,19 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// askAgain is how long after an error the API server is asked again: first a second, then longer.
-var askAgain = wait.Backoff{Duration: time.Second, Factor: 1.5, Steps: 5, Jitter: 0.1}
+// retryBackoff is the backoff after a failed list or watch.
+var retryBackoff = wait.Backoff{Duration: time.Second, Factor: 1.5, Steps: 5, Jitter: 0.1}
 
-// watched has the objects of one kind, as a watch shows them.
+// watched caches the objects of one kind.
 type watched struct {
 	cache.Store
 	changed func()
 	match   func(metav1.Object) bool
 
 	mu     sync.Mutex
-	listed bool      // the store has what a first list has found
-	failed error     // how the last request ended
-	since  time.Time // of the first error after the last answer
+	listed bool      // the initial list has completed
+	failed error     // the error of the last request
+	since  time.Time // the first error since the last success
 }
 
 // watch keeps the objects that match until ctx ends. It signals each change, including a change in
@@ -41,20 +41,20 @@ func (b *Backend) watch(ctx context.Context, kind client.Object, list client.Obj
 		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 			found := list.DeepCopyObject().(client.ObjectList)
 			err := c.List(ctx, found, in, &client.ListOptions{Raw: &o, Limit: o.Limit, Continue: o.Continue})
-			w.answered(err)
+			w.recordResult(err)
 			return found, err
 		},
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
 			found, err := c.Watch(ctx, list.DeepCopyObject().(client.ObjectList), in, &client.ListOptions{Raw: &o})
-			w.answered(err)
+			w.recordResult(err)
 			return found, err
 		},
-	}, kind, w, cache.ReflectorOptions{Backoff: &askAgain, Logger: &discard})
+	}, kind, w, cache.ReflectorOptions{Backoff: &retryBackoff, Logger: &discard})
 	go reflector.RunWithContext(klog.NewContext(ctx, discard))
 	return w
 }
 
-func (w *watched) answered(err error) {
+func (w *watched) recordResult(err error) {
 	w.mu.Lock()
 	if err != nil && w.failed == nil {
 		w.since = time.Now()
@@ -97,7 +97,7 @@ func (w *watched) Delete(o any) error {
 	return w.Store.Delete(o)
 }
 
-// Replace takes a new list.
+// Replace implements cache.Store.
 func (w *watched) Replace(all []any, version string) error {
 	defer w.changed()
 	w.mu.Lock()

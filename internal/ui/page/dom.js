@@ -1,6 +1,6 @@
-// What draws the page. Names from the cluster become text nodes, so they stay text whatever they contain.
+// DOM helpers. Names from the cluster become text nodes, so they stay text whatever they contain.
 
-// plain replaces what can't be seen, such as a mark that turns the text behind it around.
+// plain replaces invisible characters, such as bidirectional overrides.
 export const plain = (text) => String(text).replace(/[\p{Cc}\p{Cf}]/gu, "\ufffd");
 
 // el makes an element. Attributes that are undefined or false, and children that are undefined, are left out.
@@ -13,8 +13,8 @@ export function el(name, attributes, ...children) {
   return made;
 }
 
-// fill gives an element these children. It changes those that are there, and finds one with a data-key again
-// wherever it is. So the focus, a selection and the scroll position stay where they are.
+// fill updates an element's children in place, and matches them by data-key. That preserves the focus, the selection
+// and the scroll position.
 export function fill(parent, ...children) {
   const wanted = children.flat(Infinity).filter((child) => child !== undefined);
   const keys = new Set(wanted.map(keyOf));
@@ -51,7 +51,7 @@ function update(old, now) {
     return;
   }
   for (const { name } of [...old.attributes]) {
-    if (!now.hasAttribute(name) && name !== "open") old.removeAttribute(name); // the user opens and closes
+    if (!now.hasAttribute(name) && name !== "open") old.removeAttribute(name); // the user controls it
   }
   for (const { name, value } of now.attributes) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
@@ -80,12 +80,12 @@ export function attributionOf(a) {
   return parts.length > 0 ? el("p", { class: "attribution" }, parts.map((part) => el("span", {}, part))) : undefined;
 }
 
-// since is how long ago a time was, which goes on. The time itself is its title.
+// since returns a live age, whose tooltip is the time itself.
 export function since(time) {
   return el("time", { datetime: time, title: new Date(time).toLocaleString() }, age(time));
 }
 
-// age is as kubectl writes it.
+// age formats a duration as kubectl does.
 function age(time) {
   const seconds = Math.max(0, Math.round((Date.now() - new Date(time)) / 1000));
   const minutes = Math.floor(seconds / 60);

@@ -1,4 +1,4 @@
-// All about one lock, and how to take it from its holder.
+// The details of one lock, and the revocation dialog.
 
 import { attributionOf, el, fill, plain, since, table } from "./dom.js";
 import { ask } from "./server.js";
@@ -8,12 +8,12 @@ const again = 2_000; // milliseconds; pods and events change although the lock d
 const byId = (id) => document.getElementById(id);
 
 let asked = {}; // namespace, lock and owner
-let close = "#"; // where the link leads that closes the details
-let opener; // the link that opened them, where the focus goes back to
+let close = "#"; // the target of the Close link
+let opener; // the link that gets the focus after closing
 let timer;
-let said = ""; // what became of a revocation
+let said = ""; // the result of the last revocation
 
-// showDetails shows a lock, or none, and goes on to do so.
+// showDetails shows a lock, or none, and keeps it up to date.
 export function showDetails({ namespace, lock, owner = "" }, linkToClose) {
   close = linkToClose;
   if (namespace === asked.namespace && lock === asked.lock && owner === asked.owner) return;
@@ -40,7 +40,7 @@ async function read() {
   if (!document.hidden) {
     const parts = await ask(`lock?${new URLSearchParams(now)}`).then((answer) => answer.json()).then(draw)
       .catch((error) => [el("p", { class: "problem" }, error.message)]);
-    if (now !== asked) return; // the user has gone on
+    if (now !== asked) return; // the selection has changed
     fill(byId("details"), heading(), el("p", { role: "status" }, said), parts);
   }
   clearTimeout(timer);
@@ -73,7 +73,7 @@ function draw(d) {
 
 const definitions = (all) => el("dl", {}, all.map((s) => [el("dt", {}, s.name), el("dd", {}, s.value)]));
 
-// marked are the attributes of the one that the user asked for.
+// marked returns the attributes of the selected row.
 const marked = (is) => (is ? { class: "chosen", "aria-current": "true" } : {});
 
 let picture = {}; // the one that is shown
@@ -126,7 +126,7 @@ function drawEvents(d) {
       since(e.time), " ", el("strong", {}, e.reason), ` ${e.about}: ${e.message}`)));
 }
 
-let hold; // the one that the user is asked about
+let hold; // the hold in the confirmation dialog
 
 byId("details").addEventListener("click", ({ target }) => {
   const button = target.closest("button[data-owner]");
@@ -155,7 +155,7 @@ async function revoke(fail) {
   const now = said;
   setTimeout(() => {
     if (said === now) said = "";
-  }, 60_000); // by then, all else on the page says how it is
+  }, 60_000); // by then, the page shows the result
   byId("details").focus();
   read();
 }

@@ -1,5 +1,4 @@
-// The list of locks, and who waits for them. The address behind # says what the page shows, so that reloading it and going
-// back work.
+// The overview of the locks. The URL fragment stores the page's state, so that reloading and the back button work.
 
 import { attributionOf, el, fill, plain, since, table } from "./dom.js";
 import { showDetails } from "./lock.js";
@@ -11,7 +10,7 @@ const typing = 200; // milliseconds from the last key to the search
 const byId = (id) => document.getElementById(id);
 const shown = () => Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
 
-// linkTo returns an address that shows the same, but for some changes. An empty value leaves something out.
+// linkTo returns the current URL with some changes. An empty value removes a parameter.
 function linkTo(changes) {
   const all = Object.entries({ ...shown(), ...changes }).filter(([, value]) => value);
   return `#${new URLSearchParams(all)}`;
@@ -89,7 +88,7 @@ function drawPager(now) {
     to(view.from + pageSize, "Next"));
 }
 
-// drawTrouble says what is old or missing.
+// drawTrouble reports stale or missing data.
 function drawTrouble() {
   const old = lost ?? view?.old;
   const from = old && view && !view.reading ? `Last updated at ${new Date(old.since).toLocaleTimeString()}. ` : "";
@@ -99,7 +98,7 @@ function drawTrouble() {
   document.body.classList.toggle("old", Boolean(old));
 }
 
-// update shows what the address says.
+// update renders the state in the URL.
 function update() {
   const now = shown();
   if (document.activeElement !== byId("search")) byId("search").value = now.search ?? "";

@@ -1,4 +1,4 @@
-// The way to kubectl distlock ui.
+// The connection to kubectl distlock ui.
 
 // The secret comes with the start URL. It stays in this tab, and leaves the address bar and the history.
 const start = new URLSearchParams(location.hash.slice(1));
@@ -10,15 +10,15 @@ if (start.has("secret")) {
 const silence = 15_000; // milliseconds; the server sends something every five seconds
 const pause = 1_000; // before the next try
 
-// ask sends a request. It fails with what the server says if that refuses.
+// ask sends a request, and throws the server's message on an error.
 export async function ask(path, options = {}) {
   const answer = await fetch(path, { ...options, headers: { Authorization: `Bearer ${sessionStorage.getItem("secret")}` } });
   if (!answer.ok) throw Object.assign(new Error((await answer.text()).trim()), { status: answer.status });
   return answer;
 }
 
-// follow calls show with each view that the server sends, until signal says that nobody wants them any more. If the
-// connection is lost, it calls lost, and tries again.
+// follow calls show with each view from the server, until signal is aborted. If the connection is lost, it calls lost
+// and reconnects.
 export async function follow(path, signal, show, lost) {
   while (!signal.aborted) {
     try {

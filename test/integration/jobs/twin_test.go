@@ -24,7 +24,7 @@ import (
 )
 
 var (
-	twinSeeds     = flag.Uint64("twin.seeds", 8, "number of pairs that TestGate_Twins compares")
+	twinSeeds     = flag.Uint64("twin.seeds", 8, "number of pairs that TestGate_BehavesLikeJobWithoutLock compares")
 	firstTwinSeed = flag.Uint64("twin.first-seed", 0, "seed of the first pair")
 )
 
@@ -42,8 +42,8 @@ type twins struct {
 	locked, plain side
 }
 
-// TestGate_Twins applies the same random operations to both twins. They may differ only as documented.
-func TestGate_Twins(t *testing.T) {
+// TestGate_BehavesLikeJobWithoutLock applies the same random operations to both twins. They may differ only as documented.
+func TestGate_BehavesLikeJobWithoutLock(t *testing.T) {
 	testEnv.RunController(t)
 	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	allowed := documentedDifferences(t)

@@ -100,7 +100,7 @@ func TestGateJobs_EditedManualRunKeepsItsValues(t *testing.T) {
 	}
 }
 
-func TestGateJobs_ManualRunFromTheWholeTemplateHasNoWork(t *testing.T) {
+func TestGateJobs_ManualRunIsNotRunOnce(t *testing.T) {
 	cron := newCronJob(newNamespace(t), locked, annotate("distlock.dev/once", "report"))
 	fixture.Must(t, author.Create(t.Context(), cron))
 	job := &batchv1.Job{ObjectMeta: cron.Spec.JobTemplate.ObjectMeta, Spec: cron.Spec.JobTemplate.Spec}
@@ -265,7 +265,7 @@ func TestGateJobs_RunThatAlreadyNamesALock(t *testing.T) {
 	}
 }
 
-func TestKeepJobs_RunOfASplitCronJobIsWrittenBack(t *testing.T) {
+func TestKeepJobs_ReappliedRunKeepsOverrides(t *testing.T) {
 	cron := newCronJob(newNamespace(t), lock("b"))
 	cron.Annotations = prefixed(annotations{"lock": "a", "wait-timeout": "1h"})
 	fixture.Must(t, author.Create(t.Context(), cron))
