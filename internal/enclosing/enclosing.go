@@ -126,7 +126,8 @@ func (h Holds) Annotate(c *v1alpha1.LockClaim) {
 			all = append(all, fmt.Sprintf("%s=%d=%s", name, e.token, e.scope))
 		}
 	}
-	if slices.Sort(all); len(all) > 0 {
+	slices.Sort(all)
+	if len(all) > 0 {
 		metav1.SetMetaDataAnnotation(&c.ObjectMeta, v1alpha1.HoldingAnnotation, strings.Join(all[:min(len(all), maxAnnotated)], " "))
 	}
 }

@@ -26,7 +26,7 @@ func RenewalPeriod(c *v1alpha1.LockClaim) time.Duration {
 }
 
 // holdFor matches the values of HoldForAnnotation, as distlock-check-claims does.
-var holdFor = regexp.MustCompile(`^([1-9][0-9]{0,8}s|[1-9][0-9]{0,6}m|[1-9][0-9]{0,4}h)$`)
+var holdFor = regexp.MustCompile(`^([1-9]\d{0,8}s|[1-9]\d{0,6}m|[1-9]\d{0,4}h)$`)
 
 // HoldFor returns how long a claim holds its lock after the grant, or zero if there is no valid limit.
 func HoldFor(c *v1alpha1.LockClaim) time.Duration {

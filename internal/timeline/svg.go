@@ -132,7 +132,7 @@ func classOf(s State) string {
 		return "distlock-gap"
 	case Expired, Revoked, Unguarded:
 		return "distlock-lost"
-	case Waiting, Holding, Released, GaveUp, AlreadyDone, Superseded, Deleted, SummedUp:
+	case Waiting, Holding, Released, GaveUp, Skipped, AlreadyDone, Superseded, Deleted, SummedUp:
 	}
 	return "distlock-hold"
 }
@@ -150,6 +150,8 @@ func (t Timeline) describeDurations(e Entry) string {
 		return "waiting for " + formatDuration(e.Waited(t.To))
 	case GaveUp:
 		held = "gave up"
+	case Skipped:
+		return fmt.Sprintf("%d skipped", e.Turns)
 	case AlreadyDone:
 		held = "already done"
 	case Superseded:

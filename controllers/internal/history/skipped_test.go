@@ -43,7 +43,8 @@ func TestSkipped_BehindOwnRun(t *testing.T) {
 	for i := range b.skipped {
 		b.skipped[i].BehindOwnRun = true
 	}
-	if b.addSkippedTo(h, start); len(h.Skipped) != 1 || h.Skipped[0].Runs != 4 || !skipsAreProblemUntil(h).IsZero() {
+	b.addSkippedTo(h, start)
+	if len(h.Skipped) != 1 || h.Skipped[0].Runs != 4 || !skipsAreProblemUntil(h).IsZero() {
 		t.Errorf("got %+v", h.Skipped)
 	}
 }

@@ -25,7 +25,8 @@ func (r *Reconciler) findEndedHolds(ctx context.Context, l *load) error {
 		if err != nil {
 			return err
 		}
-		if l.recheckAfter(end.Sub(now)); !end.After(now) {
+		l.recheckAfter(end.Sub(now))
+		if !end.After(now) {
 			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, fmt.Sprintf("reached its end time, %s", diagnosis.TimeText(end))})
 		}
 	}
