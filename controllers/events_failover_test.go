@@ -125,7 +125,7 @@ func TestEvents_BadRequestAndRunningWithoutLock(t *testing.T) {
 }
 
 // The program grants it the lock, and the controller only starts it.
-func TestEvents_GrantByApplication(t *testing.T) {
+func TestEvents_GrantWrittenByClient(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)

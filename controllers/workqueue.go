@@ -68,8 +68,8 @@ func (q *lockQueue) AddAfter(lock reconcile.Request, after time.Duration) {
 	q.deadlines.AddAfter(lock, after)
 }
 
-// Done implements workqueue.TypedInterface. It wakes no other worker for a namespace that was at its limit,
-// because the caller asks for the next lock itself.
+// Done implements workqueue.TypedInterface. It need not wake another worker, because the calling worker takes the next
+// lock.
 func (q *lockQueue) Done(lock reconcile.Request) {
 	q.order.Done(lock)
 	q.requestQueue.Done(lock)

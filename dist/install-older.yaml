@@ -3013,7 +3013,7 @@ spec:
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false)
+      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
     name: not-applied-or-marked
   matchConstraints:
     objectSelector:
@@ -3041,8 +3041,7 @@ spec:
     name: lock
   - expression: oldObject.spec.?suspend.orValue(false)
     name: waits
-  - expression: |
-      'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !('gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations)
+  - expression: '''gate.distlock.dev/suspension-ignored'' in object.metadata.?annotations.orValue({})'
     name: marks
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -127,8 +127,13 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 	template := o.newClaim(c, names)
 	protocol.Annotate(template, o.Attribution(ctx, c))
 	enclosing.FromEnv("").Annotate(template)
-	if acquisition.MayConfirm(ctx, c, template) {
-		metav1.SetMetaDataAnnotation(&template.ObjectMeta, v1alpha1.UnconfirmedAnnotation, "true")
+	for _, name := range protocol.LockNames(names) {
+		if o.holdFor == 0 {
+			break
+		}
+		if l, err := c.LockToAcquire(ctx, name); err == nil {
+			warnIfRevokedEarlier(c, l, o.holdFor)
+		}
 	}
 	inTime, cancel := o.withTimeout(ctx, names)
 	defer cancel()
@@ -145,17 +150,14 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 	}
 }
 
-// waitAndConfirm renews an unconfirmed claim until it is granted or inTime ends. It always returns the claim.
+// waitAndConfirm renews a claim until it is granted or inTime ends. It always returns the claim.
 func (o *acquireOptions) waitAndConfirm(ctx, inTime context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
-	if protocol.RenewalPeriod(claim) == 0 {
-		return o.waitForGrant(ctx, inTime, c, claim)
-	}
 	renewing, stop := context.WithCancel(ctx)
 	defer stop()
 	lapsed := acquisition.KeepWaiting(renewing, c, claim)
 	granted, err := o.waitForGrant(ctx, inTime, c, claim)
 	if err == nil {
-		if granted, err = acquisition.Confirm(ctx, c, claim); apierrors.IsNotFound(err) {
+		if granted, err = acquisition.Confirm(ctx, c, granted); apierrors.IsNotFound(err) {
 			err = cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted while waiting", claim.Name)
 		}
 	}

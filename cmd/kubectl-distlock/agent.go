@@ -82,7 +82,7 @@ func (o *agentOptions) run(ctx context.Context, c *cli.Cluster, _ []string) erro
 	return err
 }
 
-// listen also returns the secret that clients must send.
+// listen opens the agent's port or socket, and returns the secret that clients must send.
 func (o *agentOptions) listen(ctx context.Context) (l net.Listener, secret string, err error) {
 	if o.socket != "" {
 		l, err = agent.ListenOnSocket(ctx, o.socket)

@@ -1,14 +1,19 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
@@ -30,7 +35,6 @@ func untilPrinted(t *testing.T, ns, text string, args ...string) (r result) {
 func TestDoctor_SidecarKeepsLock(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	lockIn(t, ns, "a-free-lock")
 	jobOn(t, ns, "reset", "ledger", "true", 0, func(j *batchv1.Job) {
 		pod := &j.Spec.Template.Spec
 		pod.Containers[0].Name = "payload"
@@ -40,7 +44,36 @@ func TestDoctor_SidecarKeepsLock(t *testing.T) {
 	untilPrinted(t, ns, cause, "describe", "ledger")
 	claimOn(t, ns, "next", "ledger")
 	untilPrinted(t, ns, cause, "doctor")
-	if first := wordsOf(distlock(t, ns, "list").ends(t, 0, cause).out)[1]; first[0] != "ledger" || first[1] != "Stuck" {
+}
+
+// deny installs a policy that rejects an operation in a namespace, and waits until it rejects probe.
+func deny(t *testing.T, ns, operation, resource string, probe func() error) {
+	t.Helper()
+	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{}
+	fixture.Must(t, yaml.Unmarshal(fmt.Appendf(nil, `{metadata: {name: %s}, spec: {validations: [{expression: "false", message: change freeze}], matchConstraints: {
+		namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}},
+		resourceRules: [{apiGroups: [distlock.dev], apiVersions: ["*"], operations: [%s], resources: [%s]}]}}}`, ns, operation, resource), policy))
+	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: policy.ObjectMeta}
+	binding.Spec.PolicyName, binding.Spec.ValidationActions = ns, []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny}
+	fixture.Must(t, errors.Join(admin.Create(t.Context(), policy), admin.Create(t.Context(), binding)))
+	t.Cleanup(func() { fixture.Must(t, admin.Delete(context.WithoutCancel(t.Context()), binding)) })
+	fixture.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.Until(t, "the policy is in effect", func() bool {
+		return strings.Contains(fmt.Sprint(probe()), "change freeze")
+	})
+}
+
+// A reservation that outlasts its end makes its lock stuck, and the policy that keeps it is quoted.
+func TestDoctor_ClaimDeletionRejected(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	lockIn(t, ns, "a-free-lock")
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "mine").ok(t)
+	claim := claimNamed(t, ns, "mine")
+	deny(t, ns, "DELETE", "lockclaims", func() error { return admin.Delete(t.Context(), claim.DeepCopy(), client.DryRunAll) })
+	claim.Status.GrantTime.Time = claim.Status.GrantTime.Add(-2 * time.Hour)
+	fixture.Must(t, admin.Status().Update(t.Context(), claim))
+	untilPrinted(t, ns, "WriteRejected", "doctor").ends(t, cli.ExitFailed, "change freeze", "was not deleted at its end time")
+	if first := wordsOf(distlock(t, ns, "list").ok(t).out)[1]; first[0] != "ledger" || first[1] != "Stuck" {
 		t.Errorf("the first row is %q", first)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -38,7 +39,8 @@ func extendCommand(p *cli.Plugin) *cobra.Command {
 		Long: fmt.Sprintf(`Move the end of a hold from acquire --for to the given time from now, unless it is already later.
 CLAIM is as for release.
 
-Exit codes: %d if the hold has ended or was revoked. Code 0 proves that the lock was held throughout.`, cli.ExitLost),
+Exit codes: %d if the hold has ended or was revoked. If CLAIM is the value that acquire printed,
+code 0 proves that the lock was held throughout.`, cli.ExitLost),
 		Example: cli.Examples(`
 			# Keep the lock for one more hour from now
 			kubectl distlock extend staging --for 1h
@@ -70,14 +72,14 @@ func (o *extendOptions) run(ctx context.Context, c *cli.Cluster, args []string) 
 	}
 	claim, err := acquisition.FindClaim(ctx, c, args)
 	switch {
-	case errors.Is(err, acquisition.ErrNoClaim):
+	case errors.Is(err, acquisition.ErrNoClaim), errors.Is(err, acquisition.ErrNoOwnHold):
 		return cli.ExitError{Code: cli.ExitLost, Err: err}
 	case err != nil:
 		return err
 	case o.whilePID != 0:
 		return o.keepExtending(ctx, c, server, claim)
 	}
-	if err := checkStillHeld(ctx, c, claim); err != nil {
+	if err := o.checkStillHeld(ctx, c, claim); err != nil {
 		return err
 	}
 	if claim, err = o.extend(ctx, c, server, claim); err != nil {
@@ -96,7 +98,7 @@ func serverClockOf(c *cli.Cluster) (*serverclock.Clock, error) {
 
 // checkStillHeld verifies that each of a claim's locks has its hold, unrevoked. The claim's status lags behind the
 // locks, for example while the controller is down.
-func checkStillHeld(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
+func (o *extendOptions) checkStillHeld(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 	if claim.Status.FencingToken == 0 {
 		return cli.ExitWith(cli.ExitLost, "LockClaim %q has not been granted, so it has no hold to extend", claim.Name)
 	}
@@ -110,9 +112,18 @@ func checkStillHeld(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockCla
 			return cli.ExitWith(cli.ExitLost, "LockClaim %q has lost DistLock %q: stop the work, then release the claim", claim.Name, name)
 		case h.RevokeTime != nil:
 			return cli.ExitWith(cli.ExitLost, "the hold of DistLock %q was revoked: stop the work, then release LockClaim %q", name, claim.Name)
+		default:
+			warnIfRevokedEarlier(c, l, time.Since(h.AcquireTime.Time)+o.duration)
 		}
 	}
 	return nil
+}
+
+// warnIfRevokedEarlier warns if a lock revokes a hold before it has lasted this long.
+func warnIfRevokedEarlier(c *cli.Cluster, l *v1alpha1.DistLock, held time.Duration) {
+	if limit := time.Duration(ptr.Deref(l.Spec.MaxHoldSeconds, 0)) * time.Second; limit > 0 && limit < held {
+		c.Infof("warning: DistLock %q revokes a hold after %s (spec.maxHoldSeconds), which is before this one ends", l.Name, limit)
+	}
 }
 
 // extend returns the extended claim. Its write and the controller's deletion are both conditional, so only one succeeds.

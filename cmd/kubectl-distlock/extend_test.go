@@ -7,6 +7,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
@@ -57,6 +58,7 @@ func TestExtend_Rejections(t *testing.T) {
 	distlock(t, ns, "extend", unlimited, "--for", "1h").ends(t, cli.ExitUsage, "has no end time")
 	distlock(t, ns, "release", "ledger").ok(t)
 	distlock(t, ns, "extend", unlimited, "--for", "1h").ends(t, cli.ExitLost, "the hold has ended")
+	distlock(t, ns, "extend", "ledger", "--for", "1h").ends(t, cli.ExitLost, "you do not hold it")
 	distlock(t, ns, "acquire", "ledger", "--for", "1h").ok(t)
 	distlock(t, ns, "revoke", "ledger").ok(t)
 	distlock(t, ns, "extend", "ledger", "--for", "1h").ends(t, cli.ExitLost, "was revoked")
@@ -72,12 +74,50 @@ func TestRelease_ByLockName(t *testing.T) {
 	t.Setenv("CI_PIPELINE_URL", "https://gitlab.example.com/p/1")
 	acquire(t, ns, "ledger", "first")
 	t.Setenv("CI_PIPELINE_URL", "https://gitlab.example.com/p/2")
-	distlock(t, ns, "release", "ledger").ends(t, cli.ExitUsage, "have not acquired", "LockClaim/first", "kubectl distlock revoke ledger")
+	distlock(t, ns, "release", "ledger").ends(t, cli.ExitUsage, "lockclaim/first (for ledger)")
 	acquire(t, ns, "ledger", "second")
 	third := acquire(t, ns, "ledger", "third")
-	distlock(t, ns, "release", "ledger").ends(t, cli.ExitUsage, "you have 2 holds", "second, third")
+	distlock(t, ns, "release", "ledger").ends(t, cli.ExitUsage, "lockclaim/second (for ledger), lockclaim/third")
 	distlock(t, ns, "release", third).ok(t)
 	distlock(t, ns, "release", "distlock/ledger").ok(t)
 	untilLock(t, ns, "ledger", "held by the first alone", func(l *v1alpha1.DistLock) bool { return heldBy("first")(l) && len(l.Status.Holders) == 1 })
 	distlock(t, ns, "release", "LockClaim/second").ends(t, 0, "nothing to release") // as list prints it
+}
+
+// The lock's name must not select another person's reservation, or that of a successor with the same identity.
+func TestRelease_LockNameSelectsNoOtherHold(t *testing.T) {
+	ns := ledger(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "ledger").ok(t)
+	distlock(t, ns, "release", "ledger", "--as", "bob", "--as-group", "system:masters").ends(t, cli.ExitUsage, "you do not hold it", "kubectl distlock revoke ledger")
+	first := acquisition.Handle(claimNamed(t, ns, "ledger"))
+	distlock(t, ns, "release", "ledger").ok(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "successor").ok(t)
+	t.Setenv(claimEnv, first)
+	t.Setenv(v1alpha1.LockNameEnv, "ledger")
+	distlock(t, ns, "extend", "ledger", "--for", "1h").ends(t, cli.ExitLost)
+	distlock(t, ns, "release", "ledger").ends(t, 0, "nothing to release")
+	claimNamed(t, ns, "successor")
+}
+
+func TestAcquire_ForExceedsMaxHold(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.MaxHoldSeconds = new(int32(600)) })
+	distlock(t, ns, "acquire", "ledger", "--for", "1h").ends(t, 0, "revokes a hold after 10m")
+	distlock(t, ns, "extend", "ledger", "--for", "2h").ends(t, 0, "revokes a hold after 10m")
+}
+
+// If its claim can't be updated, a waiter still gets the lock.
+func TestAcquire_UpdatesRejected(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	first := acquire(t, ns, "ledger", "first")
+	deny(t, ns, "UPDATE", "lockclaims", func() error {
+		return admin.Update(t.Context(), claimNamed(t, ns, "first"), client.DryRunAll)
+	})
+	waiter := start(t, process(t, ns, "acquire", "ledger"))
+	untilLock(t, ns, "ledger", "waited for", waiting(1))
+	distlock(t, ns, "run", "ledger", "--wait", "2s", "--", "true").ends(t, cli.ExitTimedOut) // by now it has tried to renew
+	distlock(t, ns, "release", first).ok(t)
+	waiter.exits(t, 0)
 }

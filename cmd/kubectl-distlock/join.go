@@ -61,12 +61,12 @@ func join(ctx context.Context, c *cli.Cluster, name string, hub hubEndpoint) err
 	if problems := validation.IsDNS1123Label(name); len(problems) > 0 {
 		return cli.UsageError("CLUSTER: %q: %s", name, problems[0])
 	}
-	space := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{v1alpha1.MemberLabel: "true"}}}
-	if err := c.Create(ctx, space); apierrors.IsAlreadyExists(err) {
-		if err := c.Get(ctx, client.ObjectKeyFromObject(space), space); err != nil {
+	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{v1alpha1.MemberLabel: "true"}}}
+	if err := c.Create(ctx, namespace); apierrors.IsAlreadyExists(err) {
+		if err := c.Get(ctx, client.ObjectKeyFromObject(namespace), namespace); err != nil {
 			return err
 		}
-		if space.Labels[v1alpha1.MemberLabel] != "true" {
+		if namespace.Labels[v1alpha1.MemberLabel] != "true" {
 			return cli.UsageError("CLUSTER: %q: a namespace with this name is already used for something else: choose another name", name)
 		}
 	} else if err != nil {

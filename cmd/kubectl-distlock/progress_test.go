@@ -117,7 +117,7 @@ func TestProgress_LongWaitLogsLittle(t *testing.T) {
 	if len(lines) < 24 || len(lines) > 40 || lines[0] != 0 || lines[1] < acquisition.FirstInterval {
 		t.Errorf("with news every minute, lines after %s", lines)
 	}
-	if log.IsDue(log.Told, time.Unix(0, 0).Add(48*time.Hour)) {
+	if log.IsDue(log.Last, time.Unix(0, 0).Add(48*time.Hour)) {
 		t.Error("tells the same again")
 	}
 }

@@ -171,8 +171,8 @@ func holderCompletion(p *cli.Plugin) cobra.CompletionFunc {
 const (
 	// suspendTimeout is how long to wait for the Job of a revoked hold to be suspended.
 	suspendTimeout = time.Minute
-	// shortGrace is the grace period in seconds for pods that have to end now. It is not 0: that
-	// would remove the pod from the API while it still runs.
+	// shortGrace is the grace period in seconds for --now. With 0, the pod would be removed from the API while it is still
+	// running.
 	shortGrace = 1
 )
 

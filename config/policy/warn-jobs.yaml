@@ -1,5 +1,5 @@
 # Explains why suspending or resuming a gated Job had no effect: distlock-keep-jobs has restored spec.suspend. Tools that apply
-# manifests set a field manager, and are warned only once distlock-keep-jobs has marked the Job.
+# manifests set a field manager, and are warned only if distlock-keep-jobs has marked their update as an ignored suspension.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -26,16 +26,15 @@ spec:
   - name: not-applied-or-marked
     expression: >
       request.options.?fieldManager.orValue('') == ''
-      || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false)
+      || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})
+      && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
   variables:
   - name: lock
     expression: oldObject.metadata.annotations['distlock.dev/lock']
   - name: waits
     expression: oldObject.spec.?suspend.orValue(false)
   - name: marks
-    expression: >
-      'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})
-      && !('gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations)
+    expression: "'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})"
   validations:
   - expression: >
       !variables.marks && (object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels

@@ -32,7 +32,7 @@ func heading(s string) { fmt.Printf("\n%s\n", bold("== "+s)) }
 // note prints an explanation.
 func note(format string, args ...any) { fmt.Println(fmt.Sprintf(format, args...)) }
 
-// recordEvent prints what was just seen, and when.
+// recordEvent prints an observation with its time.
 func recordEvent(format string, args ...any) {
 	fmt.Printf("   %s  %s\n", dim(time.Now().Format("15:04:05.000")), fmt.Sprintf(format, args...))
 }

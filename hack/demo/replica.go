@@ -27,7 +27,7 @@ func startReplica(ctx context.Context, number int, binary, kubeconfig, dir strin
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = log.Close() }() // the process has its own
+	defer func() { _ = log.Close() }() // the process has its own descriptor
 	cmd := exec.CommandContext(ctx, binary, "--leader-elect", "--health-probe-bind-address=0")
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	cmd.Stdout, cmd.Stderr = log, log
@@ -42,7 +42,7 @@ func (r *replica) leads() bool {
 	return err == nil && !r.proc.Exited() && bytes.Contains(log, []byte("Starting workers"))
 }
 
-// kill is kill -9.
+// kill sends SIGKILL.
 func (r *replica) kill() {
 	r.proc.Kill()
 	<-r.proc.Done()

@@ -10,7 +10,7 @@ import (
 )
 
 // Otherwise waiters could take the connection that the holder needs for its release.
-func TestRelease_ConnectionAlwaysAvailable(t *testing.T) {
+func TestRelease_NotBlockedByConnectionLimit(t *testing.T) {
 	t.Parallel()
 	a := &Agent{}
 	a.handler(t.Context())

@@ -85,6 +85,16 @@ func (h Holder) Blocker(now time.Time) Blocker {
 		b.Detail = "it has reserved this lock and is waiting for its other locks"
 	case IsJob(h.Hold):
 		b = h.jobBlocker(now)
+	case h.Claim != nil && h.Claim.DeletionTimestamp != nil && h.LeaseDurationSeconds == nil:
+		b = Blocker{
+			Reason: ForClaim, Lasts: now.Sub(h.Claim.DeletionTimestamp.Time), Detail: "the claim is being deleted and is waiting for its finalizers" + finalizersOf(h.Claim),
+			Remedy: "Check the controller that owns the finalizer, or remove it from the LockClaim.",
+		}
+	case h.Claim != nil && !protocol.HoldEnd(h.Claim).IsZero() && now.Sub(protocol.HoldEnd(h.Claim)) > ResponseTime:
+		b = Blocker{
+			Reason: ForClaim, Lasts: now.Sub(protocol.HoldEnd(h.Claim)), Detail: "the claim was not deleted at its end time, " + TimeText(protocol.HoldEnd(h.Claim)),
+			Remedy: "Either a policy rejects its deletion, or the controller is down. Run kubectl distlock doctor, or delete the LockClaim.",
+		}
 	case h.Ref != nil && h.RevokeTime != nil && h.LeaseDurationSeconds == nil:
 		b = Blocker{
 			Reason: ForClaim, Lasts: now.Sub(h.RevokeTime.Time), Detail: "the hold was revoked and ends when " + ClaimText(h.Ref) + " is deleted",
@@ -93,6 +103,14 @@ func (h Holder) Blocker(now time.Time) Blocker {
 	}
 	b.Hold = h.Hold
 	return b
+}
+
+// finalizersOf lists an object's finalizers in parentheses. It returns "" if there are none, as in the controller's cache.
+func finalizersOf(o metav1.Object) string {
+	if len(o.GetFinalizers()) == 0 {
+		return ""
+	}
+	return " (" + Summarize(o.GetFinalizers()) + ")"
 }
 
 func (h Holder) isReservation() bool {
@@ -177,6 +195,8 @@ func (h Holder) starting(now time.Time) Blocker {
 	switch {
 	case len(h.Pods) > 0 && !slices.ContainsFunc(h.Pods, func(p corev1.Pod) bool { return partlyExited(&p, now).Detail == "" }):
 		return partlyExited(&h.Pods[0], now)
+	case len(h.Pods) > 0 && !slices.ContainsFunc(h.Pods, func(p corev1.Pod) bool { return p.Status.Phase != corev1.PodPending }):
+		return stillStarting(&h.Pods[0], now)
 	case len(h.Pods) > 0 || j.Status.Active > 0 || ptr.Deref(j.Status.Terminating, 0) > 0:
 		return Blocker{Reason: ForHolder}
 	case ptr.Deref(j.Spec.Parallelism, 1) == 0:
@@ -194,6 +214,26 @@ func (h Holder) starting(now time.Time) Blocker {
 	if jobstate.Successes(j) == 0 && j.Status.Failed == 0 && !jobstate.AwaitsFinalizerRemoval(j) { // otherwise it may be between two pods
 		b.Lasts = h.Held
 	}
+	return b
+}
+
+// stillStarting diagnoses a pending pod for which neither the scheduler nor the kubelet reports a problem.
+func stillStarting(pod *corev1.Pod, now time.Time) Blocker {
+	b := Blocker{Reason: ForHolder, Lasts: now.Sub(pod.CreationTimestamp.Time)}
+	if b.Lasts < Grace {
+		return b
+	}
+	step := "its containers are being created on node " + pod.Spec.NodeName
+	if pod.Spec.NodeName == "" {
+		step = "scheduler " + pod.Spec.SchedulerName + " has not assigned it to a node"
+	}
+	for _, c := range pod.Status.InitContainerStatuses {
+		if c.State.Running != nil {
+			step = "init container " + c.Name + " is running"
+		}
+	}
+	b.Detail = fmt.Sprintf("its pod %s is still starting: %s", pod.Name, step)
+	b.Remedy = fmt.Sprintf("Check its events and logs: kubectl describe -n %s pod %s", pod.Namespace, pod.Name)
 	return b
 }
 

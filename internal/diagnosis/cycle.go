@@ -62,8 +62,12 @@ func markCycle(waits []nestedWait) []nestedWait {
 			locks[w.wants] = true
 			for _, k := range w.keeps {
 				locks[k.lock] = true
+				held := k.lock.Key.Name
+				if end := k.lock.Attribution(k.hold.Owner, k.hold.Ref).EndTime; end != nil {
+					held += " until " + TimeText(end.Time)
+				}
 				steps = append(steps, fmt.Sprintf("%s holds %s and waits for %s as %s",
-					k.lock.Name(k.hold.Owner, k.hold.Ref), k.lock.Key.Name, w.wants.Key.Name, w.wants.ObjectName("LockClaim", w.claim)))
+					k.lock.Name(k.hold.Owner, k.hold.Ref), held, w.wants.Key.Name, w.wants.ObjectName("LockClaim", w.claim)))
 			}
 			return true
 		})

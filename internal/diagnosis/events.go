@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"regexp"
 	"strconv"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -16,9 +17,13 @@ const (
 	EventSuperseded     = "Superseded"
 	EventRevoked        = "LockRevoked"
 	EventUpdateRejected = "JobUpdateRefused"
+	EventWriteRejected  = "WriteRejected"
 	EventHubUnavailable = "HubUnavailable"
 	EventHubAvailable   = "HubAvailable"
 )
+
+// RejectionInterval is how often EventWriteRejected is repeated while the rejections continue.
+const RejectionInterval = 5 * time.Minute
 
 // ExplainsNoPod reports whether an event with this reason says why a Job has no pod.
 func ExplainsNoPod(reason string) bool {

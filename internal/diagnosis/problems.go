@@ -38,6 +38,8 @@ const (
 	HolderStuck       = "HolderStuck"
 	QuotaBypassed     = "QuotaBypassed"
 	StatusMalformed   = "StatusMalformed"
+	LockDeleted       = "LockDeleted"
+	WriteRejected     = "WriteRejected"
 	WaitCycle         = "WaitCycle"
 	RunsSkipped       = "RunsSkipped"
 )
@@ -94,7 +96,7 @@ func (u *Usage) Problems(now time.Time) (found []Problem) {
 	if u.Lock == nil {
 		return append(found, u.missingLock(now)...)
 	}
-	found = append(found, MalformedStatus(u.Lock)...)
+	found = slices.Concat(found, MalformedStatus(u.Lock), u.beingDeleted(now))
 	_, unqueued := u.Queue()
 	rejected := map[string][]string{}
 	for _, c := range u.CronJobs {
@@ -161,13 +163,44 @@ func (u *Usage) missingKey(now time.Time) []Problem {
 	}}
 }
 
-// Stuck returns the problem with a holder whose blocker has persisted and needs an intervention. A holder
-// that may still be working is a problem only if the lock has waiters.
+// slowHolderGrace is how long a holder that may still be working, such as one with a slow init container, can delay
+// waiters before it counts as stuck.
+const slowHolderGrace = 5 * time.Minute
+
+// Stuck returns the problem with a holder whose blocker has persisted and needs an intervention.
 func (u *Usage) Stuck(b Blocker) []Problem {
-	if b.Remedy == "" || b.Lasts < Grace || b.Reason == ForHolder && u.Lock.Status.Waiting == 0 && len(u.Lock.Status.Queue) == 0 {
+	if b.Reason == ForHolder && b.Lasts < slowHolderGrace {
+		return nil
+	}
+	return u.holderProblem(b)
+}
+
+// MayBeStuck returns what Stuck will return if a holder that may still be working stays as it is.
+func (u *Usage) MayBeStuck(b Blocker) []Problem {
+	if len(u.Stuck(b)) > 0 {
+		return nil
+	}
+	return u.holderProblem(b)
+}
+
+func (u *Usage) holderProblem(b Blocker) []Problem {
+	if b.Remedy == "" || b.Lasts < Grace || b.Reason == ForHolder && !u.hasWaiters() {
 		return nil
 	}
 	return []Problem{{HolderStuck, fmt.Sprintf("%s holds DistLock %s, but %s", u.Name(b.Hold.Owner, b.Hold.Ref), u.Key, strings.TrimSuffix(b.Detail, ".")), b.Remedy}}
+}
+
+func (u *Usage) hasWaiters() bool { return u.Lock.Status.Waiting > 0 || len(u.Lock.Status.Queue) > 0 }
+
+// beingDeleted returns the problem with a lock that finalizers keep, and that is therefore never granted again.
+func (u *Usage) beingDeleted(now time.Time) []Problem {
+	if deleted := u.Lock.DeletionTimestamp; deleted == nil || now.Sub(deleted.Time) < ResponseTime {
+		return nil
+	}
+	return []Problem{{
+		LockDeleted, fmt.Sprintf("DistLock %s is being deleted and is not granted, because it is waiting for its finalizers%s", u.Key, finalizersOf(u.Lock)),
+		"Remove the finalizers, then create the lock again.",
+	}}
 }
 
 // Summarize lists the first few names and counts the rest.

@@ -43,9 +43,9 @@ func (u *Usage) Queue() (queue, unqueued []Waiter) {
 // whyRejected returns why the lock, as configured, is never granted to a request, or "".
 func (u *Usage) whyRejected(r protocol.Request) string {
 	s := u.state()
-	switch barred := s.CheckEligible(r, u.Key.Namespace); {
-	case barred != nil:
-		return barred.Error()
+	switch ineligible := s.CheckEligible(r, u.Key.Namespace); {
+	case ineligible != nil:
+		return ineligible.Error()
 	case s.ExceedsCapacity(r.Waiter):
 		return fmt.Sprintf("requests more permits than the lock has (%d of %d)", r.Permits, *s.Spec.Permits())
 	case r.MultiLock && s.Spec.Hub != nil:

@@ -22,6 +22,9 @@ const (
 	Free     State = "Free"
 )
 
+// blocksGrants has the reasons of the problems that make a lock Stuck.
+var blocksGrants = []string{HolderStuck, WaitCycle, ControllerStalled, LockDeleted}
+
 // Summary is the row of an existing lock in an overview.
 type Summary struct {
 	*Usage
@@ -35,9 +38,7 @@ type Summary struct {
 func (u *Usage) Summary(now time.Time) Summary {
 	s := Summary{Usage: u, State: Free, Problems: append(u.Problems(now), u.stuckHolders(now)...)}
 	switch {
-	case slices.ContainsFunc(s.Problems, func(p Problem) bool {
-		return p.Reason == HolderStuck || p.Reason == WaitCycle || p.Reason == ControllerStalled
-	}):
+	case slices.ContainsFunc(s.Problems, func(p Problem) bool { return slices.Contains(blocksGrants, p.Reason) }):
 		s.State = Stuck
 	case u.Pause() != nil:
 		s.State = Paused

@@ -1,10 +1,13 @@
 package diagnosis
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -22,5 +25,43 @@ func TestSummary_GrantedJobStillSuspended(t *testing.T) {
 	s := (&Snapshot{Locks: []*v1alpha1.DistLock{l}, Jobs: []*batchv1.Job{job}, HasPods: true}).Usages().Of(l).Summary(now)
 	if s.State != Stuck || len(s.Problems) != 1 || s.Problems[0].Reason != HolderStuck {
 		t.Errorf("got %s with %v", s.State, s.Problems)
+	}
+}
+
+// A holder that may still be working makes a lock stuck only after minutes, and only if it has waiters.
+func TestStuck_SlowHolders(t *testing.T) {
+	now := time.Now()
+	running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+	for name, c := range map[string]struct {
+		status corev1.PodStatus
+		want   string
+	}{
+		"init container": {corev1.PodStatus{Phase: corev1.PodPending, InitContainerStatuses: []corev1.ContainerStatus{{Name: "wait", State: running}}}, "init container wait is running"},
+		"sidecar": {corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{
+			{Name: "work", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{FinishedAt: metav1.NewTime(now)}}}, {Name: "proxy", State: running},
+		}}, "container proxy keeps the lock"},
+	} {
+		h := Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "a")}, Job: &batchv1.Job{}, Pods: []corev1.Pod{{Status: c.status}}}
+		h.Pods[0].CreationTimestamp = metav1.NewTime(now)
+		soon, late := h.Blocker(now.Add(time.Minute)), h.Blocker(now.Add(time.Hour))
+		alone, contended := &Usage{Lock: &v1alpha1.DistLock{}}, &Usage{Lock: &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Waiting: 1}}}
+		got := []int{len(alone.Stuck(late)), len(contended.Stuck(soon)), len(contended.MayBeStuck(soon)), len(contended.Stuck(late))}
+		if !slices.Equal(got, []int{0, 0, 1, 1}) || !strings.Contains(soon.Detail, c.want) {
+			t.Errorf("%s: got %v problems for %q", name, got, soon.Detail)
+		}
+	}
+}
+
+func TestSummary_Finalizers(t *testing.T) {
+	deleted := metav1.ObjectMeta{Name: "db", UID: "x", DeletionTimestamp: new(metav1.Now()), Finalizers: []string{"example.com/audit"}}
+	held := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "db"}}
+	held.Status.Holders = []v1alpha1.Hold{{Owner: protocol.ClaimOwner("x"), Ref: protocol.ClaimRef("db", "x")}}
+	for name, s := range map[string]*Snapshot{
+		"lock":  {Locks: []*v1alpha1.DistLock{{ObjectMeta: deleted}}},
+		"claim": {Locks: []*v1alpha1.DistLock{held}, Claims: []*v1alpha1.LockClaim{{ObjectMeta: deleted, Spec: v1alpha1.LockClaimSpec{LockName: "db"}}}, HasPods: true},
+	} {
+		if got := s.Usages().Of(s.Locks[0]).Summary(time.Now().Add(time.Minute)); got.State != Stuck || !strings.Contains(got.Problems[0].Message, "example.com/audit") {
+			t.Errorf("%s: got %s with %v", name, got.State, got.Problems)
+		}
 	}
 }

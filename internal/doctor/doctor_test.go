@@ -149,7 +149,9 @@ func (p brokenCluster) breakWorkloads() {
 
 // breakCronJob lets a quota reject the runs of a CronJob.
 func (p brokenCluster) breakCronJob() {
-	quota := &corev1.ResourceQuota{ObjectMeta: p.named("jobs"), Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{"count/jobs.batch": resource.MustParse("0")}}}
+	quota := &corev1.ResourceQuota{ObjectMeta: p.named("jobs"), Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{
+		"count/jobs.batch": resource.MustParse("0"), "count/lockclaims.distlock.dev": resource.MustParse("0"),
+	}}}
 	fixture.Must(p, p.Create(p.Context(), quota))
 	quota.Status = corev1.ResourceQuotaStatus{Hard: quota.Spec.Hard, Used: quota.Spec.Hard}
 	fixture.Must(p, client.IgnoreNotFound(p.Status().Patch(p.Context(), quota, client.Merge)))
@@ -159,7 +161,7 @@ func (p brokenCluster) breakCronJob() {
 	missed := fmt.Appendf(nil, `{"status": {"lastScheduleTime": %q}}`, time.Now().Add(-2*time.Hour).UTC().Format(time.RFC3339))
 	fixture.Must(p, p.Status().Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, missed)))
 	fixture.Must(p, p.Patch(p.Context(), cron, client.RawPatch(types.MergePatchType, []byte(`{"spec": {"schedule": "1 * * * *"}}`)))) // a run is now due
-	p.shows("RunsNotCreated: CronJob "+p.namespace+"/nightly", "quota")
+	p.shows("RunsNotCreated: CronJob "+p.namespace+"/nightly", "quota", "QuotaExhausted (warning)")
 	fixture.Must(p, errors.Join(p.Delete(p.Context(), cron), p.Delete(p.Context(), quota)))
 }
 

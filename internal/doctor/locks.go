@@ -7,6 +7,7 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -26,6 +27,7 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 	d.locks = snapshot.Locks
 	defer func() { c.Problems = diagnosis.Distinct(c.Problems) }()
 	d.checkCronJobs(ctx, c, snapshot.CronJobs)
+	d.checkQuotas(ctx, c)
 	for _, u := range snapshot.Usages().Sorted() {
 		if !d.AllNamespaces && u.Key.Namespace != d.Namespace {
 			if u.IsNamedFrom(d.Namespace) {
@@ -36,10 +38,39 @@ func (d *doctor) checkLocks(ctx context.Context, c *Check) {
 		if d.checkScope(ctx, c, u) {
 			continue
 		}
-		c.Problems = append(c.Problems, inspector.Diagnose(ctx, u).Problems...)
+		report := inspector.Diagnose(ctx, u)
+		c.Problems, c.Warnings = append(c.Problems, report.Problems...), append(c.Warnings, report.Warnings...)
 		if u.Lock != nil {
+			checkDelay(c, u, report)
 			checkClaims(c, u)
 			checkSkippedRuns(ctx, c, inspector, u)
+		}
+	}
+}
+
+// longWait is how long a wait or a cooldown can last before it is worth a warning.
+const longWait = 15 * time.Minute
+
+// checkDelay warns about a lock that keeps a request waiting for long although nothing else is reported.
+func checkDelay(c *Check, u *diagnosis.Usage, report inspect.Report) {
+	since := u.Summary(time.Now()).WaitingSince
+	cooldown := time.Duration(u.Lock.Status.ClosedSeconds) * time.Second
+	if len(report.Problems)+len(report.Warnings) == 0 && u.Pause() == nil && !since.IsZero() && max(time.Since(since), cooldown) >= longWait {
+		c.warnf("LongWait", fmt.Sprintf("If that is not expected: kubectl distlock describe -n %s %s", u.Key.Namespace, u.Key.Name),
+			"A request has waited %s for DistLock %s, which is %s", inspect.Age(since), u.Key, inspect.State(u))
+	}
+}
+
+// checkQuotas reports the exhausted quotas for locks and claims.
+func (d *doctor) checkQuotas(ctx context.Context, c *Check) {
+	quotas, err := inspect.List[*corev1.ResourceQuota](ctx, d, &corev1.ResourceQuotaList{}, nil, d.scope)
+	c.read("the ResourceQuotas", err)
+	for _, q := range quotas {
+		for _, name := range []corev1.ResourceName{"count/lockclaims.distlock.dev", "count/distlocks.distlock.dev"} {
+			if hard, limited := q.Status.Hard[name]; limited && hard.Cmp(q.Status.Used[name]) <= 0 {
+				c.warnf("QuotaExhausted", "Delete the objects that are no longer needed, or raise the quota.",
+					"ResourceQuota %s/%s allows no more than %s of %s, so new ones are rejected", q.Namespace, q.Name, hard.String(), name)
+			}
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/timeline"
 )
 
 // Report is the diagnosis of one lock.
@@ -25,6 +26,8 @@ type Report struct {
 	// WaitingFor says, by owner, what has to happen for a hold to end. Healthy holds beyond the first few are left out.
 	WaitingFor map[string]string
 	Problems   []diagnosis.Problem
+	// Warnings are about holders that may still be working.
+	Warnings []diagnosis.Problem
 }
 
 // explainedHolders is the number of holds that a Report explains even if they look healthy.
@@ -47,8 +50,29 @@ func (c Client) Diagnose(ctx context.Context, u *diagnosis.Usage) Report {
 			continue
 		}
 		r.WaitingFor[h.Owner], r.Problems = name+waitingFor(holder, blocker), append(r.Problems, u.Stuck(blocker)...)
+		r.Warnings = append(r.Warnings, u.MayBeStuck(blocker)...)
 	}
+	r.Problems = c.explainRejection(ctx, u, r.Problems)
 	return r
+}
+
+// explainRejection adds the controller's report of a rejected write to a lock's problems, if it has any. That report
+// shows that the controller is running, so it replaces ControllerStalled.
+func (c Client) explainRejection(ctx context.Context, u *diagnosis.Usage, problems []diagnosis.Problem) []diagnosis.Problem {
+	if len(problems) == 0 {
+		return nil
+	}
+	events, _ := c.events(ctx, u.Key.Namespace, "involvedObject.uid", string(u.Lock.UID), func(e *corev1.Event) bool { // the explanation is optional
+		return e.Reason == diagnosis.EventWriteRejected && time.Since(timeline.LastSeen(*e)) < diagnosis.RejectionInterval+time.Minute
+	})
+	if len(events) == 0 {
+		return problems
+	}
+	last := events[len(events)-1]
+	return append([]diagnosis.Problem{{
+		Reason: diagnosis.WriteRejected, Message: fmt.Sprintf("A write of the controller for DistLock %s was rejected %s: %s", u.Key, Relative(timeline.LastSeen(last)), last.Message),
+		Remedy: "Exempt the controller's service account from that rule, or restore its permissions.",
+	}}, slices.DeleteFunc(problems, func(p diagnosis.Problem) bool { return p.Reason == diagnosis.ControllerStalled })...)
 }
 
 func looksHealthy(u *diagnosis.Usage, h v1alpha1.Hold) bool {
@@ -69,6 +93,14 @@ func (c Client) Blocker(ctx context.Context, namespace string, h v1alpha1.Hold) 
 		if len(events) > 0 {
 			b.Detail += ": " + events[len(events)-1].Message
 			b.Remedy = diagnosis.StartRemedy(holder.Job)
+		}
+		return holder, b, c.tolerate("events", err)
+	}
+	if b.Reason == diagnosis.ForHolder && b.Detail != "" && len(holder.Pods) > 0 && holder.Pods[0].Status.Phase == corev1.PodPending {
+		pod := &holder.Pods[0]
+		events, err := c.events(ctx, pod.Namespace, "involvedObject.uid", string(pod.UID), func(e *corev1.Event) bool { return e.Type == corev1.EventTypeWarning })
+		if len(events) > 0 {
+			b.Detail += ": " + events[len(events)-1].Message
 		}
 		return holder, b, c.tolerate("events", err)
 	}

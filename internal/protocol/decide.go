@@ -64,7 +64,7 @@ type HoldFacts struct {
 	RenewedAtHub time.Time
 }
 
-// Effects are the actions and reports that the caller owes once the new state is stored.
+// Effects are the actions and reports that the caller must perform after storing the new state.
 type Effects struct {
 	Granted  []v1alpha1.Hold
 	Released []v1alpha1.Hold
@@ -86,8 +86,8 @@ type Effects struct {
 	MultiLocks []MultiLockPlan
 	// Supersessions are the plans for Observed.Groups.
 	Supersessions []Supersession
-	// AwaitingPredecessor are the owners of Jobs that must not start, even if they hold the lock, because a
-	// Job that they cancel still does.
+	// AwaitingPredecessor are the owners of Jobs that must not start yet, because a Job that they cancel still holds the
+	// lock.
 	AwaitingPredecessor []string
 	// Deferred are passed over for now, and keep their position (see Request.Deferred).
 	Deferred []Request
@@ -157,7 +157,7 @@ func evaluateHolds(s State, facts map[string]HoldFacts, now time.Time) (State, E
 				next = next.Remember(f.Done) // the hold is kept until the hub has recorded the work
 			}
 			e.RequeueAfter = Soonest(e.RequeueAfter, due)
-		case deleteClaimFirst:
+		case awaitClaimDeletion:
 			e.ClaimsToDelete = append(e.ClaimsToDelete, h)
 		case releaseHold:
 			next, _ = next.removeHold(h.Owner, h.FencingToken)
@@ -188,7 +188,7 @@ const (
 	keepHold holdAction = iota
 	releaseHold
 	expireHold
-	deleteClaimFirst
+	awaitClaimDeletion
 	revokeHold
 )
 
@@ -196,7 +196,7 @@ const (
 // zero.
 func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (holdAction, time.Duration) {
 	if f.Ended && f.Claimed {
-		return deleteClaimFirst, 0
+		return awaitClaimDeletion, 0
 	}
 	if f.Ended {
 		return releaseHold, 0
@@ -204,7 +204,7 @@ func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (hol
 	over, revokedLeft := sessionHasEnded(h, f)
 	if over || HoldIsStale(h, f.Unchanged) {
 		if f.Claimed {
-			return deleteClaimFirst, 0
+			return awaitClaimDeletion, 0
 		}
 		return expireHold, 0
 	}
@@ -230,8 +230,8 @@ func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (hol
 // maxWaitingCountLag is how long status.waiting may be stale. All changes within that time cost at most one write.
 const maxWaitingCountLag = 3 * time.Second
 
-// updateQueue updates the queue and the waiter count along with any other change. Without one, it does so only if the
-// stored queue is outdated or the count has been stale for too long, and otherwise returns when the count is due.
+// updateQueue updates the stored queue and the waiter count if the status is being written anyway, the queue is
+// outdated, or the count has been stale for too long. Otherwise it returns when the count is due.
 func updateQueue(before, next State, waiting []Request, o Observed) (State, time.Duration) {
 	if before.Missing {
 		return before, 0

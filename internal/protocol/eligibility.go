@@ -8,9 +8,9 @@ var (
 	ErrNamespaceNotAllowed = errors.New("the lock does not allow this namespace")
 	// ErrNoRemember means that the request names run-once work, which the lock can't record.
 	ErrNoRemember = errors.New("the lock has no spec.remember: set it to the number of run-once records to keep")
-	// ErrNotTheHub means that a member requests a lock that lives in yet another cluster. Forwarding
+	// ErrNotHub means that a member requests a lock that lives in yet another cluster. Forwarding
 	// the request could loop.
-	ErrNotTheHub = errors.New("this cluster is not the lock's hub")
+	ErrNotHub = errors.New("this cluster is not the lock's hub")
 )
 
 // CheckEligible returns why a lock with its current spec is never granted to a request, or nil.
@@ -20,7 +20,7 @@ func (s State) CheckEligible(r Request, namespace string) error {
 	case r.Invalid != nil || s.Missing:
 		return r.Invalid
 	case r.FromMember && s.Spec.Hub != nil:
-		return ErrNotTheHub
+		return ErrNotHub
 	case !Allows(s.Spec, namespace, NamespaceOf(r.Ref, namespace)):
 		return ErrNamespaceNotAllowed
 	case r.Once != "" && s.Spec.Remember == 0 && s.Spec.Hub == nil:

@@ -5,8 +5,8 @@ import "github.com/distlock-dev/distlock/api/v1alpha1"
 // GiveUpReasons are the reasons for which a request leaves the queue without the lock.
 var GiveUpReasons = []string{v1alpha1.ReasonLockHeld, v1alpha1.ReasonWaitTimeout, v1alpha1.ReasonAlreadyDone, v1alpha1.ReasonSuperseded}
 
-// MayTimeOut reports whether a request whose timeout has passed leaves without the lock. A request
-// that skips a held lock still waits for a missing or too small lock, which needs fixing.
+// MayTimeOut reports whether a request may give up after its timeout. A try-lock keeps waiting if the lock is missing
+// or too small, so that the mistake is noticed.
 func (s State) MayTimeOut(r Request) bool {
 	return !r.TryLock || !r.Ineligible && !s.Missing && !s.ExceedsCapacity(r.Waiter)
 }

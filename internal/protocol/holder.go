@@ -14,12 +14,11 @@ type unstartedHolder struct {
 	Withdrawn bool
 }
 
-// evaluateUnstarted decides whether a holder that has not started may still do so. A handover follows
-// the stored queue, without checking for finished work or a removed namespace.
+// evaluateUnstarted decides whether a holder that has not started may still do so. This is needed because a client's
+// handover checks neither run-once records nor allowed namespaces.
 //
-// Work is recorded no later than the handover, so no replica starts it, and its hold ends at once.
-// In the other cases a replica may be about to start the holder, so the hold is revoked first, and
-// ends when it has been withdrawn.
+// If the holder's work is already recorded, no replica starts it, so its hold ends immediately. Otherwise a replica
+// may be about to start it, so the hold is revoked first, and ends once the token has been withdrawn.
 func (s State) evaluateUnstarted(h v1alpha1.Hold, u unstartedHolder) HoldFacts {
 	ended := s.HasDone(u.Work) || h.RevokeTime != nil && u.Withdrawn
 	return HoldFacts{Ended: ended, MustStop: !u.Allowed || u.Withdrawn && !u.MultiLock, Idle: ended || u.MultiLock || !u.Allowed}
@@ -58,8 +57,8 @@ const (
 	EndsWithPods
 	// EndsWithLatePods is EndsWithPods after a grace period, because a pod may still be created.
 	EndsWithLatePods
-	// EndsWithCountedPods is EndsWithPods if a later live verdict is neither Counting nor Decided. Otherwise
-	// the Job could complete after its hold has ended, and its work would not be recorded.
+	// EndsWithCountedPods is like EndsWithPods, but also requires that the Job controller has counted every succeeded pod.
+	// Otherwise the Job could complete after its hold has ended, and its work would not be recorded.
 	EndsWithCountedPods
 )
 

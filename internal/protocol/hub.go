@@ -80,7 +80,7 @@ func (g *grantResult) grantFromHub(r Request, now time.Time) (State, error) {
 	s := g.state
 	switch {
 	case r.Running || len(g.waiting) > 0 && g.waiting[0].Running:
-		return s, ErrHeld // by pods that run without it
+		return s, ErrHeld // pods are running without the lock
 	case r.AtHub.Token == 0:
 		return s, r.AtHub.notGranted()
 	case r.AtHub.Token != g.hubToken:

@@ -13,9 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// BacksHold reports whether a hub claim, which may be nil, justifies a local hold with this token for
-// a Job or claim with this revoked token. A greater token at the hub is a later grant, and another
-// cluster may have held the lock in between. Earlier versions stored local tokens above the hub's.
+// BacksHold reports whether a hub claim, which may be nil, justifies a local hold with this token. revoked is the
+// requester's revoked token. A greater token at the hub is a later grant, and another cluster may have held the lock
+// in between. A lower one is accepted, because earlier versions stored local tokens above the hub's.
 func BacksHold(c *v1alpha1.LockClaim, token, revoked int64) bool {
 	return HoldsAtHub(c) && !IsWithdrawnAtHub(c, revoked) && c.Status.FencingToken <= token
 }

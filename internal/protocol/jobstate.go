@@ -15,7 +15,7 @@ const (
 	MayStartPods PodOutlook = iota
 	// StoppedUntilResumed means that the Job gets no pod unless DistLock resumes it.
 	StoppedUntilResumed
-	// MayStartLatePods means that only a sync that has yet to see the Job's end can create a pod.
+	// MayStartLatePods means that the Job has ended, but a pod creation may still be in flight.
 	MayStartLatePods
 	// NoMorePods means that the Job never gets another pod.
 	NoMorePods

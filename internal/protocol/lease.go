@@ -68,8 +68,8 @@ func expiryOf(h v1alpha1.Hold) *metav1.MicroTime {
 	return &t
 }
 
-// UntilClaimExpires returns how much longer a claim with spec.renewSeconds stays valid, after it was
-// observed without a renewal for the given time.
+// UntilClaimExpires returns how much longer a renewable claim stays valid, given the time since its last observed
+// renewal.
 func UntilClaimExpires(c *v1alpha1.LockClaim, unrenewed time.Duration) time.Duration {
 	period := RenewalPeriod(c)
 	return period + Margin(period) - unrenewed

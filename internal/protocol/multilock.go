@@ -129,8 +129,8 @@ func (s State) RollBack(owner string, now time.Time) State {
 	return next.HandOver(now)
 }
 
-// PrecedesMultiLock reports whether a waiting single-lock request is certain to be granted or queued by
-// the lock's next decision, or to leave. namespace is the lock's.
+// PrecedesMultiLock reports whether a multi-lock request must yield to a single-lock waiter, because the lock's next
+// decision is certain to grant, queue or remove that waiter. namespace is the lock's.
 func (s State) PrecedesMultiLock(r Request, namespace string) bool {
 	mayBeDeferred := r.sharesWork() || r.FromMember
 	return s.holdIndex(r.Owner) < 0 && s.CheckEligible(r, namespace) == nil && !s.ExceedsCapacity(r.Waiter) && !mayBeDeferred

@@ -15,8 +15,7 @@ func SplitLock(requested, from string) (namespace, name string) {
 	return from, requested
 }
 
-// NamespaceOf returns the namespace of the Job or LockClaim that a hold or waiter refers to, on a
-// lock of the given namespace.
+// NamespaceOf returns the namespace of a referenced Job or LockClaim, which defaults to lock, the lock's namespace.
 func NamespaceOf(ref *v1alpha1.ObjectRef, lock string) string {
 	if other, found := strings.CutPrefix(ref.APIVersion, v1alpha1.OtherNamespace); found {
 		return other

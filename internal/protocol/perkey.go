@@ -58,8 +58,8 @@ func (s State) IsIdle() bool {
 	return !s.Missing && !s.Deleted && len(s.Status.Holders) == 0 && len(s.Status.Queue) == 0 && s.Status.ClosedSeconds == 0 && len(s.Status.Done) == 0
 }
 
-// TokenToKeep returns the raised token that the parent must save before a key is deleted. It is zero
-// if a new lock gets greater tokens anyway, or gets them from a hub.
+// TokenToKeep returns the token that the parent must store, so that a recreated key starts above it. It returns zero
+// if that is unnecessary.
 func (s State) TokenToKeep() int64 {
 	if s.Status.FencingToken <= s.Version || s.Spec.Hub != nil {
 		return 0
@@ -77,9 +77,9 @@ func (s State) Raise(token int64) State {
 	return next
 }
 
-// FollowParent returns a key's lock updated to its parent's allowedNamespaces and hub, or nil if it
-// is up to date or wasn't created for this parent. A hub that a user set on the key itself stays.
-// The API server accepts a change of hub only while the lock is free.
+// FollowParent returns a per-key lock updated with its parent's allowedNamespaces and hub, or nil if it needs no
+// update or belongs to another parent. It keeps a hub that a user has set on the key. The API server accepts a change
+// of hub only while the lock is free.
 func FollowParent(key, parent *v1alpha1.DistLock) *v1alpha1.DistLock {
 	if owner := ParentRef(key); owner == nil || owner.UID != parent.UID {
 		return nil

@@ -66,7 +66,7 @@ type Request struct {
 type Position struct {
 	// Second is the Unix time at which the request joined the queue, minus its priority.
 	Second int64
-	// Stored is negative for a waiter in the stored queue, and rises along that queue.
+	// Stored is the index in the stored queue, offset to be negative. It is zero for other requests.
 	Stored int
 	// Arrival orders the other requests of one second.
 	Arrival int64

@@ -21,8 +21,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
 )
 
-// needsReadmission reports whether the policies may change or reject a stored CronJob. One with a request
-// in both places may have an older version's copies in its jobTemplate.
+// needsReadmission reports whether admission would change or reject a stored CronJob. That includes a CronJob with a
+// request in both its metadata and its jobTemplate, because older versions copied it there.
 func needsReadmission(cron *batchv1.CronJob) bool {
 	hasRequest := func(m metav1.ObjectMeta) bool {
 		return slices.ContainsFunc(v1alpha1.RequestAnnotations, func(key string) bool { return metav1.HasAnnotation(m, key) })
@@ -36,14 +36,15 @@ func hasCurrentCopy(cron *batchv1.CronJob) bool {
 	return maps.Equal(jobspec.RunOf(cron).Annotations, jobspec.CopiedRequest(&cron.Spec.JobTemplate.Spec))
 }
 
-// gatesScheduledRuns reports whether a CronJob's jobTemplate has its request, in either layout.
+// gatesScheduledRuns reports whether a CronJob's jobTemplate carries its request, in the Job's or the pod template's
+// metadata.
 func gatesScheduledRuns(cron *batchv1.CronJob) bool {
 	template := &batchv1.CronJob{Spec: cron.Spec}
 	return hasCurrentCopy(cron) || maps.Equal(jobspec.RunOf(cron).Annotations, jobspec.RunOf(template).Annotations)
 }
 
-// adoptCronJob sends an empty patch, so that the policies process the CronJob as if it had been reapplied. It returns
-// 1 if the next scan should check the result.
+// adoptCronJob sends an empty patch, so that admission processes the CronJob again. It returns the number of adopted
+// CronJobs, 0 or 1.
 func (s *Scanner) adoptCronJob(ctx context.Context, cron *batchv1.CronJob) (found int, err error) {
 	now := cron.DeepCopy()
 	err = s.Cluster.Client.Patch(ctx, now, client.RawPatch(types.MergePatchType, []byte("{}")), client.DisableReadYourWritesConsistency)

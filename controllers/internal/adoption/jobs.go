@@ -84,8 +84,7 @@ func (s *Scanner) each(ctx context.Context, empty client.ObjectList, f func(runt
 	return nil
 }
 
-// adopted returns a copy of a Job with the metadata that adoption stores: the request as the gate
-// would spell it, and the gate's verdict on it.
+// adopted returns a copy of a Job with its request in canonical form and, if that is invalid, the reason.
 func adopted(job *batchv1.Job) *batchv1.Job {
 	job = jobspec.WithInheritedRequest(job).DeepCopy()
 	invalid := jobspec.Validate(job)
@@ -137,8 +136,8 @@ func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 	return jobs, errors.Join(append(errs, err)...)
 }
 
-// mayBeUngated decides from a Job's metadata alone. A CronJob's run has its request only in the pod
-// template until the gate has seen it, so it is recognized by its owner.
+// mayBeUngated reports, from metadata alone, whether the gate may have missed a Job. Any run of a locked CronJob
+// qualifies, because its request can be in the pod template only.
 func mayBeUngated(job metav1.Object, lockedCronJobs sets.Set[types.UID]) bool {
 	lock, owner := request.LockOf(job), metav1.GetControllerOfNoCopy(job)
 	return (lock != "" || owner != nil && lockedCronJobs.Has(owner.UID)) && job.GetLabels()[v1alpha1.GatedLabel] != v1alpha1.GatedValue(lock)

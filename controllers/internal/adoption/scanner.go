@@ -32,7 +32,7 @@ type Scanner struct {
 	rescan          policies.Signal // notified when a namespace enters the scope
 
 	// Only Start uses these.
-	fingerprint string // of the policies at the last check; empty if they had faults
+	fingerprint string // the policies' fingerprint at the last check; empty if they had faults
 	checked     bool   // whether the policies have been checked
 	scans       int    // completed scans since the policies changed
 	due         time.Time
@@ -86,7 +86,7 @@ func (s *Scanner) Start(ctx context.Context) error {
 			if s.scans > 0 { // otherwise the first scan is still waiting for the policies to take effect
 				s.due, s.scans = s.Cluster.Clock.Now(), 0
 			}
-		case <-elected: // as a follower, it has adopted nothing
+		case <-elected: // scan again, because only the leader adopts
 			elected, s.due = nil, s.Cluster.Clock.Now()
 		}
 	}

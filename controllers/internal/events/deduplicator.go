@@ -21,6 +21,7 @@ import (
 // replace each other and repeat.
 var supplementaryReasons = map[string]types.UID{
 	UpdateRejected: "/refused",
+	WriteRejected:  "/rejected",
 	Cooldown:       "/closed",
 	BadRequest:     "/bad",
 	Paused:         "/paused",
@@ -51,7 +52,7 @@ func NewDeduplicator(leads func() bool) *Deduplicator {
 	return &Deduplicator{leads: leads, reasons: map[types.UID]string{}, previous: map[string]*previousEvents{}}
 }
 
-// MarkIfNew records an event, and reports whether it differs from the object's last one. about distinguishes events
+// MarkIfNew records an event, and reports whether it differs from the object's last one. subject distinguishes events
 // with the same reason.
 func (t *Deduplicator) MarkIfNew(object types.UID, reason string, subject ...string) bool {
 	if !t.leads() && !isHoldEvent(reason) {
@@ -68,7 +69,7 @@ func (t *Deduplicator) MarkIfNew(object types.UID, reason string, subject ...str
 	return true
 }
 
-// Clear forgets one of the independent reasons, and reports whether it had been reported.
+// Clear forgets one of the supplementaryReasons, and reports whether it had been reported.
 func (t *Deduplicator) Clear(object types.UID, reason string) bool {
 	object += supplementaryReasons[reason]
 	t.mu.Lock()
@@ -124,7 +125,7 @@ func (t *Deduplicator) LoadPrevious(ctx context.Context, live client.Reader, nam
 		return page, live.List(ctx, page, client.InNamespace(namespace), client.Limit(o.Limit), client.Continue(o.Continue),
 			client.MatchingFields{"reportingController": v1alpha1.ControllerServiceAccount, "regarding.kind": "Job"})
 	})
-	pages.PageBufferSize = 0 // of memory
+	pages.PageBufferSize = 0 // prefetching would cost memory
 	if err := pages.EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error {
 		e := o.(*eventsv1.Event)
 		key := e.Regarding.UID + supplementaryReasons[e.Reason]

@@ -16,6 +16,7 @@ const (
 	Revoked            = "LockRevoked"
 	Expired            = "LeaseExpired"
 	UpdateRejected     = "JobUpdateRefused"
+	WriteRejected      = "WriteRejected"
 	RunningWithoutLock = "RunningWithoutLock"
 	QuotaBypassed      = "QuotaBypassed"
 	Paused             = "LockPaused"

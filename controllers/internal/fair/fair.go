@@ -15,7 +15,7 @@ const Priorities = 3
 
 // Class places an item in a Queue.
 type Class struct {
-	// Namespace is whose turn the item uses.
+	// Namespace is the namespace that the item counts against.
 	Namespace string
 	// Priority orders the items of one namespace, from Priorities-1 down to zero.
 	Priority int
@@ -35,7 +35,7 @@ type Queue[T comparable] struct {
 
 	mu         sync.Mutex
 	namespaces map[string]*namespace
-	turns      list.List // of the namespaces that can be served, next first
+	turns      list.List // the namespaces that can be served, in order
 	queued     map[T]position
 	active     map[T]*namespace
 }
@@ -134,7 +134,7 @@ func (q *Queue[T]) Done(item T) {
 	}
 }
 
-// schedule gives a namespace the last turn if it can be served, and forgets an idle one.
+// schedule appends a namespace to the rotation if it can be served, and forgets an idle one.
 func (q *Queue[T]) schedule(ns *namespace) {
 	switch {
 	case ns.queued == 0 && ns.active == 0:

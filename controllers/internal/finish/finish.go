@@ -60,7 +60,7 @@ func (f Reconciler) Reconcile(ctx context.Context, job *batchv1.Job) (reconcile.
 	if !EndedSuspended(job) {
 		return reconcile.Result{}, nil
 	}
-	if err := f.finish(ctx, job); client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) { // a conflict brings its own event
+	if err := f.finish(ctx, job); client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) { // the conflicting change triggers another reconcile
 		return reconcile.Result{}, fmt.Errorf("unsuspending the finished Job: %w", err)
 	}
 	return reconcile.Result{}, nil

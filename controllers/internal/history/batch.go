@@ -124,8 +124,8 @@ func compareEntries(a, b entry) int {
 	return cmp.Or(a.HeldSince.Compare(b.HeldSince.Time), cmp.Compare(a.FencingToken, b.FencingToken))
 }
 
-// followedBy returns the concatenation of two batches.
-func (b *batch) followedBy(later *batch) *batch {
+// concat returns the concatenation of two batches.
+func (b *batch) concat(later *batch) *batch {
 	b.uid, b.skipped = cmp.Or(later.uid, b.uid), append(b.skipped, later.skipped...)
 	b.skipped = b.skipped[:min(len(b.skipped), maxSkipped)]
 	if later.lock == nil {

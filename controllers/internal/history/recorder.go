@@ -198,7 +198,7 @@ func (r *Recorder) take(key types.NamespacedName) *batch {
 func (r *Recorder) requeue(key types.NamespacedName, b *batch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.batches[key] = b.followedBy(r.batches[key])
+	r.batches[key] = b.concat(r.batches[key])
 }
 
 // errPreviousLock means that the history belongs to a deleted lock of the same name, and awaits garbage collection.

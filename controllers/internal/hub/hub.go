@@ -29,12 +29,12 @@ const requestTimeout = 2 * time.Second
 // names, and a Lease there. It is safe for concurrent use.
 type Hub struct {
 	Name      string
-	Namespace string // of this cluster's LockClaims
+	Namespace string // the namespace of this cluster's LockClaims
 
 	kubeconfig []byte
 	member     member
 	stop       context.CancelFunc
-	client     client.Client // reads at the hub
+	client     client.Client // uncached
 	startWatch WatchFunc
 	wake       func(context.Context, types.NamespacedName)
 	timedOut   chan struct{} // signals a request timeout
@@ -69,8 +69,8 @@ var errSharedKubeconfig = errors.New("another cluster")
 // byLock indexes claims by lock name.
 const byLock = "spec.lockName"
 
-// watch replaces the watch on the claims, because the previous one may be slow to notice that the hub
-// is back. Deletions may have been missed, so all held locks are woken when the hub responds.
+// watch restarts the watch on the claims, because the previous one may be slow to reconnect. It may have missed
+// deletions, so all held locks are enqueued when the hub responds.
 func (h *Hub) watch(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	claims, synced, err := h.startWatch(ctx, func(before, after *v1alpha1.LockClaim) {
@@ -95,8 +95,8 @@ func (h *Hub) watch(ctx context.Context) error {
 	return nil
 }
 
-// isRenewal reports whether a change carries no news from the hub. A reconcile can renew a claim, so
-// waking the lock for a renewal would loop.
+// isRenewal reports whether a claim's update is only a renewal. A reconcile can renew a claim, so enqueuing the lock
+// for that would loop.
 func isRenewal(before, after *v1alpha1.LockClaim) bool {
 	return before != nil && after != nil && before.UID == after.UID && after.DeletionTimestamp == nil &&
 		protocol.ClaimIsDone(before) == protocol.ClaimIsDone(after) && equality.Semantic.DeepEqual(before.Status, after.Status)
@@ -132,7 +132,7 @@ func (h *Hub) Create(ctx context.Context, c *v1alpha1.LockClaim) error {
 	wanted := c.Spec
 	err := h.client.Create(ctx, c)
 	if apierrors.IsAlreadyExists(err) {
-		return nil // by another replica, or an earlier one is still being deleted
+		return nil // another replica created it, or an earlier claim is still being deleted
 	}
 	if err == nil && (c.Spec.Once != wanted.Once || (c.Spec.RenewSeconds == nil) != (wanted.RenewSeconds == nil)) {
 		return errors.Join(fmt.Errorf("hub %s: its DistLock version does not support this request: upgrade the hub", h.Name), h.Delete(ctx, c))

@@ -172,8 +172,8 @@ func (h *Hubs) newHub(name string, c Connection, wake func(context.Context, type
 	}
 }
 
-// Reachable reports whether each hub responds. One that a cached lock names is unreachable if its kubeconfig is
-// invalid. A name without a kubeconfig is a problem of that lock, and is left out.
+// Reachable reports whether each hub responds. A hub with an invalid kubeconfig is unreachable. A hub without any
+// kubeconfig is omitted, because that is reported on its locks.
 func (h *Hubs) Reachable(ctx context.Context, cache client.Reader) map[string]bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

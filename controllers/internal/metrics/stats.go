@@ -43,7 +43,7 @@ type revocationCause int
 
 const (
 	byMaxHold revocationCause = iota // the controller, for spec.maxHoldSeconds
-	byJob                            // the controller, because the Job ran or was suspended against its lock
+	byJob                            // the controller, because another actor resumed or suspended the Job
 	byAdmin                          // an administrator
 )
 
@@ -107,7 +107,7 @@ func (m *Collector) observeLock(l *v1alpha1.DistLock, atStart bool) (changes []H
 	now := m.clock.Now()
 	count := !atStart && m.leads()
 	holds := make(map[string]*holdStats, len(l.Status.Holders))
-	for owner, previous := range f.holds { // first, so that a reacquisition counts its wait from now
+	for owner, previous := range f.holds { // process ends first, so that a reacquisition counts its wait from now
 		if !slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return h.Owner == owner && h.FencingToken == previous.Token }) {
 			m.holdEnded(f, l.Namespace, previous, now)
 			changes = append(changes, HoldChange{

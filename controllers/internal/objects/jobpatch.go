@@ -93,7 +93,7 @@ func SetPodHold(job *batchv1.Job, token, slots string) (ops JobPatch) {
 	path := func(key string) string { return templatePath + "/" + pointerEscape.Replace(key) }
 	ops = append(ops, Set(path(v1alpha1.TokenAnnotation), token), Set(path(v1alpha1.LockAnnotation), request.LockOf(job)), Set(path(v1alpha1.SlotAnnotation), slots))
 	if slots == "" {
-		ops = append(ops, Remove(path(v1alpha1.SlotAnnotation))) // a removal needs the key, which may not have existed
+		ops = append(ops, Remove(path(v1alpha1.SlotAnnotation))) // add the key first, because removing an absent key fails
 	}
 	if request.IsRunOnce(job) {
 		return append(ops, Set(path(v1alpha1.RetryInterruptedAnnotation), "Always"))

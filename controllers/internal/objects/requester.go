@@ -13,11 +13,11 @@ import (
 
 // Requester is the common interface of Jobs and LockClaims. Code that starts or stops one depends on its kind.
 type Requester interface {
-	// Request returns what it requests of a lock with this spec.
+	// Request returns the request for a lock with this spec.
 	Request(spec v1alpha1.DistLockSpec) protocol.Request
-	// Locks returns the locks that it names.
+	// Locks returns the requested locks.
 	Locks() []types.NamespacedName
-	// AwaitsStart reports whether it is waiting and can be started.
+	// AwaitsStart reports whether the requester is waiting and can be started.
 	AwaitsStart() bool
 }
 

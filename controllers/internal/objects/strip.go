@@ -1,10 +1,12 @@
 package objects
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 	"unique"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -69,6 +71,12 @@ var (
 	lockAnnotations = []string{v1alpha1.InheritedHubAnnotation, v1alpha1.AlertAfterAnnotation}
 )
 
+// longAnnotations has the size in bytes of each annotation whose valid values can exceed maxText.
+var longAnnotations = map[string]int{
+	v1alpha1.LockAnnotation: maxLockList, v1alpha1.UserAnnotation: utf8.UTFMax * v1alpha1.MaxUser,
+	v1alpha1.ReasonAnnotation: utf8.UTFMax * v1alpha1.MaxReason, v1alpha1.LinkAnnotation: utf8.UTFMax * v1alpha1.MaxLink,
+}
+
 // Strip reduces an object to what the controller reads, and bounds its size. It is idempotent. If it has
 // to cut something that the controller reads or writes back, IsTruncated reports that.
 func Strip(o any) { (&stripper{}).strip(o) }
@@ -105,7 +113,7 @@ func (s *stripper) job(job *batchv1.Job) {
 	}
 	status := &job.Status
 	if jobstate.AwaitsFinalizerRemoval(job) {
-		s.uncounted(status)
+		s.trimUncountedPods(status)
 	} else {
 		status.UncountedTerminatedPods = nil
 	}
@@ -123,8 +131,8 @@ func (s *stripper) job(job *batchv1.Job) {
 	job.ObjectMeta = s.metadata(job, jobAnnotations)
 }
 
-// uncounted shortens the lists of uncounted pods, and keeps the total of successes.
-func (s *stripper) uncounted(status *batchv1.JobStatus) {
+// trimUncountedPods shortens the lists of uncounted pods, and keeps the total of successes.
+func (s *stripper) trimUncountedPods(status *batchv1.JobStatus) {
 	pods := status.UncountedTerminatedPods
 	status.Succeeded += int32(max(len(pods.Succeeded)-maxUncounted, 0)) //nolint:gosec // an object can't have that many
 	for _, list := range []*[]types.UID{&pods.Succeeded, &pods.Failed} {
@@ -224,10 +232,8 @@ func (s *stripper) annotations(all map[string]string, keys []string) map[string]
 	}
 	kept := map[string]string{}
 	for _, key := range keys {
-		if value, found := all[key]; found && key == v1alpha1.LockAnnotation {
-			kept[key] = s.text(value, maxLockList)
-		} else if found {
-			kept[key] = s.text(value, maxText)
+		if value, found := all[key]; found {
+			kept[key] = s.text(value, cmp.Or(longAnnotations[key], maxText))
 		}
 	}
 	return kept

@@ -32,19 +32,19 @@ const retryInterval = time.Second
 // does not stop grants. Jobs that are created meanwhile are adopted once the policies are restored. It is safe for
 // concurrent use.
 type Watch struct {
-	cluster cache.Cache // has the policies
+	cluster cache.Cache // caches the installed policies
 	kinds   meta.RESTMapper
 	gate    []client.Object // the gate's policies that are built into this version
 	others  []client.Object
 	options Options
 	changed Signal // wakes Start
 
-	mu      sync.Mutex
-	checked bool
-	faults  []string
-	webhook bool      // the webhook is configured
-	served  bool      // whether this Kubernetes serves the gate's policy kinds
-	upgrade sync.Once // advises once to stop using the webhook
+	mu         sync.Mutex
+	checked    bool
+	faults     []string
+	hasWebhook bool      // the webhook is configured
+	served     bool      // whether this Kubernetes serves the gate's policy kinds
+	upgrade    sync.Once // advises once to stop using the webhook
 }
 
 // +kubebuilder:rbac:groups=admissionregistration.k8s.io,resources=mutatingadmissionpolicies;mutatingadmissionpolicybindings;validatingadmissionpolicies;validatingadmissionpolicybindings;mutatingwebhookconfigurations,verbs=list;watch
@@ -182,7 +182,7 @@ func (p *Watch) gateIsServed(ctx context.Context) (bool, error) {
 func (p *Watch) report(ctx context.Context, faults []string) {
 	webhook := p.cluster.Get(ctx, client.ObjectKey{Name: policy.WebhookName}, &admissionregistrationv1.MutatingWebhookConfiguration{}) == nil
 	p.mu.Lock()
-	p.webhook = webhook
+	p.hasWebhook = webhook
 	before, first := p.faults, !p.checked
 	p.faults, p.checked = faults, true
 	warning := "Annotated Jobs may start without their lock: apply config/policy of this version"
@@ -218,7 +218,7 @@ func (p *Watch) Ready(*http.Request) error {
 	if !p.checked {
 		return errors.New("the admission policies have not been checked yet")
 	}
-	if p.webhook {
+	if p.hasWebhook {
 		return nil
 	}
 	if len(p.faults) > 0 {

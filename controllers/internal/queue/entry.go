@@ -23,7 +23,7 @@ type Entry struct {
 	FirstVersion int64
 	Version      int64 // the resourceVersion that the watch last showed
 	Phase        Phase
-	// InheritedOrder is as in protocol.Request.
+	// InheritedOrder is protocol.Request.InheritedOrder.
 	InheritedOrder int64
 	// Deadline is the end of the wait on the API server's clock, or zero for no limit.
 	Deadline time.Time
@@ -51,8 +51,8 @@ const (
 	Inactive Phase = iota
 	// Waiting requests the lock, or has a grant that is not applied yet. A Job in this phase is suspended.
 	Waiting
-	// Draining is a suspended Job that gets no more pods, but whose last ones are still terminating, or
-	// that needs a start time to finish.
+	// Draining is a suspended Job that gets no more pods, but either still has terminating pods or needs a start time to
+	// finish.
 	Draining
 	// Stopping is a suspended Job that may still get pods, because the Job controller
 	// hasn't acknowledged the suspension.
@@ -95,15 +95,15 @@ func (e Entry) MayHavePods() bool {
 	return e.Finding != Finished && (e.MayCreatePods() || e.Finding == PodsWithoutLock)
 }
 
-// needsCheck reports whether every decision must check the entry: it may have pods, claims to hold the lock, needs a
-// report, or is a leased claim that its client should have deleted.
+// needsCheck reports whether every decision must read the entry's object. That applies if it may have pods, appears to
+// hold the lock, needs a report, or is a leftover leased claim.
 func (e Entry) needsCheck() bool {
 	return e.Phase > Waiting || e.NeedsReport || e.Finding == PodsWithoutLock || e.Leased && e.Finding == Finished
 }
 
-// currentFinding returns the part of a Finding that is still valid. A suspended Job requests the lock again, so its
-// pods must be rechecked and the end of its previous hold no longer applies. The result does not depend on whether the
-// suspension is observed before or after the finding.
+// currentFinding returns the entry's Finding, unless a suspension has invalidated it. A suspended Job requests the
+// lock again, so its pods must be rechecked. The result is the same whether the suspension or the finding is observed
+// first.
 func (e Entry) currentFinding() Finding {
 	if e.Kind == Job && e.requestsLock() && e.Phase != Running {
 		switch e.Finding {

@@ -38,7 +38,7 @@ func (s *Index) ContestedGroups(lock types.NamespacedName) (groups [][]Entry) {
 		if len(members) == 1 {
 			continue
 		}
-		if group := l.relevant(members); len(group) > 1 && slices.ContainsFunc(group, Entry.IsActive) {
+		if group := l.supersedeCandidates(members); len(group) > 1 && slices.ContainsFunc(group, Entry.IsActive) {
 			groups = append(groups, group)
 		}
 	}
@@ -46,8 +46,8 @@ func (s *Index) ContestedGroups(lock types.NamespacedName) (groups [][]Entry) {
 	return groups
 }
 
-// relevant returns the members that are unfinished or may be the newest.
-func (l *lockEntries) relevant(members sets.Set[types.UID]) (group []Entry) {
+// supersedeCandidates returns the members that are unfinished or may be the newest.
+func (l *lockEntries) supersedeCandidates(members sets.Set[types.UID]) (group []Entry) {
 	var latest int64
 	for uid := range members {
 		if e := l.byUID[uid]; !e.Deleted {

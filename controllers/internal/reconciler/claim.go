@@ -194,7 +194,7 @@ func claimMessage(d *decision, w protocol.Request, c *v1alpha1.LockClaim, messag
 		return "waiting for DistLock " + c.Spec.LockName + ": " + w.Deferred
 	case w.MultiLock && d.InHub[c.UID] != "":
 		return "can't acquire all its locks: DistLock " + d.InHub[c.UID] + " is a hub lock and can't be part of a multi-lock request"
-	case errors.Is(d.checkEligible(w), protocol.ErrNotTheHub):
+	case errors.Is(d.checkEligible(w), protocol.ErrNotHub):
 		return "this cluster is not the hub of DistLock " + c.Spec.LockName + ": its spec.hub names hub " + d.Stored.Spec.Hub.Name
 	case errors.Is(d.checkEligible(w), protocol.ErrNoRemember):
 		return "spec.once: " + protocol.ErrNoRemember.Error()

@@ -56,7 +56,7 @@ func (r *Reconciler) finishLeasedClaim(l *load, claim *v1alpha1.LockClaim) {
 // deleteEndedClaims deletes the claims of ended holds and of dead clients, and expired claims.
 func (r *Reconciler) deleteEndedClaims(ctx context.Context, d *decision) (errs []error) {
 	for _, h := range d.Effects.ClaimsToDelete {
-		errs = append(errs, r.deleteClaimFirst(ctx, d, h))
+		errs = append(errs, r.deleteClaimOfEndedHold(ctx, d, h))
 	}
 	for _, w := range d.Effects.Abandoned {
 		r.Index.SetFinding(d.Key, w.Ref.UID, queue.Finished) // the watch may lag
@@ -71,12 +71,12 @@ func (r *Reconciler) deleteEndedClaims(ctx context.Context, d *decision) (errs [
 	return errs
 }
 
-// deleteClaimFirst deletes the claim of a stale or ended hold. The next reconcile ends the hold, once the claim can no
+// deleteClaimOfEndedHold deletes the claim of a stale or ended hold. The next reconcile ends the hold, once the claim can no
 // longer rejoin the queue.
 //
 // A deletion can't be conditional on the lock's version, so a live read first verifies that the hold was not renewed.
 // If admission rejects the deletion, the claim's status records the end of the hold, which keeps it out of the queue.
-func (r *Reconciler) deleteClaimFirst(ctx context.Context, d *decision, h v1alpha1.Hold) error {
+func (r *Reconciler) deleteClaimOfEndedHold(ctx context.Context, d *decision, h v1alpha1.Hold) error {
 	lock := &v1alpha1.DistLock{}
 	if err := r.Cluster.Live.Get(ctx, d.Key, lock); err != nil {
 		return fmt.Errorf("reading DistLock %s: %w", d.Key, err) // the claims of a deleted lock wait for its replacement

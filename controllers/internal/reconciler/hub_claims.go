@@ -148,8 +148,8 @@ func (r *Reconciler) hubClaimRequester(ctx context.Context, lock types.Namespace
 	return requester, user, nil
 }
 
-// deleteAtHub deletes a hub claim. If the local lock has recorded its work, it marks the claim as done instead. The
-// claim is deleted once the hub has recorded the work and ended the hold.
+// deleteAtHub deletes a hub claim. If its run-once work has succeeded, it first marks the claim as done, and deletes
+// it only after the hub has recorded that.
 func deleteAtHub(ctx context.Context, d *decision, h *hub.Hub, c *v1alpha1.LockClaim) error {
 	if c.Status.FencingToken == 0 || protocol.HasEndedAtHub(c) || d.Stored == nil || !(protocol.State{Status: d.Stored.Status}).HasDone(c.Spec.Once) {
 		return h.Delete(ctx, c)
@@ -193,7 +193,7 @@ func (r *Reconciler) releaseAtFormerHubs(ctx context.Context, d *decision) (time
 			if live.Spec.Hub != nil && live.Spec.Hub.Name == c.Annotations[v1alpha1.HubAnnotation] {
 				continue
 			}
-			works, err := r.mayBeWorking(ctx, c)
+			works, err := r.mayBeActive(ctx, c)
 			if again = PollInterval; !works && err == nil {
 				err = deleteAtHub(ctx, d, other, c)
 			}
@@ -203,9 +203,9 @@ func (r *Reconciler) releaseAtFormerHubs(ctx context.Context, d *decision) (time
 	return again, errors.Join(errs...)
 }
 
-// mayBeWorking reports whether the local Job of a hub claim may have running pods, or its local LockClaim has been
+// mayBeActive reports whether the local Job of a hub claim may have running pods, or its local LockClaim has been
 // granted.
-func (r *Reconciler) mayBeWorking(ctx context.Context, c *v1alpha1.LockClaim) (bool, error) {
+func (r *Reconciler) mayBeActive(ctx context.Context, c *v1alpha1.LockClaim) (bool, error) {
 	ref, namespace := protocol.RepresentedBy(c)
 	if queue.KindOf(ref) == queue.Job {
 		return r.hasRunningPods(ctx, namespace, ref.UID)

@@ -70,7 +70,7 @@ func (r *Reconciler) loadJobHold(ctx context.Context, l *load, h v1alpha1.Hold) 
 	if err != nil {
 		return protocol.HoldFacts{}, err
 	}
-	if !canExist(h.Ref, l.Key.Namespace) || job != nil && isUnrelated(job, l.Key) {
+	if !isValidRef(h.Ref, l.Key.Namespace) || job != nil && isUnrelated(job, l.Key) {
 		return protocol.HoldFacts{Ended: true, Idle: true}, nil
 	}
 	state, allowed := r.stateOfHolder(l, h, job)

@@ -35,6 +35,9 @@ func patchOptions(job *batchv1.Job) *client.PatchOptions {
 	return &client.PatchOptions{DisableReadYourWritesConsistency: job.Labels[v1alpha1.GatedLabel] == ""}
 }
 
+// errJobUpdate marks a failed patch of a Job, whose rejection is reported on the Job instead of the lock.
+var errJobUpdate = errors.New("changing Job")
+
 // handlePatchError classifies the error of a patch.
 func (r *Reconciler) handlePatchError(ctx context.Context, job *batchv1.Job, err error) error {
 	if apierrors.IsInvalid(err) {
@@ -49,7 +52,7 @@ func (r *Reconciler) handlePatchError(ctx context.Context, job *batchv1.Job, err
 	}
 	if err != nil {
 		r.reportRejection(job, err)
-		return fmt.Errorf("changing Job %s/%s: %w", job.Namespace, job.Name, err)
+		return fmt.Errorf("%w %s/%s: %w", errJobUpdate, job.Namespace, job.Name, err)
 	}
 	return nil
 }

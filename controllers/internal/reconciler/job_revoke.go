@@ -48,9 +48,8 @@ func (r *Reconciler) awaitCounting(ctx context.Context, d *decision, job *batchv
 	return err
 }
 
-// restoreStartTimes restores the start time of the Jobs whose outcome was decided while they were suspended,
-// whether they still hold the lock or wait again. Since Kubernetes 1.36, a suspension clears that time,
-// and the API server rejects a finished Job without one.
+// restoreStartTimes sets the start time of the Jobs whose outcome was decided while they were suspended. Since
+// Kubernetes 1.36, a suspension clears that time, and a Job can't finish without it.
 func (r *Reconciler) restoreStartTimes(ctx context.Context, d *decision) (errs []error) {
 	for _, uid := range slices.Sorted(maps.Keys(d.Jobs)) {
 		if job := d.Jobs[uid]; job != nil && jobstate.Of(job).NeedsStartTime {

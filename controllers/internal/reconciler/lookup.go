@@ -49,7 +49,7 @@ func (r *Reconciler) read(ctx context.Context, l *load, key types.NamespacedName
 // the object, the lock is polled, because the object may not be watched.
 func (r *Reconciler) find(ctx context.Context, l *load, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, l.Key.Namespace), Name: ref.Name}
-	if !canExist(ref, l.Key.Namespace) {
+	if !isValidRef(ref, l.Key.Namespace) {
 		return false, nil
 	}
 	err := r.read(ctx, l, key, o)
@@ -66,8 +66,8 @@ func (r *Reconciler) find(ctx context.Context, l *load, ref *v1alpha1.ObjectRef,
 	return true, nil
 }
 
-// canExist reports whether a reference is well formed. A lock's status can be written manually.
-func canExist(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
+// isValidRef reports whether a reference is well formed. A lock's status can be written manually.
+func isValidRef(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
 	return ref.UID != "" && len(validation.IsValidLabelValue(string(ref.UID))) == 0 &&
 		len(validation.IsDNS1123Label(protocol.NamespaceOf(ref, lockNamespace))) == 0
 }

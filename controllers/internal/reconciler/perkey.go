@@ -58,7 +58,7 @@ func (r *Reconciler) createKey(ctx context.Context, s snapshot) (snapshot, error
 		if err := r.rejectClients(ctx, s); err != nil {
 			return s, err
 		}
-		return r.leaveMissing(ctx, s)
+		return r.retryMissingLock(ctx, s)
 	}
 	err := r.Cluster.Client.Create(ctx, s.KeyToCreate)
 	if err != nil {
@@ -73,7 +73,7 @@ func (r *Reconciler) createKey(ctx context.Context, s snapshot) (snapshot, error
 	case IsRejection(err):
 		log.FromContext(ctx).Error(err, "can't create a per-key lock; retrying soon", "lock", s.Key.String())
 		s.Remedy = cannotCreate + err.Error()
-		return r.leaveMissing(ctx, s)
+		return r.retryMissingLock(ctx, s)
 	default:
 		return s, fmt.Errorf("creating DistLock %s: %w", s.Key, err)
 	}
@@ -91,9 +91,9 @@ func (r *Reconciler) readNewKey(ctx context.Context, key *v1alpha1.DistLock) (sn
 	return r.readWaiters(ctx, l)
 }
 
-// leaveMissing schedules a retry. During an uninstall it clears the snapshot's lock, so that no running Job is
+// retryMissingLock schedules a retry. During an uninstall it clears the snapshot's lock, so that no running Job is
 // stopped.
-func (r *Reconciler) leaveMissing(ctx context.Context, s snapshot) (snapshot, error) {
+func (r *Reconciler) retryMissingLock(ctx context.Context, s snapshot) (snapshot, error) {
 	s.recheckAfter(PollInterval)
 	uninstalled, err := r.isUninstalled(ctx)
 	if uninstalled {

@@ -87,6 +87,9 @@ func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (t
 	}
 	after, err := r.reconcile(ctx, key)
 	r.Metrics.SetProblem(key, metrics.ReconcileFailing, err != nil)
+	if lock := (&v1alpha1.DistLock{}); IsRejection(err) && !errors.Is(err, errJobUpdate) && r.Cluster.Client.Get(ctx, key, lock, client.DisableReadYourWritesConsistency) == nil {
+		r.reporter.WriteRejected(lock, err)
+	}
 	return after, err
 }
 

@@ -14,13 +14,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// requestSet has the requests that a load has read.
+// requestSet caches the requests that one reconcile has read.
 type requestSet struct {
-	requests  map[types.UID]*protocol.Request // by Job or claim; nil if it no longer requests the lock
-	counted   int                             // how many of them the index counts as waiting
-	barred    int                             // waiters from namespaces that the lock doesn't allow
-	contested map[types.UID]bool              // the Jobs in Observed.Groups, which may leave the queue
-	reserver  types.UID                       // the multi-lock request that may reserve locks, if any
+	requests   map[types.UID]*protocol.Request // by Job or claim; nil if it no longer requests the lock
+	counted    int                             // how many of them the index counts as waiting
+	disallowed int                             // waiters from namespaces that the lock doesn't allow
+	contested  map[types.UID]bool              // the Jobs in Observed.Groups, which may leave the queue
+	reserver   types.UID                       // the multi-lock request that may reserve locks, if any
 }
 
 // notYetWatched is the FirstVersion of a request that is not cached yet.
@@ -122,17 +122,17 @@ func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
 	return nil
 }
 
-// maxBarred is how many waiters from namespaces that a lock doesn't allow one reconcile reports to. Anyone can
+// maxDisallowedReports is how many waiters from namespaces that a lock doesn't allow one reconcile reports to. Anyone can
 // create those, and each report is a write that the lock's next handover would wait for.
-const maxBarred = 2
+const maxDisallowedReports = 2
 
 // shouldDefer reports whether to leave a waiter to a later reconcile, which it schedules.
 func (r *Reconciler) shouldDefer(l *load, entry queue.Entry) bool {
 	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Finding != queue.NoFinding || r.allows(l, entry) {
 		return false
 	}
-	l.barred++
-	if l.barred <= maxBarred {
+	l.disallowed++
+	if l.disallowed <= maxDisallowedReports {
 		return false
 	}
 	l.recheckAfter(100 * time.Millisecond)

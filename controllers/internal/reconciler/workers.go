@@ -29,7 +29,7 @@ const (
 func (r *Reconciler) Classify(lock types.NamespacedName) fair.Class {
 	class := fair.Class{Namespace: r.Index.RequestingNamespace(lock)}
 	if class.Namespace != lock.Namespace && r.Cluster.Client.Get(context.Background(), lock, &v1alpha1.DistLock{}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) == nil {
-		class.Namespace = lock.Namespace // only a missing lock uses the turn of the namespace that names it
+		class.Namespace = lock.Namespace // only a missing lock counts against the requester's namespace
 	}
 	switch {
 	case r.hubWorkers.isAdmitted(lock):

@@ -46,6 +46,13 @@ func (r *Reporter) reportBlocker(v View, e protocol.Effects) {
 	}
 }
 
+// WriteRejected records on a lock that the API server rejects a write that the lock needs.
+func (r *Reporter) WriteRejected(lock *v1alpha1.DistLock, err error) {
+	if r.Reported.MarkIfNew(lock.UID, events.WriteRejected, diagnosis.TimeText(r.Clock.Now().Truncate(diagnosis.RejectionInterval))) {
+		r.Events.Eventf(lock, nil, corev1.EventTypeWarning, events.WriteRejected, "Update", "%v", err)
+	}
+}
+
 // ReportPauseChange records an event when a lock is paused or resumed, and reports whether it did.
 func (r *Reporter) ReportPauseChange(v View) bool {
 	switch {

@@ -36,7 +36,7 @@ func (s *Scope) notifyFilters() {
 	}
 }
 
-// filter is the source of one informer.
+// filter lists and watches only the objects in scope, for one informer.
 type filter struct {
 	*Scope
 	source     toolscache.ListerWatcherWithContext
@@ -190,7 +190,8 @@ func (s *stream) run(ctx context.Context, source watch.Interface) {
 	}
 }
 
-// forward passes on every deletion, because that of a namespace can arrive before those of its objects.
+// forward sends an event if its namespace is in scope. It sends every deletion, because a namespace can leave the
+// scope before its objects are deleted.
 func (s *stream) forward(e watch.Event) {
 	if m, ok := e.Object.(metav1.Object); ok && (s.version != "" || e.Type == watch.Bookmark && m.GetAnnotations()[metav1.InitialEventsAnnotationKey] == "true") {
 		s.version = m.GetResourceVersion()
@@ -200,8 +201,8 @@ func (s *stream) forward(e watch.Event) {
 	}
 }
 
-// applyChanges adds or deletes the objects of each namespace that has entered or left, as of the last event. A new
-// list would be simpler, but an informer backs off before it, and sees nothing of any namespace meanwhile.
+// applyChanges sends an addition or deletion for each object of the namespaces that have entered or left. Relisting
+// would be simpler, but the informer backs off first, which would delay every namespace.
 func (s *stream) applyChanges(ctx context.Context) error {
 	for namespace, entered := s.nextChange(); namespace != ""; namespace, entered = s.nextChange() {
 		change := watch.Deleted

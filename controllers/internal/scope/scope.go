@@ -38,8 +38,8 @@ type Scope struct {
 	selector   labels.Selector       // nil selects all
 	namespaces map[string]labels.Set // empty until there is a selector
 	filters    []*filter
-	entries    int            // how often a namespace has entered
-	unscanned  map[string]int // the number of the entry of each namespace that awaits a scan
+	entries    int            // the total number of times that namespaces have entered
+	unscanned  map[string]int // for each namespace that awaits a scan, the value of entries when it entered
 }
 
 // Contains reports whether a namespace is in scope. With a selector, one that is not yet known is not.

@@ -8,7 +8,7 @@ import (
 )
 
 // The checker finds violations of the properties that hold without faults.
-func TestCalm_CheckerFindsViolations(t *testing.T) {
+func TestChecker_FindsViolationsWithoutFaults(t *testing.T) {
 	const s = int64(time.Second)
 	first, second := turn("a", 0, 1, 2*s, 11*s, 14*s), turn("b", 0, 2, 13*s, 15*s, 16*s)
 	first.Until, second.Until = 100*s, 100*s
@@ -44,8 +44,8 @@ func TestCalm_CheckerFindsViolations(t *testing.T) {
 }
 
 // Requests arrive for calm - settling without faults. The checks are vacuous unless that exceeds their bounds.
-func TestCalm_LongEnoughToFindViolations(t *testing.T) {
+func TestFaultFreePhase_LongEnoughToFindViolations(t *testing.T) {
 	if window := calm - settling; window < 3*orderTolerance || window < 3*maxIdleTime {
-		t.Errorf("turns are judged that were asked for within %s, and what is broken is what took longer than %s or %s", window, orderTolerance, maxIdleTime)
+		t.Errorf("the fault-free phase checks requests for %s, which is too short for the bounds %s and %s", window, orderTolerance, maxIdleTime)
 	}
 }

@@ -25,10 +25,10 @@ func TestJobRelease_ProcessTrapsSIGTERM(t *testing.T) {
 	s.untilWaiting("ledger", 1)
 	revoked := s.now()
 	s.revoke("ledger")
-	told, ended, next := s.until(1, guard.Told, "stubborn"), s.until(1, guard.Ended, "stubborn"), s.until(1, guard.Began, "next")
+	signaled, ended, next := s.until(1, guard.Signaled, "stubborn"), s.until(1, guard.Ended, "stubborn"), s.until(1, guard.Began, "next")
 	t.Logf("SIGTERM %s after the revocation; it ended %s later, and the next one began %s after that",
-		seconds(told.At-revoked), seconds(ended.At-told.At), seconds(next.At-ended.At))
-	if next.At < ended.At || ended.At-told.At < 20*time.Second {
+		seconds(signaled.At-revoked), seconds(ended.At-signaled.At), seconds(next.At-ended.At))
+	if next.At < ended.At || ended.At-signaled.At < 20*time.Second {
 		t.Errorf("the next one did not wait: %s", text(s.log()))
 	}
 	s.until(2, guard.Began, "stubborn") // when it has the lock again, with another token

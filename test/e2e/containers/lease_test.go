@@ -121,7 +121,7 @@ func TestLease_StoppedProcessLosesLock(t *testing.T) {
 		t.Errorf("it began after %s, with token %d after %d", took, next.Token, first.Token)
 	}
 	s.signal("CONT", "stopped")
-	s.until(1, guard.Told, "stopped")
+	s.until(1, guard.Signaled, "stopped")
 	ended := untilObject(s, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "stopped"}}, &corev1.PodList{}, "failed",
 		func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
 	if containerLog := ended.Status.ContainerStatuses[0].State.Terminated.Message; !strings.Contains(containerLog, "the hold was lost") {

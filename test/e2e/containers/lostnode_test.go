@@ -63,7 +63,7 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	s.lose()
 	s.untilReady(corev1.ConditionUnknown)
 	t.Logf("the node was called lost after %s", seconds(s.now()-lost))
-	untilObject(s, evicted, &corev1.PodList{}, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	untilObject(s, evicted, &corev1.PodList{}, "terminating", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	s.until(1, guard.Ended, "finishes")
 	t.Log("what an operator sees:\n" + s.view())
 	for _, name := range []string{"stays", "evicted", "finishes"} {
@@ -101,7 +101,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 		t.Errorf("the pods on the lost node: %s", out)
 	}
 	s.revoke("revoked")
-	untilObject(s, s.podOf("revoked"), &corev1.PodList{}, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
+	untilObject(s, s.podOf("revoked"), &corev1.PodList{}, "terminating", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	if holder := s.holderOf("revoked"); holder != "revoked" {
 		t.Errorf("the lock went to %s while the pod was terminating", holder)
 	}

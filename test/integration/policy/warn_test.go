@@ -28,7 +28,7 @@ func expectWarning(t *testing.T, want string, request func(client.Client) error)
 }
 
 // Deleting a lock with a raised token warns and gives the raise command.
-func TestWarnLocks_DeletingRaisedLock(t *testing.T) {
+func TestWarnLocks_DeletingLockWithRaisedToken(t *testing.T) {
 	ns := newNamespace(t)
 	parent, key := newLock(ns, "orders"), newLock(ns, "orders.1")
 	for _, l := range []*v1alpha1.DistLock{parent, key} {
@@ -102,4 +102,5 @@ func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 	expectWarning(t, "spec.suspend had no effect", patch(`{"metadata": {"labels": {"night": "true"}}, "spec": {"suspend": true}}`))
 	fixture.Must(t, patch(suspend)(author))
 	expectWarning(t, "To stop it, run kubectl distlock revoke", patch(suspend))
+	expectWarning(t, "", patch(`{"spec": {"suspend": false}}`))
 }

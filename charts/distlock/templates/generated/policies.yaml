@@ -1275,7 +1275,7 @@ spec:
       request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false)
+      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
     name: not-applied-or-marked
   matchConstraints:
     objectSelector:
@@ -1303,8 +1303,7 @@ spec:
     name: lock
   - expression: oldObject.spec.?suspend.orValue(false)
     name: waits
-  - expression: |
-      'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !('gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations)
+  - expression: '''gate.distlock.dev/suspension-ignored'' in object.metadata.?annotations.orValue({})'
     name: marks
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -20,8 +20,13 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// ErrNoClaim means that the claim that FindClaim was asked for does not exist.
-var ErrNoClaim = errors.New("the hold has ended")
+// Errors of FindClaim.
+var (
+	// ErrNoClaim means that the named claim does not exist.
+	ErrNoClaim = errors.New("the hold has ended")
+	// ErrNoOwnHold means that the named lock has no hold of the caller. Its exit code is cli.ExitUsage.
+	ErrNoOwnHold = errors.New("you do not hold it")
+)
 
 // FindClaim returns the claim from acquire that the argument of release or extend names: by its Handle, by its name,
 // or by the name of its lock if it is the caller's own. Without an argument, it uses the environment.
@@ -54,6 +59,8 @@ func FindClaim(ctx context.Context, c *cli.Cluster, args []string) (*v1alpha1.Lo
 		return nil, fmt.Errorf("%w: LockClaim %q was already released, and a newer claim has its name", ErrNoClaim, name)
 	case found.Annotations[AttemptAnnotation] == "":
 		return nil, cli.ExitWith(cli.ExitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours, run %s", name, DeleteCommand(c.Namespace, name))
+	case uid == "" && name == given && found.Spec.LockName == name && protocol.HoldFor(found) > 0: // the argument also names the lock
+		return ownClaim(ctx, c, name)
 	}
 	return found, nil
 }
@@ -63,30 +70,38 @@ func exists(ctx context.Context, c *cli.Cluster, lock string) bool {
 	return err == nil
 }
 
-// ownClaim returns the caller's only granted claim on a lock. People and pipelines often share credentials, so the
-// self-declared user and the pipeline run must match too.
+// ownClaim returns the claim that the environment names for a lock, or else the caller's only granted claim on it. People and
+// pipelines often share credentials, so the self-declared user and the pipeline run must match too.
 func ownClaim(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
+	if handle := os.Getenv(enclosing.ClaimEnv); strings.Count(handle, "/") == 2 && strings.HasPrefix(handle, c.Namespace+"/") && sameLocks(os.Getenv(v1alpha1.LockNameEnv), lock) {
+		return FindClaim(ctx, c, []string{handle}) // never a successor's claim
+	}
 	me := (&AttributionFlags{}).Attribution(ctx, c)
-	own, err := inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
+	similar, err := inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
 		claim := o.(*v1alpha1.LockClaim)
 		a := protocol.AttributionOf(claim)
-		return claim.Annotations[AttemptAnnotation] != "" && !protocol.IsPause(claim) && claim.Status.FencingToken != 0 && sameLocks(claim.Spec.LockName, lock) &&
-			a.User == me.User && a.DeclaredUser == me.DeclaredUser && (me.Link == "" || a.Link == me.Link)
+		return claim.Annotations[AttemptAnnotation] != "" && !protocol.IsPause(claim) && claim.Status.FencingToken != 0 && a.User == me.User && a.DeclaredUser == me.DeclaredUser &&
+			slices.ContainsFunc(protocol.LockNames(claim.Spec.LockName), func(name string) bool {
+				return protocol.ParentOf(name) == lock || slices.Contains(protocol.LockNames(lock), name)
+			})
 	}, c.NamespaceOption(false))
+	own := slices.DeleteFunc(slices.Clone(similar), func(claim *v1alpha1.LockClaim) bool {
+		return !sameLocks(claim.Spec.LockName, lock) || me.Link != "" && protocol.AttributionOf(claim).Link != me.Link
+	})
 	switch {
 	case err != nil:
 		return nil, err
 	case len(own) == 1:
 		return own[0], nil
-	case len(own) > 1:
-		names := make([]string, len(own))
-		for i, claim := range own {
-			names[i] = claim.Name
+	case len(similar) > 0:
+		names := make([]string, len(similar))
+		for i, claim := range similar {
+			names[i] = fmt.Sprintf("lockclaim/%s (for %s)", claim.Name, claim.Spec.LockName)
 		}
-		return nil, cli.UsageError("CLAIM: you have %d holds of DistLock %q: pass one of %s", len(own), lock, diagnosis.Summarize(names))
+		return nil, cli.UsageError("CLAIM: %q does not identify one hold of yours: if you mean one of these, pass its name: %s", lock, diagnosis.Summarize(names))
 	}
-	return nil, cli.UsageError("CLAIM: %q is a lock that you, %s, have not acquired. It is %s: pass the name of your claim, or run kubectl distlock revoke %[1]s",
-		lock, attribution.Text(v1alpha1.Attribution{User: me.User, DeclaredUser: me.DeclaredUser}), StateNow(ctx, c, lock))
+	return nil, cli.UsageError("CLAIM: %q is a lock, and %w as %s. It is %s: pass lockclaim/NAME, or run kubectl distlock revoke %[1]s",
+		lock, ErrNoOwnHold, attribution.Text(v1alpha1.Attribution{User: me.User, DeclaredUser: me.DeclaredUser}), StateNow(ctx, c, lock))
 }
 
 func sameLocks(a, b string) bool {

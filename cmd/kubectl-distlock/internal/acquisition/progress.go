@@ -119,19 +119,20 @@ func (w *Progress) run() {
 
 // Pace limits the rate of progress lines in a log.
 type Pace struct {
-	Told, seen string
-	pause      time.Duration // the delay after the last line
-	next       time.Time     // the earliest time for the next line
+	Last  string        // the status that was printed last
+	seen  string        // the status of the previous call
+	pause time.Duration // the delay after the last line
+	next  time.Time     // the earliest time for the next line
 }
 
-// IsDue reports whether to print a status, and is called once a second. The first status is due at once, and later
-// ones only if they last a second.
-func (p *Pace) IsDue(news string, now time.Time) bool {
-	lasts := p.Told == "" || p.seen == news
-	if p.seen = news; !lasts || news == p.Told || now.Before(p.next) {
+// IsDue reports whether to print a status: the first one immediately, and later ones once they have been unchanged for
+// a second. Call it once a second.
+func (p *Pace) IsDue(status string, now time.Time) bool {
+	stable := p.Last == "" || p.seen == status
+	if p.seen = status; !stable || status == p.Last || now.Before(p.next) {
 		return false
 	}
 	p.pause = min(max(2*p.pause, FirstInterval), maxInterval)
-	p.Told, p.next = news, now.Add(p.pause)
+	p.Last, p.next = status, now.Add(p.pause)
 	return true
 }

@@ -18,10 +18,10 @@ import (
 
 // The events of a process.
 const (
-	Began   = "began"   // it started without an overlap
-	Overlap = "overlap" // it started while another was working
-	Told    = "told"    // it was signaled to end
-	Ended   = "ended"   // it exited; a killed process writes nothing
+	Began    = "began"    // it started without an overlap
+	Overlap  = "overlap"  // it started while another was working
+	Signaled = "signaled" // it received SIGTERM
+	Ended    = "ended"    // it exited; a killed process writes nothing
 )
 
 // LogFile is the name of the log file.

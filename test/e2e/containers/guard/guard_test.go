@@ -26,7 +26,7 @@ func TestGuard_RecordsOverlap(t *testing.T) {
 	fixture.Must(t, third.alone.Close()) // as the kernel does for a killed process
 	fourth, err := Enter(dir, "ledger", "fourth", 9)
 	fixture.Must(t, err)
-	fixture.Must(t, fourth.Note(Told))
+	fixture.Must(t, fourth.Note(Signaled))
 
 	log, err := os.Open(filepath.Join(dir, LogFile))
 	fixture.Must(t, err)
@@ -40,7 +40,7 @@ func TestGuard_RecordsOverlap(t *testing.T) {
 			t.Errorf("%+v before %+v", entries[i-1], e)
 		}
 	}
-	want := []string{"first began", "second overlap", "other began", "other ended", "first ended", "second ended", "third began", "fourth began", "fourth told"}
+	want := []string{"first began", "second overlap", "other began", "other ended", "first ended", "second ended", "third began", "fourth began", "fourth signaled"}
 	if !slices.Equal(got, want) {
 		t.Errorf("written down: %q, want %q", got, want)
 	}

@@ -38,7 +38,7 @@ func (s *workload) work(ctx context.Context, lock string, token int64) error {
 	select {
 	case <-time.After(s.runTimes.of(run)):
 	case <-ctx.Done():
-		err = g.Note(guard.Told)
+		err = g.Note(guard.Signaled)
 		<-time.After(s.linger)
 	}
 	return errors.Join(err, g.Leave())
