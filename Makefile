@@ -20,6 +20,8 @@ GORELEASER     := bin/goreleaser
 GITOPS         := bin/gitops
 HELM           := bin/helm
 KUEUE          := bin/kueue
+KINE           := bin/kine
+DEPLOY         := bin/hack-deploy
 
 # generated is what `generate` and `manifests` write, and `verify` compares.
 generated := 'api/*/zz_generated.*.go' config/crd/bases config/policy config/scope config/rbac/role.yaml config/older/policy/webhook.yaml docs/reference/api.md docs/reference/cli.md dist charts/distlock/files charts/distlock/templates/generated
@@ -30,10 +32,14 @@ with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(K
 # run_tests runs a tier of hack/test.sh.
 run_tests = $(with_control_plane) && $(GOTESTSUM) --format-hide-empty-pkg --raw-command -- hack/test.sh $(1) $(TEST_ARGS)
 
+# run_deploy runs hack/deploy. It never pushes to the default IMAGE.
+run_deploy = $(DEPLOY) -image '$(if $(filter file,$(origin IMAGE)),,$(IMAGE))' -version '$(VERSION)' -arch '$(ARCH)' \
+	-confirm '$(CONFIRM)' -timeout '$(or $(TIMEOUT),3m)' -resume '$(or $(RESUME),false)'
+
 .DEFAULT_GOAL := help
 
 # Trade memory for CPU time in the compiler and the control planes.
-demo assets test test-all compat simulate lint apidiff: export GOGC ?= 300
+demo deploy assets test test-all compat simulate lint apidiff: export GOGC ?= 300
 
 .PHONY: help
 help: ## List the targets.
@@ -61,6 +67,14 @@ down: ## Stop the local control plane and remove it.
 	@go build -o bin/hack-local ./hack/local
 	@bin/hack-local down
 
+.PHONY: deploy
+deploy: $(DEPLOY) ## Install or upgrade DistLock in the current context. Except on kind, minikube and k3d, set IMAGE.
+	@$(run_deploy) install
+
+.PHONY: undeploy
+undeploy: $(DEPLOY) ## Uninstall DistLock from the current context. RESUME=true starts the waiting Jobs.
+	@$(run_deploy) uninstall
+
 .PHONY: build
 build: plugin ## Build the controller and the kubectl plugin into bin/.
 	CGO_ENABLED=0 go build -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o bin/manager .
@@ -70,8 +84,8 @@ plugin: ## Build the kubectl plugin into bin/kubectl-distlock.
 	CGO_ENABLED=0 go build -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o bin/kubectl-distlock ./cmd/kubectl-distlock
 
 .PHONY: image
-image: ## Build the container image IMAGE with Docker.
-	docker build --build-arg VERSION=$(VERSION) -t $(IMAGE) .
+image: ## Build the container image IMAGE with docker, podman or buildah. CONTAINER_TOOL selects one.
+	@hack/image.sh '$(CONTAINER_TOOL)' --build-arg VERSION=$(VERSION) -t $(IMAGE) .
 
 .PHONY: install-yaml
 install-yaml: ## Generate dist/ and the templates of the Helm chart.
@@ -116,8 +130,9 @@ test-all: $(GOTESTSUM) test-tools ## Also run the slow, chaos, upgrade, chart, b
 	@$(call run_tests,all)
 
 .PHONY: test-ecosystem
-test-ecosystem: $(KUEUE) ## Test with real Terraform and Kueue, on Linux. TEST_ARGS are flags for go test.
+test-ecosystem: $(KUEUE) $(KINE) ## Test with real Terraform, Kueue and kine, on Linux. TEST_ARGS are flags for go test.
 	@hack/terraform.sh
+	@hack/debian.sh bin/databases '/usr/lib/postgresql/*/bin/postgres' postgresql
 	@$(with_control_plane) && CI=true go test -C test ./ecosystem -count 1 -timeout 30m -v $(TEST_ARGS)
 
 .PHONY: compat
@@ -139,7 +154,7 @@ e2e: ## Test with real containers, on kind or as root on Debian. E2E_ARGS are fl
 
 .PHONY: bench
 bench: KUBERNETES ?= newest
-bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only client,handover' is a short run.
+bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only client,handover' is a short run; '-only kueue' adds Kueue.
 	@hack/rivals.sh || echo "bench: without what is missing" >&2
 	@$(with_control_plane) && hack/bench.sh $(BENCH_ARGS)
 
@@ -158,11 +173,12 @@ lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## Lint and vet the code, including tests.
 	$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	cd test && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	cd hack/controlplane && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./etcd ./revisions
+	cd hack/deploy && $(CURDIR)/$(GOLANGCI_LINT) run --allow-parallel-runners ./...
 	@cd examples && go vet ./... # they are to be read, and leave out what a linter wants
 
 .PHONY: verify
 verify: generate manifests install-yaml reference ## Check that generated files and go.mod are up to date.
-	@for module in . test examples; do go mod tidy -C $$module -diff || exit 1; done
+	@for module in . test examples hack/deploy; do go mod tidy -C $$module -diff || exit 1; done
 	@go mod verify
 	@git diff --exit-code -- $(generated) || { echo "verify: the files above are generated and not up to date: commit them" >&2; exit 1; }
 	@new=$$(git ls-files --others --exclude-standard -- $(generated)); \
@@ -224,6 +240,12 @@ $(HELM): hack/tools/helm/go.mod hack/tools/helm/go.sum
 
 $(KUEUE): hack/tools/kueue/go.mod hack/tools/kueue/go.sum
 	go build -C hack/tools/kueue -ldflags '-s -w' -o $(CURDIR)/$@ sigs.k8s.io/kueue/cmd/kueue
+
+$(KINE): $(wildcard hack/tools/kine/*)
+	go build -C hack/tools/kine -ldflags '-s -w' -o $(CURDIR)/$@ .
+
+$(DEPLOY): $(wildcard hack/deploy/*)
+	@go build -C hack/deploy -ldflags '-s -w' -o $(CURDIR)/$@ . && touch $@
 
 $(GITOPS): $(wildcard hack/tools/gitops/*)
 	go build -C hack/tools/gitops -ldflags '-s -w' -o $(CURDIR)/$@ .

@@ -13,6 +13,9 @@ hack/debian.sh bin/databases /usr/sbin/mariadbd mariadb-server-core mariadb-clie
 installed chromium || installed chromium-browser || installed google-chrome ||
   hack/debian.sh bin/chromium /usr/lib/chromium/chromium chromium fonts-dejavu-core || unavailable Chromium
 
+# Only root can run the test that uses buildah.
+[[ $(id -u) != 0 ]] || hack/debian.sh bin/buildah /usr/bin/buildah buildah || unavailable buildah
+
 # The agent's examples need language runtimes, whose Debian packages work only when installed system-wide.
 conda=$(command -v micromamba || command -v mamba || command -v conda || echo false)
 for runtime in python3:python node:nodejs java:openjdk jq:jq; do

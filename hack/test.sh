@@ -42,6 +42,7 @@ all)
   # shellcheck disable=SC2086 # one argument per package
   run test $suites
   run examples ./...
+  run hack/deploy ./...
   ;;
 *)
   echo "test.sh: unknown tier \"$tier\": use fast, all or compat" >&2

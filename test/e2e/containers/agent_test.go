@@ -24,7 +24,7 @@ func TestAgent_SidecarJobCompletes(t *testing.T) {
 	j := &batchv1.Job{}
 	s.must(yaml.UnmarshalStrict(manifest[1], j))
 	sidecars := j.Spec.Template.Spec.InitContainers
-	sidecars[0].Image = imageManager
+	sidecars[0].Image = s.controller().Spec.Template.Spec.Containers[0].Image
 	work := s.pod("kubectl-distlock", "agent", "--check")
 	work.ServiceAccountName, work.InitContainers = "holder", sidecars
 	j.Namespace, j.Spec.Template.Spec = s.ns, work

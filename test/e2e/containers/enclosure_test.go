@@ -2,9 +2,14 @@ package containers
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"log"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 
+	"github.com/google/go-containerregistry/pkg/registry"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/distlock-dev/distlock/internal/testing/assets"
@@ -15,7 +20,8 @@ import (
 // enclosure is a site with real nodes, which end with this process.
 type enclosure struct {
 	*cluster.Cluster
-	nodes []*realnode.Node
+	nodes    []*realnode.Node
+	registry *httptest.Server
 }
 
 func startEnclosure(ctx context.Context, folder string) (site, error) {
@@ -30,7 +36,7 @@ func startEnclosure(ctx context.Context, folder string) (site, error) {
 	if err := realnode.ServeAPI(ctx, control); err != nil {
 		return nil, err
 	}
-	e := &enclosure{Cluster: control}
+	e := &enclosure{Cluster: control, registry: httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
 	for number, taints := range [][]corev1.Taint{nil, {mayBeLost}} {
 		n, err := realnode.Start(ctx, control, programs, number+1, taints...)
 		if err != nil {
@@ -48,6 +54,22 @@ func (e *enclosure) Load(ctx context.Context, archive string) error {
 		}
 	}
 	return nil
+}
+
+func (e *enclosure) DeployVariables() string {
+	return "IMAGE=" + e.registry.Listener.Addr().String() + "/distlock"
+}
+
+// LoaderVariables labels the nodes as minikube does, and provides a stand-in for it that imports the archive with ctr.
+func (e *enclosure) LoaderVariables(ctx context.Context) (string, error) {
+	script := "#!/bin/sh -e\ntest \"$1 $2 $3 $4\" = 'image load --profile e2e'\n"
+	for _, n := range e.nodes {
+		script += fmt.Sprintf("ctr --address /run/%s/containerd.sock --namespace k8s.io images import \"$5\"\n", n.Name())
+	}
+	if _, err := e.Kubectl(ctx, "label", "nodes", "--all", "minikube.k8s.io/name=e2e"); err != nil {
+		return "", err
+	}
+	return "IMAGE= PATH=" + e.Dir() + ":$PATH", os.WriteFile(filepath.Join(e.Dir(), "minikube"), []byte(script), 0o700)
 }
 
 // Stop does nothing: everything ends quickly with the enclosure.

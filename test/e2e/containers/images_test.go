@@ -4,13 +4,11 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -23,7 +21,6 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"github.com/distlock-dev/distlock/internal/testing/assets"
 	realnode "github.com/distlock-dev/distlock/test/framework/node"
 )
 
@@ -35,46 +32,23 @@ type image struct {
 	config   v1.Config
 }
 
-// buildImages writes the archives of all images into a folder.
+// buildImages writes the archives of the workloads' images into a folder.
 func buildImages(ctx context.Context, folder string) error {
-	root, err := assets.Root()
-	if err != nil {
-		return err
-	}
-	manager, err := asInDockerfile(filepath.Join(root, "Dockerfile"))
-	if err != nil {
-		return err
-	}
 	for _, i := range []image{
-		{name: imageManager, programs: map[string]string{"manager": ".", "usr/local/bin/kubectl-distlock": "cmd/kubectl-distlock"}, config: manager},
+		{name: "docker.io/library/busybox:1.37", programs: map[string]string{"bin/sleep": "test/e2e/containers/sleep"}, config: v1.Config{Env: []string{"PATH=/bin"}}},
 		{name: imageWork, programs: map[string]string{
 			"work": "test/e2e/containers/work", "bin/coupons": "examples/coupons", "bin/kubectl-distlock": "cmd/kubectl-distlock",
 		}, config: v1.Config{Env: []string{"PATH=/bin"}}},
 		{name: realnode.SandboxImage, programs: map[string]string{"pause": "test/framework/node/pause"}, config: v1.Config{Entrypoint: []string{"/pause"}}},
 	} {
-		if err := i.build(ctx, root, folder); err != nil {
+		if err := i.build(ctx, folder); err != nil {
 			return fmt.Errorf("image %s: %w", i.name, err)
 		}
 	}
 	return nil
 }
 
-// asInDockerfile returns how to run an image, according to the last stage of a Dockerfile.
-func asInDockerfile(path string) (config v1.Config, err error) {
-	content, err := os.ReadFile(path)
-	if err != nil {
-		return config, err
-	}
-	user := regexp.MustCompile(`(?m)^USER (\S+)$`).FindSubmatch(content)
-	entrypoint := regexp.MustCompile(`(?m)^ENTRYPOINT (\[.*\])$`).FindSubmatch(content)
-	if user == nil || entrypoint == nil {
-		return config, fmt.Errorf("%s has no USER or no ENTRYPOINT", path)
-	}
-	config.User = string(user[1])
-	return config, json.Unmarshal(entrypoint[1], &config.Entrypoint)
-}
-
-func (i image) build(ctx context.Context, root, folder string) error {
+func (i image) build(ctx context.Context, folder string) error {
 	files := map[string][]byte{"etc/passwd": []byte("root:x:0:0::/:/\nnonroot:x:65532:65532::/:/\n")}
 	for path, pkg := range i.programs {
 		program, err := build(ctx, filepath.Join(root, pkg))

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	appsv1 "k8s.io/api/apps/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
@@ -14,9 +13,7 @@ import (
 // This test runs before the parallel ones, because DistLock is not installed during it.
 func TestUninstall_AndReinstallInAnyOrder(t *testing.T) {
 	s := uncheckedFixture(t, testSite.Nodes()[0])
-	d := &appsv1.Deployment{}
-	s.must(c.Get(t.Context(), client.ObjectKeyFromObject(deployment()), d))
-	image := d.Spec.Template.Spec.Containers[0].Image
+	image := s.controller().Spec.Template.Spec.Containers[0].Image
 	s.lock("ledger")
 	s.job("holder", "ledger", []string{"-for=10m"})
 	s.until(1, guard.Began, "holder")
@@ -39,7 +36,10 @@ func TestUninstall_AndReinstallInAnyOrder(t *testing.T) {
 
 	for i, order := range []string{"manager policy crd rbac", "manager rbac policy crd"} {
 		if i > 0 {
-			s.uninstall()
+			shell(t, "echo y | make undeploy")
+			if left := shell(t, "kubectl get namespaces,crds,clusterroles,validatingadmissionpolicies,mutatingadmissionpolicies -o name"); strings.Contains(left, "distlock") {
+				t.Errorf("make undeploy has left objects of DistLock among:\n%s", left)
+			}
 		}
 		begun := s.now()
 		for part := range strings.FieldsSeq(order) {

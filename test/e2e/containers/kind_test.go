@@ -23,6 +23,11 @@ const kindCluster = "distlock-e2e"
 
 func startKind(ctx context.Context, folder string) (site, error) {
 	k := &kind{folder: folder}
+	download := exec.CommandContext(ctx, "go", "install", "sigs.k8s.io/kind@"+kindVersion)
+	download.Env = append(os.Environ(), "GOBIN="+folder)
+	if out, err := download.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("installing kind: %w: %s", err, out)
+	}
 	config := filepath.Join(folder, "kind.yaml")
 	err := os.WriteFile(config, fmt.Appendf(nil, `
 kind: Cluster
@@ -55,6 +60,10 @@ func (k *kind) Load(ctx context.Context, archive string) error {
 	return k.run(ctx, "load", "image-archive", archive)
 }
 
+func (k *kind) DeployVariables() string { return "IMAGE= PATH='" + k.folder + "':$PATH" }
+
+func (k *kind) LoaderVariables(context.Context) (string, error) { return k.DeployVariables(), nil }
+
 func (k *kind) Nodes() []node {
 	return []node{kindNode(kindCluster + "-worker"), kindNode(kindCluster + "-worker2")}
 }
@@ -62,7 +71,7 @@ func (k *kind) Nodes() []node {
 func (k *kind) Stop() error { return k.run(context.Background(), "delete", "cluster") }
 
 func (k *kind) run(ctx context.Context, args ...string) error {
-	cmd := exec.CommandContext(ctx, "go", append([]string{"run", "sigs.k8s.io/kind@" + kindVersion}, args...)...)
+	cmd := exec.CommandContext(ctx, filepath.Join(k.folder, "kind"), args...)
 	cmd.Env = append(os.Environ(), "KIND_CLUSTER_NAME="+kindCluster, "KUBECONFIG="+k.Kubeconfig())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("kind %s: %w: %s", args, err, out)

@@ -18,11 +18,8 @@ import (
 	realnode "github.com/distlock-dev/distlock/test/framework/node"
 )
 
-// These images are on every node.
-const (
-	imageManager = "ghcr.io/distlock-dev/distlock:e2e"
-	imageWork    = "distlock.dev/work:e2e" // it has /work and, in the PATH, coupons and kubectl-distlock
-)
+// imageWork is on every node. It has /work and, in the PATH, coupons and kubectl-distlock.
+const imageWork = "distlock.dev/work:e2e"
 
 // The tests share these. DistLock is installed, and both of its replicas are ready.
 var (
@@ -70,6 +67,10 @@ func run(m *testing.M) (code int, err error) {
 	}
 	if out, err := exec.CommandContext(ctx, "../../../hack/containers.sh").CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("hack/containers.sh: %w: %s", err, out)
+	}
+	// The enclosure has no network, so download what make deploy needs first.
+	if out, err := exec.CommandContext(ctx, "sh", "-ec", "cd "+root+"; make bin/hack-deploy; go list -deps . ./cmd/kubectl-distlock").CombinedOutput(); err != nil {
+		return 0, fmt.Errorf("preparing make deploy: %w: %s", err, out)
 	}
 	return realnode.Enclose(ctx, folder.Path)
 }

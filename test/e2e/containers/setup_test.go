@@ -38,25 +38,29 @@ func install(ctx context.Context, folder string) error {
 	if c, err = client.NewWithWatch(config, client.Options{Scheme: env.Scheme()}); err != nil {
 		return err
 	}
-	return followREADME(ctx, folder)
+	return followREADME(ctx)
 }
 
-// followREADME runs the commands of the README in a copy of config/.
-func followREADME(ctx context.Context, folder string) error {
-	root, err := assets.Root()
+// readmeCommands returns the README's three commands: the installation, the example, and the one that shows its Jobs.
+func readmeCommands() ([]string, error) {
+	block, err := env.FindCommands(filepath.Join(root, "README.md"), "install")
+	commands := strings.Split(strings.TrimSpace(block), "\n")
+	if err == nil && len(commands) != 3 {
+		err = fmt.Errorf("the README installs with %d commands, want 3", len(commands))
+	}
+	return commands, err
+}
+
+// followREADME runs the README's installation command, and answers its prompt.
+func followREADME(ctx context.Context) error {
+	commands, err := readmeCommands()
 	if err != nil {
 		return err
 	}
-	commands, err := env.FindCommands(filepath.Join(root, "README.md"), "install")
+	out, err := runAsAdmin(ctx, root, "echo y | "+testSite.DeployVariables()+" "+commands[0])
+	fmt.Print(out)
 	if err != nil {
-		return err
-	}
-	if err := os.CopyFS(filepath.Join(folder, "config"), os.DirFS(filepath.Join(root, "config"))); err != nil {
-		return err
-	}
-	image, tag, _ := strings.Cut(imageManager, ":")
-	if _, err := runAsAdmin(ctx, folder, "image="+image+" tag="+tag+"\n"+commands); err != nil {
-		pods, _ := runAsAdmin(ctx, folder, "kubectl describe pods -A")
+		pods, _ := runAsAdmin(ctx, root, "kubectl describe pods -A")
 		return fmt.Errorf("installing DistLock: %w\n%s", err, pods)
 	}
 	return nil

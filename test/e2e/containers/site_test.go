@@ -14,6 +14,10 @@ type site interface {
 	Kubeconfig() string
 	// Load copies an image archive, as `docker save` writes one, to every node.
 	Load(ctx context.Context, archive string) error
+	// DeployVariables returns the shell assignments that make deploy needs on this site.
+	DeployVariables() string
+	// LoaderVariables is like DeployVariables, but makes it load the image instead of pushing it.
+	LoaderVariables(ctx context.Context) (string, error)
 	// Nodes returns two nodes. The managers run on the first. A test may lose the second,
 	// so that has a taint.
 	Nodes() []node

@@ -1,0 +1,37 @@
+# Two CronJobs that are due at the same time every minute, and run one at a time.
+apiVersion: distlock.dev/v1alpha1
+kind: DistLock
+metadata:
+  name: ledger
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: invoices
+  annotations:
+    distlock.dev/lock: ledger
+spec:
+  schedule: "* * * * *"
+  jobTemplate:
+    spec:
+      template:
+        spec:
+          restartPolicy: Never
+          containers:
+          - {name: work, image: "busybox:1.37", command: [sleep, "15"]}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: payments
+  annotations:
+    distlock.dev/lock: ledger
+spec:
+  schedule: "* * * * *"
+  jobTemplate:
+    spec:
+      template:
+        spec:
+          restartPolicy: Never
+          containers:
+          - {name: work, image: "busybox:1.37", command: [sleep, "15"]}

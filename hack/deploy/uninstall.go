@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+const (
+	gatedLabel     = "distlock.dev/gated"
+	lockAnnotation = "distlock.dev/lock"
+	// copyPrefix starts the annotations that carry a CronJob's request in its pod template.
+	copyPrefix = "cronjob.distlock.dev/"
+)
+
+// uninstall follows the Uninstall section of docs/getting-started/install.md. It can be repeated.
+func uninstall(ctx context.Context, c *cluster, o options) error {
+	if err := checkOwnership(ctx, c); err != nil {
+		return err
+	}
+	if err := confirm(ctx, c, o.confirm, "Uninstall DistLock and delete all locks?", os.Stdin); err != nil {
+		return err
+	}
+	for _, part := range slices.Concat([]string{"config/manager"}, c.gate.policies, []string{"config/crd", "config/rbac"}) {
+		fmt.Printf("Deleting %s.\n", part)
+		wait := part == "config/manager" || part == "config/crd" // the others are deleted immediately
+		if _, err := c.kubectl(ctx, "delete", "--kustomize="+part, "--ignore-not-found", fmt.Sprint("--wait=", wait), "--timeout="+o.timeout.String()); err != nil {
+			return err
+		}
+	}
+	if err := prune(ctx, c, c.gate.kinds, ""); err != nil {
+		return err
+	}
+	if err := restoreWorkloads(ctx, c, o); err != nil {
+		return err
+	}
+	fmt.Println("DistLock is uninstalled.")
+	return nil
+}
+
+// restoreWorkloads removes what DistLock has added to Jobs and CronJobs. It repeats until nothing is left, because a
+// deleted policy stays in effect for a moment, and Kubernetes refills an empty set of labels from the pod template.
+func restoreWorkloads(ctx context.Context, c *cluster, o options) error {
+	var waiting []string
+	err := retry(ctx, o.timeout, func() error {
+		all, err := list[workload](ctx, c, "cronjobs,jobs", "--all-namespaces")
+		if err != nil {
+			return err
+		}
+		if !o.resume {
+			waiting = waitingJobs(all)
+		}
+		if all = slices.DeleteFunc(all, func(w workload) bool { return w.patch() == nil }); waiting != nil || len(all) == 0 {
+			return nil
+		}
+		err = fmt.Errorf("%d Jobs or CronJobs still have DistLock's metadata after %s: run make undeploy again", len(all), o.timeout)
+		for _, w := range all {
+			err = errors.Join(err, w.restore(ctx, c))
+		}
+		return err
+	})
+	if waiting != nil { // only their owners know whether they may run without their locks
+		return fmt.Errorf("DistLock is removed, but these Jobs are still suspended:\n  %s\n"+
+			"Delete those that should not run. Then run `make undeploy RESUME=true`, which starts the rest concurrently and finishes the cleanup",
+			strings.Join(waiting, "\n  "))
+	}
+	return err
+}
+
+// waitingJobs returns the waiting Jobs as NAMESPACE/NAME.
+func waitingJobs(all []workload) (names []string) {
+	for _, w := range all {
+		if w.isWaiting() {
+			names = append(names, w.Metadata.Namespace+"/"+w.Metadata.Name)
+		}
+	}
+	return names
+}
+
+// workload is the part of a Job or CronJob that an uninstall reads.
+type workload struct {
+	Kind     string
+	Metadata metadata
+	Spec     struct {
+		jobSpec
+		JobTemplate struct{ Spec jobSpec }
+	}
+	Status struct{ Conditions []condition }
+}
+
+type jobSpec struct {
+	Suspend  bool
+	Template struct{ Metadata metadata }
+}
+
+type condition struct{ Type, Status string }
+
+// isWaiting reports whether this is an unfinished Job that the gate has suspended.
+func (w workload) isWaiting() bool {
+	_, gated := w.Metadata.Labels[gatedLabel]
+	return w.Kind == "Job" && gated && w.Spec.Suspend &&
+		!slices.Contains(w.Status.Conditions, condition{"Complete", "True"}) && !slices.Contains(w.Status.Conditions, condition{"Failed", "True"})
+}
+
+// object is a JSON object.
+type object = map[string]any
+
+// patch returns the merge patch for the next step of the cleanup, or nil if none is left. A waiting Job is resumed before
+// it loses the label by which it is found.
+func (w workload) patch() object {
+	if w.Kind == "CronJob" {
+		copies := object{}
+		for key := range w.Spec.JobTemplate.Spec.Template.Metadata.Annotations {
+			if strings.HasPrefix(key, copyPrefix) {
+				copies[key] = nil
+			}
+		}
+		if len(copies) == 0 {
+			return nil
+		}
+		return object{"spec": object{"jobTemplate": object{"spec": object{"template": object{"metadata": object{"annotations": copies}}}}}}
+	}
+	_, gated := w.Metadata.Labels[gatedLabel]
+	switch {
+	case w.isWaiting():
+		return object{"spec": object{"suspend": false}}
+	case w.Metadata.Annotations[lockAnnotation] != "" && w.Spec.Template.Metadata.Annotations[copyPrefix+"lock"] != "":
+		return object{"metadata": object{"annotations": object{lockAnnotation: nil}}}
+	case gated:
+		return object{"metadata": object{"labels": object{gatedLabel: nil}}}
+	default:
+		return nil
+	}
+}
+
+func (w workload) restore(ctx context.Context, c *cluster) error {
+	patch, err := json.Marshal(w.patch())
+	if err != nil {
+		return err
+	}
+	_, err = c.kubectl(ctx, "patch", w.Kind, w.Metadata.Name, "--namespace="+w.Metadata.Namespace, "--type=merge", "--patch="+string(patch))
+	if err == nil && w.isWaiting() {
+		fmt.Printf("Started Job %s/%s without its lock.\n", w.Metadata.Namespace, w.Metadata.Name)
+	}
+	return err
+}

@@ -1,0 +1,126 @@
+// Package deploy tests the checks of `make deploy`, and `make undeploy`, on a control plane that runs no Deployments.
+// Package containers tests a complete deployment.
+package deploy
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
+)
+
+// confirmed is the argument that skips the prompt.
+const confirmed = ` CONFIRM="$(kubectl config current-context)"`
+
+var (
+	testEnv    *env.Env
+	eventually = fixture.Poller{Interval: 200 * time.Millisecond, Timeout: 2 * time.Minute}.Until
+)
+
+// The tests run in order, because the later ones uninstall DistLock.
+func TestMain(m *testing.M) {
+	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { testEnv = e; return os.Unsetenv("IMAGE") }, env.Pods))
+}
+
+func shell(t *testing.T, namespace, script string) string {
+	t.Helper()
+	return testEnv.Shell(t, env.Root(t), namespace, script)
+}
+
+// wantFailure runs a script that must fail with a message, and returns its output.
+func wantFailure(t *testing.T, script, message string) string {
+	t.Helper()
+	out, err := testEnv.TryShell(t.Context(), t, env.Root(t), "default", script)
+	if err == nil || !strings.Contains(out, message) {
+		t.Fatalf("%s: got error %v, want a failure with %q:\n%s", script, err, message, out)
+	}
+	return out
+}
+
+// A command that is refused says why, and neither installs nor uninstalls anything.
+func TestDeploy_Refusals_Slow(t *testing.T) {
+	const (
+		deploy = "make deploy ARCH=amd64 IMAGE=127.0.0.1:1/distlock"
+		other  = `kubectl create deployment other --image=example.com/distlock
+			trap 'kubectl delete deployment other' EXIT
+			kubectl label deployment other app.kubernetes.io/name=distlock app.kubernetes.io/component=controller-manager
+			`
+		scope = `scope() { kubectl patch validatingadmissionpolicybinding distlock-check-pods --type=merge -p "{\"spec\": {\"matchResources\": $1}}"; }
+			trap 'scope null' EXIT
+			scope '{"namespaceSelector": {"matchLabels": {"locks": "enabled"}}}'
+			`
+	)
+	for name, tc := range map[string]struct{ script, want string }{
+		"no context":        {"kubectl config unset current-context; " + deploy, "no usable current context"},
+		"no image":          {"make deploy ARCH=amd64", "IMAGE is not set"},
+		"no answer":         {deploy, "nothing was changed"},
+		"declined":          {"echo n | make undeploy", "nothing was changed"},
+		"another context":   {"make undeploy CONFIRM=production", `CONFIRM is "production"`},
+		"another namespace": {other + deploy + confirmed, `installed in namespace "default"`},
+		"Helm":              {other + "kubectl annotate deployment other meta.helm.sh/release-name=locks; make undeploy" + confirmed, `Helm release "locks"`},
+		"scope":             {scope + deploy + confirmed, "which make deploy would remove"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wantFailure(t, tc.script, tc.want)
+			if got := shell(t, "default", "kubectl get namespace distlock-system -o name; kubectl get deployments -A -o name"); got != "namespace/distlock-system\n" {
+				t.Errorf("the installation has changed to %q", got)
+			}
+		})
+	}
+}
+
+// Waiting Jobs stay suspended until RESUME is set. Afterwards nothing of DistLock is left on the workloads, and a Job
+// that its owner has suspended is still suspended.
+func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
+	testEnv.RunController(t)
+	ns := testEnv.Namespace(t)
+	shell(t, ns, `echo '{"apiVersion": "distlock.dev/v1alpha1", "kind": "DistLock", "metadata": {"name": "ledger"}}' | kubectl create -f -
+		kubectl create cronjob nightly --schedule='0 0 1 1 *' --image=example.com/work -- sleep 600
+		kubectl create job paused --from=cronjob/nightly
+		kubectl patch job paused -p '{"spec": {"suspend": true}}'
+		kubectl annotate cronjob nightly distlock.dev/lock=ledger
+		kubectl create job holder --from=cronjob/nightly
+		kubectl wait job/holder --for=jsonpath='{.status.ready}'=1 --timeout=2m
+		kubectl create job waiter --from=cronjob/nightly`)
+	suspended := func() string {
+		return shell(t, ns, `kubectl get jobs -o jsonpath='{.items[?(@.spec.suspend==true)].metadata.name}'`)
+	}
+
+	wantFailure(t, "make undeploy"+confirmed, "still suspended:\n  "+ns+"/waiter\nDelete")
+	if got := suspended(); got != "paused waiter" {
+		t.Errorf("without RESUME, the suspended Jobs are %q", got)
+	}
+
+	shell(t, ns, "make undeploy RESUME=true"+confirmed)
+	if got := suspended(); got != "paused" {
+		t.Errorf("with RESUME, the suspended Jobs are %q", got)
+	}
+	eventually(t, "the waiter has a pod", func() bool { return shell(t, ns, "kubectl get pods -l job-name=waiter -o name") != "" })
+	left := shell(t, ns, `kubectl get cronjob nightly -o jsonpath='{.spec}'
+		kubectl get jobs -o jsonpath='{.items[*].metadata.labels}{.items[*].metadata.annotations.distlock\.dev/lock}'
+		kubectl get namespaces,crds,clusterroles,clusterrolebindings,validatingadmissionpolicies,mutatingwebhookconfigurations -o name`)
+	if strings.Contains(left, "distlock") || strings.Contains(left, "ledger") {
+		t.Errorf("something of DistLock is left in:\n%s", left)
+	}
+}
+
+// On an empty cluster, the gate for its version is applied. A controller that never starts is reported with a remedy.
+func TestDeploy_RolloutTimeout_Slow(t *testing.T) {
+	dir := t.TempDir()
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "minikube"), []byte("#!/bin/sh\ntest -s \"$5\"\n"), 0o700))
+	shell(t, "default", "make undeploy RESUME=true"+confirmed+"; kubectl label nodes --all minikube.k8s.io/name=test")
+	out := wantFailure(t, "PATH="+dir+":$PATH make -s deploy ARCH=$(go env GOARCH) TIMEOUT=1s", "the controller is not ready after 1s")
+	if !strings.HasPrefix(out, "Context: ") {
+		t.Errorf("the output does not start with the context:\n%s", out)
+	}
+	want, err := testEnv.NeedsWebhook()
+	fixture.Must(t, err)
+	if got := shell(t, "default", "kubectl get mutatingwebhookconfigurations -o name") != ""; got != want {
+		t.Errorf("the webhook is installed: %t, want %t", got, want)
+	}
+}
