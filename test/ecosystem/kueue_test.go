@@ -1,6 +1,7 @@
 package ecosystem
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,17 +17,27 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/test/ecosystem/kueue"
 )
 
-// queues takes a namespace and the name of its LocalQueue. The quota admits one Job of this test.
-const queues = `
-{apiVersion: kueue.x-k8s.io/v1beta2, kind: ResourceFlavor, metadata: {name: any}}
----
-{apiVersion: kueue.x-k8s.io/v1beta2, kind: ClusterQueue, metadata: {name: %[1]s}, spec: {namespaceSelector: {},
-  resourceGroups: [{coveredResources: [cpu], flavors: [{name: any, resources: [{name: cpu, nominalQuota: 100m}]}]}]}}
----
-{apiVersion: kueue.x-k8s.io/v1beta2, kind: LocalQueue, metadata: {name: %[2]s, namespace: %[1]s}, spec: {clusterQueue: %[1]s}}
+// kueueOverrides takes the arguments of startKueue.
+const kueueOverrides = `
+integrations: {frameworks: [%s]}
+manageJobsWithoutQueueName: %t
+managedJobsNamespaceSelector:
+  matchExpressions: [{key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kueue-system, distlock-system]}]
 `
+
+// startKueue runs Kueue until the test ends.
+func startKueue(t *testing.T, frameworks string, managesAllJobs bool) {
+	t.Helper()
+	process, err := kueue.Start(t.Context(), testEnv, t.TempDir(), fmt.Sprintf(kueueOverrides, frameworks, managesAllJobs), t.Output())
+	fixture.Must(t, err)
+	t.Cleanup(func() {
+		process.ExitCode()
+		fixture.Must(t, kueue.RemoveWebhooks(context.WithoutCancel(t.Context()), testEnv))
+	})
+}
 
 // tenant is a namespace with the lock ledger and a queue.
 type tenant struct {
@@ -38,15 +49,7 @@ func newTenant(t *testing.T, queue string) tenant {
 	t.Helper()
 	n := tenant{t, testEnv.Namespace(t), t.TempDir()}
 	createLock(t, n.namespace, "ledger")
-	file := filepath.Join(n.dir, "queues.yaml")
-	fixture.Must(t, os.WriteFile(file, fmt.Appendf([]byte("---"), queues, n.namespace, queue), 0o600))
-	eventually(t, "Kueue has activated the queue", func() bool {
-		if _, err := testEnv.Kubectl(t.Context(), "apply", "--filename", file); err != nil {
-			return false
-		}
-		_, err := testEnv.Kubectl(t.Context(), "wait", "--for=condition=Active", "localqueue/"+queue, "--namespace", n.namespace)
-		return err == nil
-	})
+	fixture.Must(t, kueue.CreateQueue(t.Context(), testEnv, n.namespace, queue, "BestEffortFIFO"))
 	return n
 }
 
@@ -54,7 +57,7 @@ func newTenant(t *testing.T, queue string) tenant {
 func (n tenant) job(name, queue string, locked bool) *batchv1.Job {
 	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: n.namespace, Name: name}}
 	if queue != "" {
-		metav1.SetMetaDataLabel(&job.ObjectMeta, "kueue.x-k8s.io/queue-name", queue)
+		metav1.SetMetaDataLabel(&job.ObjectMeta, kueue.QueueLabel, queue)
 	}
 	if locked {
 		metav1.SetMetaDataAnnotation(&job.ObjectMeta, v1alpha1.LockAnnotation, "ledger")
@@ -62,7 +65,7 @@ func (n tenant) job(name, queue string, locked bool) *batchv1.Job {
 	job.Spec.Template.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, Containers: []corev1.Container{{
 		Name: "main", Image: "example.com/work",
 		Command:   []string{"sh", "-c", `cd "$0"; echo "$1${DISTLOCK_FENCING_TOKEN:++token}" >>runs; until [ -e "$1" ]; do sleep 0.2; done`, n.dir, name},
-		Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("100m")}},
+		Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.Quota)}},
 	}}}
 	return job
 }

@@ -1,4 +1,4 @@
-// Package ecosystem runs DistLock with real Terraform and stock Kueue. `make test-ecosystem` installs both.
+// Package ecosystem runs DistLock with real Terraform, stock Kueue and kine. `make test-ecosystem` installs them.
 package ecosystem
 
 import (
