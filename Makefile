@@ -126,7 +126,7 @@ test: $(GOTESTSUM) ## Run the unit and integration tests. TEST_ARGS are flags fo
 
 .PHONY: test-all
 test-all: KUBERNETES ?= newest
-test-all: $(GOTESTSUM) test-tools ## Also run the slow, chaos, upgrade, chart, browser and database tests. RACE=1 detects data races.
+test-all: $(GOTESTSUM) $(DEPLOY) test-tools ## Also run the slow, chaos, upgrade, chart, browser and database tests. RACE=1 detects data races.
 	@$(call run_tests,all)
 
 .PHONY: test-ecosystem
@@ -154,7 +154,7 @@ e2e: ## Test with real containers, on kind or as root on Debian. E2E_ARGS are fl
 
 .PHONY: bench
 bench: KUBERNETES ?= newest
-bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only client,handover' is a short run; '-only kueue' adds Kueue.
+bench: ## Benchmark DistLock and its alternatives. BENCH_ARGS='-n 20 -only client,handover' is a short run.
 	@hack/rivals.sh || echo "bench: without what is missing" >&2
 	@$(with_control_plane) && hack/bench.sh $(BENCH_ARGS)
 

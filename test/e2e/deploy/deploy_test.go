@@ -114,7 +114,7 @@ func TestDeploy_RolloutTimeout_Slow(t *testing.T) {
 	dir := t.TempDir()
 	fixture.Must(t, os.WriteFile(filepath.Join(dir, "minikube"), []byte("#!/bin/sh\ntest -s \"$5\"\n"), 0o700))
 	shell(t, "default", "make undeploy RESUME=true"+confirmed+"; kubectl label nodes --all minikube.k8s.io/name=test")
-	out := wantFailure(t, "PATH="+dir+":$PATH make -s deploy ARCH=$(go env GOARCH) TIMEOUT=1s", "the controller is not ready after 1s")
+	out := wantFailure(t, "PATH="+dir+":$PATH make --no-print-directory deploy ARCH=$(go env GOARCH) TIMEOUT=1s", "the controller is not ready after 1s")
 	if !strings.HasPrefix(out, "Context: ") {
 		t.Errorf("the output does not start with the context:\n%s", out)
 	}
