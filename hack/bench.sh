@@ -18,5 +18,6 @@ if git cat-file -e "$commit^{commit}" 2>/dev/null; then
   echo '{"Replace": {"linked.go": "testdata/linked.go"}}' >"$baseline/overlay.json"
   flags=(-overlay "$PWD/$baseline/overlay.json")
 fi
+[[ $* != *kueue* ]] || make bin/kueue
 go build -C test/performance "${flags[@]}" -o "$PWD/bin/bench" .
 exec bin/bench "$@"

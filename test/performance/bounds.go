@@ -16,10 +16,7 @@ type bound struct {
 const noSlower = 1.1
 
 var bounds = []bound{
-	{"goal: acquire a free lock, in Lease updates", 1.4, 0, []string{"acquire"}},
-	{"goal: handover write with 100 contenders, in Lease updates", 1.7, 0, []string{"write"}},
-	{"goal: sections per second on a hot lock, to the baseline", 0, 2, []string{"hot-lock-to-baseline"}},
-	{"goal: CPU time that admission adds to a gated Job, to the baseline", 0.5, 0, []string{"gate-job-to-baseline"}},
+	{"goal: API server CPU time of a gated Job to one without a lock, with 1, 100 and 1000 waiting", 1.2, 0, []string{"queued-cpu-1", "queued-cpu-100", "queued-cpu-1000"}},
 	{"goal: CPU time that admission adds to unrelated Jobs and pods, %", 5, 0, []string{"gate-percent-other-job", "gate-percent-other-pod"}},
 	{"goal: the same outside the scope, %", 2, 0, []string{"gate-percent-other-job-out-of-scope", "gate-percent-other-pod-out-of-scope"}},
 	{"unrelated Job with 30000 annotations, to a cluster without DistLock", 2, 0, []string{"many-annotations-to-bare"}},

@@ -91,8 +91,7 @@ func shareOf(all []drained) float64 {
 	for i, d := range all {
 		shares[i] = d.share()
 	}
-	slices.Sort(shares)
-	return (shares[(len(shares)-1)/2] + shares[len(shares)/2]) / 2
+	return median(shares)
 }
 
 // measuresOf summarizes the drains of one queue length. Traffic is per waiter.

@@ -10,24 +10,6 @@ import (
 	"time"
 )
 
-// The share of several drains is their median.
-func TestDrain_MedianShare(t *testing.T) {
-	of := func(rates ...float64) (all []drained) {
-		for _, r := range rates {
-			all = append(all, drained{waiters: 100, rate: r, floorRate: 200})
-		}
-		return all
-	}
-	for _, c := range []struct {
-		all  []drained
-		want float64
-	}{{of(100), 0.5}, {of(40, 180, 100), 0.5}, {of(180, 100, 140, 20), 0.6}} {
-		if got := shareOf(c.all); got != c.want {
-			t.Errorf("%v: got %v, want %v", c.all, got, c.want)
-		}
-	}
-}
-
 // A drain's traffic is counted per waiter.
 func TestDrain_TrafficPerWaiter(t *testing.T) {
 	got := map[string]float64{}

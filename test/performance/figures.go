@@ -58,7 +58,7 @@ func (s samples) figuresWith(waiting int) []figure {
 }
 
 // median returns the middle sample, or the mean of the middle two; 0 if there are none.
-func median(samples []time.Duration) time.Duration {
+func median[T time.Duration | float64](samples []T) T {
 	n := len(samples)
 	if n == 0 {
 		return 0

@@ -27,6 +27,16 @@ type step struct {
 	Latency    float64 // median
 }
 
+// perSecond returns the costs of a step that was divided by seconds.
+func (s step) perSecond(name, label string) []measure {
+	label = fmt.Sprintf("%d %s: ", s.Of, label)
+	return []measure{
+		{name + "-writes", label + "writes", s.Writes, "per second"},
+		{name + "-server", label + "API server's CPU time", s.Server, "ms per second"},
+		{name + "-controller", label + "controller's CPU time", s.Controller, "ms per second"},
+	}
+}
+
 // meter measures what is used between its creation and read.
 type meter struct {
 	*testbed

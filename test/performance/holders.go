@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"sync"
 	"time"
 
@@ -134,7 +133,7 @@ func (c *holderGroup) stop(ctx context.Context) {
 }
 
 // measureLocks measures the cost of an acquisition and of all renewals, by the number of held locks.
-func measureLocks(ctx context.Context, s *testbed, n int) (growth, []renewal, error) {
+func measureLocks(ctx context.Context, s *testbed, n int) (growth, []measure, error) {
 	g := growth{"locks", "locks held", "acquire and release", "another's acquire and release", nil}
 	c, err := newHolderGroup(ctx, s, manyHolders, longLease, nil)
 	if err != nil {
@@ -161,55 +160,27 @@ func measureLocks(ctx context.Context, s *testbed, n int) (growth, []renewal, er
 		g.steps = append(g.steps, step)
 	}
 	cost, err := c.renewing(ctx, longLease/3)
-	return g, []renewal{c.renewal(cost)}, err
+	return g, cost.perSecond("long-leases", "holds with a lease of "+longLease.String()), err
 }
 
 // measureHolders measures the cost per second of renewals, by the number of holds.
-func measureHolders(ctx context.Context, s *testbed) (growth, []renewal, error) {
+func measureHolders(ctx context.Context, s *testbed) (growth, error) {
 	g := growth{"holders", "holders renewing", "second", "another's acquire and release", nil}
 	c, err := newHolderGroup(ctx, s, fewHolders, defaultLease, nil)
 	if err != nil {
-		return g, nil, err
+		return g, err
 	}
 	defer c.stop(ctx)
-	var renewals []renewal
 	for _, locks := range []int{1, 10, 100, 1000} {
 		if err := c.hold(ctx, locks); err != nil {
-			return g, nil, err
+			return g, err
 		}
 		pause(ctx, defaultLease/6) // each hold is renewed three times during the measurement
 		cost, err := c.renewing(ctx, defaultLease)
 		if err != nil {
-			return g, nil, err
+			return g, err
 		}
 		g.steps = append(g.steps, cost)
-		renewals = append(renewals, c.renewal(cost))
 	}
-	return g, renewals, nil
-}
-
-// renewal is the cost per second of renewing a number of locks.
-type renewal struct {
-	Processes int
-	Lease     int
-	Each      float64
-	step
-}
-
-func (c *holderGroup) renewal(second step) renewal {
-	processes := min(c.held, len(c.holders))
-	return renewal{processes, int(c.lease.Seconds()), second.Writes / float64(processes), second}
-}
-
-// renewalTable returns a table with a row for each.
-func renewalTable(all []renewal) table {
-	t := table{name: "renewals", head: []string{
-		"locks held", "processes", "lease", "writes a second of each process", "of all", "API server's CPU, ms a second", "controller's CPU, ms a second", "another's acquire and release, median ms",
-	}}
-	for _, r := range all {
-		t.rows = append(t.rows, []string{
-			strconv.Itoa(r.Of), strconv.Itoa(r.Processes), fmt.Sprintf("%d s", r.Lease), number(r.Each), number(r.Writes), number(r.Server), number(r.Controller), number(r.Latency),
-		})
-	}
-	return t
+	return g, nil
 }

@@ -34,11 +34,8 @@ func (s *testbed) measureIdle(ctx context.Context, name string) ([]measure, erro
 	if err != nil {
 		return nil, err
 	}
-	timer := time.NewTimer(idleFor)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+	pause(ctx, idleFor)
+	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	after, err := cpuTime(s.controller.PID())

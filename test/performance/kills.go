@@ -30,7 +30,7 @@ type gap struct {
 
 // measureKills repeatedly kills one of two replicas just before a handover. It picks the leader if there is one, and
 // otherwise alternates.
-func measureKills(ctx context.Context, s *testbed) ([]gap, error) {
+func measureKills(ctx context.Context, s *testbed) ([]measure, error) {
 	s.controller.Stop(grace)
 	replicas, err := s.newReplicas(ctx, 2)
 	if err != nil {
@@ -80,7 +80,7 @@ func measureKills(ctx context.Context, s *testbed) ([]gap, error) {
 		holder, pod = next, nextPod
 	}
 	gaps[0].took = gaps[0].took[1:] // the first Job is Indexed, so its pod does not decide when the lock is free
-	return gaps, nil
+	return summarize(gaps), nil
 }
 
 // newReplicas returns replicas of the controller that are not running yet.
@@ -147,10 +147,10 @@ func awaitReady(ctx context.Context, replicas []*faults.Replica, led bool) error
 	return nil
 }
 
-func killTable(gaps []gap) table {
-	t := table{name: "kills", head: []string{"", "times", "median ms", "longest ms"}}
+func summarize(gaps []gap) (all []measure) {
 	for _, g := range gaps {
-		t.rows = append(t.rows, []string{g.what, fmt.Sprint(len(g.took)), number(ms(median(g.took))), number(ms(quantile(g.took, 1)))})
+		name, label := "kills-"+slugify(g.what), fmt.Sprintf("%d handovers when %s: ", len(g.took), g.what)
+		all = append(all, measure{name, label + "median", ms(median(g.took)), "ms"}, measure{name + "-longest", label + "longest", ms(quantile(g.took, 1)), "ms"})
 	}
-	return t
+	return all
 }

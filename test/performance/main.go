@@ -12,13 +12,14 @@
 //   - fsync: the three phases above, with every store syncing its disk.
 //   - newkey: the first use of a per-key lock.
 //   - drain: the rate, requests and CPU time with which 100 or 1,000 queued waiters are served.
-//   - rounds: the start and the handover of Jobs, and the controller's requests for each.
+//   - rounds: the start and the handover of Jobs, and the controller's requests per Job.
 //   - gate: the API server CPU time that admission adds to gated Jobs, other Jobs and other pods.
 //
 // These phases measure how the current version scales:
 //
 //   - waiters, waiting: handovers with up to 1,000 waiting clients, or 5,000 waiting Jobs.
-//   - queued: the rate at which 1,000 queued Jobs run.
+//   - queued: a Job's handover and API server CPU time with up to 1,000 waiters, next to Jobs without a lock.
+//   - kueue: the same, and next to stock Kueue. It runs only if -only names it, because it builds Kueue.
 //   - locks, holders, sessions: the cost of holding and renewing up to 10,000 locks.
 //   - many: the connections and memory of a process that holds 100 locks and waits for 100.
 //   - keys: 250 keys per round, each used once, while the controller is scraped.
@@ -50,14 +51,14 @@ import (
 const warmUp = 5
 
 // phases lists all phases, in order.
-var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"fsync", "gate", "waiters", "holders", "locks", "sessions", "queued", "scale", "large", "namespaces", "keys", "quorum"})
+var phases = slices.Concat([]string{"rounds", "waiting", "size", "idle", "kills"}, lockPhases, []string{"fsync", "gate", "waiters", "holders", "locks", "sessions", "queued", "scale", "large", "namespaces", "keys", "quorum", "kueue"})
 
 // lockPhases are the phases of package lock, which share a control plane. The first measures this process's memory.
 var lockPhases = []string{"many", "client", "newkey", "handover", "drain", "hot"}
 
 func main() {
 	n := flag.Int("n", 200, "samples per figure; also scales the duration of the other phases")
-	only := flag.String("only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; by default all")
+	only := flag.String("only", "", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; by default all but kueue")
 	asDocs := flag.Bool("docs", false, "also update the tables of docs/reference/performance.md")
 	var with settings
 	flag.StringVar(&with.dir, "dir", "", "directory in which to keep the control planes' data and logs; by default a temporary one")
@@ -78,10 +79,10 @@ func main() {
 	}
 }
 
-// choose returns the phases with these names, in order. Without names, it returns all.
+// choose returns the phases with these names, in order. Without names, it returns all but the last, which is optional.
 func choose(only string) ([]string, error) {
 	if only == "" {
-		return phases, nil
+		return phases[:len(phases)-1], nil
 	}
 	var chosen []string
 	named := strings.Split(only, ",")
@@ -164,11 +165,10 @@ func (r *report) add(ctx context.Context, s *testbed, phase string, n int) (err 
 		figures  []figure
 		measures []measure
 		grown    growth
-		renewals []renewal
 	)
 	switch phase {
 	case "rounds":
-		figures, r.requests, err = measureRounds(ctx, s, n)
+		figures, measures, err = measureRounds(ctx, s, n)
 	case "waiting":
 		figures, measures, grown, err = measureWaiting(ctx, s, n)
 	case "size":
@@ -176,7 +176,7 @@ func (r *report) add(ctx context.Context, s *testbed, phase string, n int) (err 
 	case "idle":
 		measures, err = measureIdleAlone(ctx, s)
 	case "kills":
-		r.gaps, err = measureKills(ctx, s)
+		measures, err = measureKills(ctx, s)
 	case "client":
 		r.uncontendedClient, err = measureUncontended(ctx, s, n)
 	case "handover":
@@ -198,13 +198,13 @@ func (r *report) add(ctx context.Context, s *testbed, phase string, n int) (err 
 	case "waiters":
 		grown, err = measureWaiters(ctx, s, n)
 	case "locks":
-		grown, renewals, err = measureLocks(ctx, s, n)
+		grown, measures, err = measureLocks(ctx, s, n)
 	case "holders":
-		grown, renewals, err = measureHolders(ctx, s)
-	case "queued":
-		r.queued, err = measureQueued(ctx, s)
+		grown, err = measureHolders(ctx, s)
+	case "queued", "kueue":
+		r.queued, measures, err = measureQueued(ctx, s, n, phase)
 	case "scale":
-		r.scale, err = measureScale(ctx, s)
+		measures, err = measureScale(ctx, s)
 	case "large":
 		r.large, err = measureLargeObjects(ctx, s)
 	case "namespaces":
@@ -214,18 +214,13 @@ func (r *report) add(ctx context.Context, s *testbed, phase string, n int) (err 
 	case "keys":
 		r.keys, err = measureKeys(ctx, s, n*keysPerRound)
 	case "sessions":
-		r.heartbeats, err = measureSessions(ctx, s)
+		measures, err = measureSessions(ctx, s)
 	case "quorum":
 		r.quorum, err = measureQuorum(ctx, s, n)
 	}
-	r.note(figures, measures, grown, renewals)
-	return err
-}
-
-// note adds results that several phases can produce.
-func (r *report) note(figures []figure, measures []measure, grown growth, renewals []renewal) {
 	if len(grown.steps) > 0 {
 		r.growths = append(r.growths, grown)
 	}
-	r.figures, r.measures, r.renewals = append(r.figures, figures...), append(r.measures, measures...), append(r.renewals, renewals...)
+	r.figures, r.measures = append(r.figures, figures...), append(r.measures, measures...)
+	return err
 }

@@ -1,11 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
-	"sync"
 
+	"golang.org/x/sync/errgroup"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -18,26 +19,16 @@ const creators = 16
 
 // createAll creates the objects number 0 to n-1 as fast as it can.
 func (s *testbed) createAll(ctx context.Context, what string, n int, object func(int) client.Object) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	numbers := make(chan int)
-	var all sync.WaitGroup
-	for range creators {
-		all.Go(func() {
-			for i := range numbers {
-				if err := s.Client().Create(ctx, object(i)); err != nil {
-					cancel(fmt.Errorf("creating %s: %w", what, err))
-				}
-			}
-		})
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(creators)
+	for i := 0; i < n && groupCtx.Err() == nil; i++ {
+		group.Go(func() error { return s.Client().Create(groupCtx, object(i)) })
 	}
-	for i := 0; i < n && ctx.Err() == nil; i++ {
-		numbers <- i
+	if err := cmp.Or(group.Wait(), ctx.Err()); err != nil {
+		return fmt.Errorf("creating %s: %w", what, err)
 	}
-	close(numbers)
-	all.Wait()
 	_, _ = fmt.Fprintf(os.Stderr, "bench: created %d %s\n", n, what)
-	return context.Cause(ctx)
+	return nil
 }
 
 // awaitSuspended waits until the Job controller has acknowledged all suspended Jobs.

@@ -2,66 +2,40 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
 const (
-	// clockTick is USER_HZ, which is the same on all systems that run Linux.
-	clockTick = 10 * time.Millisecond
 	// The controller is idle if it uses at most quietCPU of CPU time within quietFor.
 	quietFor = 5 * time.Second
-	quietCPU = 5 * clockTick
+	quietCPU = 50 * time.Millisecond
 	// idleTimeout is long enough for thousands of new Jobs.
 	idleTimeout = 20 * time.Minute
 )
 
-// peakMemory returns a process's peak resident memory (VmHWM) in bytes.
+// peakMemory returns a process's peak resident memory in bytes.
 func peakMemory(pid int) (float64, error) {
-	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return 0, err
 	}
-	return parsePeak(string(content))
+	status, err := p.NewStatus()
+	return float64(status.VmHWM), err
 }
 
-func parsePeak(status string) (float64, error) {
-	for line := range strings.Lines(status) {
-		if value, ok := strings.CutPrefix(line, "VmHWM:"); ok {
-			kib, err := strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(value), "kB")), 64)
-			return kib * 1024, err
-		}
-	}
-	return 0, errors.New("no VmHWM in the process's status")
-}
-
-// cpuTime returns a process's user and system CPU time.
+// cpuTime returns a process's user and system CPU time, with a resolution of 10 ms.
 func cpuTime(pid int) (time.Duration, error) {
-	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return 0, err
 	}
-	return parseCPU(string(content))
-}
-
-func parseCPU(stat string) (time.Duration, error) {
-	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]) // the preceding process name can contain spaces
-	const utime, stime = 14 - 3, 15 - 3                             // their numbers in proc(5); these fields begin with the third
-	if len(fields) <= stime {
-		return 0, errors.New("the process's stat is not as proc(5) says")
-	}
-	user, err := strconv.ParseInt(fields[utime], 10, 64)
-	if err != nil {
-		return 0, err
-	}
-	system, err := strconv.ParseInt(fields[stime], 10, 64)
-	return time.Duration(user+system) * clockTick, err
+	stat, err := p.Stat()
+	return time.Duration(stat.CPUTime() * float64(time.Second)), err
 }
 
 // measuredProcesses lists the processes whose CPU time is measured.

@@ -5,78 +5,176 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
+	"strconv"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
-	"sigs.k8s.io/controller-runtime/pkg/client"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/distlock-dev/distlock/test/ecosystem/kueue"
 )
 
 const (
-	// queuedJobs is the number of Jobs that queue for one lock. Their pods end immediately.
-	queuedJobs = 1000
-	// atOnce is the number of Jobs per timed batch.
-	atOnce = 100
+	noQueue, distLock = "No queue", "DistLock"
+	// The work for a Job has ended when the API server has received no request for this long.
+	quietRequests = 300 * time.Millisecond
 )
 
-// measureQueued measures the throughput of queued Jobs as the queue shrinks.
-func measureQueued(ctx context.Context, s *testbed) ([]measure, error) {
+// jobQueue is a way to run Jobs one at a time, on its own control plane.
+type jobQueue struct {
+	*line
+	name string
+	cpu  time.Duration // of the API server, during the samples
+}
+
+// measureQueued compares the queues at each length. They alternate after every Job, so that other load affects them
+// equally and they do not affect each other.
+func measureQueued(ctx context.Context, s *testbed, n int, phase string) (t table, ratios []measure, err error) {
+	t = table{name: phase, head: []string{"Queue", "Waiting Jobs", "Handover, ms", "API server CPU per Job, ms", "Relative CPU", "Peak memory, MiB"}}
+	names := []string{noQueue, distLock}
+	if phase == "kueue" {
+		names = append(names, "StrictFIFO", "BestEffortFIFO")
+	}
+	var others []*testbed
+	defer func() {
+		for _, on := range others {
+			err = errors.Join(err, on.stop())
+		}
+	}()
+	ctx, cancel := context.WithCancel(ctx) // ends the watches before their control planes
+	defer cancel()
+	queues := make([]*jobQueue, len(names))
+	for i, name := range names {
+		on := s
+		if name != distLock {
+			if on, err = newTestbed(ctx, current, s.settings.in(slugify(name))); err != nil {
+				return t, nil, err
+			}
+			others = append(others, on)
+		}
+		if queues[i], err = newJobQueue(ctx, on, name); err != nil {
+			return t, nil, fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	for _, waiting := range []int{1, 100, 1000} {
+		if err := sampleQueues(ctx, queues, waiting, max(n/10, 2)); err != nil {
+			return t, ratios, err
+		}
+		for _, q := range queues {
+			row, err := q.row(queues[0].cpu)
+			if err != nil {
+				return t, ratios, err
+			}
+			t.rows = append(t.rows, row)
+		}
+		ratios = append(ratios, measure{fmt.Sprint("queued-cpu-", waiting), fmt.Sprint("CPU time of a gated Job to one without a lock, waiting: ", waiting), float64(queues[1].cpu) / float64(queues[0].cpu), "times"})
+	}
+	return t, ratios, nil
+}
+
+// newJobQueue sets up a queue by its name, which for Kueue is the queueing strategy. Only DistLock's control plane keeps
+// DistLock's policies and controller.
+func newJobQueue(ctx context.Context, s *testbed, name string) (*jobQueue, error) {
 	p, err := newScenario(ctx, s, s.namespace)
 	if err != nil {
 		return nil, err
 	}
-	jobs := make([]*batchv1.Job, queuedJobs+1)
-	for i := range jobs {
-		jobs[i] = newJob(p.namespace, fmt.Sprintf("job-%d", i), lockName, batchv1.NonIndexedCompletion)
+	q := &jobQueue{name: name, line: &line{scenario: p, shape: func(j *batchv1.Job) {
+		j.Spec.Template.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.Quota)}
+		if name != distLock {
+			j.Annotations, j.Labels = nil, map[string]string{kueue.QueueLabel: lockName}
+		}
+	}}}
+	if name == distLock {
+		return q, nil
 	}
-	if err := p.Client().Create(ctx, jobs[0]); err != nil {
-		return nil, err
+	s.controller.Stop(grace)
+	if err := s.removePolicies(ctx); err != nil || name == noQueue {
+		return q, err
 	}
-	pod, err := p.runPod(ctx, jobs[0])
+	log, err := os.Create(s.controllerLog())
 	if err != nil {
 		return nil, err
 	}
-	if err := p.createAll(ctx, "Jobs that wait", queuedJobs, func(i int) client.Object { return jobs[i+1] }); err != nil {
+	defer func() { _ = log.Close() }()
+	manager, err := kueue.Start(ctx, s.Env, s.Dir(), "", log)
+	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(p.awaitSuspended(ctx), p.awaitIdle(ctx)); err != nil {
-		return nil, err
-	}
-	ran := map[types.UID]bool{jobs[0].UID: true}
-	var rates []float64
-	for began := time.Now(); len(rates) < queuedJobs/atOnce; began = time.Now() {
-		for range atOnce {
-			if pod, err = p.pass(ctx, pod, ran); err != nil {
-				return nil, fmt.Errorf("after %d Jobs: %w", len(rates)*atOnce, err)
-			}
-		}
-		rates = append(rates, atOnce/time.Since(began).Seconds())
-		_, _ = fmt.Fprintf(os.Stderr, "bench: %.1f Jobs a second\n", rates[len(rates)-1])
-	}
-	label := fmt.Sprintf("%d Jobs queued on one lock: ", queuedJobs)
-	return []measure{
-		{"queued-first", label + "the first hundred, Jobs a second", rates[0], ""},
-		{"queued-last", label + "the last hundred, Jobs a second", rates[len(rates)-1], ""},
-		{"queued-slowest", label + "the slowest hundred to the fastest", slices.Min(rates) / slices.Max(rates), "times"},
-	}, nil
+	s.controller, q.name = manager, "Kueue, "+name
+	return q, kueue.CreateQueue(ctx, s.Env, s.namespace, lockName, name)
 }
 
-// pass ends the holder's pod, and returns the next Job's pod once it runs.
-func (p *scenario) pass(ctx context.Context, pod *corev1.Pod, ran map[types.UID]bool) (*corev1.Pod, error) {
-	p.versions.forget()
-	if err := p.setSucceeded(ctx, pod); err != nil {
-		return nil, err
+// sampleQueues fills the queues to a length, and measures n Jobs in each after one to warm up.
+func sampleQueues(ctx context.Context, queues []*jobQueue, waiting, n int) error {
+	var group errgroup.Group
+	for _, q := range queues {
+		group.Go(func() error {
+			if q.name == noQueue {
+				return q.fill(ctx, 0)
+			}
+			return errors.Join(q.fill(ctx, waiting), q.awaitQuiet(ctx))
+		})
 	}
-	resumed, err := p.versions.first(ctx, "the next Job to be resumed", func(v version) bool {
-		j, ok := v.object.(*batchv1.Job)
-		return ok && !v.deleted && isResumed(j) && !ran[j.UID]
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for i := range 1 + n {
+		for _, q := range queues {
+			if i == 1 {
+				q.samples, q.cpu = samples{}, 0
+			}
+			if err := q.sample(ctx); err != nil {
+				return fmt.Errorf("%s with %d waiting: %w", q.name, waiting, err)
+			}
+		}
+		_, _ = fmt.Fprintf(os.Stderr, "bench: %d of %d Jobs with %d waiting\n", i, n, waiting)
+	}
+	return nil
+}
+
+// sample measures every step of a Job once: one is created, one starts, and one completes and is deleted.
+func (q *jobQueue) sample(ctx context.Context) error {
+	before, err := cpuTime(q.APIServer.PID())
+	if err := errors.Join(err, q.handOver(ctx)); err != nil {
+		return err
+	}
+	if _, err := q.versions.first(ctx, "a ready Job", jobVersion(q.holder, isReady)); err != nil {
+		return err
+	}
+	if err := q.awaitQuiet(ctx); err != nil {
+		return err
+	}
+	after, err := cpuTime(q.APIServer.PID())
+	q.cpu += after - before
+	return err
+}
+
+// awaitQuiet waits for a pause in the API server's request log.
+func (s *testbed) awaitQuiet(ctx context.Context) error {
+	var size int64
+	return wait.PollUntilContextTimeout(ctx, quietRequests, idleTimeout, true, func(context.Context) (bool, error) {
+		log, err := os.Stat(s.APIServer.LogFile)
+		if err != nil {
+			return false, err
+		}
+		quiet := log.Size() == size
+		size = log.Size()
+		return quiet, nil
 	})
-	if err != nil {
-		return nil, err
+}
+
+// row returns the results, with the CPU time also relative to a reference.
+func (q *jobQueue) row(reference time.Duration) ([]string, error) {
+	handovers := q.samples.nextFromComplete
+	row := []string{q.name, "", "", fmt.Sprintf("%.0f", ms(q.cpu)/float64(len(handovers))), number(float64(q.cpu) / float64(reference)), ""}
+	if q.name == noQueue {
+		return row, nil
 	}
-	next := resumed.object.(*batchv1.Job)
-	ran[next.UID] = true
-	return p.runPod(ctx, next)
+	memory, err := peakMemory(q.controller.PID())
+	row[1], row[2], row[5] = strconv.Itoa(q.waiting), fmt.Sprintf("%.0f", ms(median(handovers))), fmt.Sprintf("%.0f", memory/mib)
+	return row, err
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -18,15 +17,11 @@ type report struct {
 	durable               comparison // with fsync
 	newKey                []figure
 	quorum                []figure // of locks over several clusters
-	gaps                  []gap
 	measures              []measure
-	queued, scale         []measure // measured in separate runs
+	queued                table
 	gate, keys            []measure
 	large, namespaces     []measure
 	growths               []growth
-	renewals              []renewal
-	heartbeats            []heartbeats
-	requests              requestCounts
 }
 
 // measure is a single number that was measured.
@@ -46,12 +41,11 @@ func (r report) facts() string {
 
 // tables returns the tables for which the run has results.
 func (r report) tables() []table {
-	all := []table{r.table("compared"), r.durable.table("fsync"), r.operations(), r.admission(), r.bounded(), quorumTable(r.quorum), killTable(r.gaps), r.percentiles()}
+	all := []table{r.queued, r.table("compared"), r.durable.table("fsync"), r.operations(), r.admission(), r.bounded(), quorumTable(r.quorum), r.percentiles()}
 	for _, g := range r.growths {
 		all = append(all, g.table())
 	}
-	all = append(all, renewalTable(r.renewals), heartbeatTable(r.heartbeats), measureTable("queued", r.queued), measureTable("scale", r.scale),
-		measureTable("large", r.large), measureTable("namespaces", r.namespaces), measureTable("keys", r.keys), measureTable("measures", r.measures), r.requestTable())
+	all = append(all, measureTable("large", r.large), measureTable("namespaces", r.namespaces), measureTable("keys", r.keys), measureTable("measures", r.measures))
 	return slices.DeleteFunc(all, func(t table) bool { return len(t.rows) == 0 })
 }
 
@@ -73,21 +67,6 @@ func (r report) percentiles() table {
 
 func (f figure) cells() []string {
 	return []string{number(ms(f.Median)), number(ms(f.P99)), number(f.Ratio)}
-}
-
-func (r report) requestTable() table {
-	t := table{name: "requests", head: []string{"Requests of the controller, per"}}
-	for a := range stepKinds {
-		t.head = append(t.head, a.String())
-	}
-	for _, kind := range slices.Sorted(maps.Keys(r.requests.counts)) {
-		row := []string{kind}
-		for a := range stepKinds {
-			row = append(row, number(r.requests.perStep(kind, a)))
-		}
-		t.rows = append(t.rows, row)
-	}
-	return t
 }
 
 func number(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }

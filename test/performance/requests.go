@@ -2,12 +2,10 @@ package main
 
 import (
 	"bufio"
-	"fmt"
 	"io"
 	"os"
 	"regexp"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 )
@@ -32,16 +30,6 @@ func (r request) kind() string {
 		k += " (" + r.code + ")"
 	}
 	return k
-}
-
-// requests counts the controller's API requests in each step, except watches and leader election.
-func (s *testbed) requests(roundSteps []roundStep) (requestCounts, error) {
-	all, err := s.allRequests(program)
-	all = slices.DeleteFunc(all, func(r request) bool { return r.verb == "WATCH" || r.resource == "leases" })
-	if err == nil && len(all) == 0 {
-		err = fmt.Errorf("no request of %s in %s", program, s.APIServer.LogFile)
-	}
-	return countRequests(all, roundSteps), err
 }
 
 // allRequests returns all requests of the given user agents so far.
@@ -127,37 +115,4 @@ func resourceOf(path string) string {
 		return parts[0] + "/" + parts[2]
 	}
 	return parts[0]
-}
-
-// requestCounts holds the number of requests by kind and step.
-type requestCounts struct {
-	roundSteps [stepKinds]int // how often each step ran
-	counts     map[string]*[stepKinds]int
-}
-
-// countRequests attributes each request to the step in which it was received. The steps must be in order.
-func countRequests(all []request, roundSteps []roundStep) requestCounts {
-	c := requestCounts{counts: map[string]*[stepKinds]int{}}
-	for _, a := range roundSteps {
-		c.roundSteps[a.kind]++
-	}
-	for _, r := range all {
-		next := sort.Search(len(roundSteps), func(i int) bool { return roundSteps[i].began.After(r.received) })
-		if next == 0 {
-			continue
-		}
-		if c.counts[r.kind()] == nil {
-			c.counts[r.kind()] = &[stepKinds]int{}
-		}
-		c.counts[r.kind()][roundSteps[next-1].kind]++
-	}
-	return c
-}
-
-// perStep returns the controller's average number of requests of a kind per step.
-func (c requestCounts) perStep(kind string, a stepKind) float64 {
-	if c.counts[kind] == nil || c.roundSteps[a] == 0 {
-		return 0
-	}
-	return float64(c.counts[kind][a]) / float64(c.roundSteps[a])
 }

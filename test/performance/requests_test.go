@@ -36,26 +36,6 @@ func TestRequests_OnlyFromController(t *testing.T) {
 	}
 }
 
-// A request counts for the step during which it was received.
-func TestRequests_AttributedByReceiveTime(t *testing.T) {
-	at := func(second int) time.Time { return time.Date(2030, 1, 1, 0, 0, second, 0, time.UTC) }
-	replaceSection := func(second int) request {
-		return request{received: at(second), verb: "PUT", resource: "distlocks/status", code: "200"}
-	}
-	c := countRequests(
-		[]request{replaceSection(0), replaceSection(11), replaceSection(12), replaceSection(20), replaceSection(31), replaceSection(40)},
-		[]roundStep{{start, at(10)}, {handover, at(20)}, {start, at(30)}},
-	)
-	for a, want := range map[stepKind]float64{start: 2, handover: 1, end: 0} {
-		if got := c.perStep("PUT distlocks/status", a); got != want {
-			t.Errorf("%s: got %v, want %v", a, got, want)
-		}
-	}
-	if got := c.perStep("GET distlocks", start); got != 0 {
-		t.Errorf("a kind that never came: got %v, want 0", got)
-	}
-}
-
 // Requests are counted by their user.
 func TestRequests_CountedByUser(t *testing.T) {
 	began := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)

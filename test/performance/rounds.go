@@ -2,100 +2,70 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
+	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 )
 
 const (
-	// isolatedRounds is the number of initial rounds that run alone, to count the controller's requests.
-	isolatedRounds = 5
-	// concurrentScenarios is the number of scenarios that then run concurrently.
+	// concurrentScenarios is the number of namespaces in which rounds run concurrently.
 	concurrentScenarios = 4
+	jobsPerRound        = 3
 )
 
-// measureRounds plays n rounds with each version. The versions run concurrently, because a round
-// mostly waits for the Job controller.
-func measureRounds(ctx context.Context, s *testbed, n int) ([]figure, requestCounts, error) {
+// measureRounds plays n rounds with each version, and also returns the current controller's requests per Job. The
+// versions run concurrently, because a round mostly waits for the Job controller.
+func measureRounds(ctx context.Context, s *testbed, n int) (figures []figure, requests []measure, err error) {
 	testbeds, err := s.withBaseline(ctx)
 	if err != nil {
-		return nil, requestCounts{}, err
+		return nil, nil, err
 	}
-	figures, requests := make([][]figure, len(testbeds)), make([]requestCounts, len(testbeds))
-	var group errgroup.Group
-	for i, on := range testbeds {
-		group.Go(func() (err error) {
-			figures[i], requests[i], err = on.runRounds(ctx, n)
-			for j := range figures[i] {
-				figures[i][j].Name += on.suffix
-			}
-			return err
-		})
-	}
-	err = group.Wait()
-	return slices.Concat(figures...), requests[0], err
-}
-
-func (s *testbed) runRounds(ctx context.Context, n int) ([]figure, requestCounts, error) {
-	first, err := newScenario(ctx, s, s.namespace)
-	if err != nil {
-		return nil, requestCounts{}, err
-	}
-	if err := first.rounds(ctx, "warm-up", warmUp); err != nil {
-		return nil, requestCounts{}, err
-	}
-	first.samples, first.roundSteps = samples{}, nil
-	if err := first.rounds(ctx, "alone", min(n, isolatedRounds)); err != nil {
-		return nil, requestCounts{}, err
-	}
-	requests, err := s.requests(first.roundSteps)
-	if err != nil || n <= isolatedRounds {
-		return first.samples.figures(), requests, err
-	}
-	all, err := s.runConcurrently(ctx, n-isolatedRounds)
-	return first.samples.and(all).figures(), requests, err
-}
-
-// runConcurrently plays n rounds, in several namespaces at the same time.
-func (s *testbed) runConcurrently(ctx context.Context, n int) (all samples, err error) {
-	scenarios, errs := make([]*scenario, concurrentScenarios), make([]error, concurrentScenarios)
-	var played atomic.Int64
-	var group sync.WaitGroup
+	scenarios := make([]*scenario, len(testbeds)*concurrentScenarios)
 	for i := range scenarios {
-		group.Go(func() {
-			namespace, err := s.newNamespace(ctx, "rounds")
-			if err == nil {
-				scenarios[i], err = newScenario(ctx, s, namespace)
-			}
-			if err == nil {
-				err = scenarios[i].rounds(ctx, "warm-up", 1)
-			}
-			if err != nil {
-				errs[i] = err
-				return
-			}
-			scenarios[i].samples = samples{}
-			for number := played.Add(1); errs[i] == nil && number <= int64(n); number = played.Add(1) {
-				errs[i] = scenarios[i].rounds(ctx, fmt.Sprint("together-", number), 1)
-				if number%20 == 0 {
-					_, _ = fmt.Fprintf(os.Stderr, "bench: %d of %d rounds\n", number, n)
-				}
-			}
-		})
+		on := testbeds[i/concurrentScenarios]
+		namespace, err := on.newNamespace(ctx, "rounds")
+		if err != nil {
+			return nil, nil, err
+		}
+		if scenarios[i], err = newScenario(ctx, on, namespace); err != nil {
+			return nil, nil, err
+		}
 	}
-	group.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return all, err
+	if err := playAll(ctx, scenarios, "warm-up", 2); err != nil {
+		return nil, nil, err
 	}
+	began, each := time.Now(), (n+concurrentScenarios-1)/concurrentScenarios
+	if err := playAll(ctx, scenarios, "round", each); err != nil {
+		return nil, nil, err
+	}
+	for version := range slices.Chunk(scenarios, concurrentScenarios) {
+		var all samples
+		for _, p := range version {
+			all = all.and(p.samples)
+		}
+		for _, f := range all.figures() {
+			f.Name += version[0].suffix
+			figures = append(figures, f)
+		}
+	}
+	counts, err := s.requestsSince(began)
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		requests = append(requests, measure{"rounds-" + slugify(kind), "per Job: " + kind, float64(counts[kind]) / float64(each*concurrentScenarios*jobsPerRound), ""})
+	}
+	return figures, requests, err
+}
+
+// playAll discards the scenarios' samples, and plays n rounds in each of them concurrently.
+func playAll(ctx context.Context, scenarios []*scenario, name string, n int) error {
+	group, ctx := errgroup.WithContext(ctx)
 	for _, p := range scenarios {
-		all = all.and(p.samples)
+		p.samples = samples{}
+		group.Go(func() error { return p.rounds(ctx, name, n) })
 	}
-	return all, nil
+	return group.Wait()
 }
 
 func (p *scenario) rounds(ctx context.Context, name string, n int) error {

@@ -35,7 +35,7 @@ func (p *peaks) note(ctx context.Context, name, label string) (float64, error) {
 		return 0, err
 	}
 	bytes, err := peakMemory(p.controller.PID())
-	p.all = append(p.all, measure{"scale-memory-" + name, "peak memory, " + label, bytes / mib, "MiB"})
+	p.all = append(p.all, measure{"peak-memory-" + name, "peak memory, " + label, bytes / mib, "MiB"})
 	_, _ = fmt.Fprintf(os.Stderr, "bench: peak memory, %s: %.1f MiB\n", label, bytes/mib)
 	return bytes, err
 }

@@ -20,45 +20,10 @@ const lockName = "lock"
 // scenario is the scenario of each round: three Jobs use one lock in turn. The lock is free between rounds.
 type scenario struct {
 	*testbed
-	namespace  string
-	versions   *versions
-	floor      *leaseFloor
-	samples    samples
-	roundSteps []roundStep
-}
-
-// roundStep is one step of a round.
-type roundStep struct {
-	kind  stepKind
-	began time.Time
-}
-
-type stepKind int
-
-const (
-	start    stepKind = iota // a Job requests a free lock
-	arrival                  // a Job requests a held lock
-	handover                 // a Job ends and the next one starts
-	end                      // a Job ends without waiters
-	cleanUp                  // finished Jobs are deleted
-	stepKinds
-)
-
-func (k stepKind) String() string {
-	switch k {
-	case start:
-		return "start"
-	case arrival:
-		return "arrival"
-	case handover:
-		return "handover"
-	case end:
-		return "end"
-	case cleanUp:
-		return "clean-up"
-	case stepKinds:
-	}
-	return "?"
+	namespace string
+	versions  *versions
+	floor     *leaseFloor
+	samples   samples
 }
 
 func newScenario(ctx context.Context, s *testbed, namespace string) (*scenario, error) {
@@ -106,7 +71,6 @@ func (p *scenario) round(ctx context.Context, name string) error {
 // start creates a Job for the free lock. The Job is Indexed, so that older releases also wait for its Complete
 // condition.
 func (p *scenario) start(ctx context.Context, name string) (*batchv1.Job, *corev1.Pod, error) {
-	p.begin(start)
 	if err := p.sampleFloor(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -126,7 +90,6 @@ func (p *scenario) start(ctx context.Context, name string) (*batchv1.Job, *corev
 
 // arrive creates a Job on the held lock. It returns when the Job is in the stored queue.
 func (p *scenario) arrive(ctx context.Context, name string, mode batchv1.CompletionMode) (*batchv1.Job, error) {
-	p.begin(arrival)
 	j := newJob(p.namespace, name, lockName, mode)
 	if err := p.Client().Create(ctx, j); err != nil {
 		return nil, err
@@ -142,7 +105,6 @@ func (p *scenario) handOver(ctx context.Context, holder *batchv1.Job, pod *corev
 	if _, err := p.versions.first(ctx, "the Job controller to have seen the pod run", jobVersion(holder, isReady)); err != nil {
 		return nil, err
 	}
-	p.begin(handover)
 	if err := p.sampleFloor(ctx); err != nil {
 		return nil, err
 	}
@@ -174,7 +136,6 @@ func (p *scenario) record(holder *batchv1.Job, ended, complete, resumed time.Tim
 
 // end ends the last Job and returns when the lock is free.
 func (p *scenario) end(ctx context.Context, j *batchv1.Job, pod *corev1.Pod) error {
-	p.begin(end)
 	if err := p.sampleFloor(ctx); err != nil {
 		return err
 	}
@@ -192,7 +153,6 @@ func (p *scenario) end(ctx context.Context, j *batchv1.Job, pod *corev1.Pod) err
 
 // cleanUp deletes Jobs and returns when they and their pods are gone.
 func (p *scenario) cleanUp(ctx context.Context, jobs []*batchv1.Job, pods []*corev1.Pod) error {
-	p.begin(cleanUp)
 	for _, j := range jobs {
 		if err := p.Client().Delete(ctx, j, client.PropagationPolicy(metav1.DeletePropagationBackground)); err != nil {
 			return err
@@ -208,8 +168,6 @@ func (p *scenario) cleanUp(ctx context.Context, jobs []*batchv1.Job, pods []*cor
 	p.versions.forget()
 	return nil
 }
-
-func (p *scenario) begin(k stepKind) { p.roundSteps = append(p.roundSteps, roundStep{k, time.Now()}) }
 
 func (p *scenario) sampleFloor(ctx context.Context) error {
 	p.floor.samples = nil

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,39 +24,30 @@ const (
 	heldWithoutSession = 1000
 )
 
-// heartbeats is the cost of one renewal strategy, and the time until a dead process's locks are free.
-type heartbeats struct {
-	Name   string
-	Label  string
-	Median float64
-	Max    float64
-	step
-}
-
 // measureSessions compares sessions with individual renewals.
-func measureSessions(ctx context.Context, s *testbed) ([]heartbeats, error) {
-	uncontendedClient, err := s.measureHeartbeats(ctx, "each hold is renewed", heldWithoutSession)
+func measureSessions(ctx context.Context, s *testbed) ([]measure, error) {
+	alone, err := s.measureHeartbeats(ctx, "holds, renewed individually", heldWithoutSession)
 	if err != nil {
 		return nil, err
 	}
-	together, err := s.measureHeartbeats(ctx, "with Sessions", manyHeld, lock.Sessions(sessionsLock))
-	return []heartbeats{uncontendedClient, together}, err
+	together, err := s.measureHeartbeats(ctx, "holds in sessions", manyHeld, lock.Sessions(sessionsLock))
+	return append(alone, together...), err
 }
 
 // measureHeartbeats measures the cost of holding locks in several processes, and then kills them.
-func (s *testbed) measureHeartbeats(ctx context.Context, label string, locks int, options ...lock.ClientOption) (heartbeats, error) {
-	h := heartbeats{Name: "heartbeats-" + strconv.Itoa(locks), Label: label}
+func (s *testbed) measureHeartbeats(ctx context.Context, label string, locks int, options ...lock.ClientOption) ([]measure, error) {
 	var dead atomic.Bool
 	c, err := newHolderGroup(ctx, s, fewHolders, defaultLease, killableTransport(&dead), options...)
 	if err != nil {
-		return h, err
+		return nil, err
 	}
 	defer c.stop(ctx)
 	if err := c.holdInSessions(ctx, locks); err != nil {
-		return h, err
+		return nil, err
 	}
-	if h.step, err = c.renewing(ctx, 4*defaultLease); err != nil {
-		return h, err
+	cost, err := c.renewing(ctx, 4*defaultLease)
+	if err != nil {
+		return nil, err
 	}
 	waits := make([]time.Duration, fewHolders) // for a lock of each process
 	errs := make([]error, fewHolders)
@@ -72,9 +61,9 @@ func (s *testbed) measureHeartbeats(ctx context.Context, label string, locks int
 		})
 	}
 	all.Wait()
-	h.Median, h.Max = ms(median(waits)), ms(slices.Max(waits))
-	_, _ = fmt.Fprintf(os.Stderr, "bench: %+v\n", h)
-	return h, errors.Join(errs...)
+	name := fmt.Sprint("heartbeats-", locks)
+	free := measure{name + "-free", fmt.Sprintf("%d %s: all free after a crash", locks, label), slices.Max(waits).Seconds(), "s"}
+	return append(cost.perSecond(name, label), free), errors.Join(errs...)
 }
 
 // holdInSessions is like hold, with optional sessions. It returns once each hold has been renewed.
@@ -105,15 +94,3 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 // RoundTrip implements http.RoundTripper.
 func (f roundTripper) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
-
-func heartbeatTable(all []heartbeats) table {
-	t := table{name: "sessions", head: []string{
-		"", "locks held", "writes a second", "API server's CPU, ms a second", "controller's CPU, ms a second", "free after a death, median s", "longest, s",
-	}}
-	for _, h := range all {
-		t.rows = append(t.rows, []string{
-			h.Label, strconv.Itoa(h.Of), number(h.Writes), number(h.Server), number(h.Controller), number(h.Median / 1000), number(h.Max / 1000),
-		})
-	}
-	return t
-}

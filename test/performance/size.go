@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -23,42 +22,25 @@ const (
 // measureSize measures the controller's peak memory while objects arrive and after a restart, with and without
 // unrelated objects. It also measures its idle cost.
 func measureSize(ctx context.Context, s *testbed) ([]measure, error) {
-	var all []measure
-	peak := func(name, label string) error {
-		if err := s.awaitIdle(ctx); err != nil {
-			return err
+	p := &peaks{testbed: s}
+	for _, stage := range []struct {
+		name, label string
+		reach       func(context.Context) error
+	}{
+		{"own", fmt.Sprintf("while %d locks and %d Jobs arrive", sizeLocks, sizeJobs), func(ctx context.Context) error { return s.createGated(ctx, sizeLocks, sizeJobs) }},
+		{"own-restart", "after a restart with them", s.restartController},
+		{"foreign", fmt.Sprintf("while %d unrelated Jobs and %d pods arrive", unrelatedJobs, unrelatedPods), s.createUnrelated},
+		{"foreign-restart", "after a restart with all of them", s.restartController},
+	} {
+		if err := stage.reach(ctx); err != nil {
+			return nil, err
 		}
-		bytes, err := peakMemory(s.controller.PID())
-		_, _ = fmt.Fprintf(os.Stderr, "bench: peak memory, %s: %.1f MiB\n", label, bytes/mib)
-		all = append(all, measure{"peak-memory-" + name, fmt.Sprintf("peak memory, %s", label), bytes / mib, "MiB"})
-		return err
-	}
-	if err := s.createGated(ctx, sizeLocks, sizeJobs); err != nil {
-		return nil, err
-	}
-	if err := peak("own", fmt.Sprintf("%d locks and %d Jobs come", sizeLocks, sizeJobs)); err != nil {
-		return nil, err
-	}
-	if err := s.restartController(ctx); err != nil {
-		return nil, err
-	}
-	if err := peak("own-restart", "started when they are there"); err != nil {
-		return nil, err
-	}
-	if err := s.createUnrelated(ctx); err != nil {
-		return nil, err
-	}
-	if err := peak("foreign", fmt.Sprintf("%d foreign Jobs and %d pods come", unrelatedJobs, unrelatedPods)); err != nil {
-		return nil, err
-	}
-	if err := s.restartController(ctx); err != nil {
-		return nil, err
-	}
-	if err := peak("foreign-restart", "started when all are there"); err != nil {
-		return nil, err
+		if _, err := p.note(ctx, stage.name, stage.label); err != nil {
+			return nil, err
+		}
 	}
 	idle, err := s.measureIdle(ctx, "large")
-	return append(all, idle...), err
+	return append(p.all, idle...), err
 }
 
 // createGated creates locks and Jobs. It returns when the first Job of each lock has been

@@ -47,7 +47,7 @@ func (t table) markdown() string {
 }
 
 // documented names the tables that the docs include. The others are only printed.
-var documented = []string{"compared", "fsync", "operations", "gate", "keys", "large", "namespaces"}
+var documented = []string{"kueue", "compared", "operations", "gate", "large", "namespaces"}
 
 // document writes the tables into their places in the docs.
 func (r report) document() error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -19,12 +20,14 @@ const (
 	manyWaiting = 5000
 )
 
-// line is a lock with a constant number of waiting Jobs. Every other Job is Indexed.
+// line is a lock with a constant number of waiting Jobs. With a nil shape they request the lock; otherwise shape adapts
+// each Job to another queue.
 type line struct {
 	*scenario
 	holder           *batchv1.Job
 	pod              *corev1.Pod
 	created, waiting int
+	shape            func(*batchv1.Job)
 }
 
 // measureWaiting measures n handovers at increasing queue lengths.
@@ -61,7 +64,7 @@ func measureWaiting(ctx context.Context, s *testbed, n int) ([]figure, []measure
 
 // handOvers measures n handovers at a constant queue length.
 func (l *line) handOvers(ctx context.Context, waiting, n int) (cost step, err error) {
-	if err := l.fill(ctx, waiting); err != nil {
+	if err := errors.Join(l.fill(ctx, waiting), l.awaitIdle(ctx)); err != nil {
 		return cost, err
 	}
 	var m meter
@@ -72,7 +75,7 @@ func (l *line) handOvers(ctx context.Context, waiting, n int) (cost step, err er
 			}
 			l.samples = samples{}
 		}
-		if err := l.handOver(ctx); err != nil {
+		if err := errors.Join(l.sampleFloor(ctx), l.handOver(ctx)); err != nil {
 			return cost, fmt.Errorf("handover %d with %d waiting: %w", i, waiting, err)
 		}
 		if done := i + 1 - warmUp; done > 0 && done%20 == 0 {
@@ -102,52 +105,50 @@ func (l *line) fill(ctx context.Context, waiting int) error {
 		return err
 	}
 	l.waiting = waiting
-	if err := l.awaitSuspended(ctx); err != nil {
-		return err
-	}
-	return l.awaitIdle(ctx)
+	return l.awaitSuspended(ctx)
 }
 
 // next returns the next Job to create.
 func (l *line) next() *batchv1.Job {
-	mode := batchv1.NonIndexedCompletion
-	if l.created%2 == 0 {
-		mode = batchv1.IndexedCompletion
-	}
 	l.created++
-	return newJob(l.namespace, fmt.Sprintf("job-%d", l.created), lockName, mode)
+	j := newJob(l.namespace, fmt.Sprintf("job-%d", l.created), lockName, batchv1.NonIndexedCompletion)
+	if l.shape != nil {
+		l.shape(j)
+	}
+	return j
 }
 
-// handOver ends the holder, and returns once the next Job's pod runs and the queue is refilled.
+// handOver ends the holder, and returns once the next Job's pod runs and the queue is refilled. Without a queue, it
+// creates the next Job itself.
 func (l *line) handOver(ctx context.Context) error {
 	if _, err := l.versions.first(ctx, "the Job controller to have seen the pod run", jobVersion(l.holder, isReady)); err != nil {
 		return err
 	}
 	l.versions.forget()
-	if err := l.sampleFloor(ctx); err != nil {
-		return err
-	}
 	if err := l.setSucceeded(ctx, l.pod); err != nil {
 		return err
 	}
 	ended := time.Now()
+	complete, err := l.versions.first(ctx, "a Job to be Complete", jobVersion(l.holder, isComplete))
+	if err == nil && l.waiting == 0 {
+		err = l.Client().Create(ctx, l.next())
+	}
+	if err != nil {
+		return err
+	}
 	resumed, err := l.versions.first(ctx, "the next Job to be resumed", func(v version) bool {
 		j, ok := v.object.(*batchv1.Job)
-		return ok && !v.deleted && j.UID != l.holder.UID && isResumed(j)
+		return ok && !v.deleted && j.UID != l.holder.UID && isResumed(j) && !isComplete(j)
 	})
 	if err != nil {
 		return err
 	}
-	complete, err := l.versions.first(ctx, "a Job to be Complete", jobVersion(l.holder, isComplete))
-	if err != nil {
-		return err
-	}
-	l.record(l.holder, ended, complete.at, resumed.at)
+	l.samples = l.samples.and(samples{nextFromComplete: []time.Duration{resumed.at.Sub(complete.at)}, nextFromPod: []time.Duration{resumed.at.Sub(ended)}})
 	if err := l.Client().Delete(ctx, l.holder, client.PropagationPolicy(metav1.DeletePropagationBackground)); err != nil {
 		return err
 	}
 	l.holder = resumed.object.(*batchv1.Job)
-	if l.pod, err = l.runPod(ctx, l.holder); err != nil {
+	if l.pod, err = l.runPod(ctx, l.holder); err != nil || l.waiting == 0 {
 		return err
 	}
 	return l.Client().Create(ctx, l.next())
