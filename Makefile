@@ -32,9 +32,12 @@ with_control_plane = KUBEBUILDER_ASSETS=$$(go run ./hack/assets -kubernetes '$(K
 # run_tests runs a tier of hack/test.sh.
 run_tests = $(with_control_plane) && $(GOTESTSUM) --format-hide-empty-pkg --raw-command -- hack/test.sh $(1) $(TEST_ARGS)
 
-# run_deploy runs hack/deploy. It never pushes to the default IMAGE.
-run_deploy = $(DEPLOY) -image '$(if $(filter file,$(origin IMAGE)),,$(IMAGE))' -version '$(VERSION)' -arch '$(ARCH)' \
-	-confirm '$(CONFIRM)' -timeout '$(or $(TIMEOUT),3m)' -resume '$(or $(RESUME),false)'
+# argument is a variable's value if it was given on the command line. An exported IMAGE may belong to another project.
+argument = $(if $(filter command line,$(origin $(1))),$($(1)))
+
+# run_deploy runs hack/deploy.
+run_deploy = $(DEPLOY) -image '$(call argument,IMAGE)' -version '$(VERSION)' -arch '$(call argument,ARCH)' -confirm '$(call argument,CONFIRM)' \
+	-timeout '$(or $(call argument,TIMEOUT),3m)' -resume '$(or $(call argument,RESUME),false)'
 
 .DEFAULT_GOAL := help
 

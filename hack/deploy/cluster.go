@@ -54,6 +54,15 @@ func currentCluster(ctx context.Context) (*cluster, error) {
 	return &cluster{context: name, server: server}, nil
 }
 
+// checkServer fails if the context no longer names the server that the user has seen, which a long build leaves time for.
+func (c *cluster) checkServer(ctx context.Context) error {
+	server, err := c.kubectl(ctx, "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}")
+	if err == nil && server != c.server {
+		return fmt.Errorf("context %q now names %s instead of %s, so nothing was applied: run make deploy again", c.context, server, c.server)
+	}
+	return err
+}
+
 // inspect reads the server's version and the nodes.
 func (c *cluster) inspect(ctx context.Context) (err error) {
 	var version struct{ GitVersion string }

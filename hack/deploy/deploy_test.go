@@ -87,7 +87,7 @@ func TestConfirm_Consent(t *testing.T) {
 		"switched context": {kindNode, "https://127.0.0.1:6443", "production", "y\n", `CONFIRM is "production"`},
 	} {
 		c := &cluster{context: "staging", server: tc.server, nodes: nodesOf(t, tc.nodes)}
-		wantResult(t, name, nil, confirm(t.Context(), c, tc.confirmed, "Proceed?", strings.NewReader(tc.answer)), tc.want)
+		wantResult(t, name, nil, confirm(t.Context(), c, tc.confirmed, installQuestion(c), strings.NewReader(tc.answer)), tc.want)
 	}
 }
 

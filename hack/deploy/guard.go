@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// confirm returns nil if the cluster may be changed: it is local, CONFIRM names its context, or the user answers yes.
+// confirm returns nil if the cluster may be changed: CONFIRM names its context, the user answers yes, or there is no question.
 func confirm(ctx context.Context, c *cluster, confirmed, question string, answers io.Reader) error {
 	if confirmed != "" && confirmed != c.context {
 		return fmt.Errorf("CONFIRM is %q, but the current context is %q: switch contexts or correct CONFIRM", confirmed, c.context)
 	}
-	if confirmed != "" || c.isLocal() {
+	if confirmed != "" || question == "" {
 		return nil
 	}
-	fmt.Printf("This is not a local kind, minikube or k3d cluster. %s [y/N] ", question)
+	fmt.Printf("%s [y/N] ", question)
 	answered := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(answers).ReadString('\n') // no input means no
@@ -31,6 +31,14 @@ func confirm(ctx context.Context, c *cluster, confirmed, question string, answer
 	}
 	fmt.Println()
 	return fmt.Errorf("nothing was changed: answer y, or pass CONFIRM=%s", c.context)
+}
+
+// installQuestion returns what to ask before an installation, which is nothing on a local cluster.
+func installQuestion(c *cluster) string {
+	if c.isLocal() {
+		return ""
+	}
+	return "This is not a local kind, minikube or k3d cluster. Install or upgrade DistLock?"
 }
 
 // checkOwnership fails if the cluster has an installation that the manifests in config/ do not describe.

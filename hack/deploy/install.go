@@ -45,7 +45,7 @@ func install(ctx context.Context, c *cluster, o options) (err error) {
 	if err := errors.Join(checkOwnership(ctx, c), checkScope(ctx, c)); err != nil {
 		return err
 	}
-	if err := confirm(ctx, c, o.confirm, "Install or upgrade DistLock?", os.Stdin); err != nil {
+	if err := confirm(ctx, c, o.confirm, installQuestion(c), os.Stdin); err != nil {
 		return err
 	}
 	if err := to.check(archs); err != nil {
@@ -64,6 +64,9 @@ func install(ctx context.Context, c *cluster, o options) (err error) {
 	}
 	image, err := to.publish(ctx, dir, images)
 	if err != nil {
+		return err
+	}
+	if err := c.checkServer(ctx); err != nil {
 		return err
 	}
 	if err := rollOut(ctx, c, dir, image, o); err != nil {

@@ -37,8 +37,8 @@ func publisherFor(image string, c *cluster) (publisher, error) {
 	if l, ok := loaderFor(c.nodes); ok {
 		return l, nil
 	}
-	return nil, fmt.Errorf("IMAGE is not set, and context %q is not a kind, minikube or k3d cluster: "+
-		"name a repository that its nodes can pull from, as in IMAGE=registry.example.com/distlock", c.context)
+	return nil, fmt.Errorf("IMAGE is not set on the command line, and context %q is not a kind, minikube or k3d cluster: "+
+		"name a repository that its nodes can pull from, as in `make deploy IMAGE=registry.example.com/distlock`", c.context)
 }
 
 // contentTag returns a tag that changes with the content, so that applying it causes a rollout only after a change.

@@ -22,6 +22,9 @@ func uninstall(ctx context.Context, c *cluster, o options) error {
 	if err := checkOwnership(ctx, c); err != nil {
 		return err
 	}
+	if err := checkNoJobIsWaiting(ctx, c, o); err != nil {
+		return err
+	}
 	if err := confirm(ctx, c, o.confirm, "Uninstall DistLock and delete all locks?", os.Stdin); err != nil {
 		return err
 	}
@@ -40,6 +43,20 @@ func uninstall(ctx context.Context, c *cluster, o options) error {
 	}
 	fmt.Println("DistLock is uninstalled.")
 	return nil
+}
+
+// checkNoJobIsWaiting fails if Jobs are waiting and RESUME is not set. Only their owners know whether they may run without their locks.
+func checkNoJobIsWaiting(ctx context.Context, c *cluster, o options) error {
+	jobs, err := list[workload](ctx, c, "jobs", "--all-namespaces", "--selector="+gatedLabel)
+	if waiting := waitingJobs(jobs); waiting != nil && !o.resume {
+		return waitingError("nothing was changed, because", waiting)
+	}
+	return err
+}
+
+func waitingError(state string, jobs []string) error {
+	return fmt.Errorf("%s these Jobs are still suspended:\n  %s\n"+
+		"Delete those that should not run. Then run `make undeploy RESUME=true`, which starts the rest concurrently", state, strings.Join(jobs, "\n  "))
 }
 
 // restoreWorkloads removes what DistLock has added to Jobs and CronJobs. It repeats until nothing is left, because a
@@ -63,10 +80,8 @@ func restoreWorkloads(ctx context.Context, c *cluster, o options) error {
 		}
 		return err
 	})
-	if waiting != nil { // only their owners know whether they may run without their locks
-		return fmt.Errorf("DistLock is removed, but these Jobs are still suspended:\n  %s\n"+
-			"Delete those that should not run. Then run `make undeploy RESUME=true`, which starts the rest concurrently and finishes the cleanup",
-			strings.Join(waiting, "\n  "))
+	if waiting != nil { // they were created during the uninstall
+		return waitingError("DistLock is removed, but", waiting)
 	}
 	return err
 }

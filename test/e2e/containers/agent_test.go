@@ -8,6 +8,8 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	"sigs.k8s.io/yaml"
+
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // This is the Job of docs/tasks/agent.md. The kubelet starts the main container when the probe of the
@@ -16,19 +18,19 @@ func TestAgent_SidecarJobCompletes(t *testing.T) {
 	s := newNodeFixture(t)
 	s.account()
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "tasks", "agent.md"))
-	s.must(err)
+	fixture.Must(s, err)
 	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)---\n").FindSubmatch(page)
 	if manifest == nil {
 		t.Fatal("the page has no manifest")
 	}
 	j := &batchv1.Job{}
-	s.must(yaml.UnmarshalStrict(manifest[1], j))
+	fixture.Must(s, yaml.UnmarshalStrict(manifest[1], j))
 	sidecars := j.Spec.Template.Spec.InitContainers
 	sidecars[0].Image = s.controller().Spec.Template.Spec.Containers[0].Image
 	work := s.pod("kubectl-distlock", "agent", "--check")
 	work.ServiceAccountName, work.InitContainers = "holder", sidecars
 	j.Namespace, j.Spec.Template.Spec = s.ns, work
-	s.must(c.Create(t.Context(), j))
+	fixture.Must(s, c.Create(t.Context(), j))
 	j = untilObject(s, j, &batchv1.JobList{}, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 	if j.Status.Failed > 0 {
 		t.Errorf("%d pods failed", j.Status.Failed)

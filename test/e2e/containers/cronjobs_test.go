@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -20,7 +21,7 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 	granted := s.grants(l)
 	crons := []string{"invoices", "payments"}
 	for _, name := range crons {
-		s.must(c.Create(t.Context(), &batchv1.CronJob{
+		fixture.Must(s, c.Create(t.Context(), &batchv1.CronJob{
 			ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name, Annotations: map[string]string{v1alpha1.LockAnnotation: l.Name}},
 			Spec: batchv1.CronJobSpec{
 				Schedule: "* * * * *",
@@ -52,7 +53,7 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 func (s *nodeFixture) grants(l *v1alpha1.DistLock) func() map[string]int64 {
 	s.Helper()
 	w, err := c.Watch(s.Context(), &v1alpha1.DistLockList{}, client.InNamespace(s.ns))
-	s.must(err)
+	fixture.Must(s, err)
 	tokens, ended := map[string]int64{}, make(chan struct{})
 	go func() {
 		defer close(ended)

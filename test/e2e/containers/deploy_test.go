@@ -35,7 +35,7 @@ func TestDeploy_Upgrade(t *testing.T) {
 	}
 
 	variables, err := testSite.LoaderVariables(t.Context())
-	s.must(err)
+	fixture.Must(s, err)
 	shell(t, "echo '"+retiredPolicy+"' | kubectl create -f -")
 	t.Log(shell(t, variables+" make deploy VERSION=upgraded"))
 	now := s.controller()
@@ -56,7 +56,7 @@ func TestDeploy_Upgrade(t *testing.T) {
 func TestDeploy_READMEExample(t *testing.T) {
 	s := newNodeFixture(t)
 	commands, err := readmeCommands()
-	s.must(err)
+	fixture.Must(s, err)
 	kubectl := `kubectl() { command kubectl --namespace=` + s.ns + ` "$@"; }; `
 	shell(t, kubectl+commands[1])
 	poll := fixture.Poller{Interval: time.Second, Timeout: waitTimeout}
@@ -78,7 +78,7 @@ func TestDeploy_READMEExample(t *testing.T) {
 func (s *nodeFixture) controller() *appsv1.Deployment {
 	s.Helper()
 	d := deployment()
-	s.must(c.Get(s.Context(), client.ObjectKeyFromObject(d), d))
+	fixture.Must(s, c.Get(s.Context(), client.ObjectKeyFromObject(d), d))
 	return d
 }
 
@@ -94,7 +94,7 @@ func (s *nodeFixture) stillOnly(began guard.Entry) {
 func (s *nodeFixture) succeededContainers() (all []*corev1.ContainerStateTerminated) {
 	s.Helper()
 	var pods corev1.PodList
-	s.must(c.List(s.Context(), &pods, client.InNamespace(s.ns)))
+	fixture.Must(s, c.List(s.Context(), &pods, client.InNamespace(s.ns)))
 	for _, p := range pods.Items {
 		if p.Status.Phase == corev1.PodSucceeded {
 			all = append(all, p.Status.ContainerStatuses[0].State.Terminated)

@@ -57,7 +57,7 @@ func (e *enclosure) Load(ctx context.Context, archive string) error {
 }
 
 func (e *enclosure) DeployVariables() string {
-	return "IMAGE=" + e.registry.Listener.Addr().String() + "/distlock"
+	return "MAKEFLAGS=IMAGE=" + e.registry.Listener.Addr().String() + "/distlock"
 }
 
 // LoaderVariables labels the nodes as minikube does, and provides a stand-in for it that imports the archive with ctr.
@@ -69,7 +69,7 @@ func (e *enclosure) LoaderVariables(ctx context.Context) (string, error) {
 	if _, err := e.Kubectl(ctx, "label", "nodes", "--all", "minikube.k8s.io/name=e2e"); err != nil {
 		return "", err
 	}
-	return "IMAGE= PATH=" + e.Dir() + ":$PATH", os.WriteFile(filepath.Join(e.Dir(), "minikube"), []byte(script), 0o700)
+	return "MAKEFLAGS= PATH=" + e.Dir() + ":$PATH", os.WriteFile(filepath.Join(e.Dir(), "minikube"), []byte(script), 0o700)
 }
 
 // Stop does nothing: everything ends quickly with the enclosure.

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -57,7 +58,7 @@ func TestFailover_LeaderKilled(t *testing.T) {
 	}
 	killed := s.now()
 	_, err := s.on.Shell(t.Context(), "kill -9 "+pids[0])
-	s.must(err)
+	fixture.Must(s, err)
 	s.signal("TERM", "handing")
 	s.signal("TERM", first.Who)
 	awaitLeader(s, leader) // this may be another process in the same pod
@@ -92,7 +93,7 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 	}
 	s.until(2, guard.Began, "")
 	before := s.now()
-	s.must(c.Patch(t.Context(), deployment(), client.RawPatch(types.StrategicMergePatchType, fmt.Appendf(nil,
+	fixture.Must(s, c.Patch(t.Context(), deployment(), client.RawPatch(types.StrategicMergePatchType, fmt.Appendf(nil,
 		`{"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": %q}}}}}`, time.Now().Format(time.RFC3339)))))
 	untilRolledOut(s)
 	after := s.now()
@@ -120,7 +121,7 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 func (s *nodeFixture) managersFitTheirRequests() {
 	s.Helper()
 	var pods corev1.PodList
-	s.must(c.List(s.Context(), &pods, client.InNamespace(v1alpha1.ControllerNamespace)))
+	fixture.Must(s, c.List(s.Context(), &pods, client.InNamespace(v1alpha1.ControllerNamespace)))
 	for _, p := range pods.Items {
 		if n := p.Status.ContainerStatuses[0].RestartCount; n > 0 {
 			s.Errorf("%s was restarted %d times", p.Name, n)
@@ -128,9 +129,9 @@ func (s *nodeFixture) managersFitTheirRequests() {
 		}
 		pid := processes(s.T, s.on, "HOSTNAME="+p.Name)
 		out, err := s.on.Shell(s.Context(), "awk '/^VmHWM:/ {print $2}' /proc/"+strings.Join(pid, " ")+"/status")
-		s.must(err)
+		fixture.Must(s, err)
 		most, err := resource.ParseQuantity(strings.TrimSpace(out) + "Ki")
-		s.must(err)
+		fixture.Must(s, err)
 		asked := p.Spec.Containers[0].Resources.Requests.Memory()
 		s.Logf("%s took %d MiB at most", p.Name, most.Value()>>20)
 		if most.Cmp(*asked) > 0 {
@@ -170,7 +171,7 @@ func (s *nodeFixture) stillHeld(name string) {
 		s.Errorf("%s did not simply go on: %s", name, text(log))
 	}
 	l := &v1alpha1.DistLock{}
-	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: name}, l))
+	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: name}, l))
 	if len(l.Status.Holders) != 1 || l.Status.Holders[0].FencingToken != s.until(1, guard.Began, name).Token {
 		s.Errorf("%s is held by %s", name, text(l.Status.Holders))
 	}

@@ -14,6 +14,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // The sellers of examples/coupons run in separate pods. One freezes during a sale until others have held the lock.
@@ -28,7 +29,7 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 		}
 		p.Spec.ServiceAccountName = "holder"
 		p.Spec.ShareProcessNamespace = new(true) // the first process of a namespace can't stop itself
-		s.must(c.Create(t.Context(), p))
+		fixture.Must(s, c.Create(t.Context(), p))
 		return p
 	}
 	still := sell("still", "-stop")
@@ -53,9 +54,9 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 
 	db := s.database("coupons.db")
 	var sold, sales, coupons, passed int
-	s.must(db.QueryRowContext(t.Context(), "SELECT sold FROM stock").Scan(&sold))
-	s.must(db.QueryRowContext(t.Context(), "SELECT count(*), count(DISTINCT coupon) FROM sales").Scan(&sales, &coupons))
-	s.must(db.QueryRowContext(t.Context(), "SELECT count(*) FROM sales a JOIN sales b ON a.rowid + 1 = b.rowid WHERE b.token < a.token").Scan(&passed))
+	fixture.Must(s, db.QueryRowContext(t.Context(), "SELECT sold FROM stock").Scan(&sold))
+	fixture.Must(s, db.QueryRowContext(t.Context(), "SELECT count(*), count(DISTINCT coupon) FROM sales").Scan(&sales, &coupons))
+	fixture.Must(s, db.QueryRowContext(t.Context(), "SELECT count(*) FROM sales a JOIN sales b ON a.rowid + 1 = b.rowid WHERE b.token < a.token").Scan(&passed))
 	if sold != 1000 || sales != 1000 || coupons != 1000 || passed > 0 {
 		t.Errorf("%d sold, by %d sales of %d coupons; want 1000 each; %d with a token lower than that of the one before", sold, sales, coupons, passed)
 	}
@@ -65,13 +66,13 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 func (s *nodeFixture) database(name string) *sql.DB {
 	s.Helper()
 	text, err := s.on.Shell(s.Context(), "base64 "+filepath.Join(s.dir, name))
-	s.must(err)
+	fixture.Must(s, err)
 	content, err := base64.StdEncoding.DecodeString(strings.ReplaceAll(text, "\n", ""))
-	s.must(err)
+	fixture.Must(s, err)
 	file := filepath.Join(s.TempDir(), name)
-	s.must(os.WriteFile(file, content, 0o600))
+	fixture.Must(s, os.WriteFile(file, content, 0o600))
 	db, err := sql.Open("sqlite", file)
-	s.must(err)
+	fixture.Must(s, err)
 	s.Cleanup(func() { _ = db.Close() })
 	return db
 }

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
@@ -90,13 +91,6 @@ func (s *nodeFixture) everywhere(ctx context.Context, script string) error {
 	return nil
 }
 
-func (s *nodeFixture) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
 // lock creates a lock. If several changes set the same field, the last one counts.
 func (s *nodeFixture) lock(name string, change ...func(*v1alpha1.DistLockSpec)) *v1alpha1.DistLock {
 	s.Helper()
@@ -104,7 +98,7 @@ func (s *nodeFixture) lock(name string, change ...func(*v1alpha1.DistLockSpec)) 
 	for _, f := range change {
 		f(&l.Spec)
 	}
-	s.must(c.Create(s.Context(), l))
+	fixture.Must(s, c.Create(s.Context(), l))
 	return l
 }
 
@@ -138,7 +132,7 @@ func (s *nodeFixture) job(name, lock string, flags []string, change ...func(*bat
 	for _, f := range change {
 		f(&j.Spec)
 	}
-	s.must(c.Create(s.Context(), j))
+	fixture.Must(s, c.Create(s.Context(), j))
 	return j
 }
 
@@ -153,15 +147,15 @@ func (s *nodeFixture) holder(name, lock string, flags []string, change ...func(*
 	for _, f := range change {
 		f(&p.Spec)
 	}
-	s.must(c.Create(s.Context(), p))
+	fixture.Must(s, c.Create(s.Context(), p))
 	return p
 }
 
 // account creates the service account holder, which may take every lock in this namespace.
 func (s *nodeFixture) account() {
 	s.Helper()
-	s.must(c.Create(s.Context(), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "holder"}}))
-	s.must(c.Create(s.Context(), &rbacv1.RoleBinding{
+	fixture.Must(s, c.Create(s.Context(), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "holder"}}))
+	fixture.Must(s, c.Create(s.Context(), &rbacv1.RoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "holder"},
 		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "distlock-holder-role"},
 		Subjects:   []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: s.ns, Name: "holder"}},
@@ -172,9 +166,9 @@ func (s *nodeFixture) account() {
 func (s *nodeFixture) revoke(lock string) {
 	s.Helper()
 	l := &v1alpha1.DistLock{}
-	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: lock}, l))
+	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: lock}, l))
 	l.Status.Holders[0].RevokeTime = new(metav1.NowMicro())
-	s.must(c.Status().Update(s.Context(), l))
+	fixture.Must(s, c.Status().Update(s.Context(), l))
 }
 
 // untilWaiting waits until a lock has n waiters.
@@ -188,7 +182,7 @@ func (s *nodeFixture) untilWaiting(lock string, n int32) {
 func (s *nodeFixture) whyKilled(pod string) string {
 	s.Helper()
 	p := &corev1.Pod{}
-	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: pod}, p))
+	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: pod}, p))
 	status := p.Status.ContainerStatuses[0]
 	if status.RestartCount > 0 {
 		return status.LastTerminationState.Terminated.Reason
@@ -202,7 +196,7 @@ func untilObject[T client.Object](s *nodeFixture, o T, list client.ObjectList, w
 	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	w, err := c.Watch(ctx, list, client.InNamespace(o.GetNamespace()), client.MatchingFields{"metadata.name": o.GetName()})
-	s.must(err)
+	fixture.Must(s, err)
 	defer w.Stop()
 	last := o
 	for e := range w.ResultChan() {

@@ -7,6 +7,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -31,7 +32,7 @@ func TestUninstall_AndReinstallInAnyOrder(t *testing.T) {
 	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.until(1, guard.Began, "holder").Who)) != 1 {
 		t.Errorf("a Job that ran did not simply go on: %s", text(log))
 	}
-	s.must(c.Delete(t.Context(), s.podOf("holder"), client.GracePeriodSeconds(1)))
+	fixture.Must(s, c.Delete(t.Context(), s.podOf("holder"), client.GracePeriodSeconds(1)))
 	shell(t, "kubectl delete jobs --all -n "+s.ns)
 
 	for i, order := range []string{"manager policy crd rbac", "manager rbac policy crd"} {

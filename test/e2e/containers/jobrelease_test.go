@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -102,10 +103,10 @@ func TestPodReplacement_DeletedPodExitsWithZero(t *testing.T) {
 	s.job("drained", "ledger", []string{"-for=10m,1s", "-linger=2s", "-clean"})
 	s.until(1, guard.Began, "drained")
 	pod := s.podOf("drained")
-	s.must(c.Delete(t.Context(), pod))
+	fixture.Must(s, c.Delete(t.Context(), pod))
 	s.until(2, guard.Began, "drained")
 	s.expectNoOverlap()
-	s.must(wait.PollUntilContextTimeout(t.Context(), time.Second, time.Minute, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(s, wait.PollUntilContextTimeout(t.Context(), time.Second, time.Minute, true, func(ctx context.Context) (bool, error) {
 		return apierrors.IsNotFound(c.Get(ctx, client.ObjectKeyFromObject(pod), pod)), nil
 	}))
 }

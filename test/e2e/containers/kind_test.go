@@ -60,7 +60,7 @@ func (k *kind) Load(ctx context.Context, archive string) error {
 	return k.run(ctx, "load", "image-archive", archive)
 }
 
-func (k *kind) DeployVariables() string { return "IMAGE= PATH='" + k.folder + "':$PATH" }
+func (k *kind) DeployVariables() string { return "MAKEFLAGS= PATH='" + k.folder + "':$PATH" }
 
 func (k *kind) LoaderVariables(context.Context) (string, error) { return k.DeployVariables(), nil }
 

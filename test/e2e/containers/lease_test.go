@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -39,7 +40,7 @@ func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
 			s.holder("next", "ledger", nil)
 			s.untilWaiting("ledger", 1)
 			now := s.now()
-			s.must(c.Delete(t.Context(), deleted))
+			fixture.Must(s, c.Delete(t.Context(), deleted))
 			next := s.until(1, guard.Began, "next")
 			s.expectNoOverlap()
 			t.Logf("the next one began %s after the deletion", seconds(next.At-now))
@@ -98,7 +99,7 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 		pod := s.holder("same", "ledger", flags)
 		first := s.until(1, guard.Began, "same")
 		killed := s.signal("KILL", "same")
-		s.must(c.Delete(t.Context(), pod, client.GracePeriodSeconds(0))) // by force, so its end is never reported
+		fixture.Must(s, c.Delete(t.Context(), pod, client.GracePeriodSeconds(0))) // by force, so its end is never reported
 		s.holder("same", "ledger", flags)
 		isNot(s, first, s.until(2, guard.Began, "same"), killed)
 	})

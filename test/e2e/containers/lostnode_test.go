@@ -13,6 +13,7 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/testing/env"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -37,7 +38,7 @@ func (s *nodeFixture) lose() {
 			s.Error(err)
 		}
 	})
-	s.must(s.on.Lose(s.Context()))
+	fixture.Must(s, s.on.Lose(s.Context()))
 }
 
 // The pods of an unreachable node may still run, so the lock stays held even after they are deleted and have exited.
@@ -72,7 +73,7 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 		}
 	}
 
-	s.must(s.on.Return(t.Context()))
+	fixture.Must(s, s.on.Return(t.Context()))
 	returned := s.now()
 	second, next, finished := s.until(2, guard.Began, "evicted"), s.until(1, guard.Began, "next-evicted"), s.until(1, guard.Began, "next-finishes")
 	s.expectNoOverlap()
@@ -107,7 +108,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	}
 	forced := s.now()
 	for _, job := range []string{"revoked", "replaced"} {
-		s.must(c.Delete(t.Context(), s.podOf(job), client.GracePeriodSeconds(0)))
+		fixture.Must(s, c.Delete(t.Context(), s.podOf(job), client.GracePeriodSeconds(0)))
 	}
 	next := s.until(1, guard.Overlap, "next")
 	t.Logf("pods deleted by force: the next Job began after %s, with token %d after %d", seconds(next.At-forced), next.Token, first.Token)
@@ -120,7 +121,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	t.Log("what an operator sees:\n" + s.view())
 
 	removed := s.now()
-	s.must(c.Delete(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.on.Name()}}))
+	fixture.Must(s, c.Delete(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.on.Name()}}))
 	replacement := s.until(1, guard.Overlap, "replaced")
 	t.Logf("the node was removed: the replacement in the other Job began after %s, with token %d after %d", seconds(replacement.At-removed), replacement.Token, kept.Token)
 	if replacement.Token != kept.Token {
@@ -128,7 +129,7 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	}
 
 	returned := s.now()
-	s.must(s.on.Return(t.Context()))
+	fixture.Must(s, s.on.Return(t.Context()))
 	if !s.eventually(func() bool { return len(s.processes(first.Who))+len(s.processes(kept.Who)) == 0 }) {
 		t.Error("the node came back, and its processes run on")
 	}
@@ -176,7 +177,7 @@ func (s *nodeFixture) untilReady(ready corev1.ConditionStatus) {
 func (s *nodeFixture) podOf(job string) *corev1.Pod {
 	s.Helper()
 	var pods corev1.PodList
-	s.must(c.List(s.Context(), &pods, client.InNamespace(s.ns), client.MatchingLabels{batchv1.JobNameLabel: job}))
+	fixture.Must(s, c.List(s.Context(), &pods, client.InNamespace(s.ns), client.MatchingLabels{batchv1.JobNameLabel: job}))
 	if len(pods.Items) != 1 {
 		s.Fatalf("Job %s has %d pods", job, len(pods.Items))
 	}
@@ -187,7 +188,7 @@ func (s *nodeFixture) podOf(job string) *corev1.Pod {
 func (s *nodeFixture) holderOf(lock string) string {
 	s.Helper()
 	l := &v1alpha1.DistLock{}
-	s.must(c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: lock}, l))
+	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: lock}, l))
 	if len(l.Status.Holders) == 0 {
 		return ""
 	}

@@ -20,9 +20,9 @@ func (s *nodeFixture) log() []guard.Entry {
 	var all []guard.Entry
 	for _, n := range s.nodes {
 		text, err := n.Shell(s.Context(), "cat "+s.dir+"/"+guard.LogFile+" 2>/dev/null || true")
-		s.must(err)
+		fixture.Must(s, err)
 		entries, err := guard.Read(strings.NewReader(text))
-		s.must(err)
+		fixture.Must(s, err)
 		all = append(all, entries...)
 	}
 	slices.SortFunc(all, func(a, b guard.Entry) int { return cmp.Compare(a.At, b.At) })
@@ -105,7 +105,7 @@ func (s *nodeFixture) signal(signal, pod string) time.Duration {
 	}
 	now := s.now()
 	_, err := s.on.Shell(s.Context(), "kill -"+signal+" "+strings.Join(pids, " "))
-	s.must(err)
+	fixture.Must(s, err)
 	return now
 }
 
@@ -113,8 +113,8 @@ func (s *nodeFixture) signal(signal, pod string) time.Duration {
 func (s *nodeFixture) now() time.Duration {
 	s.Helper()
 	out, err := s.on.Shell(s.Context(), "cut -d' ' -f1 /proc/uptime")
-	s.must(err)
+	fixture.Must(s, err)
 	now, err := time.ParseDuration(strings.TrimSpace(out) + "s")
-	s.must(err)
+	fixture.Must(s, err)
 	return now
 }

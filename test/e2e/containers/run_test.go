@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
@@ -22,14 +23,14 @@ func TestRun_MutualExclusion(t *testing.T) {
 	s.account()
 	s.lock("reports")
 	manifest, err := os.ReadFile(filepath.Join("..", "..", "..", "examples", "container", "job.yaml"))
-	s.must(err)
+	fixture.Must(s, err)
 	j := &batchv1.Job{}
-	s.must(yaml.UnmarshalStrict(manifest, j))
+	fixture.Must(s, yaml.UnmarshalStrict(manifest, j))
 	entry := j.Spec.Template.Spec.Containers[0].Command
 	work := s.pod(append(entry[:len(entry)-1], "/work", "guard", "-for=2s")...)
 	work.ServiceAccountName = "holder"
 	j.Namespace, j.Spec.Template.Spec = s.ns, work
-	s.must(c.Create(t.Context(), j))
+	fixture.Must(s, c.Create(t.Context(), j))
 	untilObject(s, j, &batchv1.JobList{}, "complete", func(j *batchv1.Job) bool { return j.Status.Succeeded == 3 })
 	s.until(3, guard.Ended, "")
 	s.expectNoOverlap()
@@ -45,7 +46,7 @@ func TestRun_ExitCode(t *testing.T) {
 	s.until(1, guard.Began, killed.Name)
 	command := processes(t, s.on, "STAGE="+s.ns, "HOSTNAME=killed", "DISTLOCK_NAME=ledger") // the command itself, and not kubectl distlock run
 	_, err := s.on.Shell(t.Context(), "kill -9 "+strings.Join(command, " "))
-	s.must(err)
+	fixture.Must(s, err)
 	s.wantExitCode(killed, 128+9)
 }
 
@@ -58,7 +59,7 @@ func TestRun_ForwardsSIGTERM(t *testing.T) {
 	s.until(1, guard.Began, "evicted")
 	s.underPlugin("next", nil)
 	s.untilWaiting("ledger", 1)
-	s.must(c.Delete(t.Context(), evicted))
+	fixture.Must(s, c.Delete(t.Context(), evicted))
 	ended, next := s.until(1, guard.Ended, "evicted"), s.until(1, guard.Began, "next")
 	s.expectNoOverlap()
 	t.Logf("the command ended %s after SIGTERM, and the next one began %s later", seconds(ended.At-s.until(1, guard.Signaled, "evicted").At), seconds(next.At-ended.At))
@@ -95,7 +96,7 @@ func TestRun_PodPartitioned(t *testing.T) {
 	s.untilWaiting("ledger", 1)
 	now := s.now()
 	_, err := s.on.Shell(t.Context(), "nsenter --net=/proc/"+s.processes("cut")[0]+"/ns/net ip link set eth0 down")
-	s.must(err)
+	fixture.Must(s, err)
 	s.wantExitCode(cut, 79)
 	next := s.until(1, guard.Began, "next")
 	s.expectNoOverlap()
@@ -115,7 +116,7 @@ func (s *nodeFixture) underPlugin(name string, flags []string, work ...string) *
 		Spec:       s.pod(append(append(command, "--", "/work", "guard"), work...)...),
 	}
 	p.Spec.ServiceAccountName = "holder"
-	s.must(c.Create(s.Context(), p))
+	fixture.Must(s, c.Create(s.Context(), p))
 	return p
 }
 

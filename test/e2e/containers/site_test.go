@@ -14,7 +14,7 @@ type site interface {
 	Kubeconfig() string
 	// Load copies an image archive, as `docker save` writes one, to every node.
 	Load(ctx context.Context, archive string) error
-	// DeployVariables returns the shell assignments that make deploy needs on this site.
+	// DeployVariables returns the shell assignments that make deploy needs on this site. MAKEFLAGS carries its arguments.
 	DeployVariables() string
 	// LoaderVariables is like DeployVariables, but makes it load the image instead of pushing it.
 	LoaderVariables(ctx context.Context) (string, error)

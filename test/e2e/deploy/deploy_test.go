@@ -24,7 +24,7 @@ var (
 
 // The tests run in order, because the later ones uninstall DistLock.
 func TestMain(m *testing.M) {
-	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { testEnv = e; return os.Unsetenv("IMAGE") }, env.Pods))
+	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { testEnv = e; return os.Unsetenv("MAKEFLAGS") }, env.Pods))
 }
 
 func shell(t *testing.T, namespace, script string) string {
@@ -58,6 +58,9 @@ func TestDeploy_Refusals_Slow(t *testing.T) {
 	for name, tc := range map[string]struct{ script, want string }{
 		"no context":        {"kubectl config unset current-context; " + deploy, "no usable current context"},
 		"no image":          {"make deploy ARCH=amd64", "IMAGE is not set"},
+		"exported image":    {"IMAGE=127.0.0.1:1/other make deploy ARCH=amd64" + confirmed, "IMAGE is not set on the command line"},
+		"exported consent":  {"export" + confirmed + "; make undeploy", "nothing was changed"},
+		"local uninstall":   {"trap 'kubectl label nodes --all minikube.k8s.io/name-' EXIT; kubectl label nodes --all minikube.k8s.io/name=test; make undeploy", "nothing was changed"},
 		"no answer":         {deploy, "nothing was changed"},
 		"declined":          {"echo n | make undeploy", "nothing was changed"},
 		"another context":   {"make undeploy CONFIRM=production", `CONFIRM is "production"`},
@@ -74,7 +77,7 @@ func TestDeploy_Refusals_Slow(t *testing.T) {
 	}
 }
 
-// Waiting Jobs stay suspended until RESUME is set. Afterwards nothing of DistLock is left on the workloads, and a Job
+// While Jobs are waiting, nothing is removed until RESUME is set. Afterwards nothing of DistLock is left on the workloads, and a Job
 // that its owner has suspended is still suspended.
 func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	testEnv.RunController(t)
@@ -95,6 +98,7 @@ func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	if got := suspended(); got != "paused waiter" {
 		t.Errorf("without RESUME, the suspended Jobs are %q", got)
 	}
+	shell(t, ns, "kubectl get distlock ledger")
 
 	shell(t, ns, "make undeploy RESUME=true"+confirmed)
 	if got := suspended(); got != "paused" {
