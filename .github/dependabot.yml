@@ -4,7 +4,7 @@ updates:
   directory: /
   schedule: {interval: monthly}
 - package-ecosystem: gomod
-  directories: [/, /test, /examples, /hack/tools, /hack/tools/*]
+  directories: [/, /test, /examples, /hack/deploy, /hack/tools, /hack/tools/*]
   schedule: {interval: weekly}
   groups: # one pull request keeps the modules, and all of k8s.io, on the same versions
     go-modules: {patterns: ["*"]}

@@ -72,6 +72,11 @@ func TestREADME_Examples(t *testing.T) {
 			check:  `kubectl get distlock exports -o jsonpath='{.status.holders[*].ref.name} {.status.holders[*].mode}'`,
 			want:   "export Shared",
 		},
+		"reserve": {
+			before: "kubectl distlock create staging",
+			check:  `kubectl get distlock staging -o jsonpath='{.status.holders}{.status.fencingToken}' | grep -qx '[1-9][0-9]*' && echo released`,
+			want:   "released",
+		},
 		"environment": {
 			before: `printf '#!/bin/sh\nkubectl create configmap "deployed-under-$DISTLOCK_NAME"\n' >deploy.sh; chmod +x deploy.sh`,
 			check:  "kubectl get configmap deployed-under-staging -o name",
