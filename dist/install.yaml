@@ -2155,7 +2155,7 @@ spec:
         + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
 
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
-        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + (variables.unmarks ? [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -2223,9 +2223,6 @@ spec:
   - expression: '!variables.bypassesKueue && variables.changed.exists(f, f.path ==
       ''/spec/suspend'' && f.new == true)'
     name: ignoresSuspension
-  - expression: |
-      oldObject != null && !variables.ignoresSuspension && 'gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations && !request.userInfo.username.endsWith(':distlock-controller-manager')
-    name: unmarks
   - expression: |
       lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
 
@@ -3602,7 +3599,7 @@ spec:
       request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
+      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
     name: not-applied-or-marked
   matchConstraints:
     objectSelector:
@@ -3624,13 +3621,13 @@ spec:
 
         || object.metadata.?annotations != oldObject.metadata.?annotations)
     messageExpression: |
-      (variables.marks ? 'spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds') + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it' + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
+      (variables.marks ? 'an attempt to set spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds') + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it' + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
   variables:
   - expression: oldObject.metadata.annotations['distlock.dev/lock']
     name: lock
   - expression: oldObject.spec.?suspend.orValue(false)
     name: waits
-  - expression: '''gate.distlock.dev/suspension-ignored'' in object.metadata.?annotations.orValue({})'
+  - expression: '!variables.waits && ''gate.distlock.dev/suspension-ignored'' in object.metadata.?annotations.orValue({})'
     name: marks
 ---
 apiVersion: admissionregistration.k8s.io/v1

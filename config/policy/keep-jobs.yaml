@@ -87,13 +87,9 @@ spec:
   - name: bypassesKueue
     expression: request.userInfo.username.contains('kueue') && variables.changed.exists(f, f.path == '/spec/suspend' && f.new == true)
   # A validating policy sees only the restored Job, so distlock-warn-jobs needs this mark to tell that a suspension was ignored.
-  # The next update that does not try to suspend the Job removes it.
+  # The mark stays: a reinvocation can't tell a restored Job from an unchanged one, and repeated attempts must not change the Job.
   - name: ignoresSuspension
     expression: "!variables.bypassesKueue && variables.changed.exists(f, f.path == '/spec/suspend' && f.new == true)"
-  - name: unmarks
-    expression: >
-      oldObject != null && !variables.ignoresSuspension && 'gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations
-      && !request.userInfo.username.endsWith(':distlock-controller-manager')
   # What each field manager owns of the spec, and where that stands.
   - name: managers
     expression: >
@@ -134,7 +130,6 @@ spec:
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
         + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : [])
         + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : [])
-        + (variables.unmarks ? [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored'}] : [])
         + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value})
         + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]})
         + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,

@@ -1,5 +1,5 @@
 # Explains why suspending or resuming a gated Job had no effect: distlock-keep-jobs has restored spec.suspend. Tools that apply
-# manifests set a field manager, and are warned only if distlock-keep-jobs has marked their update as an ignored suspension.
+# manifests set a field manager, and are warned only about a running Job that distlock-keep-jobs has marked.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -26,7 +26,7 @@ spec:
   - name: not-applied-or-marked
     expression: >
       request.options.?fieldManager.orValue('') == ''
-      || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})
+      || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false)
       && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
   variables:
   - name: lock
@@ -34,13 +34,13 @@ spec:
   - name: waits
     expression: oldObject.spec.?suspend.orValue(false)
   - name: marks
-    expression: "'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})"
+    expression: "!variables.waits && 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({})"
   validations:
   - expression: >
       !variables.marks && (object.spec != oldObject.spec || object.metadata.?labels != oldObject.metadata.?labels
         || object.metadata.?annotations != oldObject.metadata.?annotations)
     messageExpression: >
-      (variables.marks ? 'spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds')
+      (variables.marks ? 'an attempt to set spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds')
       + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it'
       + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
 ---

@@ -89,7 +89,7 @@ func TestWarnLocks_PerKeyParentDeletedOrMoved(t *testing.T) {
 	expectWarning(t, "kubectl distlock raise orders -n ", func(c client.Client) error { return c.Delete(t.Context(), parent) })
 }
 
-// A tool that sets a field manager is told that its suspension had no effect, and is not bothered otherwise.
+// A tool that sets a field manager is told that its suspension had no effect, at every attempt.
 func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	patch := func(body string) func(client.Client) error {
@@ -101,6 +101,13 @@ func TestWarnJobs_SuspensionWithFieldManager(t *testing.T) {
 	expectWarning(t, "", patch(`{"spec": {"suspend": false}}`))
 	expectWarning(t, "spec.suspend had no effect", patch(`{"metadata": {"labels": {"night": "true"}}, "spec": {"suspend": true}}`))
 	fixture.Must(t, patch(suspend)(author))
+	version := func() string {
+		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(job), job))
+		return job.ResourceVersion
+	}
+	before := version()
 	expectWarning(t, "To stop it, run kubectl distlock revoke", patch(suspend))
-	expectWarning(t, "", patch(`{"spec": {"suspend": false}}`))
+	if after := version(); after != before {
+		t.Errorf("a repeated attempt changed the Job from version %s to %s, which would make a controller loop", before, after)
+	}
 }

@@ -509,7 +509,7 @@ spec:
         + variables.forKueue.map(k, JSONPatch{op: 'remove', path: '/metadata/labels/' + jsonpatch.escapeKey(k)}) + variables.environments.map(c, (c.absent ? [JSONPatch{op: 'add', path: c.path, value: []}] : [])
 
           + c.lacks.map(v, JSONPatch{op: 'add', path: c.path + '/0', value: v})).flatten()
-        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + (variables.unmarks ? [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
+        + (variables.bypassesKueue ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1bypasses-kueue', value: 'true'}] : []) + (variables.ignoresSuspension ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1suspension-ignored', value: 'true'}] : []) + variables.canonical.map(c, JSONPatch{op: 'add', path: c.path + jsonpatch.escapeKey(c.key), value: c.value}) + variables.overridden.map(k, JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(k), value: oldObject.metadata.annotations[k]}) + variables.managers.filter(m, variables.fields.exists(f, f in m.owns)).map(m,
 
           m.owns.all(f, f in variables.fields)
           ? [JSONPatch{op: 'remove', path: m.path}]
@@ -577,9 +577,6 @@ spec:
   - expression: '!variables.bypassesKueue && variables.changed.exists(f, f.path ==
       ''/spec/suspend'' && f.new == true)'
     name: ignoresSuspension
-  - expression: |
-      oldObject != null && !variables.ignoresSuspension && 'gate.distlock.dev/suspension-ignored' in oldObject.metadata.annotations && !request.userInfo.username.endsWith(':distlock-controller-manager')
-    name: unmarks
   - expression: |
       lists.range(object.metadata.?managedFields.orValue([]).size()).map(i, {
 

@@ -1275,7 +1275,7 @@ spec:
       request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:distlock-controller-manager'
     name: not-the-controller
   - expression: |
-      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
+      request.options.?fieldManager.orValue('') == '' || 'gate.distlock.dev/suspension-ignored' in object.metadata.?annotations.orValue({}) && !oldObject.spec.?suspend.orValue(false) && !(request.options.fieldManager in ['kubectl-patch', 'kubectl-edit', 'kubectl-label', 'kubectl-annotate'])
     name: not-applied-or-marked
   matchConstraints:
     objectSelector:
@@ -1297,13 +1297,13 @@ spec:
 
         || object.metadata.?annotations != oldObject.metadata.?annotations)
     messageExpression: |
-      (variables.marks ? 'spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds') + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it' + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
+      (variables.marks ? 'an attempt to set spec.suspend' : 'the update') + ' had no effect: the Job ' + (variables.waits ? 'is waiting for' : 'holds') + ' DistLock ' + variables.lock + ', and only DistLock can resume or suspend it' + (variables.waits ? '' : '. To stop it, run kubectl distlock revoke, or delete it. To keep it from starting again, run kubectl distlock pause first')
   variables:
   - expression: oldObject.metadata.annotations['distlock.dev/lock']
     name: lock
   - expression: oldObject.spec.?suspend.orValue(false)
     name: waits
-  - expression: '''gate.distlock.dev/suspension-ignored'' in object.metadata.?annotations.orValue({})'
+  - expression: '!variables.waits && ''gate.distlock.dev/suspension-ignored'' in object.metadata.?annotations.orValue({})'
     name: marks
 ---
 apiVersion: admissionregistration.k8s.io/v1
