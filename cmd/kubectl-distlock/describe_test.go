@@ -175,7 +175,7 @@ func TestDescribe_BlockingReason(t *testing.T) {
 	untilRuns(t, ns, "first")
 	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to finish; pods: first-")
 	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
-	untilDescribed(t, ns, "Job/first: the Job was deleted, but its pod first-")
+	untilDescribed(t, ns, "Job/first: the Job was deleted, and its pod first-")
 	distlock(t, ns, "revoke", "ledger").ends(t, 0, "Job/first was deleted and does not queue again")
 	fixture.Must(t, admin.DeleteAllOf(t.Context(), &corev1.Pod{}, client.InNamespace(ns), client.GracePeriodSeconds(1)))
 	untilLock(t, ns, "ledger", "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })

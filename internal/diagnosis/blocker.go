@@ -161,7 +161,7 @@ func (h Holder) terminating(state string, now time.Time) Blocker {
 		pod = &h.Pods[i]
 	}
 	b := Blocker{
-		Reason: ForPods, Detail: fmt.Sprintf("the Job %s, but its pod %s has not terminated", state, pod.Name),
+		Reason: ForPods, Detail: fmt.Sprintf("the Job %s, and its pod %s has not terminated", state, pod.Name),
 		Remedy: fmt.Sprintf("Check the pod's node and finalizers: kubectl describe -n %s pod %s", pod.Namespace, pod.Name),
 	}
 	switch {
@@ -185,6 +185,11 @@ func StartRemedy(j *batchv1.Job) string {
 // starting diagnoses a Job that should be running.
 func (h Holder) starting(now time.Time) Blocker {
 	j := h.Job
+	for i := range h.Pods {
+		if b := onLostNode(&h.Pods[i], now); b.Detail != "" {
+			return b
+		}
+	}
 	b := Blocker{Reason: ForStart, Remedy: StartRemedy(j)}
 	for i := range h.Pods {
 		if pod := &h.Pods[i]; PodProblem(pod) != "" {
@@ -215,6 +220,29 @@ func (h Holder) starting(now time.Time) Blocker {
 		b.Lasts = h.Held
 	}
 	return b
+}
+
+// onLostNode diagnoses a pod whose kubelet seems to be unreachable. Either the pod has outlasted its grace period, or it is
+// not ready although its containers are, which is how the node controller marks the pods of a node that is not ready.
+func onLostNode(pod *corev1.Pod, now time.Time) Blocker {
+	remedy := fmt.Sprintf("Check the node: kubectl describe node %s. If it is lost, follow Lost nodes in docs/operations/troubleshooting.md.", pod.Spec.NodeName)
+	if end := pod.DeletionTimestamp; end != nil && pod.Spec.NodeName != "" && now.Sub(end.Time) >= Grace {
+		return Blocker{
+			Reason: ForPods, Lasts: now.Sub(end.Time), Remedy: remedy,
+			Detail: fmt.Sprintf("its pod %s on node %s has not terminated within its grace period", pod.Name, pod.Spec.NodeName),
+		}
+	}
+	conditions := map[corev1.PodConditionType]corev1.PodCondition{}
+	for _, c := range pod.Status.Conditions {
+		conditions[c.Type] = c
+	}
+	if ready := conditions[corev1.PodReady]; ready.Status == corev1.ConditionFalse && ready.Reason == "" && conditions[corev1.ContainersReady].Status == corev1.ConditionTrue {
+		return Blocker{
+			Reason: ForHolder, Lasts: now.Sub(ready.LastTransitionTime.Time), Remedy: remedy,
+			Detail: fmt.Sprintf("its pod %s was marked not ready, which happens when its node %s stops responding", pod.Name, pod.Spec.NodeName),
+		}
+	}
+	return Blocker{Reason: ForHolder}
 }
 
 // stillStarting diagnoses a pending pod for which neither the scheduler nor the kubelet reports a problem.

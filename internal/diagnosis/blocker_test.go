@@ -75,3 +75,34 @@ func TestBlocker_ScaledToZeroAfterAFailure(t *testing.T) {
 		t.Errorf("got %+v, want a stuck holder", b)
 	}
 }
+
+// A holder on a lost node is reported with that node, both before and after its pod is evicted.
+func TestBlocker_LostNodeIsNamed(t *testing.T) {
+	longAgo, soon := metav1.NewTime(time.Now().Add(-time.Hour)), metav1.NewTime(time.Now().Add(time.Minute))
+	notReady := func(reason string) []corev1.PodCondition {
+		return []corev1.PodCondition{
+			{Type: corev1.ContainersReady, Status: corev1.ConditionTrue},
+			{Type: corev1.PodReady, Status: corev1.ConditionFalse, Reason: reason, LastTransitionTime: longAgo},
+		}
+	}
+	u := &Usage{Lock: &v1alpha1.DistLock{Status: v1alpha1.DistLockStatus{Waiting: 1}}}
+	for name, c := range map[string]struct {
+		conditions []corev1.PodCondition
+		deleted    *metav1.Time
+		lost       bool
+	}{
+		"marked not ready":        {notReady(""), nil, true},
+		"past its grace period":   {nil, &longAgo, true},
+		"within its grace period": {nil, &soon, false},
+		"readiness gate":          {notReady("ReadinessGatesNotReady"), nil, false},
+	} {
+		pod := corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: c.deleted}, Spec: corev1.PodSpec{NodeName: "worker-2"},
+			Status: corev1.PodStatus{Phase: corev1.PodRunning, Conditions: c.conditions},
+		}
+		got := u.Stuck(Holder{Hold: v1alpha1.Hold{Ref: protocol.JobRef("a", "x")}, Job: &batchv1.Job{}, Pods: []corev1.Pod{pod}}.Blocker(time.Now()))
+		if named := len(got) == 1 && strings.Contains(got[0].Message, "worker-2"); named != c.lost || !c.lost && len(got) > 0 {
+			t.Errorf("%s: got %v, want a lost node: %t", name, got, c.lost)
+		}
+	}
+}

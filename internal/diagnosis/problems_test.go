@@ -84,3 +84,14 @@ func TestPause_CountsOnceStored(t *testing.T) {
 		}
 	}
 }
+
+// Creating the missing lock would be the wrong remedy if the request means the lock in another namespace.
+func TestProblems_LockExistsInAnotherNamespace(t *testing.T) {
+	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "ledger"}}
+	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "nightly"}}
+	cron.Spec.JobTemplate.Annotations = map[string]string{v1alpha1.LockAnnotation: "ledger"}
+	s := Snapshot{Locks: []*v1alpha1.DistLock{l}, CronJobs: []*batchv1.CronJob{cron}, HasAllLocks: true}
+	if got := s.Usages().Problems(time.Now()); len(got) != 1 || !strings.Contains(got[0].Remedy, "default/ledger") {
+		t.Errorf("got %v, want a remedy that names default/ledger", got)
+	}
+}

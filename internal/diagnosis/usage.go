@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -152,10 +153,11 @@ func (u *Usage) addClaim(c *v1alpha1.LockClaim) {
 }
 
 func (s *Snapshot) markMissing(all Usages) {
-	ordinary := map[string][]*v1alpha1.DistLock{}
+	ordinary, byName := map[string][]*v1alpha1.DistLock{}, map[string][]string{}
 	for _, l := range s.Locks {
 		if protocol.ParentRef(l) == nil {
 			ordinary[l.Namespace] = append(ordinary[l.Namespace], l)
+			byName[l.Name] = append(byName[l.Name], l.Namespace+"/"+l.Name)
 		}
 	}
 	for key, u := range all {
@@ -165,6 +167,9 @@ func (s *Snapshot) markMissing(all Usages) {
 		parent := all[types.NamespacedName{Namespace: key.Namespace, Name: protocol.ParentOf(key.Name)}]
 		if u.OnDemand = parent != nil && parent.Lock != nil && protocol.LockForKey(parent.Lock, key.Name) != nil; !u.OnDemand {
 			u.Missing = MissingLockRemedy(key.Name, ordinary[key.Namespace])
+			if others := byName[key.Name]; len(others) > 0 {
+				u.Missing += fmt.Sprintf(". If you mean %s, request it by that name and set its spec.allowedNamespaces", Summarize(others))
+			}
 		}
 	}
 }

@@ -165,7 +165,7 @@ func podStates(pods []corev1.Pod) string {
 	for i, p := range pods {
 		state := string(p.Status.Phase)
 		if p.DeletionTimestamp != nil {
-			state = "Terminating, grace period ends " + Relative(p.DeletionTimestamp.Time)
+			state = "Terminating, end of grace period " + Relative(p.DeletionTimestamp.Time)
 		}
 		states[i] = fmt.Sprintf("%s (%s)", p.Name, state)
 	}
