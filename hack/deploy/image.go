@@ -37,7 +37,7 @@ func architectures(requested string, nodes []node) ([]string, error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, errors.New("the cluster has no Linux node: add one, or name the architecture, as in ARCH=amd64")
+		return nil, errors.New("the cluster has no Linux node with a kubelet (that of make up already has DistLock, and runs no Deployments): add one, or name the architecture, as in ARCH=amd64")
 	}
 	slices.Sort(all)
 	return slices.Compact(all), nil

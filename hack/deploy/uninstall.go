@@ -25,6 +25,7 @@ func uninstall(ctx context.Context, c *cluster, o options) error {
 	if err := checkNoJobIsWaiting(ctx, c, o); err != nil {
 		return err
 	}
+	printHeldLocks(ctx, c)
 	if err := confirm(ctx, c, o.confirm, "Uninstall DistLock and delete all locks?", os.Stdin); err != nil {
 		return err
 	}
@@ -52,6 +53,20 @@ func checkNoJobIsWaiting(ctx context.Context, c *cluster, o options) error {
 		return waitingError("nothing was changed, because", waiting)
 	}
 	return err
+}
+
+// printHeldLocks lists the locks whose holds an uninstall would end.
+func printHeldLocks(ctx context.Context, c *cluster) {
+	type lock struct {
+		Metadata metadata
+		Status   struct{ Holders []struct{} }
+	}
+	locks, _ := list[lock](ctx, c, "distlocks.distlock.dev", "--all-namespaces") // a repeated uninstall finds no CRD
+	for _, l := range locks {
+		if len(l.Status.Holders) > 0 {
+			fmt.Printf("DistLock %s/%s is held. Its holders will lose it.\n", l.Metadata.Namespace, l.Metadata.Name)
+		}
+	}
 }
 
 func waitingError(state string, jobs []string) error {

@@ -100,7 +100,9 @@ func TestUndeploy_WaitingJobs_Slow(t *testing.T) {
 	}
 	shell(t, ns, "kubectl get distlock ledger")
 
-	shell(t, ns, "make undeploy RESUME=true"+confirmed)
+	if out := shell(t, ns, "make undeploy RESUME=true"+confirmed); !strings.Contains(out, ns+"/ledger is held") {
+		t.Errorf("the held lock is not listed:\n%s", out)
+	}
 	if got := suspended(); got != "paused" {
 		t.Errorf("with RESUME, the suspended Jobs are %q", got)
 	}
