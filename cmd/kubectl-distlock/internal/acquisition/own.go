@@ -23,7 +23,7 @@ import (
 // Errors of FindClaim.
 var (
 	// ErrNoClaim means that the named claim does not exist.
-	ErrNoClaim = errors.New("the hold has ended")
+	ErrNoClaim = errors.New("the hold has ended or never existed")
 	// ErrNoOwnHold means that the named lock has no hold of the caller. Its exit code is cli.ExitUsage.
 	ErrNoOwnHold = errors.New("you do not hold it")
 )
@@ -100,7 +100,7 @@ func ownClaim(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockC
 		}
 		return nil, cli.UsageError("CLAIM: %q does not identify one hold of yours: if you mean one of these, pass its name: %s", lock, diagnosis.Summarize(names))
 	}
-	return nil, cli.UsageError("CLAIM: %q is a lock, and %w as %s. It is %s: pass lockclaim/NAME, or run kubectl distlock revoke %[1]s",
+	return nil, cli.UsageError("DistLock %q: %w as %s. It is %s. Name another user's claim as lockclaim/NAME, or stop a Job with kubectl distlock revoke %[1]s",
 		lock, ErrNoOwnHold, attribution.Text(v1alpha1.Attribution{User: me.User, DeclaredUser: me.DeclaredUser}), StateNow(ctx, c, lock))
 }
 
