@@ -75,7 +75,7 @@ func TestRunOnce_ClaimMarkedDone(t *testing.T) {
 	untilFree(t, ns, "forgets")
 }
 
-// A claim whose creator was killed before it saw the grant ends. A confirmed one needs no renewal.
+// A claim is deleted if its creator was killed before confirming the grant. A confirmed claim needs no renewal.
 func TestClaim_Unconfirmed(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), &steppedClock{}
@@ -97,7 +97,7 @@ func TestClaim_Unconfirmed(t *testing.T) {
 	})
 }
 
-// The end of a hold is stored, so a new controller does not start its time again.
+// A reservation's end time is stored, so a controller restart does not extend it.
 func TestClaim_HoldForSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

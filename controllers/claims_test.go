@@ -85,12 +85,12 @@ func TestClaim_NotRequeuedAfterRelease(t *testing.T) {
 	untilFree(t, ns, "nightly")
 }
 
-// The holder released the lock and then died. It ran in no pod that owns the claim.
-func TestClaim_DeletedIfLeftAfterRelease(t *testing.T) {
+// The holder releases the lock and crashes. No pod owns the claim, so only the controller can delete it.
+func TestClaim_ControllerDeletesReleasedClaim(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	clk := &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	claim := releasedClaim(t, ns)
 	reconcileAndGet(t, ns, "nightly")
@@ -119,8 +119,7 @@ func TestClaim_NotRegrantedByAnotherReplica(t *testing.T) {
 	}
 }
 
-// releasedClaim returns a claim that was granted the lock. Its holder has released the
-// lock, but has not deleted the claim.
+// releasedClaim returns a claim whose holder has released the lock but not yet deleted the claim.
 func releasedClaim(t *testing.T, ns string) *v1alpha1.LockClaim {
 	t.Helper()
 	claim := claimOn(t, ns, "released", "nightly", new(int32(3600)))

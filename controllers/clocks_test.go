@@ -14,8 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// jumpingClock is a clock whose wall time is off by some seconds, while its monotonic time
-// is right. time.Time has no method for that: Add changes both.
+// jumpingClock is a clock whose wall time has an offset while its monotonic time is correct. Time.Add can't do that,
+// because it changes both.
 type jumpingClock struct {
 	steppedClock
 	seconds atomic.Int64
@@ -64,7 +64,7 @@ func TestClock_ControllerJumps_Slow(t *testing.T) {
 			holder.removeHold(t)
 			next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
 
-			c.goOn()
+			c.unfreeze()
 			c.seconds.Add(hour)
 			holder.renewTimes(t, 10)
 			begun := time.Now()
@@ -73,7 +73,7 @@ func TestClock_ControllerJumps_Slow(t *testing.T) {
 			firstLockVersion(t, lock, inCooldown) // after the expiry
 			c.seconds.Add(hour)
 			untilClaim(t, next, v1alpha1.ReasonGranted)
-			inTime(t, time.Since(begun), expiresAfter(4)+3*time.Second)
+			expectExpiredInTime(t, time.Since(begun), expiresAfter(4)+3*time.Second)
 		})
 	}
 }
@@ -86,27 +86,26 @@ func TestClock_HolderJumps_Slow(t *testing.T) {
 			t.Parallel()
 			ns := namespace(t)
 			clk := stoppedClock()
-			startController(t, ns, readsClock(clk))
+			startController(t, ns, withClock(clk))
 			holder := newHolder(t, ns, "service", 4)
 			next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
-			clk.goOn()
+			clk.unfreeze()
 			holder.ahead = time.Duration(hour) * time.Second
 			holder.renewTimes(t, 10)
 			begun := time.Now()
 			fixture.Must(t, holder.renew(t.Context())) // its last renewal
 			untilClaim(t, next, v1alpha1.ReasonGranted)
-			inTime(t, time.Since(begun), expiresAfter(4))
+			expectExpiredInTime(t, time.Since(begun), expiresAfter(4))
 		})
 	}
 }
 
-// Two programs try the lock at every tick, for a run that ends immediately. Their clocks differ by less than
-// minHoldSeconds.
+// Two clients try the lock on every tick and release it immediately. Their clocks differ by less than minHoldSeconds.
 func TestCooldown_SkewedSchedulersRunOnce_Slow(t *testing.T) {
 	t.Parallel()
 	const minHold = 3
 	ns, clk := namespace(t), &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lockIn(t, ns, "tick", v1alpha1.DistLockSpec{MinHoldSeconds: minHold})
 	for tick, order := range [][]string{{"east", "west"}, {"west", "east"}, {"east", "west"}} {
 		begun := time.Now()
@@ -115,7 +114,7 @@ func TestCooldown_SkewedSchedulersRunOnce_Slow(t *testing.T) {
 		for _, scheduler := range order {
 			results = append(results, acquireAndRelease(t, ns, "tick", scheduler))
 		}
-		clk.goOn()
+		clk.unfreeze()
 		if results[0] != nil || !errors.Is(results[1], protocol.ErrCooldown) {
 			t.Errorf("tick %d: the early one: %v; the late one: %v, want it closed", tick, results[0], results[1])
 		}
@@ -131,13 +130,13 @@ func TestCooldown_SpacesShortJobs_Slow(t *testing.T) {
 	t.Parallel()
 	const minHold = 4
 	ns, clk := namespace(t), stoppedClock()
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MinHoldSeconds: minHold})
 	begun := time.Now()
 	east, west := jobOn(t, ns, "east", "nightly"), jobOn(t, ns, "west", "nightly")
 	setPhase(t, running(t, east), corev1.PodSucceeded)
 	untilLock(t, ns, "nightly", "closed", inCooldown)
-	clk.goOn()
+	clk.unfreeze()
 	untilStarted(t, ns, west.Name)
 	if d := time.Since(begun); d < minHold*time.Second {
 		t.Errorf("both started within %v", d)
@@ -161,7 +160,7 @@ func acquireAndRelease(t *testing.T, ns, lock, owner string) error {
 	})
 }
 
-// Kubernetes does not end a Job before its start.
+// Kubernetes never records a completion time before the start time.
 func TestRunOnce_AlreadyDoneWithSkewedClock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -81,7 +81,7 @@ func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
 			next := jobOn(t, shared, "next", "ledger")
 			startController(t, shared, both)
 			podOf(t, next)
-			answer := stalls.answers(c.starts)
+			answer := stalls.responseCodes(c.starts)
 			unblock()
 			if code := await(t, answer, "an answer"); code == http.StatusOK {
 				t.Error("it was started beside the next one")
@@ -90,7 +90,7 @@ func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
 	}
 }
 
-// Otherwise the message would reveal which locks exist.
+// A disallowed namespace gets the same message for an existing and a missing lock, so that it can't discover locks.
 func TestCrossNamespace_DisallowedLockIsInvisible(t *testing.T) {
 	t.Parallel()
 	shared, team := twoNamespaces(t)

@@ -43,8 +43,8 @@ func rejectPods(t *testing.T, ns string) {
 		client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"labels":{"pod-security.kubernetes.io/enforce":"restricted"}}}`))))
 }
 
-// At first the controller must allow for a late pod. Once it has observed all of the Job's pods, only those have to
-// end.
+// After a Job's deletion, the controller waits for a possible late pod. Once it has observed all the Job's pods, it
+// waits only for those.
 func TestEvents_HolderDeleted_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -67,11 +67,11 @@ func TestEvents_HolderDeleted_Slow(t *testing.T) {
 	awaitEventContaining(t, b, "LockHeldUp", "its pod "+pod.Name+" has not terminated")
 	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="pods"`)
 	setPhase(t, pod, corev1.PodFailed)
-	startedShortly(t, b, time.Now())
+	awaitPromptStart(t, b, time.Now())
 }
 
-// A pod that failed has been replaced. So the Job has all its pods again.
-func TestJobRelease_DeletedAfterRetry_Slow(t *testing.T) {
+// A failed pod has been replaced, so the Job again has its maximum number of pods.
+func TestJobRelease_PromptIfDeletedAfterPodReplacement_Slow(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
@@ -82,5 +82,5 @@ func TestJobRelease_DeletedAfterRetry_Slow(t *testing.T) {
 	untilQueued(t, ns, "nightly", 1)
 	deleteJob(t, a, metav1.DeletePropagationBackground)
 	setPhase(t, pod, corev1.PodFailed)
-	startedShortly(t, b, time.Now())
+	awaitPromptStart(t, b, time.Now())
 }

@@ -37,7 +37,7 @@ func TestEvents_WaitingNotRepeatedByNewLeader(t *testing.T) {
 	expectEventCounts(t, a, map[string]int{"WaitingForLock": 1})
 }
 
-// Both replicas work all the time. One of them does the other's work before it leads.
+// A follower acts on locks too. It does not repeat the events for those actions when it becomes the leader.
 func TestEvents_RecordedOnceAcrossFailover(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -68,7 +68,7 @@ func TestEvents_RecordedOnceAcrossFailover(t *testing.T) {
 	expectEventCounts(t, c, map[string]int{"WaitingForLock": 1, "LockGranted": 1})
 }
 
-// The Job's latest event is not the reason for its wait.
+// A new leader does not repeat the waiting event, even if the Job's latest event has another reason.
 func TestEvents_CooldownNotRepeatedByNewLeader(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -100,8 +100,8 @@ func TestEvents_RevocationNotRepeatedByNewLeader(t *testing.T) {
 	expectEventCounts(t, l, map[string]int{"LockRevoked": 1})
 }
 
-// The two reasons must not replace each other, or both would repeat.
-func TestEvents_BadRequestAndRunningWithoutLock(t *testing.T) {
+// Events with two different reasons are deduplicated separately. Otherwise they would alternate forever.
+func TestEvents_TwoReasonsAreDeduplicatedSeparately(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
 	c := startController(t, ns)
@@ -124,7 +124,7 @@ func TestEvents_BadRequestAndRunningWithoutLock(t *testing.T) {
 	setPhase(t, pod, corev1.PodFailed)
 }
 
-// The program grants it the lock, and the controller only starts it.
+// A client grants the lock to the Job, and the controller only resumes it.
 func TestEvents_GrantWrittenByClient(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

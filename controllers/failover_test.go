@@ -56,7 +56,7 @@ func TestFailover_LeaderKilledAtEachWrite_Slow(t *testing.T) {
 	}
 }
 
-// otherReplica is what the other replica does when the leader is killed.
+// otherReplica describes the state of the second replica when the leader is killed.
 type otherReplica string
 
 const (
@@ -67,8 +67,8 @@ const (
 
 var others = []otherReplica{startsLater, leads, neverLeads}
 
-// run plays a scenario in a namespace of its own. The leader dies at its n-th write. run
-// returns what the leader has written, or was about to write.
+// run plays a scenario in a new namespace, and kills the leader at its nth write. It returns the writes that the
+// leader attempted.
 func (s scenario) run(t *testing.T, n int, stored bool, other otherReplica) []string {
 	ns := s.namespace(t)
 	bystander := newHolder(t, ns, "service", 3600)
@@ -103,12 +103,12 @@ func (s scenario) run(t *testing.T, n int, stored bool, other otherReplica) []st
 	defer func() { end(); <-takenOver }()
 
 	s.play(t, ns)
-	s.settled(t, ns, bystander)
+	s.expectSettled(t, ns, bystander)
 	return writes.names()
 }
 
-// settled checks that all work has ended, and that no hold was ended wrongly.
-func (s scenario) settled(t *testing.T, ns string, bystander *holder) {
+// expectSettled checks that all work has finished, and that no hold ended early.
+func (s scenario) expectSettled(t *testing.T, ns string, bystander *holder) {
 	untilFree(t, ns, "nightly")
 	var jobs batchv1.JobList
 	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
@@ -128,23 +128,23 @@ func (s scenario) settled(t *testing.T, ns string, bystander *holder) {
 	}
 }
 
-// writesSent has the writes of a controller, as its network saw them.
-type writesSent struct {
+// writeLog records the write requests of a controller.
+type writeLog struct {
 	dead chan struct{}
 
 	mu   sync.Mutex
 	sent []string
 }
 
-func (d *writesSent) names() []string {
+func (d *writeLog) names() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.sent
 }
 
-// add notes a request, and returns the number of this write. It returns 0 for requests that
-// don't count: reads, events, histories, and writes of the leader's own lease.
-func (d *writesSent) add(req *http.Request) int {
+// add records a write request and returns its sequence number. It returns 0 for reads, and for writes of events,
+// histories and the leader election Lease.
+func (d *writeLog) add(req *http.Request) int {
 	for _, resource := range []string{"/events", "/lockhistories", "/leases"} {
 		if strings.Contains(req.URL.Path, resource) {
 			return 0
@@ -162,8 +162,8 @@ func (d *writesSent) add(req *http.Request) int {
 
 // killAt cuts the network permanently at the nth write: before it is sent or, if stored is true, before its response.
 // 0 disables it.
-func (n *network) killAt(nth int, stored bool) *writesSent {
-	d := &writesSent{dead: make(chan struct{})}
+func (n *network) killAt(nth int, stored bool) *writeLog {
+	d := &writeLog{dead: make(chan struct{})}
 	die := sync.OnceFunc(func() { n.cut(); close(d.dead) })
 	var last atomic.Pointer[http.Request]
 	n.mu.Lock()
@@ -199,7 +199,7 @@ func (n *network) blockWritesUntil(happened <-chan struct{}) {
 	})
 }
 
-// newStandby makes an instance that doesn't lead until it has won its election.
+// newStandby returns an instance that is a follower until the test elects it.
 func newStandby(t *testing.T, ns string, change ...func(*settings)) (*instance, *election) {
 	t.Helper()
 	e := &election{}
@@ -210,7 +210,7 @@ func newStandby(t *testing.T, ns string, change ...func(*settings)) (*instance, 
 	})...), e
 }
 
-// election is a leader election that the test decides.
+// election is a leader election whose winner the test chooses.
 type election struct{ won atomic.Bool }
 
 // Get implements resourcelock.Interface.

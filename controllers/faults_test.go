@@ -35,10 +35,10 @@ func TestFailover_ControllerRestarts(t *testing.T) {
 	first.kill()
 	leased.renewTimes(t, 2)
 	clk := stoppedClock()
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	claim := claimOn(t, ns, "after", "nightly", nil)
 	untilClaim(t, claim, v1alpha1.ReasonWaiting) // the new controller has now looked at the lock
-	clk.goOn()
+	clk.unfreeze()
 	leased.renewTimes(t, 10) // for longer than its lease
 
 	after := untilQueued(t, ns, "nightly", 2)
@@ -111,7 +111,7 @@ func TestLease_RenewalRacesExpiry(t *testing.T) {
 	t.Parallel()
 	t.Run("the renewal comes first", func(t *testing.T) {
 		ns, clk := namespace(t), &steppedClock{}
-		c := startController(t, ns, readsClock(clk))
+		c := startController(t, ns, withClock(clk))
 		holder := newHolder(t, ns, "service", 3)
 		put := writes(http.MethodPut, "/distlocks/service/status")
 		reached, unblock := c.block(put)
@@ -119,9 +119,9 @@ func TestLease_RenewalRacesExpiry(t *testing.T) {
 		await(t, reached, "the expiry") // it is decided, and not written yet
 		clk.stop()                      // so the hold does not expire after this renewal
 		fixture.Must(t, holder.renew(t.Context()))
-		answered := c.answers(put)
+		onResponse := c.responseCodes(put)
 		unblock()
-		if code := await(t, answered, "the answer to the expiry"); code != http.StatusConflict {
+		if code := await(t, onResponse, "the answer to the expiry"); code != http.StatusConflict {
 			t.Errorf("the expiry was answered %d", code)
 		}
 		untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
@@ -189,9 +189,9 @@ func TestStaleCache_GrantConflicts(t *testing.T) {
 	await(t, reached, "the grant") // it was decided from a cache that shows a free lock
 	holder := &holder{ns: ns, lock: "nightly", lease: 3600}
 	holder.removeHold(t)
-	answered := c.answers(writes(http.MethodPut, "/distlocks/nightly/status"))
+	onResponse := c.responseCodes(writes(http.MethodPut, "/distlocks/nightly/status"))
 	unblock()
-	if code := await(t, answered, "the answer to the grant"); code != http.StatusConflict {
+	if code := await(t, onResponse, "the answer to the grant"); code != http.StatusConflict {
 		t.Errorf("the grant was answered %d", code)
 	}
 	l := untilQueued(t, ns, "nightly", 1)
@@ -265,9 +265,9 @@ func TestRevoke_DelayedResumeIsRejected(t *testing.T) {
 	untilStarted(t, ns, "j2")
 	was := untilJob(t, ns, "j1", "suspended", suspended)
 
-	answered := stalled.answers(writes(http.MethodPatch, "/jobs/j1"))
+	onResponse := stalled.responseCodes(writes(http.MethodPatch, "/jobs/j1"))
 	unblock()
-	if code := await(t, answered, "the late resume"); code != http.StatusUnprocessableEntity {
+	if code := await(t, onResponse, "the late resume"); code != http.StatusUnprocessableEntity {
 		t.Errorf("the late resume was answered %d", code)
 	}
 	now := untilJob(t, ns, "j1", "there", func(*batchv1.Job) bool { return true })

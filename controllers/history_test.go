@@ -22,7 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// startLeader starts a controller that records.
+// startLeader starts a controller that is the leader, and therefore records histories.
 func startLeader(t *testing.T, ns string) *instance {
 	t.Helper()
 	i := startController(t, ns)
@@ -48,8 +48,8 @@ func historyOf(t *testing.T, ns, lock string) *v1alpha1.LockHistory {
 	return h
 }
 
-// turnsOf returns who held a lock and how that ended, in short.
-func turnsOf(h *v1alpha1.LockHistory) string {
+// summarizeHistory summarizes each hold in a history as its holder and outcome.
+func summarizeHistory(h *v1alpha1.LockHistory) string {
 	var all []string
 	for _, turn := range h.Turns {
 		all = append(all, strings.TrimSpace(turn.Holder+" "+turn.State))
@@ -69,7 +69,7 @@ func TestHistory_RecordedAndDeletedWithLock(t *testing.T) {
 	untilFree(t, ns, "nightly")
 	i.stopAfter(t, ns, "nightly", 2)
 	h := historyOf(t, ns, "nightly")
-	if got := turnsOf(h); got != "Job/a Released, Job/b Released" {
+	if got := summarizeHistory(h); got != "Job/a Released, Job/b Released" {
 		t.Errorf("recorded: %s", got)
 	}
 	fixture.Must(t, admin.Delete(t.Context(), l))
@@ -96,7 +96,7 @@ func TestHistory_LateReleaseRecordsFinishTime(t *testing.T) {
 	}
 }
 
-// Programs hand the lock over during a controller outage.
+// Clients hand the lock over during a controller outage, which the history records as a gap.
 func TestHistory_GapAfterOutage(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -121,7 +121,7 @@ func TestHistory_GapAfterOutage(t *testing.T) {
 	grant("seen")
 	fixture.Must(t, h.write(t.Context(), release))
 	second.stopAfter(t, ns, "service", 1)
-	if got := turnsOf(historyOf(t, ns, "service")); got != "program Unknown, Gap, seen Released" {
+	if got := summarizeHistory(historyOf(t, ns, "service")); got != "program Unknown, Gap, seen Released" {
 		t.Errorf("recorded: %s", got)
 	}
 
@@ -129,16 +129,16 @@ func TestHistory_GapAfterOutage(t *testing.T) {
 	grant("later")
 	fixture.Must(t, h.write(t.Context(), release))
 	third.stopAfter(t, ns, "service", 1)
-	if got := turnsOf(historyOf(t, ns, "service")); got != "program Unknown, Gap, seen Released, later Released" {
+	if got := summarizeHistory(historyOf(t, ns, "service")); got != "program Unknown, Gap, seen Released, later Released" {
 		t.Errorf("recorded: %s", got)
 	}
 }
 
-// untilHistory waits until a history has these turns.
+// untilHistory waits until a history has the given holds.
 func untilHistory(t *testing.T, ns, lock, turns string) {
 	t.Helper()
 	until(t, &v1alpha1.LockHistory{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lock}}, &v1alpha1.LockHistoryList{}, "with "+turns, func(h *v1alpha1.LockHistory) bool {
-		return turnsOf(h) == turns
+		return summarizeHistory(h) == turns
 	})
 }
 
@@ -167,7 +167,7 @@ func TestHistory_TwoLeaders(t *testing.T) {
 	}
 	for n := range jobs {
 		if name := fmt.Sprint("Job/job-", n); seen[name] != 1 {
-			t.Errorf("%s is recorded %d times: %s", name, seen[name], turnsOf(h))
+			t.Errorf("%s is recorded %d times: %s", name, seen[name], summarizeHistory(h))
 		}
 	}
 }
@@ -187,7 +187,7 @@ func TestHistory_EndRecordedPromptly_Slow(t *testing.T) {
 	}
 }
 
-// A leader that ends may have hundreds of histories to write. The next one must not wait for that.
+// A leader that shuts down with hundreds of unwritten histories does not delay the next leader.
 func TestHistory_PendingWriteAfterLeadershipEnds(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// holder is a program that acquires and renews a lock directly.
+// holder is a client that acquires and renews a lock directly.
 type holder struct {
 	ns, lock, owner string
 	lease           int32
@@ -23,7 +23,7 @@ type holder struct {
 	ahead           time.Duration // how far its wall clock is ahead
 }
 
-// newHolder creates a lock and takes it.
+// newHolder creates a lock and acquires it.
 func newHolder(t *testing.T, ns, lock string, leaseSeconds int32) *holder {
 	t.Helper()
 	lockIn(t, ns, lock, v1alpha1.DistLockSpec{LeaseDurationSeconds: leaseSeconds})
@@ -32,7 +32,7 @@ func newHolder(t *testing.T, ns, lock string, leaseSeconds int32) *holder {
 	return h
 }
 
-// removeHold ends every hold of the lock, and then takes it under a fixed name.
+// removeHold ends every hold of the lock, and then acquires it under a fixed owner name.
 func (h *holder) removeHold(t *testing.T) {
 	t.Helper()
 	fixture.Must(t, h.take(t.Context()))
@@ -83,7 +83,7 @@ func (h *holder) renewTimes(t *testing.T, n int) {
 	}
 }
 
-// renewUntil renews as often, until the context ends or a renewal fails.
+// renewUntil renews at the interval of renewTimes, until the context ends or a renewal fails.
 func (h *holder) renewUntil(ctx context.Context) error {
 	tick := time.NewTicker(time.Duration(h.lease) * time.Second / 8)
 	defer tick.Stop()
@@ -103,15 +103,14 @@ func (h *holder) renewUntil(ctx context.Context) error {
 	}
 }
 
-// revoke asks the holder of a lock to stop, as an administrator.
+// revoke revokes a lock's hold, as an administrator would.
 func revoke(t *testing.T, ns, lock, owner string) {
 	t.Helper()
 	h := &holder{ns: ns, lock: lock}
 	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Revoke(owner, time.Now()) }))
 }
 
-// stop does what the kubelet does for a suspended Job: it ends the pods that are being
-// deleted.
+// stop acts as the kubelet for a suspended Job: it terminates the pods that are being deleted.
 func stop(t *testing.T, ns, job string) {
 	t.Helper()
 	j := untilJob(t, ns, job, "suspended", suspended)

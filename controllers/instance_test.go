@@ -25,8 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// instance is a controller for one namespace, as a process would run it. It has a network
-// of its own, which a test can disturb.
+// instance is a controller that serves one namespace. It has its own connection, into which a test can inject faults.
 type instance struct {
 	*network
 	mgr        ctrl.Manager
@@ -38,7 +37,7 @@ type instance struct {
 	done       chan struct{} // so has the process
 }
 
-// settings are what a test may change about an instance.
+// settings are the options of an instance.
 type settings struct {
 	ctrl.Options
 	clock  clock.PassiveClock
@@ -54,7 +53,7 @@ func startController(t *testing.T, ns string, change ...func(*settings)) *instan
 	return i
 }
 
-// newController makes an instance, and doesn't start it.
+// newController returns an instance without starting it.
 func newController(t *testing.T, ns string, change ...func(*settings)) *instance {
 	t.Helper()
 	i := &instance{network: &network{watching: map[string]*gate{}, open: map[string][]*gatedBody{}}, ended: make(chan struct{}), done: make(chan struct{})}
@@ -99,8 +98,8 @@ func (i *instance) start(t *testing.T) {
 	}()
 }
 
-// awaitResponse waits until a controller works in the namespace. What is created after that,
-// it sees in the order of creation.
+// awaitResponse waits until a controller is serving the namespace. It observes later objects in the order of their
+// creation.
 func awaitResponse(t *testing.T, ns string) {
 	t.Helper()
 	asked := &v1alpha1.LockClaim{
@@ -111,9 +110,8 @@ func awaitResponse(t *testing.T, ns string) {
 	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, asked, v1alpha1.ReasonLockNotFound)))
 }
 
-// kill ends the controller as SIGKILL does. From now on, none of its requests reaches the
-// API server. A manager that has just started ends only after its caches have synced. So the
-// network stays there until then.
+// kill simulates SIGKILL: no further request of the controller reaches the API server. A manager can stop only after
+// its caches have synced, so the connection stays open until then.
 func (i *instance) kill() {
 	if !i.isCut() {
 		i.mgr.GetCache().WaitForCacheSync(i.ctx)
@@ -156,7 +154,7 @@ func (n *network) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	resp, err := n.next.RoundTrip(n.withoutHidden(req))
 	if err == nil {
-		n.answered(req, resp.StatusCode)
+		n.onResponse(req, resp.StatusCode)
 	}
 	if err == nil && n.isCut() {
 		return nil, errors.Join(errCut, resp.Body.Close()) // the reply is lost
@@ -188,8 +186,8 @@ func (n *network) isCut() bool {
 	return n.off
 }
 
-// block stops the first request that matches before it is sent, and then closes reached.
-// The request is sent when unblock is called.
+// block holds back the first matching request and closes the channel reached. The request is sent when unblock is
+// called.
 func (n *network) block(match func(*http.Request) bool) (reached <-chan struct{}, unblock func()) {
 	at, free := make(chan struct{}), make(chan struct{})
 	var first atomic.Bool
@@ -208,8 +206,7 @@ func writes(method, part string) func(*http.Request) bool {
 	return func(req *http.Request) bool { return req.Method == method && strings.Contains(req.URL.Path, part) }
 }
 
-// gate returns the gate of a resource's watches. While a test has locked it, no event comes
-// through.
+// gate returns the lock for a resource's watches. While a test holds it, no event is delivered.
 func (n *network) gate(resource string) *gate {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -229,7 +226,7 @@ type gatedBody struct {
 	ended atomic.Bool
 }
 
-// end ends the stream in the same way as the API server does when a watch's time is up.
+// end closes the stream as the API server does when a watch times out.
 func (b *gatedBody) end() {
 	b.ended.Store(true)
 	_ = b.Close()
@@ -245,9 +242,8 @@ func (b *gatedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// answers returns a channel that receives the status code of the next reply to a request
-// that matches.
-func (n *network) answers(match func(*http.Request) bool) <-chan int {
+// responseCodes returns a channel that receives the status code of the next response to a matching request.
+func (n *network) responseCodes(match func(*http.Request) bool) <-chan int {
 	c := make(chan int, 1)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -262,7 +258,7 @@ func (n *network) answers(match func(*http.Request) bool) <-chan int {
 	return c
 }
 
-func (n *network) answered(req *http.Request, code int) {
+func (n *network) onResponse(req *http.Request, code int) {
 	n.mu.Lock()
 	replies := n.replies
 	n.mu.Unlock()

@@ -17,10 +17,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// shortly is how long a lock may stay with a deleted Job that never had a pod. It is much
-// less than the minute that the controller waits if it doesn't know whether the Job had
-// one.
-const shortly = 30 * time.Second
+// promptRelease is how long a deleted Job that never had a pod may keep its lock. It is far below the minute that the
+// controller waits if a pod might exist.
+const promptRelease = 30 * time.Second
 
 // A Job that is deleted between its grant and its resume does not delay the next waiter.
 func TestJobRelease_DeletedBeforeResume(t *testing.T) {
@@ -39,12 +38,12 @@ func TestJobRelease_DeletedBeforeResume(t *testing.T) {
 			deleteJob(t, a, propagation)
 			deleted := time.Now()
 			unblock()
-			startedShortly(t, b, deleted)
+			awaitPromptStart(t, b, deleted)
 		})
 	}
 }
 
-// The controller has seen all pods that the Job gets.
+// The release is quick if the controller has observed all of the deleted Job's pods.
 func TestJobRelease_DeletedWithTwoPods(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
@@ -53,12 +52,11 @@ func TestJobRelease_DeletedWithTwoPods(t *testing.T) {
 	b := jobOn(t, ns, "b", "nightly")
 	untilQueued(t, ns, "nightly", 1)
 	deleteJob(t, a, metav1.DeletePropagationBackground)
-	startedShortly(t, b, time.Now())
+	awaitPromptStart(t, b, time.Now())
 }
 
-// A program releases the lock to the first in the stored queue, which is a Job that was
-// just deleted.
-func TestJobRelease_GrantedAfterDeletion(t *testing.T) {
+// A client hands the lock over to the head of the stored queue, which is a Job that was just deleted.
+func TestJobRelease_JobDeletedBeforeItsGrant(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	c := startController(t, ns)
@@ -77,12 +75,11 @@ func TestJobRelease_GrantedAfterDeletion(t *testing.T) {
 	}
 	released := time.Now()
 	unblock()
-	startedShortly(t, b, released)
+	awaitPromptStart(t, b, released)
 }
 
-// A new leader knows that a deleted Job ran, and that the Job doesn't hold the lock. It
-// must understand that the Job's hold is over. A warm leader watched as a standby; a cold
-// one has just started.
+// A new leader sees a deleted Job that has run and no longer holds the lock, and must conclude that its hold has
+// ended. A warm leader was watching as a follower, and a cold one has just started.
 func TestJobRelease_DeletedBeforeFailover_Slow(t *testing.T) {
 	t.Parallel()
 	for _, warm := range []bool{true, false} {
@@ -112,14 +109,15 @@ func TestJobRelease_DeletedBeforeFailover_Slow(t *testing.T) {
 			begun := time.Now()
 			setPhase(t, podOfB, corev1.PodSucceeded)
 			podOf(t, c)
-			if d := time.Since(begun); d > shortly {
+			if d := time.Since(begun); d > promptRelease {
 				t.Errorf("c got its pod after %v", d)
 			}
 		})
 	}
 }
 
-// Otherwise leaders that are killed one after the other would each begin to count again.
+// The grace period does not restart with each leader. Otherwise repeated leader crashes would delay the release
+// forever.
 func TestJobRelease_DeletionDelayCountsFromReplicaStart(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -132,14 +130,14 @@ func TestJobRelease_DeletionDelayCountsFromReplicaStart(t *testing.T) {
 	setPhase(t, pod, corev1.PodFailed)
 
 	clock := &steppedClock{}
-	next, election := newStandby(t, ns, readsClock(clock))
-	looked := next.answers(writes(http.MethodGet, "/jobs/a"))
+	next, election := newStandby(t, ns, withClock(clock))
+	looked := next.responseCodes(writes(http.MethodGet, "/jobs/a"))
 	next.start(t)
 	await(t, looked, "a look at the Job")
 	b := jobOn(t, ns, "b", "nightly")
 	clock.step(time.Minute)
 	election.won.Store(true)
-	startedShortly(t, b, time.Now())
+	awaitPromptStart(t, b, time.Now())
 }
 
 func deleteJob(t *testing.T, j *batchv1.Job, propagation metav1.DeletionPropagation) {
@@ -147,10 +145,10 @@ func deleteJob(t *testing.T, j *batchv1.Job, propagation metav1.DeletionPropagat
 	fixture.Must(t, admin.Delete(t.Context(), j, client.PropagationPolicy(propagation)))
 }
 
-func startedShortly(t *testing.T, j *batchv1.Job, since time.Time) {
+func awaitPromptStart(t *testing.T, j *batchv1.Job, since time.Time) {
 	t.Helper()
 	untilStarted(t, j.Namespace, j.Name)
-	if d := time.Since(since); d > shortly {
+	if d := time.Since(since); d > promptRelease {
 		t.Errorf("%s was started after %v", j.Name, d)
 	}
 	setPhase(t, podOf(t, j), corev1.PodSucceeded)

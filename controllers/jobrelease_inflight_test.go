@@ -53,9 +53,7 @@ func TestJobRelease_PodCreationInFlight_Slow(t *testing.T) {
 	}
 }
 
-// podCreationDelay is how long a busy Job controller's rate limiter may hold up a pod.
-// It is longer than the controller waits after the deletion of a Job of which it has seen
-// all pods.
+// podCreationDelay is how long the Job controller's rate limiter might delay a pod. It exceeds ShortPodCreationGrace.
 const podCreationDelay = 7 * time.Second
 
 // A stopped Job keeps the lock while its second pod is being created. A work queue Job has no spec.completions, and
@@ -135,8 +133,7 @@ func TestJobRelease_ParallelJobStoppedAfterResume_Slow(t *testing.T) {
 	}
 }
 
-// blockPodCreation holds up the creation of a Job's pods in the API server, by an admission
-// webhook, until unblock is called.
+// blockPodCreation blocks the creation of a Job's pods with an admission webhook, until unblock is called.
 func blockPodCreation(t *testing.T, ns, job string) (reached <-chan struct{}, unblock func()) {
 	t.Helper()
 	at, free := make(chan struct{}), make(chan struct{})

@@ -19,17 +19,17 @@ import (
 )
 
 func internalError(req *http.Request) *http.Response {
-	return refusal(req, apierrors.NewInternalError(errors.New("injected")))
+	return errorResponse(req, apierrors.NewInternalError(errors.New("injected")))
 }
 
-// refusal returns an API server's reply with an error.
-func refusal(req *http.Request, err *apierrors.StatusError) *http.Response {
+// errorResponse returns an API server error response.
+func errorResponse(req *http.Request, err *apierrors.StatusError) *http.Response {
 	status := err.Status()
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
 	return answer(req, int(status.Code), status)
 }
 
-// answer returns an API server's reply with an object.
+// answer returns an API server response that contains an object.
 func answer(req *http.Request, code int, o any) *http.Response {
 	body, _ := json.Marshal(o)
 	return &http.Response{

@@ -22,7 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-func runsOnce(work string) func(*batchv1.Job) {
+func withRunOnce(work string) func(*batchv1.Job) {
 	return func(j *batchv1.Job) { j.Annotations[v1alpha1.OnceAnnotation] = work }
 }
 
@@ -131,7 +131,7 @@ func TestRevoke_AfterTheWorkHasEnded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			a, pod, _ := holderAndWaiter(t, runsOnce("schema-42"))
+			a, pod, _ := holderAndWaiter(t, withRunOnce("schema-42"))
 			allow := rejectUpdates(t, a, batchv1.GroupName, "jobs/status")
 			setStatus(t, pod, c.phase, exited)
 			if c.phase == corev1.PodRunning {
@@ -161,7 +161,7 @@ func TestRevoke_AfterTheWorkHasEnded(t *testing.T) {
 // Work that ended before an eviction counts, although a sidecar was still running.
 func TestRunOnce_EvictedWhileASidecarStops(t *testing.T) {
 	t.Parallel()
-	a, pod, _ := holderAndWaiter(t, runsOnce("schema-42"))
+	a, pod, _ := holderAndWaiter(t, withRunOnce("schema-42"))
 	setStatus(t, pod, corev1.PodRunning, corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}})
 	fixture.Must(t, admin.Delete(t.Context(), pod))
 	setPhase(t, pod, corev1.PodSucceeded)
@@ -174,7 +174,7 @@ func TestRunOnce_EvictedWhileASidecarStops(t *testing.T) {
 // The lock records the work that it was granted for, even if the finished Job is edited before the controller sees it.
 func TestRunOnce_FinishedJobIsEdited(t *testing.T) {
 	t.Parallel()
-	a, pod, c := holderAndWaiter(t, runsOnce("schema-42"))
+	a, pod, c := holderAndWaiter(t, withRunOnce("schema-42"))
 	c.kill()
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilJob(t, a.Namespace, "a", "completed", completed)
@@ -186,10 +186,10 @@ func TestRunOnce_FinishedJobIsEdited(t *testing.T) {
 	}
 }
 
-// A revoked Indexed Job with a failed index becomes an ordinary Complete Job once another has done its work.
+// A revoked Indexed Job with a failed index is marked Complete once another Job has done its run-once work.
 func TestRunOnce_AlreadyDoneWithAFailedIndex(t *testing.T) {
 	t.Parallel()
-	a, pod, _ := holderAndWaiter(t, runsOnce("schema-42"), func(j *batchv1.Job) {
+	a, pod, _ := holderAndWaiter(t, withRunOnce("schema-42"), func(j *batchv1.Job) {
 		if j.Name == "a" {
 			j.Spec.CompletionMode, j.Spec.Completions, j.Spec.BackoffLimitPerIndex = new(batchv1.IndexedCompletion), new(int32(2)), new(int32(0))
 		}
@@ -224,7 +224,7 @@ func TestSupersede_CanceledJobIsDeleted(t *testing.T) {
 	expectStillHeld(t, old)
 	first.kill()
 	clk := &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	expectStillHeld(t, old)
 	clk.step(2 * time.Minute)
 	setPhase(t, pod, corev1.PodFailed)

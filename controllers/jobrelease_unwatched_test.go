@@ -27,7 +27,7 @@ func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 			return func() {}
 		}},
 		"a Job that completes": {map[string]string{"jobs": "holder"}, func(t *testing.T, ns string) func() {
-			holder := jobOn(t, ns, "holder", "nightly", func(j *batchv1.Job) { manyPods["two-at-once"](&j.Spec) })
+			holder := jobOn(t, ns, "holder", "nightly", func(j *batchv1.Job) { multiPodSpecs["two-at-once"](&j.Spec) })
 			pods := runningPodsOf(t, holder, 2)
 			return func() {
 				for _, p := range pods {
@@ -39,7 +39,7 @@ func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ns := namespace(t)
-			first := startController(t, ns, readsClock(stoppedClock())) // it ends no lease
+			first := startController(t, ns, withClock(stoppedClock())) // it ends no lease
 			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 			end := r.hold(t, ns)
 			next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
@@ -52,11 +52,11 @@ func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 	}
 }
 
-// Any user can do this while the policies are missing.
+// While the policies are missing, any user can make this change.
 func TestJobRelease_LockAnnotationRemoved_Slow(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
-	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods["two-at-once"](&j.Spec) })
+	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { multiPodSpecs["two-at-once"](&j.Spec) })
 	pods := runningPodsOf(t, a, 2)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
 	// The controller may change a request only together with the label, as it does to adopt a Job.

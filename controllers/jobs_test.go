@@ -61,7 +61,7 @@ func TestJobRelease_DeletedJobWaitsForPod(t *testing.T) {
 			lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 			a, pod, b := twoJobs(t, ns)
 
-			listed := c.answers(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
+			listed := c.responseCodes(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
 			fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(propagation)))
 			await(t, listed, "the look for pods") // the controller lists the pods after five seconds
 			if l := untilQueued(t, ns, "nightly", 1); !heldBy(a)(l) {
@@ -81,7 +81,7 @@ func TestJobRelease_ForgedCompletion(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	a, pod, b := twoJobs(t, ns)
 
-	listed := c.answers(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
+	listed := c.responseCodes(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
 	now := metav1.Now()
 	fixture.Must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(a), a))
@@ -214,7 +214,7 @@ func TestSemaphore_JobsUpToCapacity(t *testing.T) {
 	})
 }
 
-// The count is displayed to users, so it must not stay stale.
+// The waiter count is shown to users, so it must not stay stale.
 func TestQueue_WaiterCountConverges(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")

@@ -17,9 +17,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// pauseJobController stops kube-controller-manager until goOn is called. Don't use it in
-// parallel tests: they all have the same one.
-func pauseJobController(t *testing.T) (goOn func()) {
+// pauseJobController suspends kube-controller-manager until unfreeze is called. Don't use it in parallel tests, which
+// share that process.
+func pauseJobController(t *testing.T) (unfreeze func()) {
 	t.Helper()
 	fixture.Must(t, controlPlane.ControllerManager.Pause())
 	resume := sync.OnceFunc(func() { fixture.Must(t, controlPlane.ControllerManager.Resume()) })
@@ -30,14 +30,14 @@ func pauseJobController(t *testing.T) (goOn func()) {
 // A Job that is granted before it has the Suspended condition starts with its token.
 func TestJobStart_BeforeSuspendedCondition(t *testing.T) {
 	ns := servedLock(t, "nightly")
-	goOn := pauseJobController(t)
+	unfreeze := pauseJobController(t)
 	a := jobOn(t, ns, "a", "nightly")
 	held := untilLock(t, ns, "nightly", "held", heldBy(a))
 	resumed := untilJob(t, ns, "a", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
 	if len(resumed.Status.Conditions) > 0 || resumed.Status.StartTime != nil {
 		t.Fatalf("the Job controller was there before: %+v", resumed.Status)
 	}
-	goOn()
+	unfreeze()
 	if pod := podOf(t, a); pod.Annotations[v1alpha1.TokenAnnotation] != tokenIn(held) {
 		t.Errorf("the pod has the token %q, its hold %s", pod.Annotations[v1alpha1.TokenAnnotation], tokenIn(held))
 	}
@@ -56,9 +56,9 @@ func TestJobStart_ConcurrentStatusWrite(t *testing.T) {
 	now := untilJob(t, ns, "a", "suspended for the Job controller", isStopped)
 	now.Status.Conditions = append(now.Status.Conditions, batchv1.JobCondition{Type: "Written", Status: corev1.ConditionTrue})
 	fixture.Must(t, admin.Status().Update(t.Context(), now)) // another write, so that there is one after the controller has read the Job
-	answered := c.answers(writes(http.MethodPatch, "/jobs/a"))
+	onResponse := c.responseCodes(writes(http.MethodPatch, "/jobs/a"))
 	unblock()
-	if code := await(t, answered, "the answer to the resume"); code != http.StatusOK {
+	if code := await(t, onResponse, "the answer to the resume"); code != http.StatusOK {
 		t.Errorf("the resume was answered %d", code)
 	}
 	untilStarted(t, ns, "a")
@@ -76,9 +76,9 @@ func TestJobStart_RejectedResumeIsRetried(t *testing.T) {
 	await(t, reached, "the resume")
 	held := getLock(t, ns, "nightly")
 	fixture.Must(t, admin.Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"cronjob.kubernetes.io/instantiate":"manual"}}}`))))
-	answered := c.answers(writes(http.MethodPatch, "/jobs/a"))
+	onResponse := c.responseCodes(writes(http.MethodPatch, "/jobs/a"))
 	unblock()
-	if code := await(t, answered, "the answer to the resume"); code != http.StatusUnprocessableEntity {
+	if code := await(t, onResponse, "the answer to the resume"); code != http.StatusUnprocessableEntity {
 		t.Errorf("the resume was answered %d", code)
 	}
 	if j := untilStarted(t, ns, "a"); j.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != tokenIn(held) {
@@ -93,7 +93,7 @@ func TestRevoke_ResumedOnceTemplateIsMutable(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	untilStarted(t, ns, "a")
-	goOn := pauseJobController(t)
+	unfreeze := pauseJobController(t)
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "suspended", suspended)
 	setPhase(t, pod, corev1.PodFailed)
@@ -108,7 +108,7 @@ func TestRevoke_ResumedOnceTemplateIsMutable(t *testing.T) {
 	if !heldBy(a)(held) || held.Status.Holders[0].RevokeTime == nil {
 		t.Fatalf("the hold ended although the Job controller does not know of the suspension: %+v", held.Status)
 	}
-	goOn()
+	unfreeze()
 	again := untilLock(t, ns, "nightly", "held by a again", func(l *v1alpha1.DistLock) bool {
 		return heldBy(a)(l) && l.Status.FencingToken > held.Status.FencingToken
 	})
@@ -117,8 +117,8 @@ func TestRevoke_ResumedOnceTemplateIsMutable(t *testing.T) {
 	}
 }
 
-// manyPods has Jobs whose hold doesn't end when one pod succeeds.
-var manyPods = map[string]func(*batchv1.JobSpec){
+// multiPodSpecs lists Job specs whose hold continues after one pod has succeeded.
+var multiPodSpecs = map[string]func(*batchv1.JobSpec){
 	"indexed": func(s *batchv1.JobSpec) {
 		s.CompletionMode, s.Parallelism, s.Completions = ptr.To(batchv1.IndexedCompletion), new(int32(2)), new(int32(2))
 	},
@@ -140,12 +140,12 @@ func TestJobRelease_OneOfSeveralPodsSucceeds(t *testing.T) {
 	ns := namespace(t)
 	startController(t, ns)
 	jobs, pods := map[string]*batchv1.Job{}, map[string][]*corev1.Pod{}
-	for name, kind := range manyPods {
+	for name, kind := range multiPodSpecs {
 		lockIn(t, ns, name, v1alpha1.DistLockSpec{})
 		jobs[name] = jobOn(t, ns, name, name, func(j *batchv1.Job) { kind(&j.Spec) })
 		pods[name] = runningPodsOf(t, jobs[name], int(ptr.Deref(jobs[name].Spec.Parallelism, 1)))
 	}
-	goOn := pauseJobController(t)
+	unfreeze := pauseJobController(t)
 	for name, j := range jobs {
 		before := getLock(t, ns, name)
 		for i, p := range pods[name] {
@@ -159,7 +159,7 @@ func TestJobRelease_OneOfSeveralPodsSucceeds(t *testing.T) {
 			t.Errorf("%s: the hold ended before the Job did: %+v", name, l.Status)
 		}
 	}
-	goOn()
+	unfreeze()
 	for _, name := range []string{"work-queue", "indexed-alone", "success-policy"} { // these need no other pod
 		untilFree(t, ns, name)
 	}
@@ -172,7 +172,7 @@ func TestJobRelease_ReplacementPodPending_Slow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ns := servedLock(t, "nightly")
-			a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods[name](&j.Spec) })
+			a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { multiPodSpecs[name](&j.Spec) })
 			pods := runningPodsOf(t, a, 2)
 			jobOn(t, ns, "b", "nightly")
 			before := untilQueued(t, ns, "nightly", 1)

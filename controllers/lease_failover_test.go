@@ -19,9 +19,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-// slack is how much later than the lease and its margin a hold may expire on a busy
-// machine.
-const slack = 10 * time.Second
+// expirySlack is the extra time that a hold may take to expire on a busy machine.
+const expirySlack = 10 * time.Second
 
 // expiresAfter returns the lease and its margin.
 func expiresAfter(leaseSeconds int32) time.Duration {
@@ -29,16 +28,15 @@ func expiresAfter(leaseSeconds int32) time.Duration {
 	return lease + max(lease/10, 250*time.Millisecond)
 }
 
-// inTime checks that a hold expired after the lease and its margin, and not much later.
-func inTime(t *testing.T, took, expected time.Duration) {
+// expectExpiredInTime checks that a hold expired after the lease and its margin, and not much later.
+func expectExpiredInTime(t *testing.T, took, expected time.Duration) {
 	t.Helper()
-	if took < expected || took > expected+slack {
-		t.Errorf("it took %v, want %v and at most %v more", took, expected, slack)
+	if took < expected || took > expected+expirySlack {
+		t.Errorf("it took %v, want %v and at most %v more", took, expected, expirySlack)
 	}
 }
 
-// There are two replicas with a real election. The leader is killed in the middle of a dead
-// holder's lease. The other one must not begin to count again.
+// The leader is killed halfway through a dead holder's lease. The second replica must not restart the lease timer.
 func TestFailover_KeepsLeases_Slow(t *testing.T) {
 	t.Parallel()
 	const lease = 24 // much longer than the election takes
@@ -65,7 +63,7 @@ func TestFailover_KeepsLeases_Slow(t *testing.T) {
 	}
 	leader.kill()
 	untilClaim(t, next, v1alpha1.ReasonGranted)
-	inTime(t, time.Since(begun), expiresAfter(lease)) // if the count began at the election, it would take twelve seconds more
+	expectExpiredInTime(t, time.Since(begun), expiresAfter(lease)) // if the count began at the election, it would take twelve seconds more
 }
 
 // A killed holder's lock is granted again after its lease has expired.
@@ -91,15 +89,15 @@ func TestLease_HolderKilled_Slow(t *testing.T) {
 		return heldByClaim(next)(l)
 	})
 	h := after.Status.Holders[0]
-	inTime(t, h.AcquireTime.Sub(last.Time), expiresAfter(killedLease)) // both times are from the same clock
+	expectExpiredInTime(t, h.AcquireTime.Sub(last.Time), expiresAfter(killedHolderLease)) // both times are from the same clock
 	if h.FencingToken <= token {
 		t.Errorf("token %d after token %d", h.FencingToken, token)
 	}
 }
 
 const (
-	holderEnv   = "DISTLOCK_TEST_HOLDER" // its value is the namespace
-	killedLease = 4
+	holderEnv         = "DISTLOCK_TEST_HOLDER" // its value is the namespace
+	killedHolderLease = 4
 )
 
 // startHolder starts this test binary as a program that holds and renews the lock "service".
@@ -126,7 +124,7 @@ func holdUntilKilled(ns string) int {
 		if admin, err = client.NewWithWatch(config, client.Options{Scheme: env.Scheme()}); err != nil {
 			return err
 		}
-		h := &holder{ns: ns, lock: "service", lease: killedLease}
+		h := &holder{ns: ns, lock: "service", lease: killedHolderLease}
 		if err := h.take(ctx); err != nil {
 			return err
 		}
@@ -136,7 +134,7 @@ func holdUntilKilled(ns string) int {
 	return 1
 }
 
-// The dead program had two requests. The waiters must not wait for a second lease.
+// A dead client had two requests for the lock. They must cost the other waiters only one lease.
 func TestQueue_DeadWaiterAtHead(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -178,7 +176,7 @@ func TestQueue_DeadWaiterAtHead(t *testing.T) {
 		t.Fatalf("granted to %s", got)
 	}
 	last := grants[len(grants)-3:]
-	inTime(t, last[1].AcquireTime.Sub(last[0].AcquireTime.Time), expiresAfter(3))
+	expectExpiredInTime(t, last[1].AcquireTime.Sub(last[0].AcquireTime.Time), expiresAfter(3))
 	for _, c := range []*v1alpha1.LockClaim{dead, again} {
 		if err := admin.Get(t.Context(), client.ObjectKeyFromObject(c), c); !apierrors.IsNotFound(err) {
 			t.Errorf("the dead waiter's claim %s: %v, want not found", c.Name, err)

@@ -54,7 +54,7 @@ func TestLease_EndsWhenPodTerminates(t *testing.T) {
 			next := claimOn(t, ns, "next", "nightly", nil)
 			untilClaim(t, next, v1alpha1.ReasonWaiting)
 
-			// Pod garbage collection does this on a lost node, where the pod may still run.
+			// Pod garbage collection sets this phase on a lost node, where the pod may still be running.
 			setPhase(t, pod, corev1.PodFailed)
 			another := claimOn(t, ns, "another", "nightly", nil)
 			untilClaim(t, another, v1alpha1.ReasonWaiting)

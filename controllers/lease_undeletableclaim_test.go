@@ -30,8 +30,8 @@ func TestLease_ExpiresWhenClaimDeletionFails_Slow(t *testing.T) {
 	jobOn(t, ns, "a", "nightly")
 	untilStarted(t, ns, "a")
 
-	// Retrying it would fail forever, and delay other requests.
-	tried := c.answers(func(req *http.Request) bool { return req.Method == http.MethodDelete })
+	// The controller stops retrying the rejected deletion, which would fail forever and delay other requests.
+	tried := c.responseCodes(func(req *http.Request) bool { return req.Method == http.MethodDelete })
 	untilClaim(t, claimOn(t, ns, "b", "nightly", nil), v1alpha1.ReasonWaiting)
 	untilClaim(t, claimOn(t, ns, "c", "nightly", nil), v1alpha1.ReasonWaiting)
 	select {

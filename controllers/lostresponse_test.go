@@ -20,7 +20,7 @@ func TestLostResponse_EachControllerWrite_Slow(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			var sent []string
-			t.Run("none", func(t *testing.T) { sent = s.runWithout(t, 0, 0) })
+			t.Run("none", func(t *testing.T) { sent = s.runWithLostResponse(t, 0, 0) })
 			var runs sync.WaitGroup
 			defer runs.Wait()
 			limit := make(chan struct{}, concurrentFailovers)
@@ -30,7 +30,7 @@ func TestLostResponse_EachControllerWrite_Slow(t *testing.T) {
 						limit <- struct{}{}
 						defer func() { <-limit }()
 						t.Run(fmt.Sprintf("that of write %d, %s, stored %v late", i+1, write, late), func(t *testing.T) {
-							if len(s.runWithout(t, i+1, late)) <= i {
+							if len(s.runWithLostResponse(t, i+1, late)) <= i {
 								t.Errorf("it never came to write %d", i+1)
 							}
 						})
@@ -41,9 +41,9 @@ func TestLostResponse_EachControllerWrite_Slow(t *testing.T) {
 	}
 }
 
-// runWithout plays a scenario. The controller gets an error for its n-th write, which is
-// stored late by the given time. runWithout returns what the controller has written.
-func (s scenario) runWithout(t *testing.T, nth int, late time.Duration) []string {
+// runWithLostResponse plays a scenario in which the controller's nth write returns an error, and is stored after the given
+// delay. It returns the controller's writes.
+func (s scenario) runWithLostResponse(t *testing.T, nth int, late time.Duration) []string {
 	ns := s.namespace(t)
 	bystander := newHolder(t, ns, "service", 3600)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
@@ -54,14 +54,13 @@ func (s scenario) runWithout(t *testing.T, nth int, late time.Duration) []string
 	writes := c.dropResponse(nth, late)
 	c.start(t)
 	s.play(t, ns)
-	s.settled(t, ns, bystander)
+	s.expectSettled(t, ns, bystander)
 	return writes.names()
 }
 
-// dropResponse answers the n-th write with an error, and sends the write late by the given
-// time.
-func (n *network) dropResponse(nth int, late time.Duration) *writesSent {
-	d := &writesSent{}
+// dropResponse returns an error for the nth write, and sends that write after the given delay.
+func (n *network) dropResponse(nth int, late time.Duration) *writeLog {
+	d := &writeLog{}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.instead = func(req *http.Request) *http.Response {

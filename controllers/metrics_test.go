@@ -93,7 +93,7 @@ func TestMetrics_WaitersAndWaitTime(t *testing.T) {
 	// before the controller's start are not counted.
 	clk := &steppedClock{}
 	clk.step(time.Hour)
-	later := startController(t, ns, readsClock(clk))
+	later := startController(t, ns, withClock(clk))
 	later.awaitMetric(t, "distlock_waiting", 1+2*v1alpha1.MaxQueue, lock)
 	later.awaitMetric(t, "distlock_holds", 1, lock)
 	later.awaitMetric(t, "distlock_grants_total", 0, lock)
@@ -144,7 +144,7 @@ func TestMetrics_Conflicts(t *testing.T) {
 }
 
 // A Job that is running although its lock does not exist is counted.
-func TestMetrics_RunningWithoutExistingLock(t *testing.T) {
+func TestMetrics_CountsRunningJobWhoseLockIsMissing(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
 	c := startController(t, ns)
@@ -161,8 +161,8 @@ func TestMetrics_RunningWithoutExistingLock(t *testing.T) {
 	c.awaitMetric(t, "distlock_intruders_total", 1)
 }
 
-// scrapeMetrics returns what a scrape shows, by name and labels. For a histogram, it has the
-// count and, under another name, the sum.
+// scrapeMetrics returns the scraped values by name and labels. A histogram has one entry for its count and one for its
+// sum.
 func (i *instance) scrapeMetrics(t *testing.T) map[string]float64 {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
@@ -187,7 +187,7 @@ func (i *instance) scrapeMetrics(t *testing.T) map[string]float64 {
 	return shown
 }
 
-// metricValue returns a metric that has these labels, and perhaps others.
+// metricValue returns the value of the metric that has at least the given labels.
 func (i *instance) metricValue(t *testing.T, name string, labels []string) (float64, bool) {
 	t.Helper()
 	for series, v := range i.scrapeMetrics(t) {

@@ -60,8 +60,8 @@ func TestMultiLock_JobAllOrNone(t *testing.T) {
 	setPhase(t, podOf(t, late), corev1.PodSucceeded)
 }
 
-// workWith lets the next Job that gets a lock do its work.
-func workWith(t *testing.T, ns, lock string) {
+// completeNextJob completes the next Job that acquires a lock.
+func completeNextJob(t *testing.T, ns, lock string) {
 	t.Helper()
 	works := &batchv1.Job{}
 	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
@@ -121,7 +121,7 @@ func TestMultiLock_ClaimAllOrNone(t *testing.T) {
 	untilFree(t, ns, "b")
 }
 
-// Otherwise requests for a single lock could starve it.
+// A multi-lock request reserves its locks after a long wait. Otherwise single-lock requests could starve it.
 func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -154,13 +154,13 @@ func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
 	}
 	setPhase(t, b, corev1.PodSucceeded)
 	for range 3 {
-		workWith(t, ns, "a")
+		completeNextJob(t, ns, "a")
 	}
 	untilFree(t, ns, "a")
 	untilFree(t, ns, "b")
 }
 
-// Whichever lock is reconciled first reports it.
+// The event comes from whichever lock is reconciled first.
 func TestMultiLock_HubLockRejected(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -63,7 +63,7 @@ func TestPerKey_MisspelledParent(t *testing.T) {
 }
 
 // Waiters for a key are reconciled when its lock can be created.
-func TestPerKey_WaitersWokenByParent(t *testing.T) {
+func TestPerKey_CreatingParentWakesWaiters(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -110,8 +110,8 @@ func TestPerKey_RejectedCreationIsRetried(t *testing.T) {
 	setPhase(t, podOf(t, job), corev1.PodSucceeded)
 }
 
-// keyedLocks has a controller with a clock that a test sets, and a lock with perKey.
-type keyedLocks struct {
+// perKeyFixture is a per-key parent lock and a controller whose clock the test sets.
+type perKeyFixture struct {
 	*testing.T
 	ns     string
 	clock  *clocktesting.FakePassiveClock
@@ -119,17 +119,17 @@ type keyedLocks struct {
 	turns  int
 }
 
-func newKeyedLocks(t *testing.T, ns string, spec v1alpha1.DistLockSpec) *keyedLocks {
+func newPerKeyFixture(t *testing.T, ns string, spec v1alpha1.DistLockSpec) *perKeyFixture {
 	t.Helper()
-	k := &keyedLocks{T: t, ns: ns, clock: clocktesting.NewFakePassiveClock(time.Now())}
+	k := &perKeyFixture{T: t, ns: ns, clock: clocktesting.NewFakePassiveClock(time.Now())}
 	startController(t, ns, func(s *settings) { s.clock = k.clock })
 	spec.PerKey = true
 	k.parent = lockIn(t, ns, "orders", spec)
 	return k
 }
 
-// use has a Job take a lock and end. It returns the Job, and the fencing token.
-func (k *keyedLocks) use(lock string, change ...func(*batchv1.Job)) (*batchv1.Job, int64) {
+// use runs a Job under a lock. It returns the Job and its fencing token.
+func (k *perKeyFixture) use(lock string, change ...func(*batchv1.Job)) (*batchv1.Job, int64) {
 	k.Helper()
 	k.turns++
 	job := jobOn(k.T, k.ns, "turn-"+string(rune('a'+k.turns)), lock, change...)
@@ -141,9 +141,9 @@ func (k *keyedLocks) use(lock string, change ...func(*batchv1.Job)) (*batchv1.Jo
 	return job, token
 }
 
-// pass lets time pass, after the controller has seen all locks as they are now. Then it wakes
-// the lock that a finished Job names. That is no use of the lock.
-func (k *keyedLocks) pass(d time.Duration, finished *batchv1.Job) {
+// pass advances the clock once the controller has observed all locks. It then triggers a reconcile through a finished
+// Job, which does not count as a use of the lock.
+func (k *perKeyFixture) pass(d time.Duration, finished *batchv1.Job) {
 	k.Helper()
 	k.turns++
 	name := "marker-" + string(rune('a'+k.turns))
@@ -157,7 +157,7 @@ func (k *keyedLocks) pass(d time.Duration, finished *batchv1.Job) {
 // An idle per-key lock is deleted.
 func TestPerKey_IdleLockIsDeleted(t *testing.T) {
 	t.Parallel()
-	k := newKeyedLocks(t, namespace(t), v1alpha1.DistLockSpec{})
+	k := newPerKeyFixture(t, namespace(t), v1alpha1.DistLockSpec{})
 	first, before := k.use("orders.4711")
 	used, _ := k.use("orders.4712")
 	made := getLock(t, k.ns, "orders.4711")
@@ -180,9 +180,9 @@ func TestPerKey_IdleLockIsDeleted(t *testing.T) {
 }
 
 // After a restore, an administrator raises the tokens.
-func TestPerKey_TokensAfterParentRaised(t *testing.T) {
+func TestPerKey_NewKeyStartsAboveRaisedParent(t *testing.T) {
 	t.Parallel()
-	k := newKeyedLocks(t, uncheckedNamespace(t), v1alpha1.DistLockSpec{}) // raised tokens are greater than versions
+	k := newPerKeyFixture(t, uncheckedNamespace(t), v1alpha1.DistLockSpec{}) // raised tokens are greater than versions
 	_, first := k.use("orders.4711")
 	raised := time.Now().UnixMilli()
 	k.parent.Status.FencingToken = raised
@@ -202,7 +202,7 @@ func TestPerKey_TokensAfterParentRaised(t *testing.T) {
 // A per-key lock with run-once records is not deleted.
 func TestPerKey_KeptWithRunOnceRecords(t *testing.T) {
 	t.Parallel()
-	k := newKeyedLocks(t, namespace(t), v1alpha1.DistLockSpec{Remember: 5})
+	k := newPerKeyFixture(t, namespace(t), v1alpha1.DistLockSpec{Remember: 5})
 	job, _ := k.use("orders.4711", withRequest(v1alpha1.OnceAnnotation, "invoice"))
 	before := getLock(t, k.ns, "orders.4711")
 	other, _ := k.use("orders.4712")
@@ -218,13 +218,13 @@ func TestPerKey_KeptWithRunOnceRecords(t *testing.T) {
 func TestPerKey_UseRacesDeletion(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
-	k := &keyedLocks{T: t, ns: ns, clock: clocktesting.NewFakePassiveClock(time.Now())}
+	k := &perKeyFixture{T: t, ns: ns, clock: clocktesting.NewFakePassiveClock(time.Now())}
 	c := startController(t, ns, func(s *settings) { s.clock = k.clock })
 	lockIn(t, ns, "orders", v1alpha1.DistLockSpec{PerKey: true})
 	job, _ := k.use("orders.4711")
 	reached, unblock := c.block(writes("DELETE", "/distlocks/"))
 	defer unblock()
-	deleted := c.answers(writes("DELETE", "/distlocks/"))
+	deleted := c.responseCodes(writes("DELETE", "/distlocks/"))
 	k.pass(time.Hour, job)
 	<-reached
 	user := &holder{ns: ns, lock: "orders.4711", lease: 15}
@@ -264,7 +264,7 @@ func TestPerKey_ManyClaimsForNewKey(t *testing.T) {
 	untilFree(t, ns, "orders.4711")
 }
 
-// The policies let the controller's account make and remove no other lock.
+// The policies allow the controller to create and delete only per-key locks.
 func TestPerKey_ControllerCannotManageOtherLocks(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -81,8 +81,8 @@ func TestRevoke_JobFailsWhileRequeued(t *testing.T) {
 	untilJob(t, ns, "a", "failed", func(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil })
 }
 
-// The holder is a process that ignores SIGTERM. While it runs, there is a file called
-// alive, and the next holder checks that this file is gone.
+// The holder ignores SIGTERM, and keeps a file named alive while it runs. The next holder checks that the file is
+// gone.
 func TestRevoke_ProcessIgnoresSIGTERM(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
@@ -139,7 +139,7 @@ func TestPodReplacement_WaitsForTermination(t *testing.T) {
 	}
 }
 
-// The test reports that the node and its pods are lost. Pod garbage collection is real.
+// The test marks the node and its pods as lost, and the real pod garbage collector removes them.
 func TestPodReplacement_LostNode_Slow(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
@@ -166,8 +166,7 @@ func TestPodReplacement_LostNode_Slow(t *testing.T) {
 	untilStarted(t, ns, b.Name)
 }
 
-// expectNoOverlap checks that at every stored version up to now, at most one of a
-// Job's pods could run.
+// expectNoOverlap checks that at most one of a Job's pods could run at any stored version so far.
 func expectNoOverlap(t *testing.T, j *batchv1.Job, first, second *corev1.Pod) {
 	t.Helper()
 	alive := map[types.UID]bool{}
@@ -192,7 +191,7 @@ func isTerminal(p *corev1.Pod) bool {
 	return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
 }
 
-// isStopped reports whether the Job controller knows that the Job is suspended.
+// isStopped reports whether the Job controller has acknowledged the Job's suspension.
 func isStopped(j *batchv1.Job) bool {
 	for _, c := range j.Status.Conditions {
 		if c.Type == batchv1.JobSuspended {
@@ -207,7 +206,7 @@ func untilPod(t *testing.T, p *corev1.Pod, what string, wanted func(*corev1.Pod)
 	return until(t, p, &corev1.PodList{}, what, wanted)
 }
 
-// firstPodOf waits for a Job's pod, and changes nothing about it.
+// firstPodOf waits for a Job's pod, and does not modify it.
 func firstPodOf(t *testing.T, j *batchv1.Job) (first *corev1.Pod) {
 	t.Helper()
 	eventsSince(t, j, &corev1.PodList{}, func(e watch.Event) bool {

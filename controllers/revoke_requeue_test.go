@@ -23,7 +23,7 @@ func TestRevoke_OldTimestampStillRequeuesAtEnd(t *testing.T) {
 }
 
 // A second revocation takes effect even if it has the same timestamp as the first.
-func TestRevoke_SecondWithSameTimestamp(t *testing.T) {
+func TestRevoke_SecondRevocationWithSameTimestamp(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
 	at := time.Now().Add(time.Hour).Truncate(time.Second)
@@ -43,8 +43,7 @@ func revokeAt(t *testing.T, ns, owner string, at time.Time) {
 	fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) { return s.Revoke(owner, at) }))
 }
 
-// The other Jobs joined the queue by the API server's clock, which is ahead of the
-// controller's.
+// The other Jobs' queue times come from the API server's clock, which is ahead of the controller's.
 func TestRevoke_RequeuedAtEndWithSlowClock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

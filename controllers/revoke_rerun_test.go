@@ -20,7 +20,7 @@ import (
 // again under its next hold.
 
 // A pod from a Job's earlier hold does not end its next hold.
-func TestJobRelease_PodOfEarlierHold(t *testing.T) {
+func TestJobRelease_IgnoresPodOfEarlierHold(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
@@ -36,8 +36,8 @@ func TestJobRelease_PodOfEarlierHold(t *testing.T) {
 	untilFree(t, ns, "nightly")
 }
 
-// Another controller has suspended the Job. This one knows that the pod has succeeded.
-// While it checks that this was the last pod, it learns of the suspension.
+// Another replica has suspended the Job. This replica sees that the pod has succeeded, and learns of the suspension
+// only while it checks for other pods.
 func TestRevoke_SuspensionObservedLate(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

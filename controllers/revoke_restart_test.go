@@ -18,11 +18,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// Which changes of a suspended Job are allowed depends on the version of Kubernetes.
+// The changes that are allowed on a suspended Job depend on the Kubernetes version.
 
-// Before 1.36, the pod template can't be changed if the Job has run before. These feature
-// gates bring that back.
-func TestRevoke_RestartWithImmutableTemplate_Slow(t *testing.T) {
+// Before 1.36, the pod template of a Job that has run is immutable. These feature gates restore that behavior.
+func TestRevoke_JobRestartsDespiteImmutableTemplate_Slow(t *testing.T) {
 	api, err := kubernetes.NewForConfig(controlPlane.Config())
 	fixture.Must(t, err)
 	version, err := api.Discovery().ServerVersion()
@@ -49,7 +48,7 @@ func TestRevoke_RestartWithImmutableTemplate_Slow(t *testing.T) {
 	expectEventCounts(t, a, map[string]int{"LockGranted": 2, "LockRevoked": 1, "WaitingForLock": 1})
 }
 
-// useControlPlane gives a test a control plane of its own. Don't use it in parallel tests.
+// useControlPlane starts a dedicated control plane for a test. Don't use it in parallel tests.
 func useControlPlane(t *testing.T, change func(*cluster.Options)) {
 	t.Helper()
 	before, beforeAdmin, beforeKubeconfig, beforeConfig := controlPlane, admin, kubeconfig, controllerConfig
@@ -64,25 +63,25 @@ func useControlPlane(t *testing.T, change func(*cluster.Options)) {
 
 // The test imitates Kubernetes 1.36.0 and 1.36.1, which reject pod template changes until the suspension is
 // acknowledged.
-func TestJobStart_RejectedAsTooEarly(t *testing.T) {
+func TestJobStart_RetriedUntilTemplateIsMutable(t *testing.T) {
 	ns := namespace(t)
 	c := startController(t, ns)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	goOn := pauseJobController(t)
+	unfreeze := pauseJobController(t)
 	var allowed atomic.Bool
 	c.mu.Lock()
 	c.instead = func(req *http.Request) *http.Response {
 		if allowed.Load() || !writes(http.MethodPatch, "/jobs/a")(req) {
 			return nil
 		}
-		return refusal(req, apierrors.NewInvalid(schema.GroupKind{Group: "batch", Kind: "Job"}, "a", field.ErrorList{
+		return errorResponse(req, apierrors.NewInvalid(schema.GroupKind{Group: "batch", Kind: "Job"}, "a", field.ErrorList{
 			field.Invalid(field.NewPath("spec", "template"), "…", "field is immutable"),
 		}))
 	}
 	c.mu.Unlock()
 	a := jobOn(t, ns, "a", "nightly")
 	awaitEvent(t, a, "LockGranted") // this follows the rejection
-	goOn()
+	unfreeze()
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	allowed.Store(true)
 	setPhase(t, running(t, a), corev1.PodSucceeded)

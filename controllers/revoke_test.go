@@ -66,7 +66,7 @@ func TestRevoke_ResumeInFlight(t *testing.T) {
 // Until the resume is acknowledged, the Suspended condition doesn't rule out in-flight pods.
 func TestRevoke_BeforeJobControllerSeesResume(t *testing.T) {
 	ns := servedLock(t, "nightly")
-	goOn := pauseJobController(t)
+	unfreeze := pauseJobController(t)
 	a := jobOn(t, ns, "a", "nightly")
 	b := jobOn(t, ns, "b", "nightly")
 	untilJob(t, ns, "a", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
@@ -77,7 +77,7 @@ func TestRevoke_BeforeJobControllerSeesResume(t *testing.T) {
 	if j := untilJob(t, ns, "a", "there", func(*batchv1.Job) bool { return true }); suspended(j) {
 		t.Error("a was suspended before its resume was acknowledged")
 	}
-	goOn()
+	unfreeze()
 	untilLock(t, ns, "nightly", "held by b", heldBy(b))
 	setPhase(t, podOf(t, b), corev1.PodSucceeded)
 	untilStarted(t, ns, "a")

@@ -36,8 +36,8 @@ func TestRunOnce_SucceededWorkIsSkipped(t *testing.T) {
 	untilFree(t, ns, "migrations")
 }
 
-// Its program exits successfully on SIGTERM, but the Job has failed.
-func TestRunOnce_RepeatedAfterDeadline(t *testing.T) {
+// The pod exits with code 0 on SIGTERM, but the Job has failed, so the work is not recorded.
+func TestRunOnce_NotRecordedIfJobExceedsDeadline(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	startController(t, ns)
@@ -54,7 +54,7 @@ func TestRunOnce_RepeatedAfterDeadline(t *testing.T) {
 	untilFree(t, ns, "ledger")
 }
 
-// Two CronJobs make a Job for the same time, each in its own time zone.
+// Two CronJobs in different time zones create a Job for the same scheduled time.
 func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

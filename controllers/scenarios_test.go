@@ -28,7 +28,7 @@ var scenarios = []scenario{
 	{name: "a revocation", namespace: namespace, play: playRevocation, revoked: "a"},
 	{name: "an expiry", namespace: namespace, play: playExpiry},
 	{name: "bound claims", namespace: namespace, play: playBoundClaims},
-	{name: "an intruder", namespace: uncheckedNamespace, arrange: arrangeIntruder, play: playIntruder, revoked: "intruder"},
+	{name: "an intruder", namespace: uncheckedNamespace, arrange: arrangeJobWithoutLock, play: playJobWithoutLock, revoked: "intruder"},
 }
 
 func playHandover(t *testing.T, ns string) {
@@ -75,7 +75,7 @@ func playBoundClaims(t *testing.T, ns string) {
 	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, second, v1alpha1.ReasonGranted)))
 }
 
-func arrangeIntruder(t *testing.T, ns string) {
+func arrangeJobWithoutLock(t *testing.T, ns string) {
 	j := jobOn(t, ns, "intruder", "nightly")
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
 	fixture.Must(t, err)
@@ -83,7 +83,7 @@ func arrangeIntruder(t *testing.T, ns string) {
 	podOf(t, j)
 }
 
-func playIntruder(t *testing.T, ns string) {
+func playJobWithoutLock(t *testing.T, ns string) {
 	later := jobOn(t, ns, "later", "nightly")
 	var intruder batchv1.Job
 	fixture.Must(t, admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: "intruder"}, &intruder))

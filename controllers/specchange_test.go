@@ -14,17 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// What a change of a lock's spec means while the lock is held (fault 27):
-//
-//   - No hold ends, and none changes its mode, permits, token or lease.
-//   - capacity: counts for the next grant. If it is lowered below what is held, nobody new is
-//     granted the lock until enough holders have left. If it is added or removed, the holders
-//     keep their mode, and those that wait and name no mode get the new one.
-//   - leaseDurationSeconds: counts for new requests. A hold keeps its own lease.
-//   - minHoldSeconds, lockDelaySeconds: count as they are when a hold ends. If they are lowered
-//     later, a closed lock opens sooner.
-//   - maxHoldSeconds: counts as it is now, from when the controller first saw the hold, and not
-//     from the change. A hold that is older is revoked at once.
+// The tests in this file change the spec of a held lock. No change ends a hold, or alters its mode, permits, token or
+// lease.
 
 // Lowering the capacity below the held permits ends no hold.
 func TestSpecChange_CapacityBelowHeldPermits(t *testing.T) {
@@ -124,7 +115,7 @@ func TestSpecChange_HoldKeepsLease(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	clk := &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	for name, leases := range map[string]struct{ before, after int32 }{"shorter": {60, 3}, "longer": {60, 3600}} {
 		h := newHolder(t, ns, name, leases.before)
 		reconcileAndGet(t, ns, name)
@@ -143,7 +134,7 @@ func TestSpecChange_MinHold(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	clk := &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lock := lockIn(t, ns, "lowered", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	first := untilClaim(t, claimOn(t, ns, "a", "lowered", nil), v1alpha1.ReasonGranted)
 	setSpec(t, ns, "lowered", map[string]any{"minHoldSeconds": 0})
@@ -170,7 +161,7 @@ func TestSpecChange_LockDelay(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	clk := &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	newHolder(t, ns, "service", 3600)
 	reconcileAndGet(t, ns, "service")
 	setSpec(t, ns, "service", map[string]any{"lockDelaySeconds": 1800})
@@ -189,7 +180,7 @@ func TestSpecChange_MaxHold(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	clk := &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))})
 	claim := untilClaim(t, claimOn(t, ns, "a", "nightly", nil), v1alpha1.ReasonGranted)
 	for _, seconds := range []any{3600, nil} { // raised, then removed

@@ -16,7 +16,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// A new leader's cache never shows the holder's Job, although its clock is far ahead. The Job has no pod yet.
+// The holder's Job has no pod yet and is missing from the new leader's cache. The hold continues, however far the
+// clock advances.
 func TestStaleCache_HolderJobMissing(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -30,7 +31,7 @@ func TestStaleCache_HolderJobMissing(t *testing.T) {
 	first.kill()
 
 	clk := &steppedClock{}
-	blind := startController(t, ns, hideFromCache(map[string]string{"jobs": "a"}), readsClock(clk))
+	blind := startController(t, ns, hideFromCache(map[string]string{"jobs": "a"}), withClock(clk))
 	for range 2 {
 		if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) || l.Status.FencingToken != before.Status.FencingToken {
 			t.Fatalf("a live hold was ended: %+v", l.Status)
@@ -107,7 +108,7 @@ func TestStaleCache_HolderClaimMissing(t *testing.T) {
 	first.kill()
 
 	clk := &steppedClock{}
-	blind := startController(t, ns, hideFromCache(map[string]string{"lockclaims": "holder"}), readsClock(clk))
+	blind := startController(t, ns, hideFromCache(map[string]string{"lockclaims": "holder"}), withClock(clk))
 	for range 2 {
 		l := reconcileAndGet(t, ns, "nightly")
 		if len(l.Status.Holders) != 1 || l.Status.FencingToken != holder.Status.FencingToken {
@@ -151,7 +152,7 @@ func TestNamespace_Deleted(t *testing.T) {
 	}
 }
 
-// untilGone waits for the end of a namespace that is being deleted.
+// untilGone waits until a namespace has been deleted.
 func untilGone(t *testing.T, space *corev1.Namespace) {
 	t.Helper()
 	w, err := admin.Watch(t.Context(), &corev1.NamespaceList{}, client.MatchingFields{"metadata.name": space.Name})

@@ -29,22 +29,22 @@ func TestStalledWatch_LockProgresses_Slow(t *testing.T) {
 	untilClaim(t, two, v1alpha1.ReasonGranted)
 }
 
-// The controller didn't see the last renewals, and the holder is dead.
+// The holder is dead, and the controller's watch has missed its last renewals.
 func TestStalledWatch_LeaseExpires_Slow(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), stoppedClock()
-	c := startController(t, ns, readsClock(clk))
+	c := startController(t, ns, withClock(clk))
 	holder := newHolder(t, ns, "service", 3)
 	c.awaitMetric(t, "distlock_holds", 1)
 	c.gate("distlocks").Lock()
 	t.Cleanup(c.gate("distlocks").Unlock)
 	holder.renewTimes(t, 2)
-	clk.goOn()
+	clk.unfreeze()
 	untilFree(t, ns, "service")
 }
 
-// Both begin with a write of the controller that its own watch never shows.
-func TestStalledWatch_CooldownAndDeadWaiterEnd_Slow(t *testing.T) {
+// Each case begins with a controller write that its own watch never delivers.
+func TestStalledWatch_TimersStillExpire_Slow(t *testing.T) {
 	t.Parallel()
 	for name, r := range map[string]struct {
 		spec v1alpha1.DistLockSpec
@@ -72,12 +72,12 @@ func TestStalledWatch_CooldownAndDeadWaiterEnd_Slow(t *testing.T) {
 	}
 }
 
-// A deletion doesn't depend on the lock's resourceVersion. And the cache shows the hold as
-// it was before its last renewals.
+// The cache lacks the hold's last renewals. A claim's deletion is not conditional on the lock's version, so the
+// controller must read the lock live first.
 func TestStalledWatch_LiveClaimIsKept_Slow(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), stoppedClock()
-	c := startController(t, ns, readsClock(clk))
+	c := startController(t, ns, withClock(clk))
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	claim := claimOn(t, ns, "holder", "nightly", new(int32(4)))
 	l := untilLock(t, ns, "nightly", "held", heldByClaim(claim))
@@ -85,7 +85,7 @@ func TestStalledWatch_LiveClaimIsKept_Slow(t *testing.T) {
 	c.gate("distlocks").Lock()
 	t.Cleanup(c.gate("distlocks").Unlock)
 	h := &holder{ns: ns, lock: "nightly", owner: "claim/" + string(claim.UID), lease: 4, token: l.Status.FencingToken}
-	clk.goOn()
+	clk.unfreeze()
 	h.renewTimes(t, 10) // for longer than the lease and its margin
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
 }

@@ -26,8 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-// node is the name of the node for which the tests do the kubelet's work. scheduler is the
-// name of the scheduler whose work they do.
+// The tests act as the kubelet of this node, and as this scheduler.
 const (
 	node      = "played"
 	scheduler = "played"
@@ -38,17 +37,16 @@ const waitTimeout = 2 * time.Minute
 
 var (
 	controlPlane *env.Env
-	// admin creates and watches objects, and does the kubelet's work. No pod runs by
-	// itself, unless it names the default scheduler.
+	// admin creates and watches objects, and acts as the kubelet. A pod runs by itself only if it names the default
+	// scheduler.
 	admin client.WithWatch
-	// kubeconfig has admin's access, for other processes.
+	// kubeconfig is the path of the admin's kubeconfig, for child processes.
 	kubeconfig string
-	// controllerConfig has the access of DistLock's service account.
+	// controllerConfig has the credentials of the controller's service account.
 	controllerConfig *rest.Config
 )
 
-// namespace creates a namespace. Until the test ends, every version of an object that is
-// stored there is checked against the rules (package invariants).
+// namespace creates a namespace in which package invariants checks every stored version until the test ends.
 func namespace(t *testing.T) string {
 	t.Helper()
 	ns := uncheckedNamespace(t)
@@ -56,7 +54,7 @@ func namespace(t *testing.T) string {
 	return ns
 }
 
-// uncheckedNamespace creates a namespace for a test that breaks the rules itself.
+// uncheckedNamespace creates a namespace for a test that violates the invariants on purpose.
 func uncheckedNamespace(t *testing.T) string {
 	t.Helper()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "test-"}}
@@ -71,7 +69,7 @@ func lockIn(t *testing.T, ns, name string, spec v1alpha1.DistLockSpec) *v1alpha1
 	return l
 }
 
-// jobOn creates a Job that names a lock; "" stands for none.
+// jobOn creates a Job that requests a lock, or no lock for "".
 func jobOn(t *testing.T, ns, name, lock string, change ...func(*batchv1.Job)) *batchv1.Job {
 	t.Helper()
 	j := fixture.Job(ns, name, lock)
@@ -223,8 +221,8 @@ func TestMain(m *testing.M) {
 	}
 	ctrl.SetLogger(logr.Discard())
 	os.Exit(env.Main(m, setUp, env.Pods, func(o *cluster.Options) {
-		// The tests hold up the creation of pods. Each such Job keeps one worker of the Job
-		// controller busy, which has only five by default.
+		// Some tests block pod creation. Each blocked Job occupies one of the Job controller's workers, of which there are
+		// only five by default.
 		o.ControllerManagerArgs = []string{"--concurrent-job-syncs=50"}
 	}))
 }

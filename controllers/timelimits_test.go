@@ -15,18 +15,18 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The order is that of the stored versions.
+// The order of events is checked against the stored versions.
 func TestMaxHold_RevocationSequence(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), stoppedClock()
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(2))})
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")
 	untilQueued(t, ns, "nightly", 2)
 
-	clk.goOn()
+	clk.unfreeze()
 	untilJob(t, ns, "a", "known to be suspended", isStopped) // only the deadline can have woken the controller
 	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
 		t.Fatalf("the hold ended before the pod of a did: %+v", l.Status)
@@ -67,7 +67,7 @@ func TestMaxHold_NotExceeded(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	clk := &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(3600))})
 	claim := untilClaim(t, claimOn(t, ns, "a", "nightly", nil), v1alpha1.ReasonGranted)
 	reconcileAndGet(t, ns, "nightly") // the time counts from when the controller first sees the hold
@@ -84,7 +84,7 @@ func TestMaxHold_NotExceeded(t *testing.T) {
 func TestCooldown_MinHoldAfterShortRun(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), stoppedClock()
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MinHoldSeconds: 2})
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	b := jobOn(t, ns, "b", "nightly")
@@ -92,7 +92,7 @@ func TestCooldown_MinHoldAfterShortRun(t *testing.T) {
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "nightly", "closed", inCooldown)
 
-	clk.goOn()
+	clk.unfreeze()
 	all := lockVersions(t, lock, heldBy(b))
 	granted := grantTime(t, all, "claim/"+string(first.UID))
 	if pause := grantTime(t, all, ownerOf(b)).Sub(granted); pause < 2*time.Second {
@@ -106,7 +106,7 @@ func TestCooldown_NoneAfterLongRun(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	clk := &steppedClock{}
-	startController(t, ns, readsClock(clk))
+	startController(t, ns, withClock(clk))
 	lock := lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
@@ -152,8 +152,8 @@ func TestCooldown_NoLockDelayAfterRelease(t *testing.T) {
 	expectNoCooldown(t, lock, bound)
 }
 
-// cooldownBeforeGrant checks that the lock was closed between the two holds, and that it was
-// opened and granted in one write.
+// cooldownBeforeGrant checks that a cooldown separated the two holds, and that one write ended it and granted the
+// lock.
 func cooldownBeforeGrant(t *testing.T, all []*v1alpha1.DistLock) {
 	t.Helper()
 	last := all[len(all)-1]
@@ -166,7 +166,7 @@ func cooldownBeforeGrant(t *testing.T, all []*v1alpha1.DistLock) {
 	}
 }
 
-// expectNoCooldown checks that the lock was never closed before it was granted to the claim.
+// expectNoCooldown checks that there was no cooldown before the claim was granted the lock.
 func expectNoCooldown(t *testing.T, l *v1alpha1.DistLock, granted *v1alpha1.LockClaim) {
 	t.Helper()
 	for _, v := range lockVersions(t, l, func(l *v1alpha1.DistLock) bool {

@@ -21,7 +21,7 @@ func withRequest(annotation, value string) func(*batchv1.Job) {
 	return func(j *batchv1.Job) { j.Annotations[annotation] = value }
 }
 
-// untilFailed waits until a Job has failed. Then it must have no pod, and never get one.
+// untilFailed waits until a Job has failed, and checks that it never gets a pod.
 func untilFailed(t *testing.T, j *batchv1.Job, reason, says string) {
 	t.Helper()
 	var failed batchv1.JobCondition
@@ -108,7 +108,7 @@ func TestTimeout_Claim(t *testing.T) {
 	untilClaim(t, ask("free", v1alpha1.LockClaimSpec{IfHeld: "Skip"}), v1alpha1.ReasonGranted)
 }
 
-// A CronJob with concurrencyPolicy Forbid would not have made the Job either.
+// A skipped scheduled run is deleted, because concurrencyPolicy Forbid would not have created it either.
 func TestTryLock_ScheduledRunIsDeleted(t *testing.T) {
 	t.Parallel()
 	ns := servedLock(t, "ledger")

@@ -23,10 +23,10 @@ import (
 func TestTwoLeaders_ExpireSameHold(t *testing.T) {
 	t.Parallel()
 	ns, clk := namespace(t), stoppedClock()
-	leaders := []*instance{startController(t, ns, readsClock(clk)), startController(t, ns, readsClock(clk))}
+	leaders := []*instance{startController(t, ns, withClock(clk)), startController(t, ns, withClock(clk))}
 	holder := newHolder(t, ns, "service", 3)
 	next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
-	codes := sendConcurrently(t, leaders, writes(http.MethodPut, "/distlocks/service/status"), clk.goOn)
+	codes := sendConcurrently(t, leaders, writes(http.MethodPut, "/distlocks/service/status"), clk.unfreeze)
 	if !slices.Equal(codes, []int{http.StatusOK, http.StatusConflict}) {
 		t.Errorf("the expiries were answered %v", codes)
 	}
@@ -70,23 +70,22 @@ func sendConcurrently(t *testing.T, all []*instance, match func(*http.Request) b
 	for _, r := range reached {
 		await(t, r, "a write")
 	}
-	var answers []<-chan int
+	var responseCodes []<-chan int
 	for _, i := range all {
-		answers = append(answers, i.answers(match))
+		responseCodes = append(responseCodes, i.responseCodes(match))
 	}
 	for _, l := range unblock {
 		l()
 	}
 	var codes []int
-	for _, a := range answers {
+	for _, a := range responseCodes {
 		codes = append(codes, await(t, a, "an answer"))
 	}
 	slices.Sort(codes)
 	return codes
 }
 
-// Jobs, bound claims and dead waiters all want one lock. Two controllers serve them, each
-// as if it were alone.
+// Jobs, bound claims and dead waiters request one lock. Two controllers serve them, and each acts as the leader.
 func TestTwoLeaders_BusyLock_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -146,8 +145,7 @@ func runPods(t *testing.T, ns string) {
 	})
 }
 
-// endGrantedClaims does the work of the claims' users: they delete a claim as soon as it
-// holds the lock.
+// endGrantedClaims deletes each claim as soon as it holds the lock, as its user would.
 func endGrantedClaims(t *testing.T, ns string) {
 	t.Helper()
 	onEach(t, ns, &v1alpha1.LockClaimList{}, func(ctx context.Context, c *v1alpha1.LockClaim) error {
@@ -180,9 +178,8 @@ func onEach[T client.Object](t *testing.T, ns string, list client.ObjectList, do
 	t.Cleanup(func() { w.Stop(); <-done })
 }
 
-// The Job was put behind its lock while it ran, so it has no annotations on its pod
-// template. Both leaders see it run without the lock. One suspends it, and later starts it
-// with the lock. Only then the other one's suspension arrives.
+// The Job was adopted while it was running, so its pod template has no annotations. Both leaders see it run without
+// the lock. One suspends it and later resumes it with the lock. Only then does the other's suspension arrive.
 func TestTwoLeaders_LateSuspend(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
@@ -191,13 +188,13 @@ func TestTwoLeaders_LateSuspend(t *testing.T) {
 	holder := untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
 	a := jobOn(t, ns, "a", "")
 	pod := podOf(t, a)
-	inTime, letFirstGo := first.block(writes(http.MethodPatch, "/jobs/a"))
+	expectExpiredInTime, letFirstGo := first.block(writes(http.MethodPatch, "/jobs/a"))
 	defer letFirstGo()
 	reached, unblock := late.block(writes(http.MethodPatch, "/jobs/a"))
 	defer unblock()
 	fixture.Must(t, admin.Status().Patch(t.Context(), a, client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"distlock.dev/lock":"nightly"}}}`))))
 	patchAsController(t, a, `{"metadata":{"labels":{"distlock.dev/gated":"true"}},"spec":{"podReplacementPolicy":"Failed"}}`)
-	await(t, inTime, "the suspend that comes in time")
+	await(t, expectExpiredInTime, "the suspend that comes in time")
 	await(t, reached, "the suspend that comes late")
 	letFirstGo()
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
@@ -205,9 +202,9 @@ func TestTwoLeaders_LateSuspend(t *testing.T) {
 	fixture.Must(t, admin.Delete(t.Context(), holder))
 	untilStarted(t, ns, "a")
 
-	answered := late.answers(writes(http.MethodPatch, "/jobs/a"))
+	onResponse := late.responseCodes(writes(http.MethodPatch, "/jobs/a"))
 	unblock()
-	if code := await(t, answered, "the answer to the late suspend"); code != http.StatusUnprocessableEntity {
+	if code := await(t, onResponse, "the answer to the late suspend"); code != http.StatusUnprocessableEntity {
 		t.Errorf("the late suspend was answered %d", code)
 	}
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)

@@ -47,7 +47,7 @@ func versions[T client.Object](t *testing.T, o T, list client.ObjectList, last f
 	return all
 }
 
-// lockVersions does the same for a lock.
+// lockVersions is like versions for a lock.
 func lockVersions(t *testing.T, l *v1alpha1.DistLock, last func(*v1alpha1.DistLock) bool) []*v1alpha1.DistLock {
 	t.Helper()
 	return versions(t, l, &v1alpha1.DistLockList{}, last)

@@ -43,7 +43,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		ns := namespace(t)
 		c := startController(t, ns)
 		lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-		a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { manyPods["two-at-once"](&j.Spec) })
+		a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { multiPodSpecs["two-at-once"](&j.Spec) })
 		pods := runningPodsOf(t, a, 2)
 		next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
 		unblock := c.expireWatches(t, "jobs")
@@ -100,13 +100,12 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		lost := make(chan error, 1)
 		go func() { lost <- holder.renewUntil(alive) }()
 		next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
-		// If the cache lacked the controller's own last write, the controller would read
-		// the lock at the API server.
+		// The cache must contain the controller's last write, or the controller would use a live read instead.
 		shown := time.Now().Add(time.Second)
 		untilLock(t, ns, "service", "renewed a second later", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(shown) })
 		expiry := writes(http.MethodPut, "/distlocks/service/status")
 		unblock := c.expireWatches(t, "distlocks")
-		if code := await(t, c.answers(expiry), "an expiry of the hold as it was seen last"); code != http.StatusConflict {
+		if code := await(t, c.responseCodes(expiry), "an expiry of the hold as it was seen last"); code != http.StatusConflict {
 			t.Errorf("the expiry was answered %d", code)
 		}
 		conflicted := time.Now()
@@ -134,7 +133,7 @@ func endPodDuringWatchOutage(t *testing.T, end func(*testing.T, *corev1.Pod)) {
 	pod := podOf(t, a)
 	untilStarted(t, ns, "a")
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
-	listed := c.answers(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
+	listed := c.responseCodes(writes(http.MethodGet, "/namespaces/"+ns+"/pods"))
 	fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
 	await(t, listed, "the look for pods")
 	end(t, pod)
@@ -142,7 +141,7 @@ func endPodDuringWatchOutage(t *testing.T, end func(*testing.T, *corev1.Pod)) {
 	untilClaim(t, next, v1alpha1.ReasonGranted)
 }
 
-// After a new list, the objects are shown to the handlers one by one, in any order.
+// After a relist, the handlers receive the objects one at a time, in any order.
 func TestWatch_RelistKeepsOrder_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -173,10 +172,10 @@ func (n *network) expireWatches(t *testing.T, resource string) (unblock func()) 
 		return req.Method == http.MethodGet && resourceOf(req) == resource && !resumesWatch(req)
 	})
 	t.Cleanup(unblock)
-	var answered atomic.Bool
+	var onResponse atomic.Bool
 	n.mu.Lock()
 	n.instead = func(req *http.Request) *http.Response {
-		if !resumesWatch(req) || resourceOf(req) != resource || !answered.CompareAndSwap(false, true) {
+		if !resumesWatch(req) || resourceOf(req) != resource || !onResponse.CompareAndSwap(false, true) {
 			return nil
 		}
 		return gone(req)
@@ -188,13 +187,13 @@ func (n *network) expireWatches(t *testing.T, resource string) (unblock func()) 
 		body.end()
 	}
 	await(t, reached, "a new list of "+resource)
-	if !answered.Load() {
+	if !onResponse.Load() {
 		t.Errorf("the watch on %s was never answered 410", resource)
 	}
 	return unblock
 }
 
-// resumesWatch reports whether a request resumes a watch after a version that it knows.
+// resumesWatch reports whether a request resumes a watch from a known resourceVersion.
 func resumesWatch(req *http.Request) bool {
 	q := req.URL.Query()
 	return q.Get("watch") != "" && q.Get("sendInitialEvents") == "" && q.Get("resourceVersion") != ""

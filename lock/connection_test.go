@@ -134,7 +134,7 @@ func TestRenewal_NotBlockedBySlowRequest(t *testing.T) {
 }
 
 // Renewals that are due together are all in flight at once, on one connection per hundred.
-func TestRenewal_ConnectionsForABurst(t *testing.T) {
+func TestRenewal_BurstOpensMoreConnections(t *testing.T) {
 	t.Parallel()
 	const n = 150
 	ns, clock := controlPlane.Namespace(t), &lock.Clock{}

@@ -30,7 +30,7 @@ func withLocalWaiter(t *testing.T, ns string) (*v1alpha1.DistLock, *lock.Hold, *
 }
 
 // Only a recent observation lets a request queue without reading the lock.
-func TestContention_QueuesWithoutReadIfRecent(t *testing.T) {
+func TestContention_RecentlyHeldLockIsNotReread(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		_, _, p, clock := withLocalWaiter(t, ns)
@@ -47,7 +47,7 @@ func TestContention_QueuesWithoutReadIfRecent(t *testing.T) {
 }
 
 // A grant that precedes the response to the claim is found without polling.
-func TestContention_GrantPrecedesClaimResponse(t *testing.T) {
+func TestContention_GrantArrivesBeforeCreateResponse(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l, h, p, _ := withLocalWaiter(t, ns)
@@ -105,7 +105,7 @@ func TestContention_ReturningClientDoesNotOvertake(t *testing.T) {
 }
 
 // A controller outage delays a returning client once, and within its deadline.
-func TestContention_ControllerOutageDelaysOnce(t *testing.T) {
+func TestContention_ControllerOutageDelaysOnlyOneAcquisition(t *testing.T) {
 	t.Parallel()
 	for wait, limit := range map[time.Duration]time.Duration{time.Minute: time.Second, 200 * time.Millisecond: 200 * time.Millisecond} {
 		t.Run(wait.String(), func(t *testing.T) {

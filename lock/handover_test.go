@@ -41,7 +41,7 @@ func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
 
 // Where there is a controller, it grants the lock in order. If all that wait took the lock
 // themselves, they would get in each other's way, and in the controller's.
-func TestWait_AcquiresFreeLockOnlyWithoutGrant(t *testing.T) {
+func TestWait_AcquiresDirectlyOnlyIfNoGrantArrives(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})

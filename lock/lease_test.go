@@ -28,7 +28,7 @@ func wantLost(t *testing.T, h *lock.Hold, within time.Duration) {
 }
 
 // A holder uses whichever clock shows more elapsed time.
-func TestClock_GreaterElapsedTimeWins(t *testing.T) {
+func TestClock_UsesGreaterOfWallAndMonotonicTime(t *testing.T) {
 	t.Parallel()
 	for name, jump := range map[string]struct{ mono, wall time.Duration }{
 		"the machine was suspended":   {0, 14 * time.Second},

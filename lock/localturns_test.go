@@ -200,7 +200,7 @@ func TestLocalTurns_YieldsWithoutController_Slow(t *testing.T) {
 }
 
 // A busy client without competitors makes few writes.
-func TestLocalTurns_UncontendedClientWritesLittle_Slow(t *testing.T) {
+func TestLocalTurns_UncontendedClientSendsFewWrites_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})

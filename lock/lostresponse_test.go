@@ -224,7 +224,7 @@ func TestLateRequest_DuplicateRelease(t *testing.T) {
 
 // Somebody has ended the hold, and a read fails before the release finds that: nothing was
 // written that it could take for its own.
-func TestLostResponse_NoOpReleaseDidNotEndHold(t *testing.T) {
+func TestLostResponse_NoOpReleaseIsNotCountedAsSuccess(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})

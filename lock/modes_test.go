@@ -75,7 +75,7 @@ func TestQueue_NotOvertaken(t *testing.T) {
 
 // Where a lock is free although others wait, it is given to them, also by a client that is not
 // in the queue itself.
-func TestQueue_FreeLockGoesToHead(t *testing.T) {
+func TestQueue_FreeLockIsGrantedToFirstWaiter(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})

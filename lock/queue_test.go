@@ -204,7 +204,7 @@ func TestClaim_FinishedWhenHoldExpires(t *testing.T) {
 }
 
 // A waiter that is cut off for ever holds the others up once, for the length of its lease.
-func TestClaim_OrphanGrantedOnce_Slow(t *testing.T) {
+func TestClaim_OrphanIsGrantedOnlyOnce_Slow(t *testing.T) {
 	t.Parallel()
 	for name, away := range map[string]bool{"with the controller": false, "without the controller": true} {
 		t.Run(name, func(t *testing.T) {

@@ -326,7 +326,7 @@ func TestSession_FallbackWithoutParent(t *testing.T) {
 }
 
 // A session renews all holds with one write, and loses them together.
-func TestSession_OneWriteAndSharedLoss(t *testing.T) {
+func TestSession_AcquiresInOneWriteAndLosesHoldsTogether(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		lockIn(t, ns, "sessions", v1alpha1.DistLockSpec{PerKey: true})

@@ -255,7 +255,7 @@ func TestWait_NotStarvedByOtherClients(t *testing.T) {
 }
 
 // A request polls its claim less often than the lock.
-func TestWait_PollsClaimLessThanLock(t *testing.T) {
+func TestWait_PollsClaimLessOftenThanLock(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name               string

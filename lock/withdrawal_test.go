@@ -194,7 +194,7 @@ func TestWatch_StallDoesNotBlockOthers_Slow(t *testing.T) {
 
 // Where many wait in one process, they share a watch that began before. If a waiter missed what
 // happens between its read and its part in the watch, it would wait for an hour.
-func TestWatch_SharedMissesNothing_Slow(t *testing.T) {
+func TestWatch_SharedWatchDeliversEveryChange_Slow(t *testing.T) {
 	ns := namespace(t)
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	lease := lock.Lease(time.Hour)
@@ -251,7 +251,7 @@ func TestWatch_SharedMissesNothing_Slow(t *testing.T) {
 }
 
 // A Role that names some locks does not allow a watch on all of them.
-func TestWatch_PerLockIfSharedIsForbidden_Slow(t *testing.T) {
+func TestWatch_FallsBackToOneWatchPerLock_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
 	p, q := newProgram(t, ns), newProgram(t, ns)

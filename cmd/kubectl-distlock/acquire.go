@@ -85,7 +85,7 @@ deleted while waiting, %d+N interrupted by signal N.`, cli.ExitNoLock, cli.ExitH
 	return cmd
 }
 
-// run deletes the claim unless it has printed it.
+// run acquires the lock and prints the claim. If either step fails, it deletes the claim.
 func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string) error {
 	printer, err := o.printer()
 	if err != nil {
@@ -122,7 +122,7 @@ func (o *acquireOptions) run(ctx context.Context, c *cli.Cluster, args []string)
 // errLapsed means that a claim is gone after it could not be renewed, as during an outage.
 var errLapsed = errors.New("the claim was not renewed in time")
 
-// acquire returns a granted claim or, with an error, the claim to delete, if there is one.
+// acquire returns the granted claim. On an error, it returns the claim that the caller must delete, if any.
 func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names string) (*v1alpha1.LockClaim, error) {
 	template := o.newClaim(c, names)
 	protocol.Annotate(template, o.Attribution(ctx, c))
@@ -150,7 +150,7 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 	}
 }
 
-// waitAndConfirm renews a claim until it is granted or inTime ends. It always returns the claim.
+// waitAndConfirm renews a claim until it is granted or the context inTime ends. It returns the claim even on an error.
 func (o *acquireOptions) waitAndConfirm(ctx, inTime context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	renewing, stop := context.WithCancel(ctx)
 	defer stop()

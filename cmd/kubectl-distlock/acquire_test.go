@@ -77,7 +77,7 @@ func TestAcquire_NoWait(t *testing.T) {
 	}
 	fixture.Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
 	untilLock(t, ns, "ledger", "free", isFree)
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
 // The claim is deleted when the wait times out.
@@ -91,7 +91,7 @@ func TestAcquire_Timeout(t *testing.T) {
 	distlock(t, ns, "acquire", "ledger", "--wait", "5s").ends(t, cli.ExitTimedOut, "within 5s: held by LockClaim/first for ")
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "free", isFree)
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
 // The claim is deleted when acquire is interrupted.
@@ -122,13 +122,13 @@ func TestAcquire_Interrupted(t *testing.T) {
 				t.Errorf("prints %q, want %q", out.String(), want)
 			}
 			fixture.Must(t, admin.Delete(t.Context(), first))
-			noClaims(t, ns) // at once
+			expectNoClaims(t, ns) // at once
 			untilLock(t, ns, "ledger", "free", isFree)
 		})
 	}
 }
 
-// The calling script was killed, so nothing would release the claim.
+// If the calling script was killed, acquire deletes the claim, because nothing else would release it.
 func TestAcquire_OutputClosed(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
@@ -139,7 +139,7 @@ func TestAcquire_OutputClosed(t *testing.T) {
 	if err := cmd.Run(); !errors.As(err, &exit) || exit.ExitCode() != cli.ExitFailed {
 		t.Errorf("ended with %v, want exit code %d: %s", err, cli.ExitFailed, cmd.Stderr)
 	}
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
 // closedPipe returns the write end of a closed pipe.
@@ -177,8 +177,7 @@ func TestAcquire_ClaimNameInUse(t *testing.T) {
 	untilClaim(t, ns, "taken", v1alpha1.ReasonGranted)
 }
 
-// The reply to the creation is lost, once before and once
-// after it was stored.
+// Exactly one claim is created if the response is lost, whether or not the request was stored.
 func TestAcquire_CreateResponseLost(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
@@ -210,7 +209,7 @@ func TestAcquire_CreateResponseLost(t *testing.T) {
 		t.Errorf("after %d lost replies the claim is %+v", lost, claim)
 	}
 	fixture.Must(t, acquisition.DeleteClaim(t.Context(), in, claim))
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
 type roundTripper func(*http.Request) (*http.Response, error)
@@ -231,7 +230,7 @@ func TestAcquire_ClaimDeletedWhileWaiting(t *testing.T) {
 	(<-done).ends(t, cli.ExitLost, "deleted while waiting")
 }
 
-// Otherwise a script with eval would continue without the lock.
+// A failed acquire prints a failing command. Otherwise a script with eval would continue without the lock.
 func TestAcquire_UsageErrorFailsEval(t *testing.T) {
 	for _, line := range []string{"acquire ledger --permits none", "acquire ledger --no-such-flag", "acquire", "acquire ledger --shared --exclusive"} {
 		if r := distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage); r.out != "(exit "+strconv.Itoa(cli.ExitUsage)+")\n" {

@@ -25,7 +25,7 @@ import (
 
 const agentSecret = "a secret of the tests"
 
-// agentProcess is kubectl distlock agent.
+// agentProcess is a running kubectl distlock agent.
 type agentProcess struct {
 	*running
 	address string
@@ -64,7 +64,7 @@ func (a *agentProcess) send(t *testing.T, method, path, body string) *agentRespo
 	return &agentResponse{newLineReader(response.Body), response.StatusCode, cancel}
 }
 
-// sendAsync is like ask for a response that the test must still trigger.
+// sendAsync is like send, but does not wait for the response.
 func (a *agentProcess) sendAsync(t *testing.T, method, path, body string) <-chan *agentResponse {
 	t.Helper()
 	later := make(chan *agentResponse, 1)
@@ -81,7 +81,7 @@ func (r *agentResponse) expectLine(t *testing.T, status int, texts ...string) st
 	return r.until(t, texts...)
 }
 
-// heldLine is the first line of an answer with a hold.
+// heldLine is the first line of the agent's response to a granted request.
 type heldLine struct {
 	ID, Name, Token, Slot string
 	ValidForSeconds       float64
@@ -93,7 +93,7 @@ func (r *agentResponse) hold(t *testing.T) (h heldLine) {
 	return h
 }
 
-// expectNoLeftovers ends the agent, and fails unless nothing of it is left.
+// expectNoLeftovers stops the agent, and fails the test if it leaves a hold or claim behind.
 func (a *agentProcess) expectNoLeftovers(t *testing.T, ns string) {
 	t.Helper()
 	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
@@ -157,7 +157,7 @@ func TestAgent_WaiterDies(t *testing.T) {
 	a.expectNoLeftovers(t, ns)
 }
 
-// sendTo sends a request for the ledger as it is, and something after it.
+// sendTo writes a raw HTTP request for the lock ledger, followed by extra bytes.
 func (a *agentProcess) sendTo(t *testing.T, body, more string) *net.TCPConn {
 	t.Helper()
 	program, err := net.Dial("tcp", a.address)
@@ -167,8 +167,8 @@ func (a *agentProcess) sendTo(t *testing.T, body, more string) *net.TCPConn {
 	return program.(*net.TCPConn)
 }
 
-// Some programs send a line break after their request.
-func TestAgent_HolderDiesAfterExtraBytes(t *testing.T) {
+// The agent tolerates a line break after the request, which some clients send.
+func TestAgent_DetectsDeadHolderThatSentExtraBytes(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	a := startAgent(t, ns)
@@ -196,7 +196,7 @@ func TestAgent_HalfClosedConnection(t *testing.T) {
 	a.expectNoLeftovers(t, ns)
 }
 
-// The way to the API server is cut while the program releases its lock.
+// The agent loses its connection to the API server while a client releases its lock.
 func TestAgent_RepeatedRelease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
@@ -215,7 +215,7 @@ func TestAgent_RepeatedRelease_Slow(t *testing.T) {
 // The agent is partitioned from the API server, and the controller expires its lease.
 func TestAgent_ReportsLossBeforeExpiry_Slow(t *testing.T) {
 	t.Parallel()
-	ns := delayedLedger(t)
+	ns := ledgerWithLockDelay(t)
 	p := newProxy(t, testEnv.Config().Host)
 	a := startAgent(t, ns, "--server", p.url)
 	held := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 15}`)
@@ -231,7 +231,7 @@ func TestAgent_ReportsLossBeforeExpiry_Slow(t *testing.T) {
 		}
 		t.Error("the answer ended without a line that says so")
 	}()
-	untilLock(t, ns, "ledger", "no more held", unheld)
+	untilLock(t, ns, "ledger", "no more held", untilUnheld)
 	select {
 	case <-lost:
 	default:
@@ -342,7 +342,7 @@ func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 	untilLock(t, ns, "ledger", "free", isFree)
 	a.exits(t, 0)
 	untilLock(t, ns, "other", "free", isFree)
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
 // The agent serves locks on a Unix socket.
@@ -395,7 +395,7 @@ func TestAgent_DocumentedCurlScript(t *testing.T) {
 	}
 }
 
-// The agent has not noticed it when the program releases the lock.
+// A client releases the lock before the agent has noticed that the hold was lost.
 func TestAgent_ReleaseOfLostHold(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)

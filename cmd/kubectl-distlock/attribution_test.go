@@ -52,7 +52,7 @@ func TestAttribution_ShownForAcquire(t *testing.T) {
 		return len(l.Status.Attributions) == 1 && l.Status.Attributions[0].EndTime != nil
 	})
 	expectShownEverywhere(t, ns, "until "+l.Status.Attributions[0].EndTime.UTC().Format(time.RFC3339))
-	if table, err := testEnv.Kubectl(t.Context(), "get", "distlock", "-n", ns, "--no-headers"); err != nil || wordsOf(string(table))[0][1] != l.Status.Attributions[0].User {
+	if table, err := testEnv.Kubectl(t.Context(), "get", "distlock", "-n", ns, "--no-headers"); err != nil || splitWords(string(table))[0][1] != l.Status.Attributions[0].User {
 		t.Errorf("kubectl get prints %q, %v", table, err)
 	}
 }
@@ -65,7 +65,7 @@ func TestAttribution_ShownForRun(t *testing.T) {
 	expectShownEverywhere(t, ns)
 }
 
-// The timeline still knows the reason after the claim is gone.
+// The timeline shows the reason even after the claim is deleted.
 func TestAttribution_KeptInHistory(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)

@@ -106,7 +106,7 @@ func TestDescribe_MissingLock(t *testing.T) {
 	}
 }
 
-// The role of a program that uses locks is not enough to read Jobs, pods and events.
+// The holder role can't read Jobs, pods or events, so describe reports what it has omitted.
 func TestDescribe_MinimalPermissions(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
@@ -125,7 +125,7 @@ func TestDescribe_MinimalPermissions(t *testing.T) {
 	distlock(t, ns, "revoke", "ledger", "--all", "--now", "--as", holder).ends(t, cli.ExitFailed, "forbidden")
 }
 
-// asHolder is a user who has distlock-holder-role in a namespace, and no other.
+// asHolder returns the flags to impersonate a user who has only distlock-holder-role in a namespace.
 func asHolder(t *testing.T, ns string) string {
 	t.Helper()
 	user := "holder-in-" + ns
@@ -171,7 +171,7 @@ func TestDescribe_ObjectOutputHasFullQueue(t *testing.T) {
 func TestDescribe_BlockingReason(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	first := jobOn(t, ns, "first", "ledger", forever, 3600)
+	first := jobOn(t, ns, "first", "ledger", runsForever, 3600)
 	untilRuns(t, ns, "first")
 	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to finish; pods: first-")
 	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
@@ -189,7 +189,7 @@ func TestDescribe_CrossNamespaceJob(t *testing.T) {
 	t.Parallel()
 	ns, team := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{team} })
-	jobOn(t, team, "first", ns+"/ledger", forever, 3600)
+	jobOn(t, team, "first", ns+"/ledger", runsForever, 3600)
 	untilRuns(t, team, "first")
 	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/"+team+"/first to finish; pods: first-")
 	distlock(t, ns, "revoke", "ledger", "--now").ends(t, 0, "pod/first-")

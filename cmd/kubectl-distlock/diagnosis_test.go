@@ -114,7 +114,7 @@ func TestRevoke_FailHungJob(t *testing.T) {
 		l.Spec.MaxHoldSeconds, l.Spec.MaxHoldPolicy = new(int32(2)), v1alpha1.MaxHoldFail
 	})
 	jobOn(t, ns, "overdue", "limited", "trap 'exit 0' TERM; sleep 3600 & wait", 5)
-	jobOn(t, ns, "hung", "ledger", forever, 3600)
+	jobOn(t, ns, "hung", "ledger", runsForever, 3600)
 	untilRuns(t, ns, "hung")
 	claimOn(t, ns, "next", "ledger")
 	distlock(t, ns, "revoke", "ledger", "hung", "--fail", "--now").ends(t, 0, "requested that the controller fail Job/hung")

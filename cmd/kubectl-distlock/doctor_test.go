@@ -20,7 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// untilPrinted repeats a command until its output has a text, and returns that output.
+// untilPrinted repeats a command until its output contains the given text, and returns that output.
 func untilPrinted(t *testing.T, ns, text string, args ...string) (r result) {
 	t.Helper()
 	if !(fixture.Poller{Interval: time.Second, Timeout: waitTimeout}).Reaches(t, func() bool {
@@ -46,7 +46,8 @@ func TestDoctor_SidecarKeepsLock(t *testing.T) {
 	untilPrinted(t, ns, cause, "doctor")
 }
 
-// deny installs a policy that rejects an operation in a namespace, and waits until it rejects probe.
+// deny installs a policy that rejects an operation in a namespace. It returns once the policy rejects the probe
+// request.
 func deny(t *testing.T, ns, operation, resource string, probe func() error) {
 	t.Helper()
 	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{}
@@ -62,7 +63,8 @@ func deny(t *testing.T, ns, operation, resource string, probe func() error) {
 	})
 }
 
-// A reservation that outlasts its end makes its lock stuck, and the policy that keeps it is quoted.
+// A reservation that outlasts its end time is reported as stuck, with the message of the policy that rejects its
+// deletion.
 func TestDoctor_ClaimDeletionRejected(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
@@ -73,7 +75,7 @@ func TestDoctor_ClaimDeletionRejected(t *testing.T) {
 	claim.Status.GrantTime.Time = claim.Status.GrantTime.Add(-2 * time.Hour)
 	fixture.Must(t, admin.Status().Update(t.Context(), claim))
 	untilPrinted(t, ns, "WriteRejected", "doctor").ends(t, cli.ExitFailed, "change freeze", "was not deleted at its end time")
-	if first := wordsOf(distlock(t, ns, "list").ok(t).out)[1]; first[0] != "ledger" || first[1] != "Stuck" {
+	if first := splitWords(distlock(t, ns, "list").ok(t).out)[1]; first[0] != "ledger" || first[1] != "Stuck" {
 		t.Errorf("the first row is %q", first)
 	}
 }

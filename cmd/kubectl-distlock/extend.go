@@ -96,8 +96,8 @@ func serverClockOf(c *cli.Cluster) (*serverclock.Clock, error) {
 	return serverclock.New(clock.RealClock{}, c.Config, httpClient)
 }
 
-// checkStillHeld verifies that each of a claim's locks has its hold, unrevoked. The claim's status lags behind the
-// locks, for example while the controller is down.
+// checkStillHeld verifies that the claim has an unrevoked hold on each of its locks. It reads the locks, because the
+// claim's status can lag, for example while the controller is down.
 func (o *extendOptions) checkStillHeld(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) error {
 	if claim.Status.FencingToken == 0 {
 		return cli.ExitWith(cli.ExitLost, "LockClaim %q has not been granted, so it has no hold to extend", claim.Name)
@@ -119,7 +119,7 @@ func (o *extendOptions) checkStillHeld(ctx context.Context, c *cli.Cluster, clai
 	return nil
 }
 
-// warnIfRevokedEarlier warns if a lock revokes a hold before it has lasted this long.
+// warnIfRevokedEarlier warns if a lock's maxHoldSeconds is shorter than the requested duration.
 func warnIfRevokedEarlier(c *cli.Cluster, l *v1alpha1.DistLock, held time.Duration) {
 	if limit := time.Duration(ptr.Deref(l.Spec.MaxHoldSeconds, 0)) * time.Second; limit > 0 && limit < held {
 		c.Infof("warning: DistLock %q revokes a hold after %s (spec.maxHoldSeconds), which is before this one ends", l.Name, limit)
@@ -182,7 +182,7 @@ func (o *extendOptions) keepExtending(ctx context.Context, c *cli.Cluster, serve
 	})
 }
 
-// isRunning reports whether a process exists. On Windows, finding it is the test.
+// isRunning reports whether a process exists. On Windows, os.FindProcess fails if it does not.
 func isRunning(pid int) bool {
 	p, err := os.FindProcess(pid)
 	if err != nil {

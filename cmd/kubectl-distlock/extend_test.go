@@ -64,7 +64,7 @@ func TestExtend_Rejections(t *testing.T) {
 	distlock(t, ns, "extend", "ledger", "--for", "1h").ends(t, cli.ExitLost, "was revoked")
 }
 
-// By a lock's name, a release finds only the caller's hold, although others have the same credentials.
+// Releasing by lock name selects only the caller's hold, even if others use the same credentials.
 func TestRelease_ByLockName(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", withCapacity(3))

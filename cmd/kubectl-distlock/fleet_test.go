@@ -28,7 +28,7 @@ func TestHub_MemberLockPointsToHub(t *testing.T) {
 	distlock(t, ns, "revoke", "ledger", "Job/first").ends(t, 1, "if another cluster holds it, revoke that in hub main")
 }
 
-// To delete the claim would let the next one start while the pods of that Job still run.
+// A member's claim is not deleted, because the next holder could then start while the member's pods are running.
 func TestHub_NoAdviceToDeleteMemberClaim(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)

@@ -25,7 +25,7 @@ func TestHolderName_Readable(t *testing.T) {
 	one, two := startRun(t, ns, printGroup+"read go"), startRun(t, ns, printGroup+"read go")
 	one.group(t)
 	two.group(t)
-	if rows := wordsOf(distlock(t, ns, "list", "ledger").ok(t).out); rows[1][2] != name {
+	if rows := splitWords(distlock(t, ns, "list", "ledger").ok(t).out); rows[1][2] != name {
 		t.Errorf("the holder is %q, want %q", rows[1][2], name)
 	}
 	l := untilLock(t, ns, "ledger", "held by two", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 2 })

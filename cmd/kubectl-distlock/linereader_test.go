@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// lineReader reads what a command prints while it runs. On a terminal, a line also ends where the
-// cursor goes back to its beginning.
+// lineReader reads the output of a running command line by line. A carriage return also ends a line.
 type lineReader struct {
 	lines chan string
 	seen  []string
@@ -34,7 +33,7 @@ func newLineReader(r io.Reader) *lineReader {
 	return l
 }
 
-// until returns the next line that has all of some texts.
+// until returns the next line that contains all the given texts.
 func (l *lineReader) until(t *testing.T, texts ...string) string {
 	t.Helper()
 	limit := time.NewTimer(waitTimeout)

@@ -28,7 +28,7 @@ func TestList_HoldersAndWaiterCount(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 
 	out := distlock(t, ns, "list").ok(t).out
-	rows := wordsOf(out)
+	rows := splitWords(out)
 	if len(rows) != 3 || strings.Join(rows[0], " ") != "NAME STATE HOLDER TOKEN HELD EXPIRES PERMITS WAITING LONGEST WAIT AGE ACQUIRED BY" {
 		t.Fatalf("prints\n%s", out)
 	}
@@ -62,7 +62,7 @@ func TestList_HoldersAndWaiterCount(t *testing.T) {
 // A large token is printed without rounding.
 func TestList_LargeToken(t *testing.T) {
 	ns := testEnv.Namespace(t)
-	highLock(t, ns, "ledger", 1766000000000000001)
+	lockWithLargeToken(t, ns, "ledger", 1766000000000000001)
 	for _, line := range []string{"list", "list -o json", "list -o yaml", "list -o jsonpath={.items[0].status.fencingToken}", "describe ledger"} {
 		distlock(t, ns, strings.Split(line, " ")...).ends(t, 0, "1766000000000000001")
 	}
@@ -81,10 +81,10 @@ func TestList_ByName(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	lockIn(t, ns, "reports")
-	if rows := wordsOf(distlock(t, ns, "list", "ledger").ok(t).out); len(rows) != 2 || rows[1][0] != "ledger" {
+	if rows := splitWords(distlock(t, ns, "list", "ledger").ok(t).out); len(rows) != 2 || rows[1][0] != "ledger" {
 		t.Errorf("prints %q", rows)
 	}
-	if rows := wordsOf(distlock(t, ns, "list", "reports", "ledger").ok(t).out); len(rows) != 3 || rows[1][0] != "reports" {
+	if rows := splitWords(distlock(t, ns, "list", "reports", "ledger").ok(t).out); len(rows) != 3 || rows[1][0] != "reports" {
 		t.Errorf("prints %q", rows)
 	}
 	distlock(t, ns, "list", "none-such").ends(t, cli.ExitNoLock, `DistLock "none-such" does not exist`, "create the lock")
@@ -159,15 +159,15 @@ func watchList(t *testing.T, ns string, arguments ...string) *lineReader {
 	return newLineReader(r)
 }
 
-// wordsOf are the words of each line.
-func wordsOf(out string) (all [][]string) {
+// splitWords splits each line into words.
+func splitWords(out string) (all [][]string) {
 	for line := range strings.Lines(out) {
 		all = append(all, strings.Fields(line))
 	}
 	return all
 }
 
-// Its own lease is of an hour, but it ends with the lease of the session.
+// A hold in a session expires with the session's lease, although its own lease is an hour.
 func TestList_SessionHoldHasNoExpiry(t *testing.T) {
 	t.Parallel()
 	h := v1alpha1.Hold{Ref: &v1alpha1.ObjectRef{Kind: "DistLock", Name: "sessions.worker-1"}, ExpiryTime: new(metav1.NowMicro())}

@@ -22,7 +22,7 @@ func TestLockFlags_SameErrorsInRunAndAcquire(t *testing.T) {
 	}
 }
 
-// Permits would admit every holder.
+// Permits are rejected on a lock without a capacity, where they would admit every holder.
 func TestLockFlags_PermitsWithoutCapacity(t *testing.T) {
 	ns := ledger(t)
 	for _, line := range []string{"run ledger --permits 2 -- true", "acquire ledger --permits 2"} {

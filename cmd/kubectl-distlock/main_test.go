@@ -32,8 +32,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// asPluginEnv makes the test's own binary the plugin, for tests that need it as a
-// process.
+// asPluginEnv makes the test binary act as the plugin, for tests that run the plugin as a process.
 const asPluginEnv = "DISTLOCK_TEST_AS_PLUGIN"
 
 // waitTimeout limits every wait.
@@ -87,7 +86,7 @@ func runController(ctx context.Context, e *env.Env) error {
 	return nil
 }
 
-// result of a command line.
+// result is the exit code and output of a command line.
 type result struct {
 	out, err string
 	code     int
@@ -106,7 +105,7 @@ func distlockUntil(ctx context.Context, ns string, args ...string) result {
 	return result{out.String(), errOut.String(), code}
 }
 
-// ok fails unless the command did what it should.
+// ok fails the test unless the command succeeded.
 func (r result) ok(t *testing.T) result {
 	t.Helper()
 	return r.ends(t, 0)
@@ -126,7 +125,7 @@ func (r result) ends(t *testing.T, code int, said ...string) result {
 	return r
 }
 
-// process is the plugin as a process of its own.
+// process returns a command that runs the plugin in a separate process.
 func process(t *testing.T, ns string, args ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
@@ -161,7 +160,7 @@ func claimOn(t *testing.T, ns, name, lock string, change ...func(*v1alpha1.LockC
 	return c
 }
 
-// jobOn creates a Job behind a lock, whose pod runs a shell script.
+// jobOn creates a Job that requests a lock and runs a shell script.
 func jobOn(t *testing.T, ns, name, lock, script string, grace int64, change ...func(*batchv1.Job)) *batchv1.Job {
 	t.Helper()
 	j := fixture.Job(ns, name, lock, "sh", "-c", script)
@@ -173,8 +172,8 @@ func jobOn(t *testing.T, ns, name, lock, script string, grace int64, change ...f
 	return j
 }
 
-// forever ignores SIGTERM.
-const forever = "trap '' TERM; while :; do sleep 0.2; done"
+// runsForever is a script that ignores SIGTERM and never exits.
+const runsForever = "trap '' TERM; while :; do sleep 0.2; done"
 
 // until watches an object until it matches, and returns it. It reads the object first, because a watch can start at an
 // older version.
@@ -222,7 +221,7 @@ func untilRuns(t *testing.T, ns, name string) *batchv1.Job {
 	return untilJob(t, ns, name, "running", func(j *batchv1.Job) bool { return ptr.Deref(j.Status.Ready, 0) == 1 })
 }
 
-// heldBy is whether the first hold of a lock is that of the object of this name.
+// heldBy returns a condition that is true when the named object is the lock's first holder.
 func heldBy(name string) func(*v1alpha1.DistLock) bool {
 	return func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) > 0 && l.Status.Holders[0].Ref != nil && l.Status.Holders[0].Ref.Name == name
@@ -235,8 +234,8 @@ func waiting(n int) func(*v1alpha1.DistLock) bool {
 
 func isFree(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 && len(l.Status.Queue) == 0 }
 
-// noClaims fails if a claim is left in a namespace.
-func noClaims(t *testing.T, ns string) {
+// expectNoClaims fails if a claim is left in a namespace.
+func expectNoClaims(t *testing.T, ns string) {
 	t.Helper()
 	list := &v1alpha1.LockClaimList{}
 	fixture.Must(t, admin.List(t.Context(), list, client.InNamespace(ns)))
@@ -250,7 +249,7 @@ func untilHeld(t *testing.T, ns string) *v1alpha1.DistLock {
 	return untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 }
 
-func unheld(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 }
+func untilUnheld(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 }
 
 func ledger(t *testing.T) string {
 	t.Helper()
@@ -259,19 +258,19 @@ func ledger(t *testing.T) string {
 	return ns
 }
 
-// delayedLedger has a lock that is closed for an hour after a lease that expired.
-func delayedLedger(t *testing.T) string {
+// ledgerWithLockDelay creates the lock ledger with a one-hour cooldown after a lease expires.
+func ledgerWithLockDelay(t *testing.T) string {
 	t.Helper()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.LockDelaySeconds = 3600 })
 	return ns
 }
 
-// awaitFree fails unless nothing of a run is left.
+// awaitFree waits until the lock has no holder and no claim is left.
 func awaitFree(t *testing.T, ns string) {
 	t.Helper()
 	untilLock(t, ns, "ledger", "free", isFree)
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
 func jobHasEnded(j *batchv1.Job) bool { return jobstate.Outcome(j) != nil }

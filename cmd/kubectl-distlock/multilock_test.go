@@ -45,7 +45,7 @@ func TestMultiLock_WaitingJobShowsHolder(t *testing.T) {
 	ns, _ := heldLedger(t)
 	lockIn(t, ns, "disk")
 	jobOn(t, ns, "second", "disk,ledger", "true", 0)
-	rows := wordsOf(distlock(t, ns, "waiting", "--no-headers").ok(t).out)
+	rows := splitWords(distlock(t, ns, "waiting", "--no-headers").ok(t).out)
 	if len(rows) != 1 || strings.Join(rows[0][:3], " ") != "second disk,ledger "+cli.None || rows[0][4] != "LockClaim/first" {
 		t.Errorf("prints %q", rows)
 	}

@@ -47,6 +47,6 @@ func TestPause_RejectedIfIneffective(t *testing.T) {
 	distlock(t, ns, "pause", "ledger").ends(t, cli.ExitUsage, "--reason")
 	distlock(t, ns, "pause", "ledger", "--reason", "x", "--for", "5s").ends(t, cli.ExitUsage, "--for", "1m")
 	distlock(t, ns, "pause", "ledger,far", "--reason", "x").ends(t, cli.ExitUsage, "one lock at a time")
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 	distlock(t, ns, "pause", "orders.7", "--reason", "x").ok(t)
 }

@@ -72,12 +72,12 @@ func TestPlugin_UsageErrors(t *testing.T) {
 
 // The plugin fails if the cluster is unreachable.
 func TestPlugin_UnreachableCluster(t *testing.T) {
-	server := notKubernetes(t)
+	server := plainHTTPServer(t)
 	distlock(t, "default", "--server", server, "list").ends(t, cli.ExitFailed, "cannot be reached", server)
 }
 
-// notKubernetes is the URL of a server of another kind, which does not speak TLS.
-func notKubernetes(t *testing.T) string {
+// plainHTTPServer returns the URL of a plain HTTP server that is not an API server.
+func plainHTTPServer(t *testing.T) string {
 	t.Helper()
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)

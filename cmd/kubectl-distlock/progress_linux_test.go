@@ -12,14 +12,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// erasedLine begins what is written where a line that changes was, or is.
-const erasedLine = "\x1b[J"
+// eraseLine is the escape sequence that precedes each update of the progress line.
+const eraseLine = "\x1b[J"
 
-// waitingOnTerminal runs a script on a terminal, in which $plugin waits for ledger behind first.
+// waitingOnTerminal runs a script on a terminal while the claim first holds the lock ledger.
 func waitingOnTerminal(t *testing.T, script string, environment ...string) (first *v1alpha1.LockClaim, keyboard *os.File, screen *lineReader, cmd *exec.Cmd) {
 	t.Helper()
 	ns, first := heldLedger(t)
-	cmd = scripted(t, ns, script, "-m")
+	cmd = pluginScript(t, ns, script, "-m")
 	cmd.Env = append(append(cmd.Env, "TERM=xterm"), environment...)
 	keyboard, screen = onTerminal(t, cmd)
 	return first, keyboard, screen, cmd
@@ -29,9 +29,9 @@ func waitingOnTerminal(t *testing.T, script string, environment ...string) (firs
 func TestProgress_SingleLineOnTerminal(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
-	screen.until(t, erasedLine+"distlock: waiting for ledger: position 1 of 1, held for ", " by LockClaim/first")
+	screen.until(t, eraseLine+"distlock: waiting for ledger: position 1 of 1, held for ", " by LockClaim/first")
 	fixture.Must(t, admin.Delete(t.Context(), first))
-	if line := screen.until(t, "ran"); line != erasedLine+"ran" {
+	if line := screen.until(t, "ran"); line != eraseLine+"ran" {
 		t.Errorf("the command's output is on the line %q", line)
 	}
 	screen.until(t, "code 0")
@@ -48,7 +48,7 @@ func TestProgress_TerminalResized(t *testing.T) {
 		fixture.Must(t, unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
 		fits := false
 		for tries := 0; tries < 10 && !fits; tries++ { // some lines were written before
-			fits = len(strings.TrimPrefix(screen.until(t, erasedLine+"distlock: waiting for"), erasedLine)) == int(columns)-1
+			fits = len(strings.TrimPrefix(screen.until(t, eraseLine+"distlock: waiting for"), eraseLine)) == int(columns)-1
 		}
 		if !fits {
 			t.Errorf("no line is as long as a terminal with %d columns allows", columns)
@@ -74,13 +74,13 @@ func TestProgress_CtrlCClearsLine(t *testing.T) {
 	_, keyboard, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
 	screen.until(t, "by LockClaim/first")
 	typed(t, keyboard, "\x03")
-	if line := screen.until(t, "error: interrupted"); !strings.HasPrefix(line, erasedLine+"error") {
+	if line := screen.until(t, "error: interrupted"); !strings.HasPrefix(line, eraseLine+"error") {
 		t.Errorf("the error is on the line %q", line)
 	}
 	screen.until(t, "code 130")
 }
 
-// Ctrl-Z also has to work as before when the wait is over.
+// Ctrl-Z still works after the wait has ended.
 func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 	t.Parallel()
 	first, keyboard, screen, _ := waitingOnTerminal(t,
@@ -88,7 +88,7 @@ func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 	for _, says := range []string{"stopped 148", "stopped again 148"} {
 		screen.until(t, "by LockClaim/first")
 		typed(t, keyboard, "\x1a")
-		if line := screen.until(t, says); line != erasedLine+says {
+		if line := screen.until(t, says); line != eraseLine+says {
 			t.Errorf("the shell writes on the line %q", line)
 		}
 	}
@@ -102,7 +102,7 @@ func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 	screen.until(t, "code 0")
 }
 
-// A shell in front of it would have its prompt overwritten.
+// A background process prints no progress line, which would overwrite the shell's prompt.
 func TestProgress_PlainInBackground(t *testing.T) {
 	t.Parallel()
 	first, _, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran & wait; echo "code $?"`)

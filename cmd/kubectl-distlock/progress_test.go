@@ -20,7 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// heldLedger is a namespace with the lock ledger, which the claim first holds.
+// heldLedger creates a namespace in which the claim first holds the lock ledger.
 func heldLedger(t *testing.T) (ns string, first *v1alpha1.LockClaim) {
 	t.Helper()
 	ns = testEnv.Namespace(t)
@@ -71,7 +71,7 @@ func TestProgress_MultiLockShowsHeldLock(t *testing.T) {
 	}
 }
 
-// With a role that has neither list nor watch.
+// Progress is reported to a user who may neither list nor watch locks.
 func TestProgress_OnlyGetPermission(t *testing.T) {
 	t.Parallel()
 	ns, _ := heldLedger(t)
@@ -88,7 +88,7 @@ func TestProgress_OnlyGetPermission(t *testing.T) {
 	runUntilStderr(t, ns, []string{"acquire", "ledger", "--as", ns}, "distlock: waiting for ledger: ", "held for ", " by LockClaim/first\n")
 }
 
-// A writer of the lock's status can choose any owner.
+// The owner is escaped, because anyone who writes the lock's status can choose it.
 func TestProgress_EscapesNames(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
@@ -106,7 +106,7 @@ func TestProgress_EscapesNames(t *testing.T) {
 }
 
 // A wait of a day produces few log lines.
-func TestProgress_LongWaitLogsLittle(t *testing.T) {
+func TestProgress_LongWaitPrintsFewLines(t *testing.T) {
 	var log acquisition.Pace
 	var lines []time.Duration
 	for since := time.Duration(0); since < 24*time.Hour; since += time.Second {
@@ -122,7 +122,7 @@ func TestProgress_LongWaitLogsLittle(t *testing.T) {
 	}
 }
 
-// The controller suspends the Job of a revoked hold. Here it is not asked to.
+// revoke --now reports its progress while it waits for the Job's suspension. No controller suspends the Job here.
 func TestProgress_RevokeNow(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)

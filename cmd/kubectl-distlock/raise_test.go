@@ -43,7 +43,7 @@ func TestRaise_HolderKeepsToken(t *testing.T) {
 // The raise subcommand never lowers a token.
 func TestRaise_NeverLowersToken(t *testing.T) {
 	ns := testEnv.Namespace(t)
-	highLock(t, ns, "ledger", 0)
+	lockWithLargeToken(t, ns, "ledger", 0)
 	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774783").ok(t)
 	distlock(t, ns, "raise", "ledger", "--to", "5000000000").ends(t, cli.ExitFailed, "cannot be lowered")
 	distlock(t, ns, "raise", "ledger").ends(t, cli.ExitFailed, "cannot be lowered") // the time is lower, too
@@ -59,9 +59,9 @@ func TestRaise_NeverLowersToken(t *testing.T) {
 	distlock(t, ns, "raise", "ledger", "-A").ends(t, cli.ExitUsage, "--all-namespaces")
 }
 
-// highLock creates a lock with a large token, and deletes it after the test, because it affects how far all locks are
-// raised.
-func highLock(t *testing.T, ns, name string, token int64) {
+// lockWithLargeToken creates a lock with a large token. It deletes the lock after the test, because that token would affect
+// other calls of raise --all.
+func lockWithLargeToken(t *testing.T, ns, name string, token int64) {
 	t.Helper()
 	l := lockIn(t, ns, name)
 	l.Status.FencingToken = token
@@ -69,7 +69,7 @@ func highLock(t *testing.T, ns, name string, token int64) {
 	t.Cleanup(func() { fixture.Must(t, admin.Delete(context.WithoutCancel(t.Context()), l)) })
 }
 
-// It raises the locks of other tests too, so it must not run in parallel.
+// This test also raises the locks of other tests, so it must not run in parallel.
 func TestRaise_AllToCurrentTime(t *testing.T) {
 	ns, other := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -126,8 +126,8 @@ func TestRaise_DetectsTimeUnit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ns := testEnv.Namespace(t)
-			highLock(t, ns, "high", c.greatest)
-			highLock(t, ns, "ledger", 0)
+			lockWithLargeToken(t, ns, "high", c.greatest)
+			lockWithLargeToken(t, ns, "ledger", 0)
 			before, code := c.unit(time.Now()), 0
 			if c.refused {
 				code = cli.ExitFailed
@@ -146,7 +146,7 @@ func TestRaise_DetectsTimeUnit(t *testing.T) {
 // With --nanoseconds, recreated locks are raised to the time in nanoseconds.
 func TestRaise_Nanoseconds(t *testing.T) {
 	ns := testEnv.Namespace(t)
-	highLock(t, ns, "ledger", 0)
+	lockWithLargeToken(t, ns, "ledger", 0)
 	before := time.Now().UnixNano()
 	distlock(t, ns, "raise", "ledger", "--nanoseconds").ok(t)
 	if got := tokenOf(t, ns, "ledger"); got < before || got > time.Now().UnixNano() {

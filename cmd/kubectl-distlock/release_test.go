@@ -61,10 +61,10 @@ func TestRelease_HoldAlreadyLost(t *testing.T) {
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	untilClaim(t, ns, "mine", v1alpha1.ReasonLost)
 	distlock(t, ns, "release", "mine").ends(t, cli.ExitLost, "had already lost")
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
-// A script's trap does not retry.
+// A release retries after a failure, because a script's trap does not.
 func TestRelease_BriefOutage(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -85,7 +85,7 @@ func TestRelease_BriefOutage(t *testing.T) {
 	<-refused
 	newProxyAt(t, testEnv.Config().Host, address)
 	(<-done).ok(t)
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
 // A release without a claim is rejected.

@@ -169,7 +169,7 @@ func holderCompletion(p *cli.Plugin) cobra.CompletionFunc {
 }
 
 const (
-	// suspendTimeout is how long to wait for the Job of a revoked hold to be suspended.
+	// suspendTimeout is how long to wait for the controller to suspend a revoked Job.
 	suspendTimeout = time.Minute
 	// shortGrace is the grace period in seconds for --now. With 0, the pod would be removed from the API while it is still
 	// running.

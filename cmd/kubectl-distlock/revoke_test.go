@@ -41,7 +41,7 @@ func TestRevoke_NowShortensGracePeriod(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	jobOn(t, ns, "first", "ledger", forever, 3600)
+	jobOn(t, ns, "first", "ledger", runsForever, 3600)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0) // when it ends, the first gets the lock again
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
@@ -132,7 +132,7 @@ func TestRevoke_FreeLock(t *testing.T) {
 	}
 }
 
-// Between the choice and the write the hold became another one's.
+// A hold that changes owner between the read and the write is not revoked.
 func TestRevoke_LaterHoldUnaffected(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
@@ -148,11 +148,11 @@ func TestRevoke_LaterHoldUnaffected(t *testing.T) {
 	}
 }
 
-// Nothing else deletes the pod of a Job that was deleted without its pods.
+// With --now, revoke deletes the orphaned pod of a deleted Job, which nothing else would delete.
 func TestRevoke_NowWithOrphanedPod(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	job := jobOn(t, ns, "first", "ledger", forever, 3600)
+	job := jobOn(t, ns, "first", "ledger", runsForever, 3600)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
 	fixture.Must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))

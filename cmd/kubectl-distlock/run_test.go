@@ -23,7 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// running is a run that was started as a process.
+// running is a kubectl distlock run process.
 type running struct {
 	*exec.Cmd
 	*lineReader
@@ -33,7 +33,7 @@ type running struct {
 
 func start(t *testing.T, cmd *exec.Cmd) *running {
 	t.Helper()
-	// A pipe of its own: Wait would close the one of the Cmd while it is still read.
+	// Use a separate pipe, because Cmd.Wait would close its own while it is being read.
 	r, w, err := os.Pipe()
 	fixture.Must(t, err)
 	cmd.Stdout = w
@@ -62,7 +62,7 @@ func startRun(t *testing.T, ns string, script string, flags ...string) *running 
 	return start(t, process(t, ns, append(args, "--", "sh", "-c", script)...))
 }
 
-// exits fails unless it ends with a code, and returns what it printed.
+// exits fails the test unless the process exits with the given code. It returns the output.
 func (r *running) exits(t *testing.T, code int) string {
 	t.Helper()
 	err := r.Wait()
@@ -79,7 +79,7 @@ func (r *running) exits(t *testing.T, code int) string {
 	return strings.Join(r.seen, "\n")
 }
 
-// group is the process group of a script that prints `echo "group $$"`.
+// group returns the process group ID that the script has printed with printGroup.
 func (r *running) group(t *testing.T) int {
 	t.Helper()
 	n, err := strconv.Atoi(strings.TrimPrefix(r.until(t, "group "), "group "))
@@ -87,13 +87,13 @@ func (r *running) group(t *testing.T) int {
 	return n
 }
 
-// printGroup is the beginning of a script whose group is asked for.
+// printGroup is a shell command that prints the script's process group ID.
 const printGroup = `echo "group $$"; `
 
 // ignoresSIGTERM is a script whose processes, a grandchild among them, ignore SIGTERM.
 const ignoresSIGTERM = `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & ` + printGroup + `while :; do sleep 0.1; done`
 
-// expectNoProcesses fails if a process group is there, but for zombies.
+// expectNoProcesses fails the test if a process group has any process other than zombies.
 func expectNoProcesses(t *testing.T, group int, when string) {
 	t.Helper()
 	if supervisor.GroupRuns(group) {
@@ -132,21 +132,21 @@ func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 	script := t.TempDir() + "/script"
 	fixture.Must(t, os.WriteFile(script, []byte("#!/no/such/shell\n"), 0o755))
 	for line, want := range map[string]int{
-		"run none-such -- true":                         cli.ExitNoLock,
-		"run ledger -- no-such-command-anywhere":        cli.ExitNotFound,
-		"run ledger -- /etc/passwd":                     cli.ExitCannotRun,
-		"run ledger -- " + script:                       cli.ExitCannotRun,
-		"run ledger":                                    cli.ExitUsage,
-		"run ledger true":                               cli.ExitUsage,
-		"run ledger --":                                 cli.ExitUsage,
-		"run -- true":                                   cli.ExitUsage,
-		"run a b -- true":                               cli.ExitUsage,
-		"run ledger --lease 1s -- true":                 cli.ExitUsage,
-		"run ledger --lease 0.5s -- true":               cli.ExitUsage,
-		"run ledger --grace -1s -- true":                cli.ExitUsage,
-		"run ledger --permits -1 -- true":               cli.ExitUsage,
-		"run ledger --no-wait --wait 1s -- true":        cli.ExitUsage,
-		"--server " + notKubernetes(t) + " run a -- ls": cli.ExitRunFailed,
+		"run none-such -- true":                           cli.ExitNoLock,
+		"run ledger -- no-such-command-anywhere":          cli.ExitNotFound,
+		"run ledger -- /etc/passwd":                       cli.ExitCannotRun,
+		"run ledger -- " + script:                         cli.ExitCannotRun,
+		"run ledger":                                      cli.ExitUsage,
+		"run ledger true":                                 cli.ExitUsage,
+		"run ledger --":                                   cli.ExitUsage,
+		"run -- true":                                     cli.ExitUsage,
+		"run a b -- true":                                 cli.ExitUsage,
+		"run ledger --lease 1s -- true":                   cli.ExitUsage,
+		"run ledger --lease 0.5s -- true":                 cli.ExitUsage,
+		"run ledger --grace -1s -- true":                  cli.ExitUsage,
+		"run ledger --permits -1 -- true":                 cli.ExitUsage,
+		"run ledger --no-wait --wait 1s -- true":          cli.ExitUsage,
+		"--server " + plainHTTPServer(t) + " run a -- ls": cli.ExitRunFailed,
 	} {
 		if r := distlock(t, ns, strings.Split(line, " ")...); r.code != want || !strings.HasPrefix(r.err, "error: ") {
 			t.Errorf("%s: ended with %d, want %d: %s", line, r.code, want, r.err)
@@ -248,14 +248,14 @@ func TestRun_IgnoredSignalsStayIgnored(t *testing.T) {
 	}
 }
 
-// Revoked, a command has the time that its lease has left.
+// After a revocation, the command may use the rest of the lease to stop.
 func TestRun_RevokedCommandExits(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, `trap 'echo asked; sleep 1; echo ready; exit 0' TERM; `+printGroup+`while :; do sleep 0.1; done`)
 	group := r.group(t)
 	distlock(t, ns, "revoke", "ledger").ends(t, 0, "lease expires")
-	untilLock(t, ns, "ledger", "no more held", unheld)
+	untilLock(t, ns, "ledger", "no more held", untilUnheld)
 	expectNoProcesses(t, group, "after the hold")
 	if out := r.exits(t, cli.ExitLost); !strings.HasSuffix(out, "asked\nready") {
 		t.Errorf("printed %q", out)
@@ -269,11 +269,11 @@ func TestRun_RevokedCommandExits(t *testing.T) {
 // The hold is released after the whole process group has ended, and before the lease expires.
 func TestRun_RevokedCommandIgnoresSIGTERM_Slow(t *testing.T) {
 	t.Parallel()
-	ns := delayedLedger(t)
+	ns := ledgerWithLockDelay(t)
 	r := startRun(t, ns, ignoresSIGTERM, "--lease", "15s")
 	group := r.group(t)
 	distlock(t, ns, "revoke", "ledger").ok(t)
-	l := untilLock(t, ns, "ledger", "no more held", unheld)
+	l := untilLock(t, ns, "ledger", "no more held", untilUnheld)
 	expectNoProcesses(t, group, "after the hold")
 	r.exits(t, cli.ExitLost)
 	if l.Status.ClosedSeconds != 0 {
@@ -315,12 +315,12 @@ func TestRun_HoldRemoved(t *testing.T) {
 // run is partitioned from the API server. The command has ended by the time the controller expires the lease.
 func TestRun_RenewalFails_Slow(t *testing.T) {
 	t.Parallel()
-	ns := delayedLedger(t)
+	ns := ledgerWithLockDelay(t)
 	p := newProxy(t, testEnv.Config().Host)
 	r := startRun(t, ns, ignoresSIGTERM, "--lease", "15s", "--server", p.url)
 	group := r.group(t)
 	p.cut()
-	l := untilLock(t, ns, "ledger", "no more held", unheld)
+	l := untilLock(t, ns, "ledger", "no more held", untilUnheld)
 	expectNoProcesses(t, group, "after its lease")
 	if l.Status.ClosedSeconds != 3600 {
 		t.Errorf("the hold did not expire: closed for %d s", l.Status.ClosedSeconds)
@@ -330,18 +330,17 @@ func TestRun_RenewalFails_Slow(t *testing.T) {
 	if !strings.Contains(r.errs.String(), "the lease could not be renewed in time") {
 		t.Errorf("says %q", r.errs)
 	}
-	noClaims(t, ns)
+	expectNoClaims(t, ns)
 }
 
-// The command runs on while run stands still, which nothing can
-// help, and is stopped at the first step of run afterwards.
+// A command keeps running while run is frozen, and is stopped as soon as run continues.
 func TestRun_FrozenPastLease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, ignoresSIGTERM, "--lease", "3s")
 	group := r.group(t)
 	fixture.Must(t, r.Process.Signal(syscall.SIGSTOP))
-	untilLock(t, ns, "ledger", "no more held", unheld)
+	untilLock(t, ns, "ledger", "no more held", untilUnheld)
 	fixture.Must(t, r.Process.Signal(syscall.SIGCONT))
 	r.exits(t, cli.ExitLost)
 	expectNoProcesses(t, group, "after run")
@@ -354,14 +353,14 @@ func TestRun_StopsBackgroundProcesses(t *testing.T) {
 	ns := ledger(t)
 	r := startRun(t, ns, `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & `+printGroup+`exit 5`, "--grace", "1s")
 	group := r.group(t)
-	untilLock(t, ns, "ledger", "granted and no more held", func(l *v1alpha1.DistLock) bool { return l.Status.FencingToken > 0 && unheld(l) })
+	untilLock(t, ns, "ledger", "granted and no more held", func(l *v1alpha1.DistLock) bool { return l.Status.FencingToken > 0 && untilUnheld(l) })
 	expectNoProcesses(t, group, "after the hold")
 	r.exits(t, 5)
 	awaitFree(t, ns)
 }
 
 // The controller deletes the claim of a killed process when its lease expires.
-func TestRun_CommandDiesWithRun_Slow(t *testing.T) {
+func TestRun_KillingPluginKillsCommand_Slow(t *testing.T) {
 	t.Parallel()
 	if unix.Prctl(unix.PR_GET_PDEATHSIG, 0, 0, 0, 0) == unix.ENOSYS {
 		t.Skip("this kernel does not end children with their parent")
@@ -370,7 +369,7 @@ func TestRun_CommandDiesWithRun_Slow(t *testing.T) {
 	r := startRun(t, ns, printGroup+`exec sleep 3600`, "--lease", "3s")
 	group := r.group(t)
 	fixture.Must(t, r.Process.Kill())
-	untilLock(t, ns, "ledger", "no more held", unheld)
+	untilLock(t, ns, "ledger", "no more held", untilUnheld)
 	expectNoProcesses(t, group, "after run was killed")
 	_ = r.Wait()
 	awaitFree(t, ns)

@@ -10,12 +10,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// With --wait, run reports an outage at its start and outlasts it, also in the checks for --once.
+// With --wait, run reports an outage at startup and waits for it to end. That includes the checks for --once.
 func TestRun_WaitDuringOutage(t *testing.T) {
 	t.Parallel()
 	down := newProxy(t, testEnv.Config().Host)
 	down.close()
-	cmd := process(t, rememberingLedger(t), "run", "ledger", "--server", down.url, "--wait", "10m", "--once", "work", "--", "true")
+	cmd := process(t, ledgerWithRemember(t), "run", "ledger", "--server", down.url, "--wait", "10m", "--once", "work", "--", "true")
 	messages, w, err := os.Pipe()
 	fixture.Must(t, err)
 	defer func() { _ = messages.Close() }()

@@ -13,8 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// runAsPID1 makes a command process 1 of a PID namespace with a /proc of its
-// own, as in a container.
+// runAsPID1 makes a command PID 1 of a new PID namespace with its own /proc, as in a container.
 func runAsPID1(t *testing.T, cmd *exec.Cmd) *exec.Cmd {
 	t.Helper()
 	flags := []string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}
@@ -33,8 +32,8 @@ func runAsPID1(t *testing.T, cmd *exec.Cmd) *exec.Cmd {
 	return cmd
 }
 
-// processOne is the process in the namespace that a command began.
-func processOne(t *testing.T, cmd *exec.Cmd) int {
+// findPID1 returns PID 1 of the namespace that a command has created.
+func findPID1(t *testing.T, cmd *exec.Cmd) int {
 	t.Helper()
 	pid := strconv.Itoa(cmd.Process.Pid)
 	children, err := os.ReadFile("/proc/" + pid + "/task/" + pid + "/children")
@@ -44,14 +43,14 @@ func processOne(t *testing.T, cmd *exec.Cmd) int {
 	return one
 }
 
-// zombies is a script that counts the zombies that it sees, until there is none.
-const zombies = `while n=$(cat /proc/[0-9]*/stat 2>/dev/null | grep -c ') Z '); [ "$n" -gt 0 ]; do echo "zombies $n"; sleep 0.1; done; echo none`
+// awaitNoZombies is a script that prints the number of zombie processes until there are none.
+const awaitNoZombies = `while n=$(cat /proc/[0-9]*/stat 2>/dev/null | grep -c ') Z '); [ "$n" -gt 0 ]; do echo "zombies $n"; sleep 0.1; done; echo none`
 
 // As PID 1, run reaps orphaned processes.
 func TestRun_PID1ReapsOrphans(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	orphans := `for i in 1 2 3 4 5; do sh -c 'sleep 0.2 &'; done; sleep 0.5; ` + zombies
+	orphans := `for i in 1 2 3 4 5; do sh -c 'sleep 0.2 &'; done; sleep 0.5; ` + awaitNoZombies
 	r := start(t, runAsPID1(t, process(t, ns, "run", "ledger", "--", "sh", "-c", "echo parent $PPID; "+orphans+"; exit 6")))
 	if out := r.exits(t, 6); !strings.HasSuffix(out, "none") || strings.Contains(out, "parent 1\n") {
 		t.Errorf("printed %q", out)
@@ -66,7 +65,7 @@ func TestRun_PID1ForwardsSignals(t *testing.T) {
 	r := start(t, runAsPID1(t, process(t, ns, "run", "ledger", "--", "sh", "-c",
 		`trap 'echo got TERM; exit 4' TERM; echo ready; while :; do sleep 0.1; done`)))
 	r.until(t, "ready")
-	fixture.Must(t, syscall.Kill(processOne(t, r.Cmd), syscall.SIGTERM))
+	fixture.Must(t, syscall.Kill(findPID1(t, r.Cmd), syscall.SIGTERM))
 	if out := r.exits(t, 4); strings.Count(out, "got TERM") != 1 {
 		t.Errorf("printed %q", out)
 	}

@@ -18,14 +18,14 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// timeout(1) makes a process group of its own, which no signal to the command's reaches.
+// run also stops a child in another process group, such as one that timeout(1) creates.
 func TestRun_StopsOtherProcessGroups(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
 	r := startRun(t, ns, `timeout 1000 sh -c 'trap "" TERM; echo "inner $$"; while :; do sleep 0.1; done'; echo ended`, "--grace", "1s")
 	group := groupOf(t, strings.TrimPrefix(r.until(t, "inner "), "inner "))
 	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
-	untilLock(t, ns, "ledger", "no more held", unheld)
+	untilLock(t, ns, "ledger", "no more held", untilUnheld)
 	if supervisor.GroupRuns(group) {
 		t.Errorf("the lock is free, and what the command ran runs on, in the group %d", group)
 		_ = syscall.Kill(-group, syscall.SIGKILL)
@@ -34,7 +34,7 @@ func TestRun_StopsOtherProcessGroups(t *testing.T) {
 	awaitFree(t, ns)
 }
 
-// A daemon is meant to stay.
+// run does not stop a daemon that has started its own session.
 func TestRun_IgnoresDaemons(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
@@ -55,13 +55,13 @@ func TestRun_IgnoresDaemons(t *testing.T) {
 func TestRun_StopsCommandWhenOutputIsBlocked_Slow(t *testing.T) {
 	for name, errs := range map[string]func(*testing.T) *os.File{"nobody any more": closedPipe, "nobody at the moment": fullPipe} {
 		t.Run(name, func(t *testing.T) {
-			ns := delayedLedger(t)
+			ns := ledgerWithLockDelay(t)
 			cmd := process(t, ns, "run", "ledger", "--grace", "1s", "--", "sh", "-c", ignoresSIGTERM)
 			cmd.Stderr = errs(t)
 			group := start(t, cmd).group(t)
 			defer func() { _ = syscall.Kill(-group, syscall.SIGKILL) }()
 			distlock(t, ns, "revoke", "ledger").ok(t)
-			l := untilLock(t, ns, "ledger", "no more held", unheld)
+			l := untilLock(t, ns, "ledger", "no more held", untilUnheld)
 			expectNoProcesses(t, group, "after the hold")
 			if l.Status.ClosedSeconds != 0 {
 				t.Error("the lease had to expire")
@@ -83,7 +83,7 @@ func fullPipe(t *testing.T) *os.File {
 	return w
 }
 
-// The command has ended well, and the hold ends with its lease, in an hour.
+// The command succeeds but the release fails, so the hold lasts until its one-hour lease expires.
 func TestRun_ExitsPromptlyDuringOutage_Slow(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)

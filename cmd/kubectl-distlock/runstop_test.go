@@ -19,7 +19,7 @@ func TestRun_GraceAfterForwardedSIGTERM(t *testing.T) {
 	r := startRun(t, ns, ignoresSIGTERM, "--grace", "100ms")
 	group := r.group(t)
 	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
-	untilLock(t, ns, "ledger", "released", unheld)
+	untilLock(t, ns, "ledger", "released", untilUnheld)
 	expectNoProcesses(t, group, "after the release")
 	r.exits(t, cli.ExitSignal+int(syscall.SIGKILL))
 }
@@ -27,7 +27,7 @@ func TestRun_GraceAfterForwardedSIGTERM(t *testing.T) {
 // exitsCleanly is a script that exits with code 0 when it is told to stop.
 const exitsCleanly = `trap 'exit 0' TERM INT HUP; echo ready; while :; do sleep 0.1; done`
 
-func rememberingLedger(t *testing.T) string {
+func ledgerWithRemember(t *testing.T) string {
 	t.Helper()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Remember = 5 })
@@ -36,7 +36,7 @@ func rememberingLedger(t *testing.T) string {
 
 func wantNotRecorded(t *testing.T, ns string) {
 	t.Helper()
-	if done := untilLock(t, ns, "ledger", "released", unheld).Status.Done; len(done) > 0 {
+	if done := untilLock(t, ns, "ledger", "released", untilUnheld).Status.Done; len(done) > 0 {
 		t.Errorf("recorded %q", done)
 	}
 }
@@ -44,7 +44,7 @@ func wantNotRecorded(t *testing.T, ns string) {
 // A command that exits with code 0 after it was told to stop is not recorded, and run reports that.
 func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 	t.Parallel()
-	ns := rememberingLedger(t)
+	ns := ledgerWithRemember(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, 0} {
 		r, code := startRun(t, ns, exitsCleanly, "--once", "schema-42"), cli.ExitFailed
 		r.until(t, "ready")
@@ -65,7 +65,7 @@ func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 // Ctrl-C counts as an interruption, although the terminal sends it.
 func TestRunOnce_CtrlC(t *testing.T) {
 	t.Parallel()
-	ns := rememberingLedger(t)
+	ns := ledgerWithRemember(t)
 	keyboard, screen := onTerminal(t, process(t, ns, "run", "ledger", "--once", "schema-42", "--", "sh", "-c", exitsCleanly))
 	screen.until(t, "ready")
 	typed(t, keyboard, "\x03")

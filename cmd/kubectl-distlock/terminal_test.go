@@ -16,8 +16,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// onTerminal starts a shell script as the session leader of a terminal of its own,
-// and returns what to type there, and what it prints.
+// onTerminal starts a shell script as the session leader of a new terminal, and returns the terminal's input and
+// output.
 func onTerminal(t *testing.T, cmd *exec.Cmd) (keyboard *os.File, screen *lineReader) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -45,8 +45,8 @@ func onTerminal(t *testing.T, cmd *exec.Cmd) (keyboard *os.File, screen *lineRea
 	return keyboard, screen
 }
 
-// scripted is a shell script in which $plugin runs kubectl distlock.
-func scripted(t *testing.T, ns, script string, flags ...string) *exec.Cmd {
+// pluginScript returns a shell script in which $plugin runs kubectl distlock.
+func pluginScript(t *testing.T, ns, script string, flags ...string) *exec.Cmd {
 	t.Helper()
 	p := process(t, ns)
 	script = `plugin="` + strings.Join(p.Args, " ") + `"
@@ -66,7 +66,7 @@ func typed(t *testing.T, keyboard *os.File, s string) {
 func TestTerminal_CommandReadsInput(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	keyboard, screen := onTerminal(t, scripted(t, ns, `$plugin run ledger -- sh -c 'echo ready; read x; echo "read <$x>"'; echo "code $?"`))
+	keyboard, screen := onTerminal(t, pluginScript(t, ns, `$plugin run ledger -- sh -c 'echo ready; read x; echo "read <$x>"'; echo "code $?"`))
 	screen.until(t, "ready")
 	typed(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
@@ -74,11 +74,11 @@ func TestTerminal_CommandReadsInput(t *testing.T) {
 	awaitFree(t, ns)
 }
 
-// It was typed interactively, so no script will release the lock.
+// An interactive acquire says how to release the lock, because no script will.
 func TestTerminal_AcquirePrintsReleaseHint(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	_, screen := onTerminal(t, scripted(t, ns, `$plugin lock ledger; echo done`))
+	_, screen := onTerminal(t, pluginScript(t, ns, `$plugin lock ledger; echo done`))
 	_, release, _ := strings.Cut(screen.until(t, "kubectl distlock release "), "kubectl distlock ")
 	distlock(t, "default", strings.Fields(release)...).ok(t)
 	awaitFree(t, ns)
@@ -88,7 +88,7 @@ func TestTerminal_AcquirePrintsReleaseHint(t *testing.T) {
 func TestTerminal_CtrlCDeliveredOnce(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	keyboard, screen := onTerminal(t, scripted(t, ns,
+	keyboard, screen := onTerminal(t, pluginScript(t, ns,
 		`$plugin run ledger -- sh -c 'trap "echo got INT" INT; trap "exit 8" QUIT; echo ready; while :; do sleep 0.1; done'; echo "code $?"`))
 	screen.until(t, "ready")
 	typed(t, keyboard, "\x03")
@@ -101,11 +101,11 @@ func TestTerminal_CtrlCDeliveredOnce(t *testing.T) {
 	awaitFree(t, ns)
 }
 
-// As without run: the script that the command is in ends, too.
+// Ctrl-C also ends the calling script, as it would without run.
 func TestTerminal_CtrlCEndsEnclosingScript(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	cmd := scripted(t, ns, `$plugin run ledger -- sh -c 'echo ready; exec sleep 3600'; echo "went on"`)
+	cmd := pluginScript(t, ns, `$plugin run ledger -- sh -c 'echo ready; exec sleep 3600'; echo "went on"`)
 	keyboard, screen := onTerminal(t, cmd)
 	screen.until(t, "ready")
 	typed(t, keyboard, "\x03")
@@ -124,7 +124,7 @@ func TestTerminal_CtrlZAndFg(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	keyboard, screen := onTerminal(t, scripted(t, ns,
+	keyboard, screen := onTerminal(t, pluginScript(t, ns,
 		`$plugin run ledger --lease 10m -- sh -c 'echo ready; read x; echo "read <$x>"; exit 5'; echo "stopped $?"; fg; echo "code $?"`, "-m"))
 	screen.until(t, "ready")
 	typed(t, keyboard, "\x1a")
@@ -139,18 +139,18 @@ func TestTerminal_CtrlZAndFg(t *testing.T) {
 func TestTerminal_StoppedPastLease_Slow(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
-	keyboard, screen := onTerminal(t, scripted(t, ns,
+	keyboard, screen := onTerminal(t, pluginScript(t, ns,
 		`$plugin run ledger --lease 10s -- sh -c 'echo ready; exec sleep 3600'; echo "stopped $?"; read x; fg; echo "code $?"`, "-m"))
 	screen.until(t, "ready")
 	typed(t, keyboard, "\x1a")
 	screen.until(t, "stopped 148")
-	untilLock(t, ns, "ledger", "no more held", unheld)
+	untilLock(t, ns, "ledger", "no more held", untilUnheld)
 	typed(t, keyboard, "\n")
 	screen.until(t, "code "+strconv.Itoa(cli.ExitLost))
 	awaitFree(t, ns)
 }
 
-// Where no shell could continue it, as in a container, Ctrl-Z does nothing.
+// Ctrl-Z is ignored if no shell could continue the command, as in a container.
 func TestTerminal_CtrlZWithoutJobControl(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)

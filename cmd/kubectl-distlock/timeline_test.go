@@ -118,7 +118,7 @@ func TestTimeline_UsageErrors(t *testing.T) {
 	distlock(t, ns, "timeline").ends(t, cli.ExitUsage, "NAME")
 }
 
-// The plugin may be newer than the CRDs.
+// The timeline works with older CRDs that lack LockHistory.
 func TestTimeline_WithoutHistoryCRD(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)

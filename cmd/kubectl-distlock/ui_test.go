@@ -54,9 +54,9 @@ func TestUI_KeyboardOnly_Slow(t *testing.T) {
 	ns := ledger(t)
 	p, u := openUI(t, ns)
 	p.Shows(t, "ledger", "Live")
-	jobOn(t, ns, "first", "ledger", forever, 1)
+	jobOn(t, ns, "first", "ledger", runsForever, 1)
 	untilRuns(t, ns, "first")
-	jobOn(t, ns, "second", "ledger", forever, 1)
+	jobOn(t, ns, "second", "ledger", runsForever, 1)
 	p.Shows(t, "Job/first") // without loading it again
 	tabTo(t, p, "Search locks")
 	p.Type(t, "second")
@@ -85,7 +85,7 @@ func TestUI_KeyboardOnly_Slow(t *testing.T) {
 // The page can fail a hung Job.
 func TestUI_FailHungJob_Slow(t *testing.T) {
 	ns := ledger(t)
-	jobOn(t, ns, "hung", "ledger", forever, 1)
+	jobOn(t, ns, "hung", "ledger", runsForever, 1)
 	untilRuns(t, ns, "hung")
 	p, _ := openUI(t, ns)
 	p.Shows(t, "Job/hung")
@@ -137,7 +137,7 @@ func TestUI_SecretNotLeaked_Slow(t *testing.T) {
 	p.Shows(t, "ledger", "Live")
 }
 
-// Other users see the arguments of a command, so the secret is in a file that they can't read.
+// The secret is passed to the browser in a private file, because other users can see command arguments.
 func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 	folder := t.TempDir()
 	opened := filepath.Join(folder, "opened")
@@ -176,7 +176,7 @@ func TestUI_RevokeForbidden_Slow(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
 		Subjects:   []rbacv1.Subject{{Kind: "User", Name: viewer}}, RoleRef: rbacv1.RoleRef{Kind: "Role", Name: "viewer"},
 	}))
-	jobOn(t, ns, "first", "ledger", forever, 1)
+	jobOn(t, ns, "first", "ledger", runsForever, 1)
 	untilRuns(t, ns, "first")
 	p, _ := openUI(t, ns, "--as", viewer)
 	p.Shows(t, "Jobs are omitted", "LockClaims are omitted", "Job/first")

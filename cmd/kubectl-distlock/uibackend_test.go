@@ -21,7 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/ui/backend"
 )
 
-// awaitResponse waits until the board answers the question about a Job like this.
+// awaitResponse waits until the backend's explanation of a Job matches.
 func awaitResponse(t *testing.T, b *backend.Backend, j *batchv1.Job, want string) {
 	t.Helper()
 	end := time.After(waitTimeout)

@@ -22,7 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// DistLock is removed piece by piece from a dedicated control plane. Nothing is resumed while a piece remains.
+// DistLock is uninstalled step by step, and no Job is resumed before the last step.
 func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	t.Parallel()
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
@@ -55,7 +55,7 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	fixture.Must(t, c.Create(t.Context(), controller))
 	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "controller default/distlock-controller-manager exists")
 	fixture.Must(t, c.Delete(t.Context(), controller))
-	// The CRDs may stay, as after `helm uninstall`.
+	// The CRDs may remain, as they do after helm uninstall.
 	resumed(t, func() result { return plugin("waiting", "--resume", "four") })
 
 	kubectl("delete", "-k", root+"/config/crd")
@@ -74,7 +74,7 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	plugin("waiting", "--resume", "--all").ends(t, 0, "no Jobs are waiting")
 }
 
-// resumed waits until the deleted policies are no longer in effect.
+// resumed retries until the deleted policies are no longer in effect.
 func resumed(t *testing.T, plugin func() result) {
 	t.Helper()
 	var last result

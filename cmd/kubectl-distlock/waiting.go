@@ -209,8 +209,8 @@ func waitingJobCompletion(p *cli.Plugin) cobra.CompletionFunc {
 	})
 }
 
-// checkUninstalled fails while a component that gates or starts waiting Jobs is installed. The CRDs, which helm
-// uninstall keeps, count only if the user can't read one of those components.
+// checkUninstalled fails while a component that gates or starts Jobs is installed. It ignores the CRDs, which helm
+// uninstall keeps, unless the user can't read the other components.
 func checkUninstalled(ctx context.Context, c *cli.Cluster) error {
 	unseen := false
 	for _, part := range []struct {

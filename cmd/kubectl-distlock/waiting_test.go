@@ -24,7 +24,7 @@ func TestWaiting_AcrossLocks(t *testing.T) {
 		untilLock(t, ns, lock, "waited for", waiting(1))
 	}
 	out := distlock(t, ns, "waiting").ok(t).out
-	rows := wordsOf(out)
+	rows := splitWords(out)
 	if len(rows) != 3 || strings.Join(rows[0], " ") != "NAME LOCK POSITION WAITING HOLDER" {
 		t.Fatalf("prints\n%s", out)
 	}
@@ -70,7 +70,7 @@ func TestWaiting_SortedByLockAndPosition(t *testing.T) {
 	}
 	want := "c-ledger a-ledger b-ledger c-reports a-reports b-reports"
 	var got []string
-	for _, r := range wordsOf(distlock(t, ns, "waiting", "--no-headers").ok(t).out) {
+	for _, r := range splitWords(distlock(t, ns, "waiting", "--no-headers").ok(t).out) {
 		got = append(got, r[0])
 	}
 	if strings.Join(got, " ") != want {
@@ -83,7 +83,7 @@ func TestWaiting_SortedByLockAndPosition(t *testing.T) {
 	distlock(t, ns, "waiting", "ledger").ends(t, cli.ExitFailed, `"ledger" is a lock`, "kubectl distlock describe ledger")
 }
 
-// No Job is resumed while DistLock is installed.
+// waiting --resume resumes no Job while DistLock is installed.
 func TestWaiting_ResumeRejectedWhileInstalled(t *testing.T) {
 	t.Parallel()
 	byWebhook, err := testEnv.NeedsWebhook()

@@ -20,12 +20,12 @@ func TestCoupons_FrozenSeller(t *testing.T) {
 		s.db = db
 		fixture.Must(t, s.prepare(t.Context()))
 	}
-	stoodStill, goOn, ended := make(chan struct{}), make(chan struct{}), make(chan error)
-	first.afterRead = func() { close(stoodStill); <-goOn }
+	paused, resume, ended := make(chan struct{}), make(chan struct{}), make(chan error)
+	first.afterRead = func() { close(paused); <-resume }
 	go func() { ended <- first.sell(t.Context(), 7) }()
-	<-stoodStill
+	<-paused
 	var late error
-	next.afterRead = func() { close(goOn); late = <-ended }
+	next.afterRead = func() { close(resume); late = <-ended }
 	fixture.Must(t, next.sell(t.Context(), 8))
 	if !errors.Is(late, fence.ErrStaleToken) {
 		t.Errorf("the late one's sale ends with %v", late)

@@ -16,7 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 )
 
-// waitTimeout limits every wait except that for the next minute.
+// waitTimeout limits every wait, except the wait for the next CronJob tick.
 const waitTimeout = time.Minute
 
 type demo struct {
@@ -47,7 +47,7 @@ func (d *demo) install(ctx context.Context, root string) error {
 	if err := d.cluster.Install(ctx, root); err != nil {
 		return err
 	}
-	kept("CRDs, RBAC and policies are in effect")
+	printGuarantee("CRDs, RBAC and policies are in effect")
 	binary := filepath.Join(d.cluster.Dir(), "manager")
 	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", binary, ".")
 	build.Dir = root
@@ -71,7 +71,7 @@ func (d *demo) install(ctx context.Context, root string) error {
 	if err := d.cluster.AwaitGate(ctx); err != nil {
 		return err
 	}
-	kept("two controller replicas are running as %s", v1alpha1.ControllerUser)
+	printGuarantee("two controller replicas are running as %s", v1alpha1.ControllerUser)
 	d.podObserver, err = watchPods(ctx, d.cluster.Config())
 	return err
 }

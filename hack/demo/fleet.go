@@ -54,7 +54,7 @@ func playFleet(ctx context.Context) (err error) {
 	if runs, err := d.runsAt(ctx, second); err != nil || len(runs) > 0 {
 		return errors.Join(err, fmt.Errorf("a Job has started without the hub: %v", runs))
 	}
-	kept("no Job has started")
+	printGuarantee("no Job has started")
 	for _, m := range d.Members {
 		m.Link.Cut(false)
 	}
@@ -144,7 +144,7 @@ func (d fleetDemo) awaitSingleRun(ctx context.Context, tick time.Time) error {
 		case len(runs) > 1:
 			return fmt.Errorf("the tick at %s ran more than once: %v", tick.Format(time.TimeOnly), runs)
 		case len(runs) == 1 && d.isIdle(ctx):
-			kept("the tick at %s had one run, in cluster %s", tick.Format(time.TimeOnly), runs[0])
+			printGuarantee("the tick at %s had one run, in cluster %s", tick.Format(time.TimeOnly), runs[0])
 			return nil
 		}
 	}

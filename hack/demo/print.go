@@ -14,17 +14,17 @@ func isTerminal(f *os.File) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-func paint(code, s string) string {
+func colorize(code, s string) string {
 	if !useColor {
 		return s
 	}
 	return "\x1b[" + code + "m" + s + "\x1b[0m"
 }
 
-func bold(s string) string  { return paint("1", s) }
-func dim(s string) string   { return paint("2", s) }
-func red(s string) string   { return paint("31", s) }
-func green(s string) string { return paint("32", s) }
+func bold(s string) string  { return colorize("1", s) }
+func dim(s string) string   { return colorize("2", s) }
+func red(s string) string   { return colorize("31", s) }
+func green(s string) string { return colorize("32", s) }
 
 // heading prints the title of a step.
 func heading(s string) { fmt.Printf("\n%s\n", bold("== "+s)) }
@@ -37,8 +37,8 @@ func recordEvent(format string, args ...any) {
 	fmt.Printf("   %s  %s\n", dim(time.Now().Format("15:04:05.000")), fmt.Sprintf(format, args...))
 }
 
-// kept prints a guarantee that held.
-func kept(format string, args ...any) {
+// printGuarantee prints a guarantee that the demo has verified.
+func printGuarantee(format string, args ...any) {
 	fmt.Printf("   %s %s\n", green("ok"), fmt.Sprintf(format, args...))
 }
 

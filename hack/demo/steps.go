@@ -93,7 +93,7 @@ func (a *podObserver) inOrder(names []string) error {
 			return fmt.Errorf("%s ran when it was %s's turn", r.job, names[i])
 		}
 	}
-	kept("they ran one at a time in FIFO order, each with its own fencing token")
+	printGuarantee("they ran one at a time in FIFO order, each with its own fencing token")
 	return nil
 }
 
@@ -118,7 +118,7 @@ func (d *demo) attemptBypass(ctx context.Context) error {
 		}
 		note("%s", indent(dim(rejectionMessage(err))))
 	}
-	kept("each attempt was rejected with a reason")
+	printGuarantee("each attempt was rejected with a reason")
 	return d.podObserver.until(ctx, "sneaky had its turn", func(runs []*run) bool { return ended(runs, "sneaky") == 1 })
 }
 
@@ -157,7 +157,7 @@ func (d *demo) crash(ctx context.Context) error {
 	if err := d.kubectl(ctx, "wait", "-n", namespace, "job/unrelated", "--for=condition=Complete", "--timeout=30s"); err != nil {
 		return err
 	}
-	kept("Jobs without the annotation are not affected")
+	printGuarantee("Jobs without the annotation are not affected")
 	if err := d.podObserver.until(ctx, "before has run", func(runs []*run) bool { return ended(runs, "before") == 1 }); err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (d *demo) crash(ctx context.Context) error {
 	if err := d.podObserver.until(ctx, "after has run", func(runs []*run) bool { return ended(runs, "after") == 1 }); err != nil {
 		return err
 	}
-	kept("the holder finished, and then the next Job started")
+	printGuarantee("the holder finished, and then the next Job started")
 	return nil
 }
 
@@ -181,7 +181,7 @@ func (d *demo) awaitCronJobs(ctx context.Context) error {
 	return d.kubectl(ctx, "get", "jobs", "-n", namespace)
 }
 
-// summary prints what was seen, and fails if any of it was wrong.
+// summary prints the observations, and fails if a guarantee was violated.
 func (d *demo) summary(took time.Duration) error {
 	heading("Summary")
 	a := d.podObserver
@@ -194,9 +194,9 @@ func (d *demo) summary(took time.Duration) error {
 		return errors.New("a guarantee was violated")
 	}
 	first, last := a.runs[0].token, a.runs[len(a.runs)-1].token
-	kept("%d gated Jobs ran without overlapping", len(a.runs))
-	kept("fencing tokens increased with every run, from %d to %d", first, last)
-	kept("every bypass attempt was rejected, and the controller crash lost no state")
+	printGuarantee("%d gated Jobs ran without overlapping", len(a.runs))
+	printGuarantee("fencing tokens increased with every run, from %d to %d", first, last)
+	printGuarantee("every bypass attempt was rejected, and the controller crash lost no state")
 	note("   It took %s.", took.Round(time.Second))
 	return nil
 }

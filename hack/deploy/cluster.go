@@ -54,7 +54,8 @@ func currentCluster(ctx context.Context) (*cluster, error) {
 	return &cluster{context: name, server: server}, nil
 }
 
-// checkServer fails if the context no longer names the server that the user has seen, which a long build leaves time for.
+// checkServer fails if the context's server has changed since the user confirmed it, which can happen during a long
+// build.
 func (c *cluster) checkServer(ctx context.Context) error {
 	server, err := c.kubectl(ctx, "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}")
 	if err == nil && server != c.server {

@@ -32,7 +32,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// wantResult checks the start of an error, or else of a value.
+// wantResult checks the prefix of the error or, if there is none, of the value.
 func wantResult(t *testing.T, input string, value any, err error, want string) {
 	t.Helper()
 	if err != nil {
@@ -44,7 +44,7 @@ func wantResult(t *testing.T, input string, value any, err error, want string) {
 }
 
 // Each local cluster is loaded by its own tool and name, and any other needs IMAGE.
-func TestPublisher_ByNodes(t *testing.T) {
+func TestPublisher_SelectsLoaderFromNodes(t *testing.T) {
 	for nodes, want := range map[string]string{
 		kindNode:     "{kind [load image-archive --name my-dev]}",
 		minikubeNode: "{minikube [image load --profile my-dev]}",
@@ -57,7 +57,7 @@ func TestPublisher_ByNodes(t *testing.T) {
 }
 
 // IMAGE must name its registry, and takes precedence over a loader.
-func TestPublisher_ByImage(t *testing.T) {
+func TestPublisher_ValidatesImage(t *testing.T) {
 	for image, want := range map[string]string{
 		"registry.example.com/team/distlock": "registry.example.com/team/distlock",
 		"localhost:5001/distlock:dev":        "localhost:5001/distlock:dev",
@@ -72,7 +72,7 @@ func TestPublisher_ByImage(t *testing.T) {
 }
 
 // Only a local cluster is changed without consent, and CONFIRM never applies to another context.
-func TestConfirm_Consent(t *testing.T) {
+func TestConfirm_RequiredUnlessClusterIsLocal(t *testing.T) {
 	const agreed, refused = "<nil>", "nothing was changed"
 	for name, tc := range map[string]struct{ nodes, server, confirmed, answer, want string }{
 		"kind":             {kindNode, "https://127.0.0.1:6443", "", "", agreed},
@@ -92,7 +92,7 @@ func TestConfirm_Consent(t *testing.T) {
 }
 
 // The gate changes at 1.36, whatever suffix a distribution adds.
-func TestGate_ByVersion(t *testing.T) {
+func TestGate_SelectedByServerVersion(t *testing.T) {
 	for version, want := range map[string]string{
 		"v1.31.9": `the server's version is "v1.31.9"`, "": `the server's version is ""`,
 		"v1.32.0": "config/older", "v1.35.4-gke.100": "config/older", "v1.36.0-rc.1": "config/default", "v1.100.2+k3s1": "config/default",

@@ -7,9 +7,9 @@ type gate struct {
 	description string
 	// kustomization is the complete installation, relative to the repository.
 	kustomization string
-	// policies lists the kustomizations of the gates that such a cluster can have.
+	// policies lists the kustomizations of every gate that may be installed on this Kubernetes version.
 	policies []string
-	// kinds lists the kinds of policies that such a cluster serves, with each binding before its policy.
+	// kinds lists the policy kinds that this Kubernetes version serves, with each binding before its policy.
 	kinds string
 }
 

@@ -22,8 +22,9 @@ const (
 	// electionTimeout covers the leader election after a rollout, during which doctor can report a problem.
 	electionTimeout = 30 * time.Second
 
-	// overlay takes a kustomization relative to the repository, and the image. The pull policy is explicit because an
-	// earlier installation of the tag latest has left it at Always, and a loaded image cannot be pulled.
+	// overlay is the format string of a kustomization. Its arguments are a path relative to the repository, and the image.
+	// It sets the pull policy, because an earlier installation may have left it at Always, and a loaded image cannot be
+	// pulled.
 	overlay = `resources: [../../%s]
 patches:
 - patch: |
@@ -96,7 +97,8 @@ func rollOut(ctx context.Context, c *cluster, dir string, image name.Tag, o opti
 	return prune(ctx, c, "mutatingwebhookconfigurations", applied)
 }
 
-// prune deletes DistLock's objects of some cluster-scoped kinds, except for those that keep lists as KIND/NAME.
+// prune deletes DistLock's objects of the given cluster-scoped kinds. It skips those that are listed in keep as
+// KIND/NAME.
 func prune(ctx context.Context, c *cluster, kinds, keep string) error {
 	present, err := c.kubectl(ctx, "get", kinds, "--selector="+ownLabel, "--output=name")
 	if err != nil {

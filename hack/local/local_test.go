@@ -16,7 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-// up starts its own program again as the supervisor. In a test, this is the test binary.
+// The up command runs its own executable as the supervisor. In a test, that is the test binary.
 func TestMain(m *testing.M) {
 	if os.Args[len(os.Args)-1] == "supervise" {
 		main()
@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 }
 
 // The up command is repeatable, and down cleans up after a killed supervisor.
-func TestUp_RepeatedAndSupervisorKilled_Slow(t *testing.T) {
+func TestUp_IdempotentAndSurvivesKilledSupervisor_Slow(t *testing.T) {
 	t.Parallel()
 	p := stateDir(filepath.Join(t.TempDir(), "local"))
 	t.Cleanup(func() { _ = down(context.WithoutCancel(t.Context()), p) })

@@ -23,7 +23,7 @@ const usage = `usage: local [-dir DIR] up|down|status
 To run several control planes, give each its own -dir.
 `
 
-// commands maps names to commands. up starts the last one in the background.
+// commands maps each subcommand's name to its function. The last one is internal: up runs it in the background.
 var commands = map[string]func(context.Context, stateDir) error{
 	"up": up, "down": down, "status": status, "supervise": supervise,
 }

@@ -32,8 +32,8 @@ var interrupted string
 //go:embed finished.cel
 var finished string
 
-// environment lists the variables of a gated pod in reverse, because they are prepended one by one.
-// It needs variables.lock.
+// environment is the CEL list of a gated pod's environment variables. It is reversed, because each is prepended. The
+// policy must define variables.lock.
 //
 //go:embed environment.cel
 var environment string

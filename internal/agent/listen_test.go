@@ -37,7 +37,7 @@ func TestListen_SocketPermissions(t *testing.T) {
 }
 
 // An agent that exits does not remove the next agent's socket.
-func TestListen_KeepsSuccessorSocket(t *testing.T) {
+func TestListen_DoesNotRemoveAnotherAgentsSocket(t *testing.T) {
 	path := filepath.Join(shortDir(t), "socket")
 	var old net.Listener
 	for range 2 {

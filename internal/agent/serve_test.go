@@ -115,7 +115,7 @@ func TestRunOnce_ReleaseRecordsOrFails(t *testing.T) {
 }
 
 // Only a held lock is reported as a conflict.
-func TestErrors_ConflictOnlyIfHeld(t *testing.T) {
+func TestErrors_Status409OnlyIfLockIsHeld(t *testing.T) {
 	serve(t, func(s *served) {
 		const briefly = `{"waitSeconds":1}`
 		h := s.want(200, "POST /v1/locks/a", "")

@@ -67,7 +67,7 @@ func TestProblems_PerKeyLockNotCreated(t *testing.T) {
 }
 
 // A pause counts only once it is stored in the lock.
-func TestPause_CountsOnceStored(t *testing.T) {
+func TestPause_InEffectOnlyOnceStored(t *testing.T) {
 	pause := protocol.PauseClaim(types.NamespacedName{Name: "ledger"}, "upgrade", 0)
 	owner := protocol.ClaimOwner(pause.UID)
 	for _, c := range []struct {

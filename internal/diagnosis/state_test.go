@@ -29,7 +29,7 @@ func TestSummary_GrantedJobStillSuspended(t *testing.T) {
 }
 
 // A holder that may still be working makes a lock stuck only after minutes, and only if it has waiters.
-func TestStuck_SlowHolders(t *testing.T) {
+func TestStuck_SlowHolderIsWarningAtFirst(t *testing.T) {
 	now := time.Now()
 	running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
 	for name, c := range map[string]struct {
@@ -52,7 +52,7 @@ func TestStuck_SlowHolders(t *testing.T) {
 	}
 }
 
-func TestSummary_Finalizers(t *testing.T) {
+func TestSummary_FinalizersMakeLockStuck(t *testing.T) {
 	deleted := metav1.ObjectMeta{Name: "db", UID: "x", DeletionTimestamp: new(metav1.Now()), Finalizers: []string{"example.com/audit"}}
 	held := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "db"}}
 	held.Status.Holders = []v1alpha1.Hold{{Owner: protocol.ClaimOwner("x"), Ref: protocol.ClaimRef("db", "x")}}

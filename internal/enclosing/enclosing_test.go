@@ -12,7 +12,7 @@ import (
 
 // Two holds have the same lock name and token. The environment names the one in namespace a, the one
 // in namespace b, or, if an older version has set it, both.
-func TestFromEnv_SameNameAndToken(t *testing.T) {
+func TestFromEnv_DistinguishesHoldsWithSameNameAndToken(t *testing.T) {
 	const job = "DISTLOCK_NAME=l DISTLOCK_FENCING_TOKEN=7"
 	for _, c := range []struct {
 		name, env, podNamespace string

@@ -36,8 +36,8 @@ func AttributionOf(c *v1alpha1.LockClaim) v1alpha1.Attribution {
 // maxYear is the last year that RFC 3339 can represent.
 const maxYear = 9999
 
-// Bounded cuts an attribution to the limits of the schema. It omits a user or link that is too long, because
-// a part of either could name another.
+// Bounded truncates an attribution to the limits of the schema. It omits an overlong user or link, because a prefix
+// could identify a different one.
 func Bounded(a v1alpha1.Attribution) v1alpha1.Attribution {
 	a.DeclaredUser, a.Reason = cut(a.DeclaredUser, v1alpha1.MaxDeclaredUser), cut(a.Reason, v1alpha1.MaxReason)
 	if cut(a.User, v1alpha1.MaxUser) != a.User {

@@ -8,8 +8,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Both ways in which a claim can expire here are annotations. An older controller ignores them and keeps the
-// hold, whereas spec.renewSeconds would make it end the hold early.
+// The unconfirmed and hold-for expiries are annotations. An older controller ignores them and keeps the hold, whereas
+// spec.renewSeconds would make it end the hold early.
 
 // UnconfirmedPeriod is how long a claim with UnconfirmedAnnotation lasts without a renewal.
 const UnconfirmedPeriod = time.Minute

@@ -89,7 +89,7 @@ type Effects struct {
 	// AwaitingPredecessor are the owners of Jobs that must not start yet, because a Job that they cancel still holds the
 	// lock.
 	AwaitingPredecessor []string
-	// Deferred are passed over for now, and keep their position (see Request.Deferred).
+	// Deferred are the requests that are skipped for now, and keep their position (see Request.Deferred).
 	Deferred []Request
 	// Ineligible are the requests that can never be granted.
 	Ineligible []Request

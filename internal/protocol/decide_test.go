@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// holdAction is one decision: the lock before it, what was observed, the lock after it, and
-// the effects as the function effects writes them.
+// holdAction is a test case for one decision: the lock before, the observations, the lock after, and the expected
+// effects.
 type holdAction struct {
 	spec    v1alpha1.DistLockSpec
 	given   []operation
@@ -87,14 +87,14 @@ func factsOf(owner string, f protocol.HoldFacts) map[string]protocol.HoldFacts {
 }
 
 const (
-	heldBecause   = "; because the lock is held"
-	closedBecause = "; because the lock is in cooldown"
+	heldBecause     = "; because the lock is held"
+	cooldownBecause = "; because the lock is in cooldown"
 )
 
 // Decide ends a hold for each of the reasons that require it.
 func TestDecide_EndsHold(t *testing.T) {
 	a, leased := acquire(bound(exclusive("a"))), acquire(exclusive("a"))
-	b := []protocol.Request{ask(exclusive("b"), 1, 1)}
+	b := []protocol.Request{requestAt(exclusive("b"), 1, 1)}
 	checkDecisions(t, map[string]holdAction{
 		"not, when nothing is known against it": {given: given(leased), waiting: b,
 			want: "a=100 < b", effects: "waiting b" + heldBecause + "; next 16.5s"},
@@ -121,20 +121,20 @@ func TestDecide_EndsHold(t *testing.T) {
 	})
 }
 
-// Each of these requests would cost the others one more lease.
-func TestDecide_AbandonsRequestsOfExpiredClient(t *testing.T) {
+// The other requests of a dead client are dropped, because each would block the lock for another lease.
+func TestDecide_DropsOtherRequestsOfExpiredClient(t *testing.T) {
 	of := func(client string, w v1alpha1.Waiter) v1alpha1.Waiter {
 		w.Client = client
 		return w
 	}
-	requests := []protocol.Request{ask(of("dead", exclusive("b")), 1, 1), ask(of("alive", exclusive("c")), 2, 2), ask(of("dead", exclusive("d")), 3, 3), ask(exclusive("e"), 4, 4)}
+	requests := []protocol.Request{requestAt(of("dead", exclusive("b")), 1, 1), requestAt(of("alive", exclusive("c")), 2, 2), requestAt(of("dead", exclusive("d")), 3, 3), requestAt(exclusive("e"), 4, 4)}
 	stale := factsOf("a", protocol.HoldFacts{Unchanged: 16500 * time.Millisecond})
 	checkDecisions(t, map[string]holdAction{
 		"it was killed": {given: given(acquire(of("dead", exclusive("a")))), holds: stale, waiting: requests,
 			want: "c=101 < e", effects: "granted c=101; expired a=100; waiting e" + heldBecause + "; abandoned b d; next 16.5s"},
 		"it names no client": {given: given(acquire(exclusive("a"))), holds: stale, waiting: requests,
 			want: "b=101 < c d e", effects: "granted b=101; expired a=100; waiting c d e" + heldBecause + "; next 16.5s"},
-		"one of them has no lease": {given: given(acquire(of("dead", exclusive("a")))), holds: stale, waiting: []protocol.Request{ask(bound(of("dead", exclusive("b"))), 1, 1)},
+		"one of them has no lease": {given: given(acquire(of("dead", exclusive("a")))), holds: stale, waiting: []protocol.Request{requestAt(bound(of("dead", exclusive("b"))), 1, 1)},
 			want: "b=101", effects: "granted b=101; expired a=100"},
 		"it released": {given: given(acquire(of("dead", exclusive("a")))), holds: factsOf("a", protocol.HoldFacts{Ended: true}), waiting: requests,
 			want: "b=101 < c d e", effects: "granted b=101; released a=100; waiting c d e" + heldBecause + "; next 16.5s"},
@@ -186,17 +186,17 @@ func TestDecide_EarliestDeadline(t *testing.T) {
 func TestCooldown_EndsOnTime(t *testing.T) {
 	spec := v1alpha1.DistLockSpec{MinHoldSeconds: 10}
 	closed := given(acquire(exclusive("a")), release("a", 100, 0))
-	b := []protocol.Request{ask(exclusive("b"), 1, 1)}
+	b := []protocol.Request{requestAt(exclusive("b"), 1, 1)}
 	checkDecisions(t, map[string]holdAction{
 		"and not before": {spec: spec, given: closed, waiting: b, closed: 10*time.Second - 1,
-			want: "free closed 10s < b", effects: "waiting b" + closedBecause + "; next 1ns"},
+			want: "free closed 10s < b", effects: "waiting b" + cooldownBecause + "; next 1ns"},
 		"and is granted in the same write": {spec: spec, given: closed, waiting: b, closed: 10 * time.Second,
 			want: "b=102", effects: "granted b=102; next 16.5s"},
 		"also when nobody waits": {spec: spec, given: closed, closed: time.Hour,
 			want: "free"},
 		"but not in a write that closes it again": {spec: spec, given: given(acquire(shared("s", 1)), acquire(shared("u", 1)), release("s", 100, 0)),
 			waiting: b, closed: time.Hour, holds: factsOf("u", protocol.HoldFacts{Unchanged: time.Hour, Held: 8 * time.Second}),
-			want: "free closed 10s < b", effects: "expired u~101; waiting b" + closedBecause + "; next 10s"},
+			want: "free closed 10s < b", effects: "expired u~101; waiting b" + cooldownBecause + "; next 10s"},
 	})
 }
 
@@ -222,7 +222,7 @@ func TestCooldown_StartsWhenHoldEnds(t *testing.T) {
 func TestDecide_GrantsLeadingWaitersTogether(t *testing.T) {
 	rs := func(ws ...v1alpha1.Waiter) (out []protocol.Request) {
 		for i, w := range ws {
-			out = append(out, ask(w, i, int64(i)))
+			out = append(out, requestAt(w, i, int64(i)))
 		}
 		return out
 	}
@@ -248,7 +248,7 @@ func TestDecide_GrantsLeadingWaitersTogether(t *testing.T) {
 
 // Jobs that are running without their lock go first and are revoked immediately.
 func TestRunningWithoutLock_GrantedFirstAndRevoked(t *testing.T) {
-	wait := []protocol.Request{ask(exclusive("a"), 1, 1), running(ask(bound(exclusive("b")), 2, 2))}
+	wait := []protocol.Request{requestAt(exclusive("a"), 1, 1), running(requestAt(bound(exclusive("b")), 2, 2))}
 	checkDecisions(t, map[string]holdAction{
 		"on a free lock": {waiting: wait,
 			want: "b=100! < a", effects: "granted b=100!; waiting a" + heldBecause},
@@ -257,8 +257,8 @@ func TestRunningWithoutLock_GrantedFirstAndRevoked(t *testing.T) {
 		"not beside a holder": {given: given(acquire(bound(exclusive("h")))), waiting: wait,
 			want: "h=100 < b a", effects: "waiting b a" + heldBecause},
 		"not on a closed lock": {spec: v1alpha1.DistLockSpec{MinHoldSeconds: 9}, given: given(acquire(exclusive("h")), release("h", 100, 0)), waiting: wait,
-			want: "free closed 9s < b a", effects: "waiting b a" + closedBecause + "; next 9s"},
-		"with all there is when they asked for more": {spec: semaphore(2), waiting: []protocol.Request{ask(shared("s", 1), 1, 1), running(ask(bound(shared("big", 3)), 2, 2))},
+			want: "free closed 9s < b a", effects: "waiting b a" + cooldownBecause + "; next 9s"},
+		"with all there is when they asked for more": {spec: semaphore(2), waiting: []protocol.Request{requestAt(shared("s", 1), 1, 1), running(requestAt(bound(shared("big", 3)), 2, 2))},
 			want: "big~100x2! < s", effects: "granted big~100x2!; waiting s" + heldBecause},
 	})
 }
@@ -266,7 +266,7 @@ func TestRunningWithoutLock_GrantedFirstAndRevoked(t *testing.T) {
 // All requests wait when no token is left.
 func TestDecide_TokensExhausted(t *testing.T) {
 	s := protocol.State{Version: 100, Status: v1alpha1.DistLockStatus{FencingToken: v1alpha1.MaxToken}}
-	next, e := protocol.Decide(s, protocol.Observed{Requests: ofOrder("a", "b")}, noon)
+	next, e := protocol.Decide(s, protocol.Observed{Requests: requestsInOrder("a", "b")}, noon)
 	if show(next.Status) != "free < a b" || !errors.Is(e.BlockedBy, protocol.ErrTokensExhausted) || owners(e.Waiting) != "a b" {
 		t.Errorf("%s; %s", show(next.Status), effects(e))
 	}
@@ -282,7 +282,7 @@ func TestDecide_NoChange(t *testing.T) {
 	}
 	state := s.read()
 	state.Status.Waiting = 99 // this number may be wrong for some seconds
-	next, e := protocol.Decide(state, protocol.Observed{Requests: []protocol.Request{ask(shared("v", 2), 1, 1), ask(exclusive("a"), 2, 2)}}, noon.Add(time.Hour))
+	next, e := protocol.Decide(state, protocol.Observed{Requests: []protocol.Request{requestAt(shared("v", 2), 1, 1), requestAt(exclusive("a"), 2, 2)}}, noon.Add(time.Hour))
 	if !reflect.DeepEqual(next, state) || next.Differs(state) {
 		t.Errorf("%s became %s", show(state.Status), show(next.Status))
 	}
@@ -312,7 +312,7 @@ func TestState_DiffersOnlyIfWriteNeeded(t *testing.T) {
 func TestDecide_AtMost256Grants(t *testing.T) {
 	var requests []protocol.Request
 	for i := range 300 {
-		requests = append(requests, ask(shared(fmt.Sprint("s", i), 1), i, int64(i)))
+		requests = append(requests, requestAt(shared(fmt.Sprint("s", i), 1), i, int64(i)))
 	}
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	if err := decide(protocol.Observed{Requests: requests})(s); err != nil {

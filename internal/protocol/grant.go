@@ -138,7 +138,7 @@ func (s State) nextToken() (int64, error) {
 	if s.Status.FencingToken >= v1alpha1.MaxToken || s.Version > v1alpha1.MaxToken {
 		return 0, ErrTokensExhausted
 	}
-	return max(s.Status.FencingToken+1, s.Version, s.Spec.MinFencingToken, s.leastToken), nil
+	return max(s.Status.FencingToken+1, s.Version, s.Spec.MinFencingToken, s.minToken), nil
 }
 
 // minLeasePerHolder is the minimum lease for each other holder of a shared lock. Every renewal rewrites all holds and

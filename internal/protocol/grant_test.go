@@ -139,7 +139,7 @@ func TestToken_IncreasesForSameOwner(t *testing.T) {
 }
 
 // A token is the greater of the resource version and the last token plus one.
-func TestToken_FromVersionOrLastToken(t *testing.T) {
+func TestToken_IsGreaterOfVersionAndLastTokenPlusOne(t *testing.T) {
 	for _, c := range []struct{ last, version, want int64 }{
 		{0, 1, 1},
 		{0, 100, 100},
@@ -190,8 +190,7 @@ func TestToken_SharedWithinOneWrite(t *testing.T) {
 	)
 }
 
-// The first write after the lock is created again replaces a version that is greater than
-// every earlier token, whatever was granted before.
+// A recreated lock has a resourceVersion above every earlier token, so its first token is greater too.
 func TestToken_IncreasesAfterRecreation(t *testing.T) {
 	play(t, v1alpha1.DistLockSpec{},
 		step{acquire(shared("s", 1)), nil, "s~100"},
@@ -233,7 +232,7 @@ func TestTryLock_GrantsStoredQueueFirst(t *testing.T) {
 }
 
 // A direct attempt is granted after the stored queue if there is room.
-func TestTryLock_GrantedAfterStoredQueueIfRoom(t *testing.T) {
+func TestTryLock_GrantedIfPermitsRemainAfterWaiters(t *testing.T) {
 	play(t, semaphore(3),
 		step{queue(shared("s", 1), shared("u", 1)), nil, "free < s u"},
 		step{acquire(shared("v", 2)), protocol.ErrQueued, "free < s u"},

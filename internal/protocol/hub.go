@@ -62,7 +62,7 @@ func (g *grantResult) grant(r Request, now time.Time) (State, error) {
 		return g.state, ErrHeld
 	}
 	s := g.state
-	s.leastToken = min(r.RevokedToken+1, v1alpha1.MaxToken) // matters only if the lock was recreated with lower tokens
+	s.minToken = min(r.RevokedToken+1, v1alpha1.MaxToken) // matters only if the lock was recreated with lower tokens
 	next, err := s.Grant(r.Waiter, now)
 	if err == nil && r.FromMember && slices.ContainsFunc(g.granted, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.APIVersion == r.Ref.APIVersion }) {
 		return g.state, errNextWrite // a member learns of its grants one by one, and can use each token only once

@@ -15,16 +15,16 @@ import (
 
 var ofHub = v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main"}}
 
-// granted returns a request that holds the lock at the hub with a token; zero: it does not yet.
+// granted returns a request that the hub has granted with the given token, or has not granted for zero.
 func granted(r protocol.Request, token int64) protocol.Request {
 	r.AtHub = protocol.AtHub{Token: token, ConfirmedAt: noon, Reason: "the lock is held"}
 	return r
 }
 
 // A hub lock is granted to the request that holds it at the hub.
-func TestHub_GrantFollowsHubHold(t *testing.T) {
-	a, b := ask(bound(exclusive("a")), 1, 1), ask(bound(exclusive("b")), 2, 2)
-	s1, s2 := ask(bound(shared("a", 1)), 1, 1), ask(bound(shared("b", 1)), 2, 2)
+func TestHub_LocalGrantRequiresHubGrant(t *testing.T) {
+	a, b := requestAt(bound(exclusive("a")), 1, 1), requestAt(bound(exclusive("b")), 2, 2)
+	s1, s2 := requestAt(bound(shared("a", 1)), 1, 1), requestAt(bound(shared("b", 1)), 2, 2)
 	runs := a
 	runs.Running = true
 	const notYet = "; because not granted by its hub: the lock is held"
@@ -46,17 +46,17 @@ func TestHub_GrantFollowsHubHold(t *testing.T) {
 func TestHub_TokensMustIncrease(t *testing.T) {
 	s := newServer(1000, ofHub)
 	hold := func(r protocol.Request) error { return decide(protocol.Observed{Requests: []protocol.Request{r}})(s) }
-	if err := hold(granted(ask(bound(shared("a", 1)), 1, 1), 500)); err != nil {
+	if err := hold(granted(requestAt(bound(shared("a", 1)), 1, 1), 500)); err != nil {
 		t.Fatal(err)
 	}
-	if err := hold(granted(ask(bound(shared("b", 1)), 1, 1), 500)); err != nil { // the hub has granted both in one write
+	if err := hold(granted(requestAt(bound(shared("b", 1)), 1, 1), 500)); err != nil { // the hub has granted both in one write
 		t.Fatal(err)
 	}
 	if got := show(s.lock.Status); got != "a~500 < b" { // 501 may be the token of the hub's next writer
 		t.Errorf("Shared holds with the same token at the hub: %s", got)
 	}
 	ended := protocol.HoldFacts{Ended: true}
-	next := granted(ask(bound(exclusive("c")), 1, 1), 499)
+	next := granted(requestAt(bound(exclusive("c")), 1, 1), 499)
 	after, e := protocol.Decide(s.read(), protocol.Observed{Requests: []protocol.Request{next}, Holds: map[string]protocol.HoldFacts{"a": ended, "b": ended}}, noon)
 	if len(after.Status.Holders) > 0 || e.BlockedBy == nil || !strings.Contains(e.BlockedBy.Error(), "--to 500") {
 		t.Errorf("a lower token was granted, or nobody is told what to do: %v, %v", after.Status.Holders, e.BlockedBy)
@@ -66,10 +66,10 @@ func TestHub_TokensMustIncrease(t *testing.T) {
 // A Shared hold is not granted with a hub token that is far below the local one.
 func TestHub_SharedHoldNeedsRecentToken(t *testing.T) {
 	s := newServer(100_000, ofHub)
-	if err := decide(protocol.Observed{Requests: []protocol.Request{granted(ask(bound(shared("a", 1)), 1, 1), 90_000)}})(s); err != nil {
+	if err := decide(protocol.Observed{Requests: []protocol.Request{granted(requestAt(bound(shared("a", 1)), 1, 1), 90_000)}})(s); err != nil {
 		t.Fatal(err)
 	}
-	after, e := protocol.Decide(s.read(), protocol.Observed{Requests: []protocol.Request{granted(ask(bound(shared("b", 1)), 1, 1), 500)}}, noon)
+	after, e := protocol.Decide(s.read(), protocol.Observed{Requests: []protocol.Request{granted(requestAt(bound(shared("b", 1)), 1, 1), 500)}}, noon)
 	if len(after.Status.Holders) != 1 || e.BlockedBy == nil || !strings.Contains(e.BlockedBy.Error(), "--to 90000") {
 		t.Errorf("granted with a much lower token: %v, %v", after.Status.Holders, e.BlockedBy)
 	}
@@ -85,8 +85,8 @@ func TestHub_NoDirectAcquisition(t *testing.T) {
 	if next := s.HandOver(noon); len(next.Status.Holders) > 0 {
 		t.Errorf("handed over: %+v", next.Status)
 	}
-	ask := func(v1alpha1.DistLockSpec) v1alpha1.Waiter { return bound(exclusive("a")) }
-	if _, err := protocol.GrantAll([]protocol.State{s}, ask, 0, noon); err == nil {
+	requestAt := func(v1alpha1.DistLockSpec) v1alpha1.Waiter { return bound(exclusive("a")) }
+	if _, err := protocol.GrantAll([]protocol.State{s}, requestAt, 0, noon); err == nil {
 		t.Error("taken together with others")
 	}
 }
@@ -94,7 +94,7 @@ func TestHub_NoDirectAcquisition(t *testing.T) {
 // A hold that came from a hub is renewed there.
 func TestHub_HoldRenewedAtHub(t *testing.T) {
 	s := newServer(100, ofHub)
-	if err := decide(protocol.Observed{Requests: []protocol.Request{granted(ask(bound(exclusive("a")), 1, 1), 7)}})(s); err != nil {
+	if err := decide(protocol.Observed{Requests: []protocol.Request{granted(requestAt(bound(exclusive("a")), 1, 1), 7)}})(s); err != nil {
 		t.Fatal(err)
 	}
 	at := noon.Add(time.Minute)
@@ -112,7 +112,7 @@ func TestHub_HoldRenewedAtHub(t *testing.T) {
 func TestHub_ClaimMirrorsRequest(t *testing.T) {
 	lock := types.NamespacedName{Namespace: "payments", Name: "ledger"}
 	spec := v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main", LostAfterSeconds: new(int32(600))}}
-	r := ask(bound(shared("a", 1)), 1, 1)
+	r := requestAt(bound(shared("a", 1)), 1, 1)
 	r.Permits, r.Once, r.Ahead = 3, "schema-42", 10*time.Minute
 	r.Ref = protocol.JobRef(strings.Repeat("j", 199)+"-x", "5d0c3f1e-0000-4000-8000-000000000000")
 	c := protocol.ClaimAtHub(lock, spec, r, 5*time.Minute, 30*time.Second, true)

@@ -14,9 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// world is a lock and its writers. Each decides from the version that it last read, and learns of other writes only by
-// a conflict or a new read. The server checks exclusion and fencing at every write, and line is the reference for the
-// order.
+// world is a lock and its writers. Each writer decides from the version that it last read. The server checks exclusion
+// and fencing on every write, and line is the expected queue order.
 type world struct {
 	*server
 	views  [4]protocol.State
@@ -122,8 +121,7 @@ func (w *world) enqueue(waiter v1alpha1.Waiter) {
 	w.line = append(w.line, protocol.Request{Waiter: waiter, Since: noon.Add(time.Duration(w.second) * time.Second), Once: workOf(waiter.Owner)})
 }
 
-// workOf returns the work that an owner does only once. Every second one has some, and several
-// have the same.
+// workOf returns an owner's run-once work. Every second owner has some, and several owners share each name.
 func workOf(owner string) string {
 	last := owner[len(owner)-1]
 	if last%2 == 0 {
@@ -132,14 +130,14 @@ func workOf(owner string) string {
 	return "work-" + string(last)
 }
 
-// giveUp is for one that doesn't wait any longer. It leaves when a controller sees that.
+// giveUp makes a waiter time out. It leaves the queue when a controller sees that.
 func (w *world) giveUp(t *rapid.T) {
 	if len(w.line) > 0 {
 		w.line[rapid.IntRange(0, len(w.line)-1).Draw(t, "who")].TimedOut = true
 	}
 }
 
-// leave is for one that is deleted.
+// leave deletes a waiter.
 func (w *world) leave(t *rapid.T) {
 	if len(w.line) > 0 {
 		i := rapid.IntRange(0, len(w.line)-1).Draw(t, "who")
@@ -211,8 +209,8 @@ func (w *world) release(t *rapid.T) {
 	})
 }
 
-// endHold ends a hold that an actor knows of, perhaps with an old token. Only this hold may
-// end, and the lock is granted to the stored queue.
+// endHold ends a hold that an actor knows of, possibly with an outdated token. It checks that no other hold ends, and
+// that the stored queue is served.
 func (w *world) endHold(t *rapid.T, f func(protocol.State, string, int64, time.Duration, time.Time) (protocol.State, error)) {
 	i := w.actor(t)
 	h, ok := drawHoldOf(t, w.views[w.actor(t)])
@@ -289,8 +287,7 @@ func (w *world) control(t *rapid.T) {
 	}
 }
 
-// checkDecision checks a decision against the rules, after it was stored or needed no
-// write.
+// checkDecision checks the invariants after a decision, whether or not it needed a write.
 func (w *world) checkDecision(t *rapid.T, before protocol.State, o protocol.Observed, line []protocol.Request, e protocol.Effects) {
 	after := w.lock.Status
 	rest := after
@@ -364,7 +361,7 @@ func (w *world) write(t *rapid.T, actor int, next protocol.State) bool {
 	return err == nil
 }
 
-// expectGranted checks who was granted the lock in the last write.
+// expectGranted checks which owners the last write has granted the lock to.
 func (w *world) expectGranted(t *rapid.T, before v1alpha1.DistLockStatus, want []string) {
 	var got []string
 	for _, h := range w.lock.Status.Holders {

@@ -48,8 +48,8 @@ func TestLease_StaleAfterLeasePlusMargin(t *testing.T) {
 	}
 }
 
-// Observers only see whether renewTime has changed. So every renewal must change
-// it, whatever the holder's clock does.
+// Every renewal changes renewTime, whatever the holder's clock does, because observers see only whether it has
+// changed.
 func TestLease_RenewalAlwaysChangesHold(t *testing.T) {
 	s := play(t, v1alpha1.DistLockSpec{}, step{acquire(exclusive("a")), nil, "a=100"})
 	for _, c := range []struct {

@@ -61,14 +61,14 @@ func GreatestToken(locks []State, owner string) (token int64) {
 //
 // revoked is the request's revoked token. A release of any hold up to that token may still be in
 // flight, so such holds are granted anew, which makes the late release conflict.
-func GrantAll(locks []State, ask func(v1alpha1.DistLockSpec) v1alpha1.Waiter, revoked int64, now time.Time) ([]State, error) {
-	kept := GreatestToken(locks, ask(v1alpha1.DistLockSpec{}).Owner)
+func GrantAll(locks []State, requestAt func(v1alpha1.DistLockSpec) v1alpha1.Waiter, revoked int64, now time.Time) ([]State, error) {
+	kept := GreatestToken(locks, requestAt(v1alpha1.DistLockSpec{}).Owner)
 	if revoked >= v1alpha1.MaxToken {
 		return nil, ErrTokensExhausted
 	}
 	next, lowest, allAnew := slices.Clone(locks), max(kept, revoked+1), kept <= revoked
 	for i, s := range locks {
-		w := ask(s.Spec)
+		w := requestAt(s.Spec)
 		var err error
 		if next[i], err = s.roomFor(w); err != nil {
 			return nil, err
@@ -84,12 +84,12 @@ func GrantAll(locks []State, ask func(v1alpha1.DistLockSpec) v1alpha1.Waiter, re
 		lowest = kept
 	}
 	for i, s := range locks {
-		w := ask(s.Spec)
+		w := requestAt(s.Spec)
 		if !allAnew && s.holdsWith(w, kept) {
 			next[i] = s
 			continue
 		}
-		next[i].leastToken = lowest
+		next[i].minToken = lowest
 		var err error
 		if next[i], err = next[i].Grant(w, now); err != nil {
 			return nil, err

@@ -24,7 +24,7 @@ type multiLockWorld struct {
 	late    []*group // they work, but the other controller has not seen that yet
 }
 
-// group wants several locks. It may have some of them already.
+// group is a multi-lock request, which may already hold some of its locks.
 type group struct {
 	owner string
 	locks []int
@@ -107,7 +107,7 @@ func TestMultiLock_HoldsAllWhileWorking(t *testing.T) {
 	})
 }
 
-// write stores a lock. All locks share the server's versions.
+// write stores a lock. All locks share one sequence of resourceVersions.
 func (w *multiLockWorld) write(t *rapid.T, i int, next protocol.State) bool {
 	w.locks[i].version = w.version
 	err := w.locks[i].update(next)

@@ -10,7 +10,7 @@ import (
 
 // MultiLockFacts describes a multi-lock request that has not started.
 type MultiLockFacts struct {
-	// Request returns what it requests of a lock with the given spec. It was read before Locks.
+	// Request returns its request for a lock with the given spec. The Job or claim was read before Locks.
 	Request func(v1alpha1.DistLockSpec) Request
 	// Locks are its locks, in the order in which it names them.
 	Locks []State

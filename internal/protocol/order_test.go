@@ -11,8 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// Two controllers that observed one second's requests in different orders take turns. Each must keep the order that
-// the other has stored, and earlier seconds always come first.
+// Two controllers have observed the requests of one second in different orders, and decide alternately. Each must keep
+// the order that the other has stored, and earlier seconds always come first.
 func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{server: newServer(100, v1alpha1.DistLockSpec{})}
@@ -36,7 +36,7 @@ func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 			"arrive": func(t *rapid.T) {
 				w.second += rapid.IntRange(0, 1).Draw(t, "seconds later")
 				for range rapid.IntRange(1, 20).Draw(t, "how many") {
-					r := ask(w.drawWaiter(t), w.second, 0)
+					r := requestAt(w.drawWaiter(t), w.second, 0)
 					w.line = append(w.line, r)
 					for c := range seen {
 						seen[c][r.Owner] = rapid.Int64Range(0, 9).Draw(t, "seen")
@@ -55,7 +55,7 @@ func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 	})
 }
 
-// checkTurns compares the order before and after a decision, and removes the granted requests from the line.
+// checkTurns compares the order before and after a decision, and removes the granted requests from the expected queue.
 func (w *world) checkTurns(t *rapid.T, before []v1alpha1.Waiter, e protocol.Effects) {
 	joined := map[string]time.Time{}
 	for _, r := range w.line {

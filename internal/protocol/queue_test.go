@@ -12,8 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// ask returns a request that joined the given seconds after noon. seen is its observation order.
-func ask(w v1alpha1.Waiter, second int, seen int64) protocol.Request {
+// requestAt returns a request that joined the queue the given number of seconds after noon. seen is its observation
+// order.
+func requestAt(w v1alpha1.Waiter, second int, seen int64) protocol.Request {
 	return protocol.Request{Waiter: w, Since: noon.Add(time.Duration(second) * time.Second), FirstVersion: seen}
 }
 
@@ -29,17 +30,17 @@ func ahead(d time.Duration, r protocol.Request) protocol.Request {
 	return r
 }
 
-// timedOut returns a request that doesn't wait any longer.
+// timedOut returns a request whose wait has timed out.
 func timedOut(r protocol.Request) protocol.Request {
 	r.TimedOut = true
 	return r
 }
 
-// ofOrder returns Exclusive requests that joined one after the other, in each second one.
-func ofOrder(owners ...string) []protocol.Request {
+// requestsInOrder returns Exclusive requests that joined the queue one second apart.
+func requestsInOrder(owners ...string) []protocol.Request {
 	var rs []protocol.Request
 	for i, o := range owners {
-		rs = append(rs, ask(exclusive(o), i, int64(i)))
+		rs = append(rs, requestAt(exclusive(o), i, int64(i)))
 	}
 	return rs
 }
@@ -76,25 +77,25 @@ func TestQueue_FIFO(t *testing.T) {
 		want     string
 	}{
 		"by the second they joined, whoever was seen first": {
-			requests: []protocol.Request{ask(exclusive("a"), 3, 1), ask(exclusive("b"), 2, 2), ask(exclusive("c"), 1, 3)},
+			requests: []protocol.Request{requestAt(exclusive("a"), 3, 1), requestAt(exclusive("b"), 2, 2), requestAt(exclusive("c"), 1, 3)},
 			want:     "c b a",
 		},
 		"within a second as first seen": {
-			requests: []protocol.Request{ask(exclusive("a"), 1, 3), ask(exclusive("b"), 1, 2), ask(exclusive("c"), 1, 1)},
+			requests: []protocol.Request{requestAt(exclusive("a"), 1, 3), requestAt(exclusive("b"), 1, 2), requestAt(exclusive("c"), 1, 1)},
 			want:     "c b a",
 		},
 		"seen together, by owner": {
-			requests: []protocol.Request{ask(exclusive("c"), 1, 1), ask(exclusive("a"), 1, 1), ask(exclusive("b"), 1, 1)},
+			requests: []protocol.Request{requestAt(exclusive("c"), 1, 1), requestAt(exclusive("a"), 1, 1), requestAt(exclusive("b"), 1, 1)},
 			want:     "a b c",
 		},
 		"within a second as another controller stored them": {
 			stored:   waiters("b", "c"),
-			requests: []protocol.Request{ask(exclusive("a"), 1, 1), ask(exclusive("c"), 1, 2), ask(exclusive("b"), 1, 3)},
+			requests: []protocol.Request{requestAt(exclusive("a"), 1, 1), requestAt(exclusive("c"), 1, 2), requestAt(exclusive("b"), 1, 3)},
 			want:     "b c a",
 		},
 		"but an earlier second goes before what was stored": {
 			stored:   waiters("b", "c"),
-			requests: []protocol.Request{ask(exclusive("a"), 0, 9), ask(exclusive("b"), 1, 1), ask(exclusive("c"), 1, 2)},
+			requests: []protocol.Request{requestAt(exclusive("a"), 0, 9), requestAt(exclusive("b"), 1, 1), requestAt(exclusive("c"), 1, 2)},
 			want:     "a b c",
 		},
 		"fractions of a second do not count": {
@@ -106,17 +107,17 @@ func TestQueue_FIFO(t *testing.T) {
 		},
 		"those whose pods run go first": {
 			stored:   waiters("a", "b"),
-			requests: []protocol.Request{ask(exclusive("a"), 1, 1), ask(exclusive("b"), 2, 2), running(ask(exclusive("c"), 3, 3))},
+			requests: []protocol.Request{requestAt(exclusive("a"), 1, 1), requestAt(exclusive("b"), 2, 2), running(requestAt(exclusive("c"), 3, 3))},
 			want:     "c a b",
 		},
 		"an urgent one goes before those that came less than that earlier": {
 			stored:   waiters("a", "b"),
-			requests: []protocol.Request{ask(exclusive("a"), 1, 1), ask(exclusive("b"), 20, 2), ahead(10*time.Second, ask(exclusive("c"), 25, 3))},
+			requests: []protocol.Request{requestAt(exclusive("a"), 1, 1), requestAt(exclusive("b"), 20, 2), ahead(10*time.Second, requestAt(exclusive("c"), 25, 3))},
 			want:     "a c b",
 		},
 		"a revoked Job goes behind all that came before it was revoked": {
 			stored:   waiters("a", "b", "c"),
-			requests: []protocol.Request{ask(exclusive("a"), 60, 1), ask(exclusive("b"), 2, 2), ask(exclusive("c"), 3, 3)},
+			requests: []protocol.Request{requestAt(exclusive("a"), 60, 1), requestAt(exclusive("b"), 2, 2), requestAt(exclusive("c"), 3, 3)},
 			want:     "b c a",
 		},
 	} {
@@ -143,12 +144,12 @@ func TestQueue_TimedOutWaiterIsGrantedOrRemoved(t *testing.T) {
 		requests                  []protocol.Request
 		granted, left, stillWaits string
 	}{
-		"the lock is free":                 {free, []protocol.Request{timedOut(ask(exclusive("a"), 1, 1))}, "a", "", ""},
-		"it is held":                       {heldBy("h"), []protocol.Request{timedOut(ask(exclusive("a"), 1, 1)), ask(exclusive("b"), 2, 2)}, "", "a", "b"},
-		"somebody else came first":         {free, []protocol.Request{ask(exclusive("a"), 1, 1), timedOut(ask(exclusive("b"), 2, 2))}, "a", "b", ""},
-		"it holds up nobody":               {readers, []protocol.Request{timedOut(ask(exclusive("a"), 1, 1)), ask(shared("b", 1), 2, 2)}, "b", "a", ""},
-		"its pods run, so it has to stay":  {heldBy("h"), []protocol.Request{timedOut(running(ask(exclusive("a"), 1, 1)))}, "", "", "a"},
-		"it would be next, and time is up": {heldBy("h"), []protocol.Request{timedOut(ask(exclusive("a"), 1, 1))}, "", "a", ""},
+		"the lock is free":                 {free, []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1))}, "a", "", ""},
+		"it is held":                       {heldBy("h"), []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1)), requestAt(exclusive("b"), 2, 2)}, "", "a", "b"},
+		"somebody else came first":         {free, []protocol.Request{requestAt(exclusive("a"), 1, 1), timedOut(requestAt(exclusive("b"), 2, 2))}, "a", "b", ""},
+		"it holds up nobody":               {readers, []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1)), requestAt(shared("b", 1), 2, 2)}, "b", "a", ""},
+		"its pods run, so it has to stay":  {heldBy("h"), []protocol.Request{timedOut(running(requestAt(exclusive("a"), 1, 1)))}, "", "", "a"},
+		"it would be next, and time is up": {heldBy("h"), []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1))}, "", "a", ""},
 	} {
 		c.given.Status.Queue = waiters("a")
 		next, e := protocol.Decide(c.given, protocol.Observed{Requests: c.requests}, noon)
@@ -194,7 +195,7 @@ func TestQueue_WrittenOnlyIfOutdated(t *testing.T) {
 	} {
 		s := heldBy("h")
 		s.Status.Queue, s.Status.Waiting = waiters(c.stored...), 77
-		next, e := protocol.Decide(s, protocol.Observed{Requests: ofOrder(c.waiting...)}, noon)
+		next, e := protocol.Decide(s, protocol.Observed{Requests: requestsInOrder(c.waiting...)}, noon)
 		if got, want := owners(e.Waiting), strings.Join(c.waiting, " "); got != want {
 			t.Errorf("%s: %q wait, want %q", name, got, want)
 		}
@@ -216,7 +217,7 @@ func TestQueue_WrittenOnlyIfOutdated(t *testing.T) {
 func TestQueue_WaiterCountIsRateLimited(t *testing.T) {
 	s := heldBy("h")
 	s.Status.Queue, s.Status.Waiting = waiters("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7"), 8
-	o := protocol.Observed{Requests: ofOrder("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8"), MoreWaiting: 21}
+	o := protocol.Observed{Requests: requestsInOrder("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8"), MoreWaiting: 21}
 	for _, c := range []struct {
 		counted time.Duration
 		waiting int32
@@ -239,7 +240,7 @@ func TestQueue_ChangedRequestIsRewritten(t *testing.T) {
 	was, is := shared("a", 1), shared("a", 2)
 	s := heldBy("h")
 	s.Status.Queue = []v1alpha1.Waiter{was}
-	next, _ := protocol.Decide(s, protocol.Observed{Requests: []protocol.Request{ask(is, 1, 1)}}, noon)
+	next, _ := protocol.Decide(s, protocol.Observed{Requests: []protocol.Request{requestAt(is, 1, 1)}}, noon)
 	if !reflect.DeepEqual(next.Status.Queue, []v1alpha1.Waiter{is}) {
 		t.Errorf("%+v", next.Status.Queue)
 	}
@@ -249,7 +250,7 @@ func TestQueue_ChangedRequestIsRewritten(t *testing.T) {
 func TestQueue_UpdatedInSameWrite(t *testing.T) {
 	s := heldBy("h")
 	s.Status.Queue = waiters("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8")
-	requests := ofOrder("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8", "w9")
+	requests := requestsInOrder("w0", "w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8", "w9")
 	next, _ := protocol.Decide(s, protocol.Observed{Requests: requests, Holds: map[string]protocol.HoldFacts{"h": {Ended: true}}}, noon)
 	if got, want := show(next.Status), "w0=100 < w1 w2 w3 w4 w5 w6 w7 w8 w9"; got != want || next.Status.Waiting != 9 {
 		t.Errorf("%s, waiting %d; want %s", got, next.Status.Waiting, want)
@@ -262,14 +263,14 @@ func TestQueue_StoresFirst16AndTotal(t *testing.T) {
 	for i := range 100 {
 		all = append(all, fmt.Sprintf("w%02d", i))
 	}
-	next, e := protocol.Decide(heldBy("h"), protocol.Observed{Requests: ofOrder(all...)}, noon)
+	next, e := protocol.Decide(heldBy("h"), protocol.Observed{Requests: requestsInOrder(all...)}, noon)
 	if len(next.Status.Queue) != 16 || next.Status.Queue[15].Owner != "w15" || next.Status.Waiting != 100 || len(e.Waiting) != 100 {
 		t.Errorf("%s, waiting %d, %d", show(next.Status), next.Status.Waiting, len(e.Waiting))
 	}
 }
 
 // A handover subtracts the granted waiters from the count.
-func TestQueue_HandoverDecrementsCount(t *testing.T) {
+func TestQueue_HandoverDecrementsWaiterCount(t *testing.T) {
 	s := play(t, v1alpha1.DistLockSpec{},
 		step{acquire(exclusive("a")), nil, "a=100"},
 		step{queue(shared("s", 1), shared("u", 1), exclusive("b")), nil, "a=100 < s u b"},

@@ -20,7 +20,7 @@ func TestQuorum_MajoritiesIntersect(t *testing.T) {
 }
 
 // A grant after a mark has a greater token than the mark.
-func TestQuorum_TokenAfterMark(t *testing.T) {
+func TestQuorum_NextGrantExceedsStoredToken(t *testing.T) {
 	alone := v1alpha1.Waiter{Owner: "a", Mode: v1alpha1.Exclusive, Permits: 1}
 	held, err := State{Version: 10}.Grant(alone, time.Time{})
 	if err != nil {

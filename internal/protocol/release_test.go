@@ -97,7 +97,7 @@ func TestRelease_DropsWaiterThatAlreadyHolds(t *testing.T) {
 }
 
 // A release before minHoldSeconds starts a cooldown for the remaining time.
-func TestCooldown_RemainderOfMinHold(t *testing.T) {
+func TestCooldown_LastsForRestOfMinHold(t *testing.T) {
 	for heldFor, want := range map[time.Duration]string{
 		-time.Second:            "free closed 10s < b",
 		0:                       "free closed 10s < b",
@@ -158,10 +158,9 @@ func TestCooldown_LongerOfLockDelayAndMinHold(t *testing.T) {
 	}
 }
 
-// Observers count from when they first saw this token with these closedSeconds. An observer
-// may have missed that the lock was open in between. It must still see that this is another
-// closing.
-func TestCooldown_DistinguishableByObservers(t *testing.T) {
+// An observer times a cooldown from when it first saw the token and closedSeconds. Even if it has missed the end of
+// one cooldown, it must recognize the next as a new one.
+func TestCooldown_EachOneHasItsOwnToken(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{MinHoldSeconds: 10, LockDelaySeconds: 7})
 	for i := range 50 {
 		if err := acquire(shared(fmt.Sprint("s", i), 1))(s); err != nil {
@@ -193,7 +192,7 @@ func TestCooldown_DistinguishableByObservers(t *testing.T) {
 	}
 }
 
-// The lock is closed for the longer of the two times, and not for their sum.
+// The cooldown lasts for the longer of the two durations, and not for their sum.
 func TestCooldown_NotCumulative(t *testing.T) {
 	for _, c := range []struct{ closed, want, is int32 }{{0, 4, 4}, {2, 4, 4}, {4, 4, 4}, {6, 4, 6}, {10, 10, 10}} {
 		s := newServer(100, v1alpha1.DistLockSpec{MinHoldSeconds: 10})

@@ -12,13 +12,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// noon is the time on a clock that doesn't matter.
+// noon is an arbitrary wall time.
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 const lease = 15 // seconds
 
-// step is one operation on the stored lock, the error that it must return, and how the lock
-// must look after it.
+// step is one operation on the stored lock, with its expected error and resulting state.
 type step struct {
 	do   operation
 	err  error
@@ -44,8 +43,8 @@ func play(t *testing.T, spec v1alpha1.DistLockSpec, steps ...step) *server {
 	return s
 }
 
-// transition returns an operation that makes one transition. The transition must never
-// change the state that it was given, and must return that state if it fails.
+// transition returns an operation that makes one state transition. It checks that the input state is never modified,
+// and is returned on an error.
 func transition(f func(protocol.State) (protocol.State, error)) operation {
 	return func(s *server) error {
 		given, same := s.read(), s.read()

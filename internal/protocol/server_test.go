@@ -23,7 +23,7 @@ type server struct {
 	judge   checkWrite
 }
 
-// newServer returns a server with a lock that was created as this version.
+// newServer returns a server whose lock has the given resourceVersion.
 func newServer(version int64, spec v1alpha1.DistLockSpec) *server {
 	s := &server{version: version - 1}
 	s.create(spec)
@@ -49,7 +49,7 @@ func (s *server) setSpec(spec v1alpha1.DistLockSpec) {
 	s.lock = stored(spec, s.lock.Status, s.version)
 }
 
-// read returns the lock as a client gets it: a copy.
+// read returns a copy of the lock.
 func (s *server) read() protocol.State {
 	state, err := protocol.StateOf(s.lock.DeepCopy())
 	if err != nil {

@@ -62,7 +62,7 @@ type State struct {
 
 	key         types.NamespacedName // for messages
 	issuedToken int64                // the token issued for the pending write, or 0
-	leastToken  int64                // the next token is at least this
+	minToken    int64                // the next token is at least this
 	hubToken    int64                // the token of the hold at the hub, or 0
 }
 
@@ -110,12 +110,12 @@ func (s State) Differs(before State) bool {
 	return !equality.Semantic.DeepEqual(s.Status, before.Status)
 }
 
-// needsRules reports whether only this version and later ones may write the lock's status.
+// needsRules reports whether the status has fields that older versions would drop, so that they must not write it.
 func needsRules(spec v1alpha1.DistLockSpec) bool {
 	return spec.Remember > 0 || len(spec.Slots) > 0 || spec.MinFencingToken > 0 || spec.Hub != nil
 }
 
-// clone returns a copy of s. A change to its status does not change s.
+// clone returns a copy of s with a deep copy of its status.
 func (s State) clone() State {
 	s.Status = *s.Status.DeepCopy()
 	if needsRules(s.Spec) {

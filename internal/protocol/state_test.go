@@ -50,8 +50,7 @@ func TestState_HoldFoundByFullOwner(t *testing.T) {
 	}
 }
 
-// A caller may change the state that it gets. This must not change the state that it gave,
-// which may belong to a cache.
+// A returned state shares no memory with the input state, which may belong to a cache.
 func TestState_NoAliasing(t *testing.T) {
 	given := func() protocol.State {
 		s := newServer(100, v1alpha1.DistLockSpec{MinHoldSeconds: 5})

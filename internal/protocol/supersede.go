@@ -41,9 +41,9 @@ func (m GroupMember) owner() string { return JobOwner(m.GetName(), m.GetUID()) }
 
 func (m GroupMember) created() int64 { return m.GetCreationTimestamp().Unix() }
 
-// sequence returns the stored sequence number, or the one to store. A Job that started, ended or
-// inherited a position without one had no tie then, so it is the first of its second. A revocation
-// proves nothing, because it doesn't wait for the sequence number.
+// sequence returns a Job's stored sequence number, or the one to store. If the Job has started, ended or inherited a
+// position without a number, it had no tie at that time, so it is the first of its second. A revocation does not
+// count, because it doesn't wait for the number.
 func (m GroupMember) sequence() (n int64, stored bool) {
 	if m.Request.Sequence != nil {
 		return *m.Request.Sequence, true
@@ -80,7 +80,7 @@ type Supersession struct {
 	Blocked bool
 }
 
-// supersedePlanner is the part of a decision that groups change.
+// supersedePlanner holds the part of a decision that supersede groups can change.
 type supersedePlanner struct {
 	state    State
 	requests map[string]Request // by owner
@@ -105,7 +105,7 @@ func supersede(s State, o Observed, now time.Time) (supersedePlanner, []Request)
 	return d, InOrder(d.order, slices.Collect(maps.Values(d.requests)))
 }
 
-// plan decides about a group that is sorted from oldest to newest.
+// plan returns the Supersession for a group, which is sorted from oldest to newest.
 func (d *supersedePlanner) plan(group []GroupMember, now time.Time) Supersession {
 	newest := group[len(group)-1]
 	p := Supersession{Newest: newest, Annotations: missingSequences(group)}
@@ -124,7 +124,7 @@ func (d *supersedePlanner) plan(group []GroupMember, now time.Time) Supersession
 		p.Blocked = p.Blocked || !holds
 		// Run-once work is never canceled, because it could succeed without being recorded.
 		if holds && newest.Request.CancelsRunning && !m.Decided && r.Once == "" && len(p.Annotations) == 0 {
-			d.cancelFor(newest, h, now)
+			d.revokeForSuccessor(newest, h, now)
 		}
 	}
 	if _, active := d.requests[newest.owner()]; active && newest.Stopped && len(p.Waiters) > 0 {
@@ -173,8 +173,8 @@ func (d *supersedePlanner) awaitPredecessors(r Request, holds map[string]HoldFac
 	return r
 }
 
-// cancelFor revokes a hold and fails its Job, unless the successor can't take its place.
-func (d *supersedePlanner) cancelFor(newest GroupMember, h v1alpha1.Hold, now time.Time) {
+// revokeForSuccessor revokes a hold and fails its Job, unless the successor can't take its place.
+func (d *supersedePlanner) revokeForSuccessor(newest GroupMember, h v1alpha1.Hold, now time.Time) {
 	if r, active := d.requests[newest.owner()]; !active || r.Ineligible || d.state.ExceedsCapacity(r.Waiter) {
 		return
 	}

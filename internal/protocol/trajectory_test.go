@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// observer knows when it last saw each hold change, and the lock close. Of a renewal, it
-// only sees that renewTime has changed.
+// observer records when it last saw each hold change and each cooldown begin. It detects a renewal only by a change of
+// renewTime.
 type observer struct {
 	holds  map[string]observation
 	closed observation
@@ -47,9 +47,8 @@ func (e *observer) see(st v1alpha1.DistLockStatus, now time.Duration) protocol.O
 	return o
 }
 
-// simulation is a lock with one controller. The controller acts after each write, and at
-// the deadlines that it has set itself, and at no other time. Holders have wall clocks of
-// their own. The controller's time is monotonic.
+// simulation is a lock with one controller, which acts only after a write and at its own deadlines. Each holder has
+// its own wall clock, and the controller's time is monotonic.
 type simulation struct {
 	*server
 	observer observer
@@ -65,8 +64,7 @@ type event struct {
 	do func(*simulation) error
 }
 
-// run plays events, and what the controller does between and after them. The events must be
-// in order.
+// run plays the given events in order, with the controller's decisions between and after them.
 func run(t *testing.T, spec v1alpha1.DistLockSpec, events ...event) *simulation {
 	t.Helper()
 	n := &simulation{server: newServer(100, spec), ended: map[string]bool{}, noted: "free"}
@@ -99,7 +97,7 @@ func (n *simulation) note() {
 	}
 }
 
-// control decides until there is nothing to write.
+// control makes decisions until no write is needed.
 func (n *simulation) control() error {
 	for {
 		for _, h := range n.lock.Status.Holders {
@@ -209,7 +207,7 @@ func TestTrajectory_ExpiryAndLockDelay(t *testing.T) {
 	)
 }
 
-// Faults 20 and 42.
+// A holder that keeps renewing never expires, whatever its wall clock does.
 func TestTrajectory_RenewingHolderNeverExpires(t *testing.T) {
 	clocks := []time.Time{noon, noon, noon.Add(-time.Hour), noon.Add(time.Hour), noon, {}, noon.Add(time.Minute)}
 	events := []event{{0, try(acquire(exclusive("a")))}, {0, wait(exclusive("b"))}}
@@ -226,7 +224,7 @@ func TestTrajectory_RenewingHolderNeverExpires(t *testing.T) {
 }
 
 // Jobs run one at a time, and a revoked Job rejoins the end of the queue.
-func TestTrajectory_JobsWithRevoke(t *testing.T) {
+func TestTrajectory_RevokedJobRejoinsQueue(t *testing.T) {
 	a, b, c := bound(exclusive("a")), bound(exclusive("b")), bound(exclusive("c"))
 	n := run(t, v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))},
 		event{0, wait(a, b, c)},
@@ -264,8 +262,7 @@ func TestTrajectory_ShortRunWithSkewedClocks(t *testing.T) {
 	)
 }
 
-// An observer may have counted most of the time for which a lock is closed. It must start
-// again when the end of another hold closes the lock again.
+// An observer's timer restarts when a second cooldown begins, even if the first had almost elapsed.
 func TestTrajectory_RepeatedCooldown(t *testing.T) {
 	n := run(t, v1alpha1.DistLockSpec{MinHoldSeconds: 10},
 		event{0, try(acquire(bound(shared("s", 1))))},
@@ -306,8 +303,7 @@ func TestTrajectory_CapacityLowered(t *testing.T) {
 	)
 }
 
-// The controller is away. Each release grants the lock to the next in the queue that it
-// left behind.
+// While the controller is down, each release grants the lock to the head of the stored queue.
 func TestTrajectory_HandoversInQueueOrder(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	var ws []v1alpha1.Waiter

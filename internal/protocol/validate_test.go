@@ -14,9 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// test/integration/crd has the table of allowed and forbidden writes, and compares it with the
-// schema, too. This test compares Validate with the simulated server's judge, on random
-// writes.
+// This test compares Validate with the simulated server's checks, on random writes. test/integration/crd compares it
+// with the schema.
 func TestValidate_AgreesWithModel(t *testing.T) {
 	allowed, forbidden := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -49,8 +48,7 @@ func TestValidate_AgreesWithModel(t *testing.T) {
 	}
 }
 
-// drawStatus returns a status with up to three holds. Some could never come about under the
-// rules.
+// drawStatus returns a random status with up to three holds, which may violate the rules.
 func drawStatus(t *rapid.T, name string, least int64) v1alpha1.DistLockStatus {
 	st := v1alpha1.DistLockStatus{FencingToken: least + rapid.Int64Range(0, 3).Draw(t, name+"'s token")}
 	for _, o := range []string{"a", "b", "c"} {
@@ -75,7 +73,7 @@ func drawHold(t *rapid.T, owner string, most int64) v1alpha1.Hold {
 	return h
 }
 
-// change makes one change.
+// change makes one random change to a status.
 func change(t *rapid.T, st *v1alpha1.DistLockStatus, next int64) {
 	what := rapid.IntRange(0, 8).Draw(t, "what")
 	if len(st.Holders) == 0 && what > 1 {

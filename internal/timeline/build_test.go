@@ -134,7 +134,7 @@ func TestBuild_CombinesAllSources(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var got []string
 			for _, e := range build(c.inputs, start, at(100).Time).Entries {
-				got = append(got, inShort(e))
+				got = append(got, summarize(e))
 			}
 			if s := strings.Join(got, ", "); s != c.want {
 				t.Errorf("shows %s\nwant  %s", s, c.want)
@@ -143,8 +143,8 @@ func TestBuild_CombinesAllSources(t *testing.T) {
 	}
 }
 
-// inShort is who, how it ended, and the minutes: CAME/HELD-UNTIL.
-func inShort(e Entry) string {
+// summarize formats an entry as its holder, its outcome, and the minutes QUEUED/HELD-UNTIL.
+func summarize(e Entry) string {
 	minutes := func(at time.Time) string {
 		if at.IsZero() {
 			return ""
@@ -176,14 +176,14 @@ func TestBuild_WaitersInQueueOrder(t *testing.T) {
 	}
 }
 
-// Such as a Job of another namespace, or one that the user may not read.
+// A stored waiter is listed even if its Job can't be read, as in another namespace.
 func TestBuild_WaiterOnlyInStoredQueue(t *testing.T) {
 	l := lock(1, holdOf("a", 1, 5))
 	l.Status.Queue = []v1alpha1.Waiter{{Owner: "job/b/x", Ref: protocol.JobRef("b", "x")}}
 	all := build(inputs{Lock: l}, start, at(100).Time)
 	part, found := all.Explain("b")
-	if last := all.Entries[len(all.Entries)-1]; inShort(last) != "Job/b Waiting -" || !found || part.Answer != "Job/b is waiting since an unknown time." {
-		t.Errorf("shows %s and says %s", inShort(last), part.Answer)
+	if last := all.Entries[len(all.Entries)-1]; summarize(last) != "Job/b Waiting -" || !found || part.Answer != "Job/b is waiting since an unknown time." {
+		t.Errorf("shows %s and says %s", summarize(last), part.Answer)
 	}
 	if text, svg := printed(t, all.Text), printed(t, all.SVG); strings.Contains(text+svg, "0001") || strings.Contains(svg, "waits for") {
 		t.Errorf("invents a time:\n%s\n%s", text, svg)
@@ -208,7 +208,7 @@ func TestBuild_EventsSupplementHistory(t *testing.T) {
 	}
 }
 
-// Such as Jobs that were deleted within the minute in which nothing is written.
+// Events supply the holds of Jobs that were deleted before the history was written.
 func TestBuild_UnrecordedHoldsFromEvents(t *testing.T) {
 	event := func(minute int, reason, job, text string) corev1.Event {
 		return corev1.Event{LastTimestamp: at(minute), Reason: reason, Message: text, InvolvedObject: corev1.ObjectReference{Kind: "Job", Name: job, UID: types.UID(job)}}
@@ -226,7 +226,7 @@ func TestBuild_UnrecordedHoldsFromEvents(t *testing.T) {
 	}
 	var got []string
 	for _, e := range build(s, start, at(100).Time).Entries {
-		got = append(got, inShort(e))
+		got = append(got, summarize(e))
 	}
 	if s := strings.Join(got, ", "); s != "Job/b Released 30-60, Gap 60-90, Job/gone Unknown 50/70-75, Job/c Unknown 75-80, Job/reader Unknown 80-, Job/reader-2 Unknown 90-" {
 		t.Errorf("shows %s", s)
@@ -244,7 +244,7 @@ func TestExplain_NamesHolders(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{
-		"lost": "did not have to wait", "patient": "held by Job/now for 40m", odd: "No holder is recorded",
+		"lost": "did not have to wait", "patient": "held by Job/now for 40m", hostileName: "No holder is recorded",
 	} {
 		if part, ok := night().Explain(name); !ok || !strings.Contains(part.Answer, want) {
 			t.Errorf("%s: %s", name, part.Answer)

@@ -66,9 +66,9 @@ func (t Timeline) writeTable(w io.Writer) {
 		}
 		switch {
 		case e.State == SummedUp:
-			held = truncate(e.longest())
+			held = upperBound(e.longest())
 		case e.State == Unknown && held != "":
-			held = truncate(held)
+			held = upperBound(held)
 		}
 		if e.Token > 0 {
 			token = fmt.Sprint(e.Token)
@@ -78,8 +78,8 @@ func (t Timeline) writeTable(w io.Writer) {
 	_ = table.Flush()
 }
 
-// truncate prefixes a duration with <=, unless it is already an upper bound.
-func truncate(length string) string { return "<=" + strings.TrimPrefix(length, "<") }
+// upperBound marks a duration as an upper bound, with the prefix <=.
+func upperBound(length string) string { return "<=" + strings.TrimPrefix(length, "<") }
 
 // bar draws an entry with characters.
 func (t Timeline) bar(e Entry) string {

@@ -18,8 +18,8 @@ var start = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
 
 func after(d time.Duration) time.Time { return start.Add(d) }
 
-// odd has what a terminal or a browser would act on.
-const odd = "<script>alert('1')</script>\x1b[31m\u202e\"&\U000e0041"
+// hostileName is a name with characters that a terminal or browser would interpret.
+const hostileName = "<script>alert('1')</script>\x1b[31m\u202e\"&\U000e0041"
 
 func night() Timeline {
 	const h, m, s = time.Hour, time.Minute, time.Second
@@ -28,11 +28,11 @@ func night() Timeline {
 		{Holder: "Job/export-29381180", State: Released, WaitingSince: after(3 * h), HeldSince: after(3*h + 2*s), Until: after(3*h + 39*m + 58*s), Token: 3411},
 		{Holder: "Job/invoices-29381180", State: Released, WaitingSince: after(3*h + s), HeldSince: after(3*h + 40*m), Until: after(3*h + 52*m), Token: 3502},
 		{Holder: "worker-1", State: SummedUp, HeldSince: after(4 * h), Until: after(4*h + m), Turns: 412, LongestSeconds: 2.5},
-		{Holder: odd, State: Expired, WaitingSince: after(5 * h), HeldSince: after(5*h + 10*m), Until: after(5*h + 20*m), Token: 4000},
+		{Holder: hostileName, State: Expired, WaitingSince: after(5 * h), HeldSince: after(5*h + 10*m), Until: after(5*h + 20*m), Token: 4000},
 		{Holder: "Job/lost", State: Unknown, HeldSince: after(5*h + 30*m), Until: after(6*h + 20*m), Token: 4100},
 		{Holder: "Job/now", State: Holding, WaitingSince: after(7 * h), HeldSince: after(7*h + 10*m), Token: 5000},
 		{Holder: "LockClaim/patient", State: Waiting, WaitingSince: after(7*h + 20*m)},
-	}, Notes: []Note{{Time: after(h), About: odd, Reason: "LockHeldUp", Text: odd}}}
+	}, Notes: []Note{{Time: after(h), About: hostileName, Reason: "LockHeldUp", Text: hostileName}}}
 }
 
 func printed(t *testing.T, render func(io.Writer) error) string {
@@ -61,7 +61,7 @@ func TestRender_TextNamesHolders(t *testing.T) {
 // Unusual names are escaped.
 func TestRender_EscapesNames(t *testing.T) {
 	all := night()
-	all.Lock = odd
+	all.Lock = hostileName
 	text, svg, object := printed(t, all.Text), printed(t, all.SVG), printed(t, all.JSON)
 	for format, s := range map[string]string{"text": text, "SVG": svg, "JSON": object} {
 		if strings.ContainsAny(s, "\x1b\u202e\U000e0041") {
@@ -79,12 +79,12 @@ func TestRender_EscapesNames(t *testing.T) {
 		}
 	}
 	var back Timeline
-	if err := json.Unmarshal([]byte(object), &back); err != nil || back.Lock != odd || back.Entries[4].Holder != odd {
+	if err := json.Unmarshal([]byte(object), &back); err != nil || back.Lock != hostileName || back.Entries[4].Holder != hostileName {
 		t.Errorf("JSON changes the name to %q: %v", back.Lock, err)
 	}
 }
 
-// With DISTLOCK_TEST_SVG=FILE, this test writes the picture to a file, to be looked at.
+// With DISTLOCK_TEST_SVG=FILE, this test also writes the image to that file.
 func TestRender_SVGHasDescription(t *testing.T) {
 	all := night()
 	all.Answer = "Job/invoices-29381180 waited. " + strings.Repeat("While it waited, the lock was held by Job/export-29381180. ", 4)

@@ -46,8 +46,8 @@ func TestBuild_StatePerOutcome(t *testing.T) {
 	}
 }
 
-// A Job that a revocation failed is shown as revoked before it is recorded.
-func TestBuild_FailedJobShownAsRevoked(t *testing.T) {
+// A Job that was failed by a revocation is shown as revoked, even before the history records it.
+func TestBuild_JobFailedByRevocationIsShownAsRevoked(t *testing.T) {
 	failed := job("a", 7, 99, 99, 100)
 	failed.Status.Conditions[0].Type, failed.Status.Conditions[0].Reason = batchv1.JobFailed, v1alpha1.ReasonRevoked
 	if got := build(inputs{Lock: lock(7), Jobs: []batchv1.Job{failed}}, start, at(100).Time).Entries; len(got) != 1 || got[0].State != Revoked {

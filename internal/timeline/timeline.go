@@ -47,7 +47,7 @@ type Entry struct {
 	Attribution v1alpha1.Attribution `json:"attribution,omitzero"`
 	// Turns is the number of merged holds or skipped runs.
 	Turns int64 `json:"turns,omitempty"`
-	// LongestSeconds is how long the longest of them lasted.
+	// LongestSeconds is the duration of the longest merged hold.
 	LongestSeconds float64 `json:"longestSeconds,omitempty"`
 }
 

@@ -123,7 +123,7 @@ func (t Timeline) describe(e Entry) string {
 	return s + fmt.Sprintf(" held the lock from %s to %s, for %s (%s)", at(e.HeldSince), at(e.Until), held, strings.ToLower(string(e.State))) + e.lateRelease()
 }
 
-// lateRelease keeps a finished Job from being blamed for the rest of its hold.
+// lateRelease explains that a Job had finished before its hold ended.
 func (e Entry) lateRelease() string {
 	if e.FinishedAt.IsZero() {
 		return ""

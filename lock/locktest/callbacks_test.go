@@ -24,7 +24,7 @@ func TestTryDo_LockHeld(t *testing.T) {
 
 // TryDo and DoAll cancel their callback on a revocation, keep their locks through Close until it returns,
 // and release them after a panic.
-func TestCallbackForms_Protection(t *testing.T) {
+func TestCallbackForms_KeepLockUntilCallbackReturns(t *testing.T) {
 	type callback = func(context.Context, *lock.Hold) error
 	for name, do := range map[string]func(context.Context, *lock.Client, callback) error{
 		"TryDo": func(ctx context.Context, c *lock.Client, f callback) error { return c.TryDo(ctx, "b", f) },

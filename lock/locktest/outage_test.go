@@ -89,7 +89,7 @@ func TestOutage_ReportedAtDeadline(t *testing.T) {
 }
 
 // A waiter reports an outage that outlasts its observation of the lock.
-func TestOutage_OutlastsObservation(t *testing.T) {
+func TestOutage_LongerThanLastObservation(t *testing.T) {
 	eachOutage(t, func(t *testing.T, s *locktest.Server, h holder, board *switchboard) {
 		_, err := h.acquire(t.Context())
 		fixture.Must(t, err)

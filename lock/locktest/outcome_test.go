@@ -59,7 +59,7 @@ func TestRunOnce_CallbackToldToStop(t *testing.T) {
 }
 
 // A release with a context that the release itself cancels is retried like any other, within its deadline.
-func TestRelease_OwnContext(t *testing.T) {
+func TestRelease_WithTheHoldsOwnContext(t *testing.T) {
 	for name, complete := range map[string]func(*testing.T, *lock.Client, func()) error{
 		"of the hold": func(t *testing.T, c *lock.Client, throttle func()) error {
 			h, err := c.Acquire(t.Context(), "a", lock.Once("work"))
@@ -96,7 +96,7 @@ func TestRelease_OwnContext(t *testing.T) {
 }
 
 // The cause of a caller's context is never taken for the result of a request.
-func TestCalls_ContextCauseIsNotReturnedAsResult(t *testing.T) {
+func TestCalls_ContextCauseIsNotMistakenForLockError(t *testing.T) {
 	for _, cause := range []error{lock.ErrLost, lock.ErrNotHeld, lock.ErrAlreadyDone, lock.ErrHeld, apierrors.NewNotFound(schema.GroupResource{}, "order")} {
 		simulate(t, cause.Error(), func(t *testing.T, s *locktest.Server) {
 			c, w := wiredClient(t, s)

@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	// Each incarnation of the lock is held by jobsPerLock Jobs, and holdsPerClient times through each client.
+	// In each round, jobsPerLock Jobs hold the lock, and each client holds it holdsPerClient times.
 	incarnations, jobsPerLock, holdsPerClient = 3, 4, 8
 	// criticalSection appends its token to the file $0 when it starts, and again when it ends.
 	criticalSection = `echo "$DISTLOCK_FENCING_TOKEN" >>"$0"; sleep 0.1; echo "$DISTLOCK_FENCING_TOKEN" >>"$0"`
@@ -135,7 +135,7 @@ func holdRepeatedly(ctx context.Context, config *rest.Config, namespace, log str
 			cmd := exec.CommandContext(ctx, "sh", "-c", criticalSection, log)
 			cmd.Env = append(os.Environ(), fmt.Sprint("DISTLOCK_FENCING_TOKEN=", h.Token()))
 			return cmd.Run()
-		}, lock.Wait(patience))
+		}, lock.Wait(waitTimeout))
 	}
 	return errors.Join(err, locks.Close(ctx))
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/test/ecosystem/kueue"
 )
 
-// kueueOverrides takes the arguments of startKueue.
+// kueueOverrides is the format string of Kueue's configuration, for the arguments of startKueue.
 const kueueOverrides = `
 integrations: {frameworks: [%s]}
 manageJobsWithoutQueueName: %t

@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 var testEnv *env.Env
 
@@ -38,7 +38,7 @@ func createLock(t *testing.T, namespace, name string) {
 	fixture.Must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}))
 }
 
-var eventually = fixture.Poller{Interval: 200 * time.Millisecond, Timeout: patience}.Until
+var eventually = fixture.Poller{Interval: 200 * time.Millisecond, Timeout: waitTimeout}.Until
 
 // wordsIn returns the words that pods have appended to a file.
 func wordsIn(file string) []string {

@@ -83,7 +83,7 @@ func TestCluster_FirstRevision(t *testing.T) {
 	}
 }
 
-// Otherwise the API server would call webhooks on another machine.
+// Service addresses are on loopback. Otherwise the API server could call webhooks on another machine.
 func TestCluster_ServicesHaveLocalAddresses(t *testing.T) {
 	service, err := clientset.CoreV1().Services(metav1.NamespaceDefault).Create(t.Context(), &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "webhook-"}, Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 443}}},
@@ -156,8 +156,7 @@ func TestCluster_NamespaceDeletion(t *testing.T) {
 	}
 	pod := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: "pod"},
-		// With a longer grace period, the namespace controller looks again only after half
-		// of it.
+		// With a longer grace period, the namespace controller would wait for half of it before retrying.
 		Spec: corev1.PodSpec{TerminationGracePeriodSeconds: ptr.To(int64(1)), Containers: []corev1.Container{{Name: "c", Image: "i", Command: []string{"sleep", "600"}}}},
 	}
 	if _, err := api.Pods("gone").Create(t.Context(), pod, metav1.CreateOptions{}); err != nil {

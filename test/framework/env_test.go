@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	}, env.Pods))
 }
 
-// This test waits for nothing: the policies must be in effect when the first test begins.
+// This test does not wait, because the policies must be in effect before the first test starts.
 func TestEnv_PoliciesInEffect(t *testing.T) {
 	job := &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{

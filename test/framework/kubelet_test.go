@@ -22,7 +22,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The runner sends a phase again that admission has changed, as a kubelet does.
+// Like a kubelet, the runner resends a phase that admission has changed.
 func TestPodRunner_ResendsAChangedPhase(t *testing.T) {
 	t.Parallel()
 	var phases []corev1.PodPhase

@@ -76,9 +76,9 @@ func (t *agentContender) acquire(ctx context.Context) (err error) {
 	if t.answer, err = t.ask(ctx, http.MethodPost, "/v1/locks/"+t.lock, http.StatusOK); err != nil {
 		return err
 	}
-	var line struct{ ID string }
-	err = json.NewDecoder(t.answer).Decode(&line)
-	t.id = line.ID
+	var jobBacklog struct{ ID string }
+	err = json.NewDecoder(t.answer).Decode(&jobBacklog)
+	t.id = jobBacklog.ID
 	return err
 }
 

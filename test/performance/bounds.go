@@ -4,7 +4,7 @@ import (
 	"fmt"
 )
 
-// bound is a limit for a set of figures. Durations are compared as ratios to their floor.
+// bound is a limit for a set of figures. Durations are compared as multiples of a Lease update.
 type bound struct {
 	label  string
 	most   float64
@@ -12,8 +12,8 @@ type bound struct {
 	within []string // names of the figures
 }
 
-// noSlower allows for the variation between runs.
-const noSlower = 1.1
+// tolerance is the tolerated ratio, which allows for the variation between runs.
+const tolerance = 1.1
 
 var bounds = []bound{
 	{"goal: API server CPU time of a gated Job to one without a lock, with 1, 100 and 1000 waiting", 1.2, 0, []string{"queued-cpu-1", "queued-cpu-100", "queued-cpu-1000"}},
@@ -23,10 +23,10 @@ var bounds = []bound{
 	{"controller's peak memory with 400 large, unrelated CronJobs, MiB", 150, 0, []string{"large-cronjobs-memory"}},
 	{"controller's peak memory with 50000 waiting Jobs, MiB: as they come, after a start", 512, 0, []string{"namespaces-memory", "namespaces-memory-restart"}},
 	{"next Job with 50000 waiting to 100", 2, 0, []string{"namespaces-handover-to-few"}},
-	{"acquire and release, to the baseline", noSlower, 0, []string{"acquire-to-baseline", "release-to-baseline"}},
-	{"handover and its write, to the baseline", noSlower, 0, []string{"handover-lock-to-baseline", "write-to-baseline"}},
-	{"Job start, handover from Complete, to the baseline", noSlower, 0, []string{"free-lock-to-baseline", "next-from-complete-to-baseline"}},
-	{"first use of a key, to the baseline", noSlower, 0, []string{"key-first-to-baseline"}},
+	{"acquire and release, to the baseline", tolerance, 0, []string{"acquire-to-baseline", "release-to-baseline"}},
+	{"handover and its write, to the baseline", tolerance, 0, []string{"handover-lock-to-baseline", "write-to-baseline"}},
+	{"Job start, handover from Complete, to the baseline", tolerance, 0, []string{"free-lock-to-baseline", "next-from-complete-to-baseline"}},
+	{"first use of a key, to the baseline", tolerance, 0, []string{"key-first-to-baseline"}},
 	{"first use of a key, to an existing key", 3, 0, []string{"key-first-to-existing"}},
 	{"hot and drain rates, to the baseline", 0, 0.9, []string{"hot-lock-to-baseline", "drain-100-to-baseline"}},
 	{"1000 drained to 100", 0, 0.9, []string{"drain-many-to-few"}},

@@ -6,7 +6,7 @@ import (
 )
 
 // Each bound is reported as kept or not kept.
-func TestBounds_KeptOrExceeded(t *testing.T) {
+func TestBounds_ReportsWhetherEachIsMet(t *testing.T) {
 	r := report{
 		comparison: comparison{uncontendedClient: []figure{
 			{Name: "acquire", Ratio: 1.4}, {Name: "acquire-baseline", Ratio: 2}, {Name: "release", Ratio: 2.4}, {Name: "release-baseline", Ratio: 2},

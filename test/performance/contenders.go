@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// waitingForTurn is the number of waiters during a handover.
-	waitingForTurn = 10
-	// holdFor is how long each hold lasts. The floor is measured in the middle of it.
+	// handoverWaiters is the number of waiters during a handover.
+	handoverWaiters = 10
+	// holdFor is the duration of each hold. A reference Lease update is measured halfway through it.
 	holdFor = 50 * time.Millisecond
 )
 
@@ -23,7 +23,7 @@ const (
 type contender interface {
 	acquire(ctx context.Context) error
 	release(ctx context.Context) error
-	// stop ends the process, when it doesn't hold the lock.
+	// stop ends the process. It must not hold the lock.
 	stop(ctx context.Context) error
 }
 
@@ -51,8 +51,8 @@ func (t *lockContender) stop(ctx context.Context) error { return t.close(ctx) }
 
 // turns collects the handover samples of contending processes.
 type turns struct {
-	floor *leaseFloor
-	n     int // the number of samples to take
+	leaseUpdate *referenceLease
+	n           int // the number of samples to take
 
 	mu        sync.Mutex
 	releasing time.Time     // when the last release started; zero before the first
@@ -95,7 +95,7 @@ func (ts *turns) take(ctx context.Context, t contender) error {
 	if !over {
 		pause(ctx, holdFor/2)
 		began := time.Now()
-		if err := ts.floor.sample(ctx); err != nil {
+		if err := ts.leaseUpdate.sample(ctx); err != nil {
 			return err
 		}
 		pause(ctx, holdFor/2-time.Since(began))
@@ -131,7 +131,7 @@ func (ts *turns) running(now time.Time) (over bool) {
 	case ts.releasing.IsZero():
 	case ts.handovers < warmUp:
 		ts.handovers++
-		ts.floor.samples = nil
+		ts.leaseUpdate.samples = nil
 		ts.releases = nil
 	case len(ts.samples) < ts.n:
 		ts.samples = append(ts.samples, now.Sub(ts.releasing))

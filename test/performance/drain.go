@@ -19,28 +19,28 @@ import (
 )
 
 const (
-	// fewDrained and manyDrained are how many processes wait for the lock.
+	// fewDrained and manyDrained are the numbers of waiters.
 	fewDrained  = 100
 	manyDrained = 1000
 	// perProcess is how many waiters share a process, and its lock.Client.
 	perProcess = 10
-	// floorSamplesPerDrain is the number of reference Lease updates before and after each drain.
-	floorSamplesPerDrain = 300
+	// referenceSamplesPerDrain is the number of reference Lease updates before and after each drain.
+	referenceSamplesPerDrain = 300
 	// lockAgent is the name of these processes in their requests.
 	lockAgent = "bench-locks"
 )
 
 // drained is the result of granting a lock once to each waiter.
 type drained struct {
-	waiters   int
-	floorRate float64  // Lease updates in a second, one after the other
-	rate      float64  // handovers in a second
-	events    int64    // of watches
-	cpuTimes  cpuTimes // from the release until the last one has released
-	requests  map[string]int
+	waiters       int
+	referenceRate float64  // Lease updates in a second, one after the other
+	rate          float64  // handovers in a second
+	events        int64    // of watches
+	cpuTimes      cpuTimes // from the release until the last one has released
+	requests      map[string]int
 }
 
-func (d drained) share() float64 { return d.rate / d.floorRate }
+func (d drained) share() float64 { return d.rate / d.referenceRate }
 
 // measureDrain measures how fast a short and a long queue drain when each holder releases immediately.
 func measureDrain(ctx context.Context, s *testbed, n int) ([]measure, error) {
@@ -80,7 +80,7 @@ func (s *testbed) drainOnce(ctx context.Context, waiters int, all *[]drained) er
 	if err != nil {
 		return fmt.Errorf("draining %d: %w", waiters, err)
 	}
-	_, _ = fmt.Fprintf(os.Stderr, "bench: drained %d at %.0f a second, Lease updates %.0f\n", waiters, d.rate, d.floorRate)
+	_, _ = fmt.Fprintf(os.Stderr, "bench: drained %d at %.0f a second, Lease updates %.0f\n", waiters, d.rate, d.referenceRate)
 	*all = append(*all, d)
 	return nil
 }
@@ -134,7 +134,7 @@ func (s *testbed) drain(ctx context.Context, waiters int) (d drained, err error)
 	if err := s.Client().Create(ctx, l); err != nil {
 		return d, err
 	}
-	floor, err := newLeaseFloor(ctx, s, namespace)
+	leaseUpdate, err := newReferenceLease(ctx, s, namespace)
 	if err != nil {
 		return d, err
 	}
@@ -143,7 +143,7 @@ func (s *testbed) drain(ctx context.Context, waiters int) (d drained, err error)
 		return d, errors.Join(err, r.close(ctx))
 	}
 	defer func() { err = errors.Join(err, r.close(ctx)) }()
-	before, err := floor.rate(ctx, floorSamplesPerDrain)
+	before, err := leaseUpdate.rate(ctx, referenceSamplesPerDrain)
 	if err != nil {
 		return d, err
 	}
@@ -152,12 +152,12 @@ func (s *testbed) drain(ctx context.Context, waiters int) (d drained, err error)
 	if err != nil {
 		return d, err
 	}
-	after, err := floor.rate(ctx, floorSamplesPerDrain)
+	after, err := leaseUpdate.rate(ctx, referenceSamplesPerDrain)
 	if err != nil {
 		return d, err
 	}
 	d = drained{
-		waiters: waiters, floorRate: (before + after) / 2, rate: float64(waiters) / took.Seconds(),
+		waiters: waiters, referenceRate: (before + after) / 2, rate: float64(waiters) / took.Seconds(),
 		events: r.watchCounter.events.Load(), cpuTimes: used,
 	}
 	d.requests, err = s.requestsSince(began)

@@ -14,8 +14,8 @@ import (
 func TestDrain_TrafficPerWaiter(t *testing.T) {
 	got := map[string]float64{}
 	for _, m := range measuresOf([]drained{
-		{waiters: 100, rate: 50, floorRate: 100, events: 100, cpuTimes: cpuTimes{0, 0, 40 * time.Millisecond}, requests: map[string]int{"clients PUT distlocks/status": 101}},
-		{waiters: 100, rate: 70, floorRate: 100, events: 102, requests: map[string]int{"clients PUT distlocks/status": 101, "clients PUT distlocks/status (409)": 1}},
+		{waiters: 100, rate: 50, referenceRate: 100, events: 100, cpuTimes: cpuTimes{0, 0, 40 * time.Millisecond}, requests: map[string]int{"clients PUT distlocks/status": 101}},
+		{waiters: 100, rate: 70, referenceRate: 100, events: 102, requests: map[string]int{"clients PUT distlocks/status": 101, "clients PUT distlocks/status (409)": 1}},
 	}) {
 		got[m.Name] = m.Value
 	}
@@ -30,7 +30,7 @@ func TestDrain_TrafficPerWaiter(t *testing.T) {
 }
 
 // Every watch event is counted, however it arrives.
-func TestWire_CountsEveryWatchEvent(t *testing.T) {
+func TestWatchCounter_CountsEveryEvent(t *testing.T) {
 	stream := strings.Repeat("{\"type\":\"MODIFIED\",\"object\":{}}\n", 5)
 	for size := 1; size <= len(stream); size++ {
 		var events atomic.Int64
@@ -47,7 +47,7 @@ func TestWire_CountsEveryWatchEvent(t *testing.T) {
 }
 
 // The phases that measure the Go client share a testbed.
-func TestPhases_ClientPhasesShareStage(t *testing.T) {
+func TestPhases_ClientPhasesShareTestbed(t *testing.T) {
 	got := groupByTestbed([]string{"rounds", "idle", "client", "drain"})
 	want := [][]string{{"rounds"}, {"idle"}, {"client", "drain"}}
 	if !slices.EqualFunc(got, want, slices.Equal[[]string]) {

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// samples has the times that were measured in the rounds.
+// samples holds the measured durations.
 type samples struct {
-	floor, freeLock, nextFromComplete, nextFromPod, complete []time.Duration
+	leaseUpdate, freeLock, nextFromComplete, nextFromPod, complete []time.Duration
 }
 
-// figure is the result of some samples.
+// figure summarizes a set of samples.
 type figure struct {
 	Name        string
 	Label       string
 	N           int
 	Median, P99 time.Duration
-	Ratio       float64 // the median, divided by the median of the floor
+	Ratio       float64 // the median, divided by that of a Lease update
 }
 
 func (s samples) figures() []figure {
@@ -27,7 +27,7 @@ func (s samples) figures() []figure {
 		name, label string
 		samples     []time.Duration
 	}{
-		{"floor", "One Lease update", s.floor},
+		{"floor", "One Lease update", s.leaseUpdate},
 		{"free-lock", "Start a Job on a free lock", s.freeLock},
 		{"next-from-complete", "Job handover, from the Complete condition", s.nextFromComplete},
 		{"next-from-pod", "Job handover, from the end of the last pod", s.nextFromPod},
@@ -36,15 +36,15 @@ func (s samples) figures() []figure {
 		if len(f.samples) == 0 {
 			continue
 		}
-		all = append(all, figureOf(f.name, f.label, f.samples, s.floor))
+		all = append(all, figureOf(f.name, f.label, f.samples, s.leaseUpdate))
 	}
 	return all
 }
 
-// figureOf summarizes samples relative to those of a floor.
-func figureOf(name, label string, samples, floor []time.Duration) figure {
+// figureOf summarizes samples relative to the reference samples.
+func figureOf(name, label string, samples, leaseUpdate []time.Duration) figure {
 	m := median(samples)
-	return figure{name, label, len(samples), m, quantile(samples, 0.99), float64(m) / float64(median(floor))}
+	return figure{name, label, len(samples), m, quantile(samples, 0.99), float64(m) / float64(median(leaseUpdate))}
 }
 
 // figuresWith returns the figures for a given queue length.

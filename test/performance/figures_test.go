@@ -60,10 +60,10 @@ func TestFigures_SamplesNotReordered(t *testing.T) {
 	}
 }
 
-// Every figure is compared with the floor.
-func TestFigures_RatioToFloor(t *testing.T) {
+// Every figure is compared with a Lease update.
+func TestFigures_RatioToLeaseUpdate(t *testing.T) {
 	s := samples{
-		floor: []time.Duration{10, 10, 30}, freeLock: []time.Duration{25},
+		leaseUpdate: []time.Duration{10, 10, 30}, freeLock: []time.Duration{25},
 		nextFromComplete: []time.Duration{35}, nextFromPod: []time.Duration{45}, complete: []time.Duration{100},
 	}
 	want := map[string]float64{

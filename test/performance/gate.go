@@ -211,7 +211,8 @@ func (p *gateScenario) unrelatedPod(ctx context.Context, name string) error {
 		p.setSucceeded(ctx, pod), p.Client().Delete(ctx, pod))
 }
 
-// bind assigns a pod to a node of the same name, which the pod garbage collector has not yet found missing.
+// bind assigns a pod to a nonexistent node of the same name. The pod garbage collector has not yet marked that node as
+// missing.
 func (p *gateScenario) bind(ctx context.Context, pod *corev1.Pod) error {
 	return p.Client().SubResource("binding").Create(ctx, pod, &corev1.Binding{
 		ObjectMeta: metav1.ObjectMeta{Name: pod.Name}, Target: corev1.ObjectReference{Kind: "Node", Name: pod.Name},

@@ -17,7 +17,7 @@ type growth struct {
 	steps []step
 }
 
-// step has the costs for one number.
+// step holds the costs for one value of the parameter.
 type step struct {
 	Of         int
 	Writes     float64 // writes to the API server, including those that conflicted
@@ -27,7 +27,7 @@ type step struct {
 	Latency    float64 // median
 }
 
-// perSecond returns the costs of a step that was divided by seconds.
+// perSecond returns a step's costs per second.
 func (s step) perSecond(name, label string) []measure {
 	label = fmt.Sprintf("%d %s: ", s.Of, label)
 	return []measure{
@@ -37,7 +37,7 @@ func (s step) perSecond(name, label string) []measure {
 	}
 }
 
-// meter measures what is used between its creation and read.
+// meter measures resource usage from its creation until read is called.
 type meter struct {
 	*testbed
 	began  time.Time

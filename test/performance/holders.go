@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// manyHolders processes hold manyHeld locks, with a long lease. Renewing them at the default lease would saturate
-	// two CPUs.
+	// manyHolders processes hold manyHeld locks with a long lease. With the default lease, the renewals would saturate two
+	// CPUs.
 	manyHeld, manyHolders = 10000, 100
 	longLease             = 5 * time.Minute
 	// fewHolders processes hold locks with defaultLease.
@@ -38,7 +38,7 @@ type holderGroup struct {
 	probeClient *lock.Client
 }
 
-// newHolderGroup returns a crowd. The holders' requests pass through an optional wrapper.
+// newHolderGroup returns a holderGroup. The holders' requests pass through an optional wrapper.
 func newHolderGroup(ctx context.Context, s *testbed, holders int, lease time.Duration, through transport.WrapperFunc, options ...lock.ClientOption) (*holderGroup, error) {
 	c := &holderGroup{testbed: s, lease: lease}
 	var err error
@@ -123,7 +123,7 @@ func (c *holderGroup) renewing(ctx context.Context, during time.Duration) (step,
 	return m.read(c.held, time.Since(m.began).Seconds(), latency, holdingAgent)
 }
 
-// stop releases nothing, because the control plane ends, too.
+// stop does not release the holds, because the control plane is stopped too.
 func (c *holderGroup) stop(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	cancel()

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// hotProcesses processes with hotGoroutines each contend for one lock.
+	// One lock is contended by hotProcesses processes, with hotGoroutines goroutines each.
 	hotProcesses, hotGoroutines = 10, 50
 	// localTurns is the time slice of lock.LocalTurns.
 	localTurns = 100 * time.Millisecond
@@ -23,7 +23,7 @@ const (
 	hotPerSample = 50 * time.Millisecond
 	// hotWarmUp is the time for all goroutines to connect and join the queue.
 	hotWarmUp = 3 * time.Second
-	// hotRepeats is how often the versions alternate with empty sections. The median run is reported.
+	// hotRepeats is the number of runs per version with empty critical sections. The median run is reported.
 	hotRepeats = 3
 )
 
@@ -97,7 +97,7 @@ func (w implementation) measureContention(ctx context.Context, section, during t
 	if err != nil {
 		return h, err
 	}
-	floor, err := all.floor.rate(ctx, floorSamplesPerDrain)
+	leaseUpdate, err := all.leaseUpdate.rate(ctx, referenceSamplesPerDrain)
 	if err != nil {
 		return h, err
 	}
@@ -106,7 +106,7 @@ func (w implementation) measureContention(ctx context.Context, section, during t
 	if err := c.run(ctx, all.goroutines); err != nil {
 		return h, err
 	}
-	return hot{"hot-" + w.name, w.label, ms(section), float64(c.sections) / during.Seconds(), floor, 100 * c.worked.Seconds() / during.Seconds(), ms(c.longest)}, nil
+	return hot{"hot-" + w.name, w.label, ms(section), float64(c.sections) / during.Seconds(), leaseUpdate, 100 * c.worked.Seconds() / during.Seconds(), ms(c.longest)}, nil
 }
 
 // contest counts the grants and waits of contending goroutines.

@@ -19,7 +19,7 @@ func (blockedTurn) acquire(ctx context.Context) error {
 }
 
 // A blocked lock fails the run instead of scoring zero.
-func TestHot_BlockedLockFailsRun(t *testing.T) {
+func TestContention_BlockedLockFailsBenchmark(t *testing.T) {
 	virtualtime.Run(t, func(t *testing.T) {
 		c := contest{from: time.Now(), until: time.Now().Add(time.Second)}
 		if err := c.run(t.Context(), []contender{blockedTurn{}}); !errors.Is(err, errBlocked) {

@@ -10,7 +10,7 @@ import (
 const (
 	// idleFor is the duration of the idle measurement.
 	idleFor = time.Minute
-	// The idle cluster: one Job of each lock holds it, and the others wait.
+	// In the idle cluster, each lock has one running Job, and the other Jobs wait.
 	idleLocks = 20
 	idleJobs  = 100
 )

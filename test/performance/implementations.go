@@ -15,7 +15,7 @@ import (
 // implementation is a lock implementation: a version of DistLock, or a peer.
 type implementation struct {
 	name, label   string
-	on            *testbed // has its namespace and its floor
+	on            *testbed // provides its namespace and its reference Lease
 	sampleDivisor int      // divides the number of samples if a handover takes seconds
 	join          func(ctx context.Context, namespace, me string) (contender, error)
 }
@@ -60,7 +60,7 @@ func (s *testbed) peerImplementations(ctx context.Context) ([]implementation, er
 			return newEtcdContender(ctx, s.EtcdURL(), namespace)
 		}},
 	}
-	for _, o := range others {
+	for _, o := range externalPeers {
 		address := s.servers[o.name]
 		if address == "" {
 			_, _ = fmt.Fprintf(os.Stderr, "bench: without %s\n", o.label)
@@ -76,9 +76,9 @@ func (s *testbed) peerImplementations(ctx context.Context) ([]implementation, er
 // contenders share a new lock. No lock is used for two measurements: a canceled request can leave a
 // key in etcd or Redis that blocks the lock until it expires.
 type contenders struct {
-	floor      *leaseFloor
-	processes  []contender
-	goroutines []contender
+	leaseUpdate *referenceLease
+	processes   []contender
+	goroutines  []contender
 }
 
 // contend connects processes with the given number of goroutines each. It returns
@@ -105,7 +105,7 @@ func (w implementation) contend(ctx context.Context, processes, goroutines int) 
 			c.goroutines = append(c.goroutines, shared.newSibling())
 		}
 	}
-	c.floor, err = newLeaseFloor(ctx, w.on, namespace)
+	c.leaseUpdate, err = newReferenceLease(ctx, w.on, namespace)
 	return c, err
 }
 

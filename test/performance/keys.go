@@ -69,26 +69,26 @@ func (s *testbed) firstUse(ctx context.Context, n int) (_ []figure, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, o.close(ctx)) }()
-	floor, err := newLeaseFloor(ctx, s, o.namespace)
+	leaseUpdate, err := newReferenceLease(ctx, s, o.namespace)
 	if err != nil {
 		return nil, err
 	}
 	var samples [2][]time.Duration
-	for first := 0; first < block+n; first += block {
-		for i := range 2 * block {
+	for first := 0; first < samplesPerBlock+n; first += samplesPerBlock {
+		for i := range 2 * samplesPerBlock {
 			began := time.Now()
-			if err := o.use(ctx, first+i%block); err != nil {
+			if err := o.use(ctx, first+i%samplesPerBlock); err != nil {
 				return nil, err
 			}
-			samples[i/block] = append(samples[i/block], time.Since(began))
+			samples[i/samplesPerBlock] = append(samples[i/samplesPerBlock], time.Since(began))
 		}
-		if _, err := floor.rate(ctx, block); err != nil {
+		if _, err := leaseUpdate.rate(ctx, samplesPerBlock); err != nil {
 			return nil, err
 		}
 	}
 	return []figure{
-		figureOf("key-existing"+s.suffix, "Acquire and release an existing key", samples[1][block:], floor.samples),
-		figureOf("key-first"+s.suffix, "Acquire and release a new key", samples[0][block:], floor.samples),
+		figureOf("key-existing"+s.suffix, "Acquire and release an existing key", samples[1][samplesPerBlock:], leaseUpdate.samples),
+		figureOf("key-first"+s.suffix, "Acquire and release a new key", samples[0][samplesPerBlock:], leaseUpdate.samples),
 	}, nil
 }
 

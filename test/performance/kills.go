@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// kills is how often a replica is killed.
+	// kills is the number of times that a replica is killed.
 	kills = 50
 	// An election takes 15 seconds, so only every fifth kill waits for a leader.
 	killsPerLeader = 5
@@ -99,7 +99,7 @@ func (s *testbed) newReplicas(ctx context.Context, n int) ([]*faults.Replica, er
 	return replicas, nil
 }
 
-// killOnce kills a replica after some time, and returns when it was started again.
+// killOnce kills a replica after a delay, and returns once it has restarted.
 func killOnce(ctx context.Context, victim *faults.Replica, later time.Duration) {
 	faults.Pause(ctx, later)
 	before := victim.Ended()

@@ -28,12 +28,12 @@ const (
 // manyLocksClient simulates a process with many locks.
 type manyLocksClient struct {
 	*queuedLock
-	others *lock.Client // the client that holds the other half of the locks
-	mine   *lock.Client
-	dials  dials
+	externalPeers *lock.Client // the client that holds the other half of the locks
+	mine          *lock.Client
+	dials         dials
 }
 
-// measureMany returns what it costs to hold many locks, and to wait for as many.
+// measureMany measures the cost of holding many locks while waiting for as many more.
 func measureMany(ctx context.Context, s *testbed) (all []measure, err error) {
 	h, err := newManyLocksClient(ctx, s)
 	if err != nil {
@@ -55,8 +55,7 @@ func measureMany(ctx context.Context, s *testbed) (all []measure, err error) {
 	}, ctx.Err()
 }
 
-// usage returns how many goroutines there are, and how many bytes the heap and the stacks
-// use.
+// usage returns the number of goroutines, and the bytes of heap and stack in use.
 func usage() (goroutines int, memory float64) {
 	runtime.GC()
 	var m runtime.MemStats
@@ -78,16 +77,16 @@ func newManyLocksClient(ctx context.Context, s *testbed) (*manyLocksClient, erro
 	}
 	h := &manyLocksClient{queuedLock: &queuedLock{testbed: s, namespace: namespace}}
 	h.ctx, h.cancel = context.WithCancelCause(ctx)
-	if h.others, err = lock.NewClient(s.Config(), lock.Namespace(namespace)); err != nil {
+	if h.externalPeers, err = lock.NewClient(s.Config(), lock.Namespace(namespace)); err != nil {
 		return nil, err
 	}
 	h.mine, err = lock.NewClient(h.watchCounter.countWatches(h.dials.count(s.Config()), lockAgent), lock.Namespace(namespace))
 	if err != nil {
 		return nil, err
 	}
-	h.clients = []locker{{close: h.mine.Close}, {close: h.others.Close}}
+	h.clients = []locker{{close: h.mine.Close}, {close: h.externalPeers.Close}}
 	for i := range manyLocks {
-		if _, err := h.others.Acquire(ctx, numberedLock(i)); err != nil {
+		if _, err := h.externalPeers.Acquire(ctx, numberedLock(i)); err != nil {
 			return nil, errors.Join(err, h.close(ctx))
 		}
 	}

@@ -19,13 +19,13 @@ import (
 
 const (
 	noQueue, distLock = "No queue", "DistLock"
-	// The work for a Job has ended when the API server has received no request for this long.
+	// A Job's processing counts as finished when the API server has received no request for this long.
 	quietRequests = 300 * time.Millisecond
 )
 
 // jobQueue is a way to run Jobs one at a time, on its own control plane.
 type jobQueue struct {
-	*line
+	*jobBacklog
 	name string
 	cpu  time.Duration // of the API server, during the samples
 }
@@ -38,9 +38,9 @@ func measureQueued(ctx context.Context, s *testbed, n int, phase string) (t tabl
 	if phase == "kueue" {
 		names = append(names, "StrictFIFO", "BestEffortFIFO")
 	}
-	var others []*testbed
+	var externalPeers []*testbed
 	defer func() {
-		for _, on := range others {
+		for _, on := range externalPeers {
 			err = errors.Join(err, on.stop())
 		}
 	}()
@@ -53,7 +53,7 @@ func measureQueued(ctx context.Context, s *testbed, n int, phase string) (t tabl
 			if on, err = newTestbed(ctx, current, s.settings.in(slugify(name))); err != nil {
 				return t, nil, err
 			}
-			others = append(others, on)
+			externalPeers = append(externalPeers, on)
 		}
 		if queues[i], err = newJobQueue(ctx, on, name); err != nil {
 			return t, nil, fmt.Errorf("%s: %w", name, err)
@@ -82,7 +82,7 @@ func newJobQueue(ctx context.Context, s *testbed, name string) (*jobQueue, error
 	if err != nil {
 		return nil, err
 	}
-	q := &jobQueue{name: name, line: &line{scenario: p, shape: func(j *batchv1.Job) {
+	q := &jobQueue{name: name, jobBacklog: &jobBacklog{scenario: p, shape: func(j *batchv1.Job) {
 		j.Spec.Template.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(kueue.Quota)}
 		if name != distLock {
 			j.Annotations, j.Labels = nil, map[string]string{kueue.QueueLabel: lockName}

@@ -79,7 +79,7 @@ func (p *scenario) rounds(ctx context.Context, name string, n int) error {
 
 func (s samples) and(o samples) samples {
 	return samples{
-		slices.Concat(s.floor, o.floor), slices.Concat(s.freeLock, o.freeLock),
+		slices.Concat(s.leaseUpdate, o.leaseUpdate), slices.Concat(s.freeLock, o.freeLock),
 		slices.Concat(s.nextFromComplete, o.nextFromComplete), slices.Concat(s.nextFromPod, o.nextFromPod), slices.Concat(s.complete, o.complete),
 	}
 }

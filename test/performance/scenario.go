@@ -17,13 +17,13 @@ import (
 
 const lockName = "lock"
 
-// scenario is the scenario of each round: three Jobs use one lock in turn. The lock is free between rounds.
+// scenario is one round of the benchmark: three Jobs use one lock in turn. The lock is free between rounds.
 type scenario struct {
 	*testbed
-	namespace string
-	versions  *versions
-	floor     *leaseFloor
-	samples   samples
+	namespace   string
+	versions    *versions
+	leaseUpdate *referenceLease
+	samples     samples
 }
 
 func newScenario(ctx context.Context, s *testbed, namespace string) (*scenario, error) {
@@ -36,7 +36,7 @@ func newScenario(ctx context.Context, s *testbed, namespace string) (*scenario, 
 	if err := s.Client().Create(ctx, lock); err != nil {
 		return nil, err
 	}
-	p.floor, err = newLeaseFloor(ctx, s, namespace)
+	p.leaseUpdate, err = newReferenceLease(ctx, s, namespace)
 	return p, err
 }
 
@@ -71,7 +71,7 @@ func (p *scenario) round(ctx context.Context, name string) error {
 // start creates a Job for the free lock. The Job is Indexed, so that older releases also wait for its Complete
 // condition.
 func (p *scenario) start(ctx context.Context, name string) (*batchv1.Job, *corev1.Pod, error) {
-	if err := p.sampleFloor(ctx); err != nil {
+	if err := p.sampleReference(ctx); err != nil {
 		return nil, nil, err
 	}
 	j := newJob(p.namespace, name, lockName, batchv1.IndexedCompletion)
@@ -105,7 +105,7 @@ func (p *scenario) handOver(ctx context.Context, holder *batchv1.Job, pod *corev
 	if _, err := p.versions.first(ctx, "the Job controller to have seen the pod run", jobVersion(holder, isReady)); err != nil {
 		return nil, err
 	}
-	if err := p.sampleFloor(ctx); err != nil {
+	if err := p.sampleReference(ctx); err != nil {
 		return nil, err
 	}
 	if err := p.setSucceeded(ctx, pod); err != nil {
@@ -136,7 +136,7 @@ func (p *scenario) record(holder *batchv1.Job, ended, complete, resumed time.Tim
 
 // end ends the last Job and returns when the lock is free.
 func (p *scenario) end(ctx context.Context, j *batchv1.Job, pod *corev1.Pod) error {
-	if err := p.sampleFloor(ctx); err != nil {
+	if err := p.sampleReference(ctx); err != nil {
 		return err
 	}
 	if err := p.setSucceeded(ctx, pod); err != nil {
@@ -169,10 +169,10 @@ func (p *scenario) cleanUp(ctx context.Context, jobs []*batchv1.Job, pods []*cor
 	return nil
 }
 
-func (p *scenario) sampleFloor(ctx context.Context) error {
-	p.floor.samples = nil
-	err := p.floor.sample(ctx)
-	p.samples.floor = append(p.samples.floor, p.floor.samples...)
+func (p *scenario) sampleReference(ctx context.Context) error {
+	p.leaseUpdate.samples = nil
+	err := p.leaseUpdate.sample(ctx)
+	p.samples.leaseUpdate = append(p.samples.leaseUpdate, p.leaseUpdate.samples...)
 	return err
 }
 

@@ -26,8 +26,8 @@ type peerServer struct {
 	join        func(address, name string) (contender, error)
 }
 
-// others lists the peers with their own servers, which are installed or unpacked by hack/rivals.sh.
-var others = []peerServer{
+// externalPeers lists the peers that need their own servers, which hack/rivals.sh installs.
+var externalPeers = []peerServer{
 	{"redis", "Redis with redsync", redisServer, newRedisContender},
 	{"zookeeper", "ZooKeeper with go-zookeeper", zooKeeperServer, newZooKeeperContender},
 }
@@ -38,11 +38,11 @@ var errNotInstalled = errors.New("not here")
 // startServers starts the available peer servers. They end with the control plane.
 func (s *testbed) startServers(ctx context.Context) error {
 	s.servers = map[string]string{}
-	ports, err := cluster.FreePorts(ctx, len(others))
+	ports, err := cluster.FreePorts(ctx, len(externalPeers))
 	if err != nil {
 		return err
 	}
-	for i, o := range others {
+	for i, o := range externalPeers {
 		folder := filepath.Join(s.Dir(), o.name)
 		if err := os.MkdirAll(folder, 0o755); err != nil {
 			return err

@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// The size of the cluster. One Job of each lock holds it and has a pod. The others wait.
+// In this cluster, each lock has one running Job with a pod, and the other Jobs wait.
 const (
 	sizeLocks     = 1000
 	sizeJobs      = 5000

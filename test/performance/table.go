@@ -37,11 +37,11 @@ func (r report) print(out io.Writer) error {
 // markdown returns the table as Markdown.
 func (t table) markdown() string {
 	var b strings.Builder
-	line := func(cells []string) { _, _ = fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | ")) }
-	line(t.head)
+	jobBacklog := func(cells []string) { _, _ = fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | ")) }
+	jobBacklog(t.head)
 	_, _ = fmt.Fprintf(&b, "|---|%s\n", strings.Repeat("--:|", len(t.head)-1))
 	for _, row := range t.rows {
-		line(row)
+		jobBacklog(row)
 	}
 	return b.String()
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Putting a table into the page is repeatable.
-func TestTable_PutIsIdempotent(t *testing.T) {
+func TestTable_InsertionIsIdempotent(t *testing.T) {
 	page := "prose\n<!-- measured: a -->\n<!-- end -->\nmore\n<!-- measured: b -->\nold\n<!-- end -->\n"
 	for range 2 {
 		var err error

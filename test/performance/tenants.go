@@ -99,7 +99,7 @@ func measureNamespaces(ctx context.Context, s *testbed, n int) ([]measure, error
 	if err != nil {
 		return nil, err
 	}
-	l := &line{scenario: p}
+	l := &jobBacklog{scenario: p}
 	if _, err := l.handOvers(ctx, initialWaiters, n); err != nil {
 		return nil, err
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// block is the number of consecutive samples of one kind. The work that follows a write, such as its
-// watch events, then delays samples of the same kind.
-const block = 10
+// samplesPerBlock is the number of consecutive samples of one kind. Grouping them keeps a write's aftereffects, such as watch
+// events, from skewing other kinds.
+const samplesPerBlock = 10
 
 // uncontendedClient is one process that acquires and releases an uncontended lock.
 type uncontendedClient struct {
@@ -18,7 +18,7 @@ type uncontendedClient struct {
 	acquire, release, both []time.Duration
 }
 
-// measureUncontended acquires and releases each lock in rotation, and samples the floor before each.
+// measureUncontended acquires and releases each lock in rotation, and samples a Lease update before each.
 func measureUncontended(ctx context.Context, s *testbed, n int) (figures []figure, err error) {
 	versions, peers, err := s.implementations(ctx)
 	if err != nil {
@@ -29,27 +29,27 @@ func measureUncontended(ctx context.Context, s *testbed, n int) (figures []figur
 		return nil, err
 	}
 	implementations := slices.Concat(versions, peers, agents)
-	all, floors, err := sampleUncontended(ctx, implementations, warmUp+n)
+	all, references, err := sampleUncontended(ctx, implementations, warmUp+n)
 	if err != nil {
 		return nil, err
 	}
-	floor := floors[0].samples[warmUp:]
-	figures = append(figures, figureOf("alone-floor", "One Lease update", floor, floor))
+	leaseUpdate := references[0].samples[warmUp:]
+	figures = append(figures, figureOf("alone-floor", "One Lease update", leaseUpdate, leaseUpdate))
 	for i, w := range implementations {
 		name := "alone-" + w.name
 		if i < len(versions) {
-			figures = append(figures, figureOf("acquire"+w.on.suffix, "Acquire a free lock", all[i].acquire[warmUp:], floor),
-				figureOf("release"+w.on.suffix, "Release without waiters", all[i].release[warmUp:], floor))
+			figures = append(figures, figureOf("acquire"+w.on.suffix, "Acquire a free lock", all[i].acquire[warmUp:], leaseUpdate),
+				figureOf("release"+w.on.suffix, "Release without waiters", all[i].release[warmUp:], leaseUpdate))
 		} else if i >= len(versions)+len(peers) {
 			name = w.name
 		}
-		figures = append(figures, figureOf(name, w.label, all[i].both[warmUp:], floor))
+		figures = append(figures, figureOf(name, w.label, all[i].both[warmUp:], leaseUpdate))
 	}
 	return figures, nil
 }
 
 // sampleUncontended takes n samples of each lock in blocks, so that all are measured with warm CPU caches.
-func sampleUncontended(ctx context.Context, implementations []implementation, n int) (all []uncontendedClient, floors []*leaseFloor, err error) {
+func sampleUncontended(ctx context.Context, implementations []implementation, n int) (all []uncontendedClient, references []*referenceLease, err error) {
 	var joined contenders
 	defer func() { err = errors.Join(err, joined.stop(ctx)) }()
 	for _, w := range implementations {
@@ -58,14 +58,14 @@ func sampleUncontended(ctx context.Context, implementations []implementation, n 
 		if err != nil {
 			return nil, nil, err
 		}
-		all, floors = append(all, uncontendedClient{contender: c.processes[0]}), append(floors, c.floor)
+		all, references = append(all, uncontendedClient{contender: c.processes[0]}), append(references, c.leaseUpdate)
 	}
-	for done := 0; done < n; done += block {
+	for done := 0; done < n; done += samplesPerBlock {
 		for i := range all {
-			for range block {
-				err = errors.Join(err, floors[i].sample(ctx))
+			for range samplesPerBlock {
+				err = errors.Join(err, references[i].sample(ctx))
 			}
-			for range block {
+			for range samplesPerBlock {
 				err = errors.Join(err, all[i].sample(ctx))
 			}
 			if err != nil {
@@ -73,7 +73,7 @@ func sampleUncontended(ctx context.Context, implementations []implementation, n 
 			}
 		}
 	}
-	return all, floors, nil
+	return all, references, nil
 }
 
 func (a *uncontendedClient) sample(ctx context.Context) error {

@@ -27,8 +27,7 @@ type version struct {
 	at      time.Time
 }
 
-// versions has the versions of a namespace's DistLocks, Jobs and pods since the last call
-// of forget, in the order in which they arrived.
+// versions records a namespace's DistLock, Job and pod versions in arrival order, since the last call of forget.
 type versions struct {
 	mu   sync.Mutex
 	all  []version
@@ -75,7 +74,7 @@ func (v *versions) arrived(e watch.Event, at time.Time) {
 	v.more = make(chan struct{})
 }
 
-// first returns the first version that matches, when it has arrived.
+// first waits for the first matching version, and returns it.
 func (v *versions) first(ctx context.Context, what string, match func(version) bool) (version, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, waitTimeout, fmt.Errorf("nothing for %s", waitTimeout))
 	defer cancel()
@@ -122,7 +121,7 @@ func jobVersion(j *batchv1.Job, match func(*batchv1.Job) bool) func(version) boo
 	}
 }
 
-// deletion matches the end of an object.
+// deletion matches an object's deletion event.
 func deletion(o client.Object) func(version) bool {
 	return func(v version) bool { return v.deleted && v.object.GetUID() == o.GetUID() }
 }

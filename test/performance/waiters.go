@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// granted is a hold, and the time when its waiter learned of it.
+// granted is a hold, and the time when its waiter observed the grant.
 type granted struct {
 	hold releaser
 	at   time.Time

@@ -20,9 +20,9 @@ const (
 	manyWaiting = 5000
 )
 
-// line is a lock with a constant number of waiting Jobs. With a nil shape they request the lock; otherwise shape adapts
-// each Job to another queue.
-type line struct {
+// jobBacklog is a lock with a constant number of waiting Jobs. If shape is set, it adapts each Job to another queueing
+// system instead.
+type jobBacklog struct {
 	*scenario
 	holder           *batchv1.Job
 	pod              *corev1.Pod
@@ -37,7 +37,7 @@ func measureWaiting(ctx context.Context, s *testbed, n int) ([]figure, []measure
 	if err != nil {
 		return nil, nil, g, err
 	}
-	l := &line{scenario: p}
+	l := &jobBacklog{scenario: p}
 	with := map[int]samples{}
 	for _, waiting := range []int{1, fewWaiting, 500, manyWaiting} {
 		n := n
@@ -55,7 +55,7 @@ func measureWaiting(ctx context.Context, s *testbed, n int) ([]figure, []measure
 		return float64(median(of(many))) / float64(median(of(few)))
 	}
 	measures := []measure{
-		{"floor-many-to-few", fmt.Sprintf("floor, %d waiting to %d", manyWaiting, fewWaiting), ratio(func(s samples) []time.Duration { return s.floor }), "times"},
+		{"floor-many-to-few", fmt.Sprintf("Lease update, %d waiting to %d", manyWaiting, fewWaiting), ratio(func(s samples) []time.Duration { return s.leaseUpdate }), "times"},
 		{"next-from-complete-many-to-few", fmt.Sprintf("next Job from Complete, %d waiting to %d", manyWaiting, fewWaiting), ratio(func(s samples) []time.Duration { return s.nextFromComplete }), "times"},
 		{"next-from-pod-many-to-few", fmt.Sprintf("next Job from the pod, %d waiting to %d", manyWaiting, fewWaiting), ratio(func(s samples) []time.Duration { return s.nextFromPod }), "times"},
 	}
@@ -63,7 +63,7 @@ func measureWaiting(ctx context.Context, s *testbed, n int) ([]figure, []measure
 }
 
 // handOvers measures n handovers at a constant queue length.
-func (l *line) handOvers(ctx context.Context, waiting, n int) (cost step, err error) {
+func (l *jobBacklog) handOvers(ctx context.Context, waiting, n int) (cost step, err error) {
 	if err := errors.Join(l.fill(ctx, waiting), l.awaitIdle(ctx)); err != nil {
 		return cost, err
 	}
@@ -75,7 +75,7 @@ func (l *line) handOvers(ctx context.Context, waiting, n int) (cost step, err er
 			}
 			l.samples = samples{}
 		}
-		if err := errors.Join(l.sampleFloor(ctx), l.handOver(ctx)); err != nil {
+		if err := errors.Join(l.sampleReference(ctx), l.handOver(ctx)); err != nil {
 			return cost, fmt.Errorf("handover %d with %d waiting: %w", i, waiting, err)
 		}
 		if done := i + 1 - warmUp; done > 0 && done%20 == 0 {
@@ -86,7 +86,7 @@ func (l *line) handOvers(ctx context.Context, waiting, n int) (cost step, err er
 }
 
 // fill creates Jobs until the queue has the given length.
-func (l *line) fill(ctx context.Context, waiting int) error {
+func (l *jobBacklog) fill(ctx context.Context, waiting int) error {
 	if l.holder == nil {
 		l.holder = l.next()
 		if err := l.Client().Create(ctx, l.holder); err != nil {
@@ -109,7 +109,7 @@ func (l *line) fill(ctx context.Context, waiting int) error {
 }
 
 // next returns the next Job to create.
-func (l *line) next() *batchv1.Job {
+func (l *jobBacklog) next() *batchv1.Job {
 	l.created++
 	j := newJob(l.namespace, fmt.Sprintf("job-%d", l.created), lockName, batchv1.NonIndexedCompletion)
 	if l.shape != nil {
@@ -120,7 +120,7 @@ func (l *line) next() *batchv1.Job {
 
 // handOver ends the holder, and returns once the next Job's pod runs and the queue is refilled. Without a queue, it
 // creates the next Job itself.
-func (l *line) handOver(ctx context.Context) error {
+func (l *jobBacklog) handOver(ctx context.Context) error {
 	if _, err := l.versions.first(ctx, "the Job controller to have seen the pod run", jobVersion(l.holder, isReady)); err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ type Scanner struct {
 	policiesChanged policies.Signal // notified when the policies change
 	rescan          policies.Signal // notified when a namespace enters the scope
 
-	// Only Start uses these.
+	// The remaining fields are used only by Start.
 	fingerprint string // the policies' fingerprint at the last check; empty if they had faults
 	checked     bool   // whether the policies have been checked
 	scans       int    // completed scans since the policies changed

@@ -3,8 +3,8 @@ package fair
 // shareOfFree is the maximum ratio of a namespace's usage to the free capacity.
 const shareOfFree = 19
 
-// HasShare reports whether a namespace may use one more unit of a limited capacity. A single namespace can fill 95% of
-// it, the next one 95% of the rest, and so on.
+// HasShare reports whether a namespace may use one more unit of a limited capacity. One namespace can use 95% of the
+// capacity, the next 95% of the remainder, and so on.
 func HasShare(used, free int) bool { return used < shareOfFree*free }
 
 // Decrement lowers a count, and reports whether it reached zero and was removed.

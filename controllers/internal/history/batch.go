@@ -30,7 +30,7 @@ type batch struct {
 	entries []entry
 	uid     types.UID              // of the lock; empty in an empty batch
 	skipped []v1alpha1.SkippedRuns // one run each
-	// Whether this is the first or second write after an idle period.
+	// These record whether the next write is the first or second after an idle period.
 	isFirst, isSecond bool
 }
 

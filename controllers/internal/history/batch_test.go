@@ -18,23 +18,23 @@ import (
 
 var start = time.Date(2026, 12, 22, 3, 0, 0, 0, time.UTC)
 
-// watched is a lock whose changes are observed, as by a watch.
-type watched struct {
-	t    *testing.T
-	lock *v1alpha1.DistLock
-	now  time.Time
-	came map[string]time.Time // when each wait started
-	got  map[string]time.Time
+// watchedLock simulates a lock and the watch on it.
+type watchedLock struct {
+	t        *testing.T
+	lock     *v1alpha1.DistLock
+	now      time.Time
+	arrivals map[string]time.Time // when each wait started
+	got      map[string]time.Time
 }
 
-func newLock(t *testing.T) *watched {
-	return &watched{t: t, now: start, came: map[string]time.Time{}, got: map[string]time.Time{}, lock: &v1alpha1.DistLock{
+func newLock(t *testing.T) *watchedLock {
+	return &watchedLock{t: t, now: start, arrivals: map[string]time.Time{}, got: map[string]time.Time{}, lock: &v1alpha1.DistLock{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger", ResourceVersion: "100", CreationTimestamp: metav1.NewTime(start.Add(-time.Hour))},
 	}}
 }
 
-// write stores what the protocol decides, after some time, and shows it to all that watch.
-func (w *watched) write(after time.Duration, decide func(protocol.State) (protocol.State, error), watching ...*batch) {
+// write advances the clock, stores the protocol's decision, and delivers it to all watchers.
+func (w *watchedLock) write(after time.Duration, decide func(protocol.State) (protocol.State, error), watching ...*batch) {
 	w.t.Helper()
 	w.now = w.now.Add(after)
 	before := w.lock
@@ -51,13 +51,13 @@ func (w *watched) write(after time.Duration, decide func(protocol.State) (protoc
 	var changes []metrics.HoldChange
 	for _, h := range before.Status.Holders {
 		if !slices.ContainsFunc(w.lock.Status.Holders, func(o v1alpha1.Hold) bool { return o.FencingToken == h.FencingToken }) {
-			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.got[h.Owner], Waited: w.came[h.Owner], Ending: protocol.Released})
+			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.got[h.Owner], Waited: w.arrivals[h.Owner], Ending: protocol.Released})
 		}
 	}
 	for _, h := range w.lock.Status.Holders {
 		if h.FencingToken > before.Status.FencingToken {
 			w.got[h.Owner] = w.now
-			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.now, Waited: w.came[h.Owner]})
+			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.now, Waited: w.arrivals[h.Owner]})
 		}
 	}
 	for _, b := range watching {
@@ -65,14 +65,14 @@ func (w *watched) write(after time.Duration, decide func(protocol.State) (protoc
 	}
 }
 
-func (w *watched) grant(after time.Duration, owner string, watching ...*batch) {
+func (w *watchedLock) grant(after time.Duration, owner string, watching ...*batch) {
 	w.t.Helper()
 	w.write(after, func(s protocol.State) (protocol.State, error) {
 		return s.Grant(protocol.NewWaiter(s.Spec, owner, nil, nil, nil, nil), w.now)
 	}, watching...)
 }
 
-func (w *watched) release(after time.Duration, watching ...*batch) {
+func (w *watchedLock) release(after time.Duration, watching ...*batch) {
 	w.t.Helper()
 	w.write(after, func(s protocol.State) (protocol.State, error) {
 		h := s.Status.Holders[0]
@@ -80,8 +80,8 @@ func (w *watched) release(after time.Duration, watching ...*batch) {
 	}, watching...)
 }
 
-// told summarizes a history: holder, ending and minutes.
-func told(h *v1alpha1.LockHistory) string {
+// summarize summarizes each hold in a history as its holder, outcome and minutes.
+func summarize(h *v1alpha1.LockHistory) string {
 	var all []string
 	for _, t := range h.Turns {
 		s := strings.TrimSpace(t.Holder + " " + t.State)
@@ -98,7 +98,7 @@ func told(h *v1alpha1.LockHistory) string {
 
 func want(t *testing.T, h *v1alpha1.LockHistory, want string) {
 	t.Helper()
-	if got := told(h); got != want {
+	if got := summarize(h); got != want {
 		t.Errorf("recorded: %s\nwant:     %s", got, want)
 	}
 }
@@ -109,7 +109,7 @@ func TestHistory_WaitersAndHolders(t *testing.T) {
 	w.grant(0, "export", b)
 	b.addTo(h, start, w.now)
 	want(t, h, "export Holding")
-	w.came["invoices"] = w.now
+	w.arrivals["invoices"] = w.now
 	b = &batch{}
 	w.release(40*time.Minute, b)
 	w.grant(0, "invoices", b)
@@ -136,8 +136,8 @@ func TestHistory_NoDuplicates(t *testing.T) {
 	want(t, h, "a Released 1m, b Released 1m")
 }
 
-// One replica has merged holds of which another has stored some.
-func TestHistory_PartialSummaryIsGap(t *testing.T) {
+// Merged holds are not recorded twice if another replica has already stored some of them.
+func TestHistory_PartlyStoredMergedHoldsBecomeGap(t *testing.T) {
 	w, h, b, other := newLock(t), &v1alpha1.LockHistory{}, &batch{}, &batch{}
 	for i := range 10 * maxPending {
 		w.grant(time.Second, fmt.Sprint(i), b, other)
@@ -147,8 +147,8 @@ func TestHistory_PartialSummaryIsGap(t *testing.T) {
 		}
 	}
 	other.addTo(h, start, w.now)
-	if n := turnsIn(h); n > 10*maxPending || !strings.Contains(told(h), "Gap") {
-		t.Errorf("%d turns in: %s", n, told(h))
+	if n := turnsIn(h); n > 10*maxPending || !strings.Contains(summarize(h), "Gap") {
+		t.Errorf("%d turns in: %s", n, summarize(h))
 	}
 }
 
@@ -167,7 +167,7 @@ func turnsIn(h *v1alpha1.LockHistory) (n int64) {
 
 // A new leader records a gap only where entries might be missing.
 func TestHistory_GapOnlyWhereEntriesMayBeMissing(t *testing.T) {
-	recorded := func() (*watched, *v1alpha1.LockHistory) {
+	recorded := func() (*watchedLock, *v1alpha1.LockHistory) {
 		w, h, b := newLock(t), &v1alpha1.LockHistory{}, &batch{}
 		w.grant(0, "a", b)
 		b.addTo(h, start, start.Add(time.Minute))
@@ -207,8 +207,7 @@ func TestHistory_InterruptedWatch(t *testing.T) {
 	want(t, h, "a Unknown 4m, c Holding")
 }
 
-// A busy lock changes hands hundreds of times a second. No hold is lost, and long ones can still be
-// seen.
+// If a lock changes hands hundreds of times a second, every hold is counted, and long holds keep their own entries.
 func TestHistory_HotLockStaysSmall(t *testing.T) {
 	w, h, turns := newLock(t), &v1alpha1.LockHistory{}, int64(0)
 	for minute := range 200 {
@@ -232,8 +231,8 @@ func TestHistory_HotLockStaysSmall(t *testing.T) {
 	if len(h.Turns) > maxStored || turnsIn(h) != turns {
 		t.Errorf("%d entries with %d of %d turns", len(h.Turns), turnsIn(h), turns)
 	}
-	if !strings.Contains(told(h), "slow Released 30m") {
-		t.Errorf("the long turn is gone: %s", told(h))
+	if !strings.Contains(summarize(h), "slow Released 30m") {
+		t.Errorf("the long turn is gone: %s", summarize(h))
 	}
 }
 
@@ -242,9 +241,9 @@ func TestHistory_BoundedBySizeAndAge(t *testing.T) {
 	w, h := newLock(t), &v1alpha1.LockHistory{}
 	for i := range 3 * maxStored {
 		b := &batch{}
-		w.came[fmt.Sprint(i)] = w.now
+		w.arrivals[fmt.Sprint(i)] = w.now
 		owner := fmt.Sprintf("Job/invoices-%d", 29381230+i)
-		w.came[owner] = w.now
+		w.arrivals[owner] = w.now
 		w.grant(time.Hour, owner, b)
 		w.release(time.Hour, b)
 		b.addTo(h, start, w.now)

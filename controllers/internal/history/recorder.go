@@ -65,7 +65,7 @@ type Recorder struct {
 
 	flushing sync.WaitGroup // the last writes
 
-	// Only Start uses these.
+	// The remaining fields are used only by Start.
 	startedAt   time.Time // when this replica began to lead
 	errorLogged bool      // whether the current write failure has been logged
 }
@@ -110,7 +110,7 @@ func (r *Recorder) Observe(before, now *v1alpha1.DistLock, changes []metrics.Hol
 	}
 }
 
-// batchOf returns a lock's batch and schedules its write. It returns nil if the namespace has too many.
+// batchOf returns a lock's batch and schedules its write. It returns nil if the namespace has too many batches.
 func (r *Recorder) batchOf(key types.NamespacedName) *batch {
 	b := r.batches[key]
 	switch {

@@ -29,8 +29,9 @@ func (r *Recorder) ObserveSkip(lock *v1alpha1.DistLock, cronJob string, created 
 	}
 }
 
-// addSkippedTo adds the batch's skipped runs to a history, and ends the series whose CronJob has since acquired the
-// lock. It reports whether the history changed. A run that is already present, after a lost response, is ignored.
+// addSkippedTo adds the batch's skipped runs to a history, and reports whether the history changed. It closes a
+// CronJob's series of skips once that CronJob has acquired the lock. It ignores runs that are already present, as
+// after a lost response.
 func (b *batch) addSkippedTo(h *v1alpha1.LockHistory, now time.Time) bool {
 	before := slices.Clone(h.Skipped)
 	for _, run := range b.skipped {
@@ -72,7 +73,7 @@ func (b *batch) ranBetween(s v1alpha1.SkippedRuns, until time.Time) bool {
 	})
 }
 
-// skipsAreProblemUntil returns the latest time until which any of a history's skipped runs are a problem.
+// skipsAreProblemUntil returns when a history's skipped runs stop counting as a problem.
 func skipsAreProblemUntil(h *v1alpha1.LockHistory) (until time.Time) {
 	for _, s := range h.Skipped {
 		if t := diagnosis.SkipsAreProblemUntil(s); t.After(until) {

@@ -9,7 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// skippedAt returns a batch with a run of the CronJob backup that was skipped at each of these hours.
+// skippedAt returns a batch in which the CronJob backup was skipped at each of the given hours.
 func skippedAt(hours ...int) *batch {
 	b := &batch{}
 	for _, hour := range hours {
@@ -37,8 +37,8 @@ func TestSkipped_ThreeInARowAreAProblem(t *testing.T) {
 	}
 }
 
-// A run that outlasts its interval skips the next ones by design.
-func TestSkipped_BehindOwnRun(t *testing.T) {
+// Runs that are skipped because the same CronJob's previous run is still active are not a problem.
+func TestSkipped_OwnActiveRunIsNotAProblem(t *testing.T) {
 	h, b := &v1alpha1.LockHistory{}, skippedAt(0, 1, 2, 3)
 	for i := range b.skipped {
 		b.skipped[i].BehindOwnRun = true

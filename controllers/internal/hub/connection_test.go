@@ -18,8 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// A client-side rate limiter fails a request that it can't admit before the deadline. This deadline
-// has passed but never fires, so only a client without a limiter sends the request.
+// The client has no rate limiter. A limiter would reject this request, because its deadline has passed, although the
+// context is never canceled.
 type overdue struct{ context.Context }
 
 func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }

@@ -21,8 +21,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// One replica gives up a claim that waits. Before its request arrives, the hub grants the lock, and another
-// replica renews the claim and starts the Job.
+// One replica deletes a waiting claim. Before that request arrives, the hub grants the lock, and another replica
+// renews the claim and starts the Job. The deletion must conflict.
 func TestHub_LateClaimDeletion(t *testing.T) {
 	scheme := runtime.NewScheme()
 	fixture.Must(t, v1alpha1.AddToScheme(scheme))
@@ -65,7 +65,7 @@ func TestHub_OlderVersion(t *testing.T) {
 	}
 }
 
-// If one late answer counted, a Job that skips a lock that is held would skip a free one, too.
+// One slow response does not make the hub unreachable. Otherwise a Job with if-held: Skip would skip a free lock.
 func TestHub_UnavailableAfterDelay(t *testing.T) {
 	h := &Hub{Name: "main", err: ErrConnecting}
 	late := func() { _ = h.wrapError(context.DeadlineExceeded) }
@@ -88,7 +88,7 @@ func TestHub_UnavailableAfterDelay(t *testing.T) {
 }
 
 // An invalid kubeconfig is a fault of the installation. A misspelled hub name is not.
-func TestReachable_UnusableKubeconfig(t *testing.T) {
+func TestHub_InvalidKubeconfigCountsAsUnreachable(t *testing.T) {
 	scheme, dir := runtime.NewScheme(), t.TempDir()
 	fixture.Must(t, v1alpha1.AddToScheme(scheme))
 	hubs, locks := New(t.Context(), dir, nil, nil, nil), fake.NewClientBuilder().WithScheme(scheme)

@@ -27,7 +27,7 @@ const (
 	pressureThreshold = 5000
 	// evictionDelay lets a key's last user finish its cleanup.
 	evictionDelay = 2 * time.Second
-	// backlogEvictions is how many evictions at a time work off a backlog, so that it does not delay grants.
+	// backlogEvictions limits the concurrent evictions that clear a backlog, so that they do not delay grants.
 	backlogEvictions = 16
 )
 

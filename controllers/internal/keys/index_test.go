@@ -68,7 +68,7 @@ func fill(x *Index, namespace string, parent func(n int) string) (n int) {
 	return n
 }
 
-func TestAdmit_Shares(t *testing.T) {
+func TestAdmit_LimitsEachNamespaceAndParent(t *testing.T) {
 	x := NewIndex()
 	x.Max = 200
 	one := fill(x, "a", func(int) string { return "orders" })
@@ -124,7 +124,7 @@ func TestEvict_LargestNamespaceFirst(t *testing.T) {
 	}
 }
 
-// Keys that users create themselves can fill the limit exactly, without exceeding the share of an empty cluster.
+// Manually created keys can reach the limit exactly, and must not block other namespaces even then.
 func TestAdmit_ManualKeysFillLimit(t *testing.T) {
 	x := NewIndex()
 	x.Max = 200

@@ -178,7 +178,7 @@ type Decision struct {
 	MoreWaiting int
 	// WaitingFor is the reason for distlock_waiting_for, or empty without waiters.
 	WaitingFor string
-	// JobExists reports whether a Job still exists. A deleted one was counted before.
+	// JobExists reports whether a Job still exists. Deleted Jobs have already been counted.
 	JobExists func(types.UID) bool
 }
 

@@ -28,7 +28,7 @@ const (
 	RunsSkipped Problem = "RunsSkipped"
 )
 
-// maxProblems bounds the series of both metrics in each namespace.
+// maxProblems limits the number of series per namespace, for problems and missing locks together.
 const maxProblems = 100
 
 // problem identifies a series in a namespace. A missing lock has no reason.

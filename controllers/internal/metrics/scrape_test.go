@@ -31,7 +31,7 @@ func TestMetrics_Documented(t *testing.T) {
 		documented[row[1]] = row[2] + strings.ReplaceAll(strings.ReplaceAll(strings.TrimRight(row[3], " "), ",", ""), "`", "")
 	}
 	shown := map[string]string{}
-	for _, f := range gather(t, busy(1)) {
+	for _, f := range gather(t, busyCollector(1)) {
 		shown[f.GetName()] = strings.ToLower(f.GetType().String())
 		for _, l := range f.GetMetric()[0].GetLabel() {
 			shown[f.GetName()] += " " + l.GetName()
@@ -63,7 +63,7 @@ func TestMetrics_MissingPoliciesAfterFirstCheck(t *testing.T) {
 
 // A replica that is not the leader exports no lock metrics.
 func TestMetrics_FollowerExportsNoLockSeries(t *testing.T) {
-	m := busy(3)
+	m := busyCollector(3)
 	m.leads = leads(false)
 	for _, f := range gather(t, m) {
 		ofHub := f.GetName() == "distlock_hub_reachable"
@@ -76,7 +76,7 @@ func TestMetrics_FollowerExportsNoLockSeries(t *testing.T) {
 // Each lock has a bounded number of series.
 func TestMetrics_BoundedSeriesPerLock(t *testing.T) {
 	count := func(locks int) (n int) {
-		for _, f := range gather(t, busy(locks)) {
+		for _, f := range gather(t, busyCollector(locks)) {
 			n += len(f.GetMetric())
 		}
 		return n
@@ -86,9 +86,9 @@ func TestMetrics_BoundedSeriesPerLock(t *testing.T) {
 	}
 }
 
-// A scrape must not block the controller, so only this copy is made under the mutex.
+// This measures a whole scrape, of which only the initial copy blocks the controller.
 func BenchmarkScrapeOfAThousandLocks(b *testing.B) {
-	m := busy(1000)
+	m := busyCollector(1000)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(m)
 	b.ReportAllocs()
@@ -100,7 +100,7 @@ func BenchmarkScrapeOfAThousandLocks(b *testing.B) {
 }
 
 func BenchmarkRowsOfAThousandLocks(b *testing.B) {
-	m := busy(1000)
+	m := busyCollector(1000)
 	b.ReportAllocs()
 	for b.Loop() {
 		m.rows()
@@ -109,8 +109,8 @@ func BenchmarkRowsOfAThousandLocks(b *testing.B) {
 
 func leads(yes bool) func() bool { return func() bool { return yes } }
 
-// busy returns a leader's collector with n locks, each held, in cooldown and with a waiter.
-func busy(locks int) *Collector {
+// busyCollector returns a leader's collector with n locks, each held, in cooldown and with a waiter.
+func busyCollector(locks int) *Collector {
 	m := New(clock.RealClock{}, leads(true))
 	m.SetMissingPolicies(0)
 	m.Hubs = func() map[string]bool { return map[string]bool{"main": true} }

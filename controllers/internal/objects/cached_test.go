@@ -22,13 +22,12 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// The caches keep only a part of each object. What the controller reads of this part must
-// be the same as with the whole object. So these tests read objects with any fields set in
-// both ways.
+// The caches keep only part of each object. These tests check that the controller derives the same facts from that
+// part as from the whole object, for random objects.
 
 // A trimmed, cached object yields the same facts as the full object.
 func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
-	sayTheSame(t, func(j *batchv1.Job) map[string]any {
+	expectSameFacts(t, func(j *batchv1.Job) map[string]any {
 		f := jobstate.Of(j)
 		says := map[string]any{
 			"asker":   objects.EntryOfJob(j),
@@ -54,10 +53,10 @@ func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 		}
 		return says
 	})
-	sayTheSame(t, func(p *corev1.Pod) map[string]any {
+	expectSameFacts(t, func(p *corev1.Pod) map[string]any {
 		return map[string]any{"ended": objects.IsTerminal(p), "lock": request.LockOf(p)}
 	})
-	sayTheSame(t, func(c *v1alpha1.LockClaim) map[string]any {
+	expectSameFacts(t, func(c *v1alpha1.LockClaim) map[string]any {
 		return map[string]any{
 			"asker":   objects.EntryOfClaim(c),
 			"granted": objects.ClaimIsGranted(c, 1),
@@ -72,15 +71,14 @@ func TestCache_TrimmedObjectIsEquivalent(t *testing.T) {
 	})
 }
 
-// sayTheSame checks that the controller reads the same of a whole object and of its cached
-// part, for many objects. Each value must also differ between two of the objects. Otherwise
-// the test would prove nothing about it.
-func sayTheSame[T any, O interface {
+// expectSameFacts checks that each fact is the same for a whole object and for its cached part. Each fact must also vary
+// between the random objects, or the check would be vacuous.
+func expectSameFacts[T any, O interface {
 	*T
 	client.Object
 }](t *testing.T, read func(O) map[string]any) {
 	t.Helper()
-	fill := randfill.NewWithSeed(1).NilChance(0.3).NumElements(0, 2).Funcs(fewValues()...)
+	fill := randfill.NewWithSeed(1).NilChance(0.3).NumElements(0, 2).Funcs(fuzzFuncs()...)
 	first, differs := map[string]any{}, map[string]bool{}
 	for range 3000 {
 		whole := O(new(T))
@@ -105,8 +103,8 @@ func sayTheSame[T any, O interface {
 	}
 }
 
-// fewValues returns fuzz functions that pick from a few meaningful values, so that every derived fact varies.
-func fewValues() []any {
+// fuzzFuncs returns fuzz functions that pick from a few meaningful values, so that every derived fact varies.
+func fuzzFuncs() []any {
 	annotations := append(slices.Clone(v1alpha1.RequestAnnotations), v1alpha1.TokenAnnotation, v1alpha1.QueuedAtAnnotation, v1alpha1.RevokedTokenAnnotation)
 	return []any{
 		func(m *metav1.ObjectMeta, c randfill.Continue) {

@@ -14,8 +14,8 @@ func ClaimIsGranted(c *v1alpha1.LockClaim, token int64) bool {
 	return c.Status.FencingToken == token && meta.IsStatusConditionTrue(c.Status.Conditions, v1alpha1.GrantedCondition)
 }
 
-// ClaimIsLost reports whether a claim's status has a token for which the lock, at a version no older than the grant,
-// has no hold.
+// ClaimIsLost reports whether a claim was granted a token whose hold is no longer in the lock. The lock must be at
+// least as recent as the grant.
 func ClaimIsLost(c *v1alpha1.LockClaim, lock *v1alpha1.DistLock) bool {
 	token := c.Status.FencingToken
 	if token == 0 || lock.Status.FencingToken < token {

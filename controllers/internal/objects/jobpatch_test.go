@@ -9,7 +9,8 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-// Otherwise a stale patch would be reported as an admission rejection.
+// SameForPatch covers every field that a patch tests. Otherwise a stale patch would be reported as an admission
+// rejection.
 func TestJobPatch_ConditionsChanged(t *testing.T) {
 	before, now := &batchv1.Job{}, &batchv1.Job{}
 	if !objects.SameForPatch(before, now) {

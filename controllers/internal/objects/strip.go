@@ -179,8 +179,8 @@ func RenewalOf(c *v1alpha1.LockClaim) string {
 	return value
 }
 
-// lock never reports a truncation. The controller writes only the status of a cached lock, and a UID
-// that is too long matches no object.
+// lock strips a DistLock. It never marks a truncation, because the controller writes only the status of a cached lock,
+// and an overlong UID matches no object.
 func (s *stripper) lock(l *v1alpha1.DistLock) {
 	for _, ref := range protocol.RefsIn(l.Status) {
 		ref.UID = types.UID(s.text(string(ref.UID), maxUID))
@@ -189,7 +189,7 @@ func (s *stripper) lock(l *v1alpha1.DistLock) {
 	l.Labels = nil
 }
 
-// metadata must be the last step, because it records a truncation.
+// metadata strips an object's metadata. Call it last, because it records whether anything was truncated.
 func (s *stripper) metadata(o client.Object, annotations []string) metav1.ObjectMeta {
 	m := metav1.ObjectMeta{
 		Namespace: shared(o.GetNamespace()), Name: o.GetName(), UID: o.GetUID(), ResourceVersion: o.GetResourceVersion(), Generation: o.GetGeneration(),
@@ -207,10 +207,10 @@ func (s *stripper) metadata(o client.Object, annotations []string) metav1.Object
 	return m
 }
 
-// gatedLabels has the labels of almost all cached Jobs and pods, which share them.
+// gatedLabels is one map that almost all cached Jobs and pods share as their labels.
 var gatedLabels = map[string]string{v1alpha1.GatedLabel: v1alpha1.GatedValue("")}
 
-// owners keeps the controller and the first pod.
+// owners keeps only the controller reference and the first pod reference.
 func (s *stripper) owners(all []metav1.OwnerReference) (kept []metav1.OwnerReference) {
 	controller := slices.IndexFunc(all, func(o metav1.OwnerReference) bool { return o.Controller != nil && *o.Controller })
 	pod := slices.IndexFunc(all, isPod)

@@ -113,7 +113,7 @@ func maxJSONSize(t *testing.T, path string, schema apiextensionsv1.JSONSchemaPro
 	return 0
 }
 
-// A truncated claim is read from the API server in every reconcile.
+// Valid annotations never cause a truncation, because a truncated claim costs a live read in every reconcile.
 func TestStrip_LongestAttributionIsKept(t *testing.T) {
 	wide := func(n int) string { return strings.Repeat("😀", n) }
 	claim := &v1alpha1.LockClaim{}

@@ -15,13 +15,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 )
 
-// Before Kubernetes 1.36 the API server is asked whether it has the gate's policies by now.
+// Before Kubernetes 1.36, the check queries the API server for the gate's policy kinds, and retries if that fails.
 func TestPolicyWatch_SurvivesOutage(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	looked := make(chan int, 1)
 	w := &Watch{
-		cluster: noPolicies{Reader: fake.NewClientBuilder().WithScheme(clientgoscheme.Scheme).Build()},
-		kinds:   &awayAtFirst{},
+		cluster: emptyCache{Reader: fake.NewClientBuilder().WithScheme(clientgoscheme.Scheme).Build()},
+		kinds:   &failsOnceMapper{},
 		changed: NewSignal(),
 		options: Options{
 			Events: clientevents.NewFakeRecorder(1), Subject: &corev1.ObjectReference{Kind: "Pod", Name: "controller"},
@@ -45,27 +45,27 @@ func TestPolicyWatch_SurvivesOutage(t *testing.T) {
 	}
 }
 
-// noPolicies is a cache of a cluster without policies and webhooks.
-type noPolicies struct {
+// emptyCache is a cache that contains no policies or webhooks.
+type emptyCache struct {
 	cache.Cache
 	client.Reader
 }
 
-func (c noPolicies) Get(ctx context.Context, key client.ObjectKey, o client.Object, options ...client.GetOption) error {
+func (c emptyCache) Get(ctx context.Context, key client.ObjectKey, o client.Object, options ...client.GetOption) error {
 	return c.Reader.Get(ctx, key, o, options...)
 }
 
-func (c noPolicies) List(ctx context.Context, list client.ObjectList, options ...client.ListOption) error {
+func (c emptyCache) List(ctx context.Context, list client.ObjectList, options ...client.ListOption) error {
 	return c.Reader.List(ctx, list, options...)
 }
 
-// awayAtFirst is an API server without the gate's policies, which does not answer the first time.
-type awayAtFirst struct {
+// failsOnceMapper is an API server that lacks the gate's policy kinds, and fails its first request.
+type failsOnceMapper struct {
 	meta.RESTMapper
 	answers bool
 }
 
-func (m *awayAtFirst) RESTMapping(kind schema.GroupKind, _ ...string) (*meta.RESTMapping, error) {
+func (m *failsOnceMapper) RESTMapping(kind schema.GroupKind, _ ...string) (*meta.RESTMapping, error) {
 	if !m.answers {
 		m.answers = true
 		return nil, errors.New("connection refused")

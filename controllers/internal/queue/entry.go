@@ -16,9 +16,8 @@ type Entry struct {
 	Kind Kind
 	UID  types.UID
 	Name string
-	// Since is the queue time, which is earlier for an urgent request. FirstVersion is the first observed
-	// resourceVersion. Because versions increase across the cluster, it gives the order of creation, identically on
-	// every replica.
+	// Since is the queue time, which is earlier for a request with priority. FirstVersion is the first observed
+	// resourceVersion. Versions increase across the cluster, so it gives every replica the same creation order.
 	Since        time.Time
 	FirstVersion int64
 	Version      int64 // the resourceVersion that the watch last showed

@@ -10,8 +10,8 @@ import (
 
 var nightly = types.NamespacedName{Namespace: "reports", Name: "nightly"}
 
-// lineOf returns a queue with these contenders.
-func lineOf(as ...Entry) *Index {
+// indexWith returns an index that contains the given entries.
+func indexWith(as ...Entry) *Index {
 	s := NewIndex()
 	for _, e := range as {
 		s.Update(nightly, e)
@@ -30,7 +30,7 @@ func uids(as []Entry) (out []types.UID) {
 	return out
 }
 
-func wantLine(t *testing.T, s *Index, want ...types.UID) {
+func expectQueue(t *testing.T, s *Index, want ...types.UID) {
 	t.Helper()
 	if got := uids(s.WaitingAfter(nightly, Entry{}, 100)); !slices.Equal(got, want) {
 		t.Errorf("in line: %v, want %v", got, want)
@@ -39,14 +39,14 @@ func wantLine(t *testing.T, s *Index, want ...types.UID) {
 
 // Waiters are ordered by their creation second, then by their first version.
 func TestQueue_OrderedBySecondThenVersion(t *testing.T) {
-	s := lineOf(waiter("c", 2, 30), waiter("b", 1, 29), waiter("a", 1, 40))
-	wantLine(t, s, "b", "a", "c")
+	s := indexWith(waiter("c", 2, 30), waiter("b", 1, 29), waiter("a", 1, 40))
+	expectQueue(t, s, "b", "a", "c")
 
 	s.Update(nightly, waiter("b", 1, 99)) // it has changed since it was created
-	wantLine(t, s, "b", "a", "c")
+	expectQueue(t, s, "b", "a", "c")
 
 	s.Update(nightly, waiter("b", 3, 100)) // it was revoked and put back into the queue
-	wantLine(t, s, "a", "c", "b")
+	expectQueue(t, s, "a", "c", "b")
 	if position, total := s.Position(nightly, "b"); position != 3 || total != 3 {
 		t.Errorf("position %d of %d", position, total)
 	}
@@ -54,7 +54,7 @@ func TestQueue_OrderedBySecondThenVersion(t *testing.T) {
 
 // Iteration continues after an entry that has been removed.
 func TestQueue_ContinuesAfterRemovedEntry(t *testing.T) {
-	s := lineOf(waiter("a", 1, 1), waiter("b", 2, 2), waiter("c", 3, 3))
+	s := indexWith(waiter("a", 1, 1), waiter("b", 2, 2), waiter("c", 3, 3))
 	e, _ := s.Find(nightly, "a")
 	b, _ := s.Find(nightly, "b")
 	s.Remove(nightly, "b")
@@ -68,27 +68,27 @@ func TestQueue_ContinuesAfterRemovedEntry(t *testing.T) {
 
 // A request that is no longer waiting leaves the queue.
 func TestQueue_FormerWaitersLeave(t *testing.T) {
-	s := lineOf(waiter("a", 1, 1), waiter("b", 2, 2))
+	s := indexWith(waiter("a", 1, 1), waiter("b", 2, 2))
 	s.Update(nightly, waiter("a", 9, 0)) // older than the version that is known
-	wantLine(t, s, "a", "b")
+	expectQueue(t, s, "a", "b")
 	finished := waiter("a", 1, 9)
 	finished.Phase = Inactive
 	s.Update(nightly, finished)
-	wantLine(t, s, "b")
+	expectQueue(t, s, "b")
 	s.SetFinding(nightly, "b", Finished)
-	wantLine(t, s)
+	expectQueue(t, s)
 	s.Update(nightly, waiter("b", 2, 10)) // the watch still shows it as waiting
-	wantLine(t, s)
+	expectQueue(t, s)
 }
 
 // Requests that need a check are found regardless of their position.
-func TestQueue_NeedingCheckIgnoresPosition(t *testing.T) {
+func TestQueue_EntriesToCheckAreFoundAtAnyPosition(t *testing.T) {
 	leased := waiter("leased", 1, 1)
 	leased.Kind, leased.Phase, leased.Leased = Claim, Waiting, true
 	running := waiter("running", 3, 3)
 	queued := waiter("new", 2, 2)
 	queued.Phase = Waiting
-	s := lineOf(leased, queued, running)
+	s := indexWith(leased, queued, running)
 	for _, uid := range []types.UID{"new", "running"} {
 		s.SetReported(nightly, uid, true)
 	}
@@ -108,7 +108,7 @@ func TestQueue_NeedingCheckIgnoresPosition(t *testing.T) {
 
 // A lock that no request names leaves no state behind.
 func TestQueue_UnreferencedLockIsForgotten(t *testing.T) {
-	s := lineOf(waiter("a", 1, 1))
+	s := indexWith(waiter("a", 1, 1))
 	s.Remove(nightly, "a")
 	s.Remove(nightly, "a")
 	s.SetFinding(nightly, "a", PodsWithoutLock)
@@ -118,32 +118,32 @@ func TestQueue_UnreferencedLockIsForgotten(t *testing.T) {
 }
 
 // A Job whose hold had ended waits again if it is suspended afterwards.
-func TestQueue_EndedThenSuspendedJobRequeues(t *testing.T) {
-	s := lineOf(waiter("a", 1, 1), waiter("b", 2, 2))
+func TestQueue_JobSuspendedAfterHoldEndedWaitsAgain(t *testing.T) {
+	s := indexWith(waiter("a", 1, 1), waiter("b", 2, 2))
 	s.SetFinding(nightly, "a", Finished)
-	wantLine(t, s, "b")
+	expectQueue(t, s, "b")
 	s.Update(nightly, waiter("a", 1, 3)) // the watch lags
-	wantLine(t, s, "b")
+	expectQueue(t, s, "b")
 	again := waiter("a", 5, 4)
 	again.Phase = Waiting
 	s.Update(nightly, again)
-	wantLine(t, s, "b", "a")
+	expectQueue(t, s, "b", "a")
 }
 
-// The finding comes from an older version of the Job.
-func TestQueue_SuspendedThenEndedJobRequeues(t *testing.T) {
+// The Finding is based on an older version of the Job.
+func TestQueue_JobSuspendedBeforeHoldEndedWaitsAgain(t *testing.T) {
 	again := waiter("a", 1, 1)
 	again.Phase = Waiting
-	s := lineOf(again)
+	s := indexWith(again)
 	s.SetFinding(nightly, "a", Finished)
-	wantLine(t, s, "a")
+	expectQueue(t, s, "a")
 }
 
-// Another replica has made sure that its pods have ended (rule: pods before the next). A
-// standby sees only that the hold has ended.
+// Another replica has verified that the Job's pods have ended (rule: pods before the next). A follower sees only that
+// the hold has ended.
 func TestQueue_DeletedJobIsForgotten(t *testing.T) {
 	e := Entry{Kind: Job, UID: "a", Version: 1, Phase: Deleting}
-	s := lineOf(e)
+	s := indexWith(e)
 	s.MarkHoldEnded(nightly, "a")
 	if s.MarkDeleted(nightly, "a") || len(s.locks) != 0 {
 		t.Errorf("left: %v", s.locks)
@@ -157,7 +157,7 @@ func TestTimeout_OnlyWithoutPods(t *testing.T) {
 		c.Phase, c.Deadline = phase, time.Unix(second, 0)
 		return c
 	}
-	s := lineOf(impatient("holds", Running, 5), impatient("stops", Stopping, 5), impatient("due", Waiting, 5), impatient("later", Waiting, 20), waiter("patient", 1, 1))
+	s := indexWith(impatient("holds", Running, 5), impatient("stops", Stopping, 5), impatient("due", Waiting, 5), impatient("later", Waiting, 20), waiter("patient", 1, 1))
 	due, next := s.TimedOut(nightly, time.Unix(10, 0))
 	if got := uids(due); !slices.Equal(got, []types.UID{"due"}) || next.Unix() != 20 {
 		t.Errorf("%v give up, the next one at %d", got, next.Unix())

@@ -22,7 +22,7 @@ import (
 // StuckIndex indexes the cached pods that can't run by the UID of their Job.
 const StuckIndex = "distlock-stuck"
 
-// StuckPodOf is the function of StuckIndex.
+// StuckPodOf computes the keys of StuckIndex.
 func StuckPodOf(o client.Object) []string {
 	if owner := metav1.GetControllerOfNoCopy(o); owner != nil && diagnosis.PodProblem(o.(*corev1.Pod)) != "" {
 		return []string{string(owner.UID)}

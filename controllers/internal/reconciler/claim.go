@@ -21,7 +21,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// claimsSnapshot has the LockClaims of a lock.
+// claimsSnapshot holds the LockClaims of a lock.
 type claimsSnapshot struct {
 	Claims         map[types.UID]*v1alpha1.LockClaim
 	ClaimsToDelete []*v1alpha1.LockClaim             // their holders should have deleted them
@@ -33,7 +33,7 @@ func newClaimsSnapshot() claimsSnapshot {
 	return claimsSnapshot{Claims: map[types.UID]*v1alpha1.LockClaim{}, sessionPods: map[types.UID]*v1alpha1.ObjectRef{}}
 }
 
-// attributions returns what each claim says about its creator, by owner.
+// attributions returns each claim's attribution, by owner.
 func (s claimsSnapshot) attributions() map[string]v1alpha1.Attribution {
 	all := make(map[string]v1alpha1.Attribution, len(s.Claims))
 	for uid, c := range s.Claims {

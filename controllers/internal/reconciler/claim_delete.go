@@ -105,7 +105,7 @@ func (r *Reconciler) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) err
 	if c == nil {
 		return nil
 	}
-	// The cache may never have had this claim, and then every later list would wait for its deletion in vain.
+	// Don't wait for the cache to show this deletion. It may never have had the claim, and every later list would block.
 	err := r.Cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
 	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 		return fmt.Errorf("deleting LockClaim %s/%s: %w", c.Namespace, c.Name, err)

@@ -13,8 +13,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// findEndedHolds finds the claims whose HoldForAnnotation has elapsed. Their times are stored and come from the
-// API server's clock, so a restart or another replica computes the same end.
+// findEndedHolds finds the claims whose HoldForAnnotation has elapsed. The grant time is stored and comes from the API
+// server's clock, so every replica computes the same end time.
 func (r *Reconciler) findEndedHolds(ctx context.Context, l *load) error {
 	for _, c := range queue.ByUID(l.Claims) {
 		end := protocol.HoldEnd(c)

@@ -43,7 +43,7 @@ type hubSnapshot struct {
 // Available reports whether the lock has a hub that is available.
 func (h *hubSnapshot) Available() bool { return h.Hub != nil && h.Err == nil }
 
-// needsAttention reports whether a request gets no response from the hub, or one that needs attention.
+// needsAttention reports whether the hub has not responded to a request, or has rejected it.
 func (h *hubSnapshot) needsAttention(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
 	return isUnanswered(h.Claims[r.Ref.UID], now) || h.Err != nil && !errors.Is(h.Err, hub.ErrConnecting) || h.Rejects(lock, r, now)
 }

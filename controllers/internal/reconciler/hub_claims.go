@@ -127,7 +127,7 @@ func (r *Reconciler) releaseAtHub(ctx context.Context, d *decision, uid types.UI
 	if err := r.confirmUnchanged(ctx, d); err != nil {
 		return err
 	}
-	// A concurrent renewal defeats the deletion without waking the lock, so check again.
+	// A concurrent renewal makes the deletion fail without triggering a reconcile, so check again.
 	return cmp.Or(deleteAtHub(ctx, d, d.Hub.Hub, c), ErrStale)
 }
 
@@ -160,7 +160,8 @@ func deleteAtHub(ctx context.Context, d *decision, h *hub.Hub, c *v1alpha1.LockC
 	return h.MarkDone(ctx, c.Name)
 }
 
-// cleanUpFormerHubs returns when to call it again. A failure does not affect the lock.
+// cleanUpFormerHubs calls releaseAtFormerHubs, and returns the delay until the next call. A failure does not affect
+// the lock.
 func (r *Reconciler) cleanUpFormerHubs(ctx context.Context, d *decision) time.Duration {
 	after, err := r.releaseAtFormerHubs(ctx, d)
 	if err != nil {

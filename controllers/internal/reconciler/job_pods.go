@@ -25,7 +25,8 @@ import (
 // countingInterval is how often a Job with an uncounted pod is rechecked.
 const countingInterval = time.Second
 
-// checkPods reports whether a hold has ended. ended is the result if no check is needed.
+// checkPods performs the pod check that a hold needs, and reports whether the hold has ended. If it needs none, the
+// result is ended.
 func (r *Reconciler) checkPods(ctx context.Context, l *load, h v1alpha1.Hold, check protocol.PodCheck, ended bool) (bool, error) {
 	job := l.Jobs[h.Ref.UID]
 	switch check {

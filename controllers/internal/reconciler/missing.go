@@ -60,7 +60,7 @@ const ordinaryLocks = "true"
 // OrdinaryIndex indexes the cached locks that are not per-key locks, of which there can be many more.
 const OrdinaryIndex = "distlock-ordinary"
 
-// IsOrdinary is the function of OrdinaryIndex.
+// IsOrdinary computes the keys of OrdinaryIndex.
 func IsOrdinary(o client.Object) []string {
 	if protocol.ParentRef(o.(*v1alpha1.DistLock)) != nil {
 		return nil
@@ -68,7 +68,7 @@ func IsOrdinary(o client.Object) []string {
 	return []string{ordinaryLocks}
 }
 
-// suggestLock sets the remedy for a misspelled name. Only the lock's own namespace ever sees it.
+// suggestLock suggests a similar lock name. The suggestion is shown only in the lock's own namespace.
 func (r *Reconciler) suggestLock(ctx context.Context, l *load) error {
 	var list v1alpha1.DistLockList
 	if err := r.Cluster.Client.List(ctx, &list, client.InNamespace(l.Key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},

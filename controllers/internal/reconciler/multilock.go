@@ -48,8 +48,8 @@ type MultiLock struct {
 	lockSet
 }
 
-// loadMultiLocks reads the multi-lock requests that can advance: those that hold this lock, and the
-// first waiting one whose locks are all free. Its acquisition triggers the reconcile for the next.
+// loadMultiLocks reads the multi-lock requests that can advance: those that hold this lock, and the first waiter whose
+// locks are all free. One waiter is enough, because granting it triggers another reconcile.
 func (r *Reconciler) loadMultiLocks(ctx context.Context, l *load) error {
 	holders, waiters := l.State.MultiLockCandidates(l.Observed.Requests)
 	for _, ref := range holders {
@@ -166,8 +166,8 @@ func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
 	return nil
 }
 
-// multiLockBeyondLimit returns the multi-lock requests that matter although blocked ones precede them: the
-// one that reserves, and the first whose locks are all free. It reads only caches.
+// multiLockBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that may reserve
+// locks, and the first whose locks are all free. It reads only caches.
 func (r *Reconciler) multiLockBeyondLimit(ctx context.Context, l *load) (found []queue.Entry) {
 	if entry, known := r.Index.Find(l.Key, l.reserver); known {
 		found = append(found, entry)
@@ -207,7 +207,7 @@ func (r *Reconciler) findReserver(ctx context.Context, l *load) (types.UID, erro
 			l.recheckAfter(left)
 			return "", nil
 		}
-		// The turn to reserve can pass on without any event for this lock.
+		// Another request can become the reserver without any event for this lock, so poll.
 		l.recheckAfter(PollInterval)
 		if set, err := readLocks(ctx, r.Cluster.Client, objects.LocksIn(l.Key.Namespace, oldest.Locks)); err != nil || protocol.CanReserve(set.States) {
 			return oldest.UID, err

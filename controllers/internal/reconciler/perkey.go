@@ -143,8 +143,8 @@ func (r *Reconciler) followParent(ctx context.Context, s snapshot, planned proto
 		return s, nil
 	}
 	next, err := inherit(ctx, r.Cluster.Client, s.Lock)
-	// A write to the key doesn't conflict with an edit of the parent, so the cache can't justify a
-	// grant to a Job or a bound claim, nor an update.
+	// A write to the key doesn't conflict with an edit of the parent. A grant to a Job or bound claim, or an update of the
+	// key, therefore needs a live read of the parent.
 	if err != nil || next != nil || slices.ContainsFunc(planned.Granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil }) {
 		next, err = inherit(ctx, r.Cluster.Live, s.Lock)
 	}

@@ -99,7 +99,7 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 		r.Backoff(retries.Step())
 		d, err = r.decide(ctx, r.Cluster.Live, key) // after a conflict the cache may lag
 	}
-	// Without a permit here, the lock has only just moved to its hub, so there is nothing to apply yet.
+	// If no hub worker is free, the lock has only just moved to its hub, so there is nothing to apply yet.
 	if err != nil || d.Hub.Hub != nil && !r.hubWorkers.admit(key) {
 		return 0, err
 	}
@@ -161,7 +161,7 @@ func (r *Reconciler) decide(ctx context.Context, locks client.Reader, key types.
 	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.Metrics.CountConflict(err)
 }
 
-// applyAndReport returns when to retry, or to report again.
+// applyAndReport applies a decision and reports it. It returns the delay until the next retry or report.
 func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Duration, error) {
 	afterMultiLocks, multiLockErr := r.commitMultiLocks(ctx, d, d.Effects.MultiLocks)
 	report.LogDecisions(ctx, d.Key, d.Effects)

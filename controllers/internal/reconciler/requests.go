@@ -122,8 +122,8 @@ func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
 	return nil
 }
 
-// maxDisallowedReports is how many waiters from namespaces that a lock doesn't allow one reconcile reports to. Anyone can
-// create those, and each report is a write that the lock's next handover would wait for.
+// maxDisallowedReports limits how many waiters from disallowed namespaces get a report in one reconcile. Anyone can
+// create such waiters, and each report is a write that delays the next handover.
 const maxDisallowedReports = 2
 
 // shouldDefer reports whether to leave a waiter to a later reconcile, which it schedules.

@@ -22,15 +22,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// arrivals serves one lock and its Jobs to a Reader, and lets a test deliver watch events
-// between two reads of one reconcile.
+// arrivals is a fake client for one lock and its Jobs. A test can deliver watch events between two reads of a
+// reconcile.
 type arrivals struct {
 	client.Client
 	reader *Reconciler
 	now    time.Time
 	lock   *v1alpha1.DistLock
 	jobs   map[string]*batchv1.Job
-	// during has what happens while the Reader reads the Job of that name, or serverTime.
+	// during maps a Job's name, or serverTime, to a function that runs when it is read.
 	during map[string]func()
 }
 
@@ -132,7 +132,7 @@ func TestPriority_ArrivalDuringReconcile(t *testing.T) {
 }
 
 // Waiters that are leaving the queue do not hide the next waiter.
-func TestQueue_LeavingWaitersDoNotHideNext(t *testing.T) {
+func TestQueue_DepartingWaitersDoNotBlockNext(t *testing.T) {
 	exclusive := []string{v1alpha1.ModeAnnotation, string(v1alpha1.Exclusive)}
 	for name, leaves := range map[string][]string{
 		"timed out":    {v1alpha1.WaitTimeoutAnnotation, "1s"},

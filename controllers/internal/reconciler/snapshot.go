@@ -23,7 +23,7 @@ type snapshot struct {
 	Lock     *v1alpha1.DistLock // nil if there is nothing to decide
 	State    protocol.State
 	Observed protocol.Observed
-	// RecheckAfter is when something can change that no watch reports. Zero means never.
+	// RecheckAfter is the delay until a change that no watch reports, such as a deadline. Zero means none.
 	RecheckAfter time.Duration
 
 	jobsSnapshot
@@ -95,7 +95,7 @@ func (r *Reconciler) readWaiters(ctx context.Context, l *load) (snapshot, error)
 			return snapshot{}, err
 		}
 	}
-	// A status can name any Job. Without its request, the controller neither changes nor describes it.
+	// A lock's status can name any Job. Ignore those that do not request the lock.
 	maps.DeleteFunc(l.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, l.Key) })
 	r.findExpiredClaims(&l.snapshot)
 	r.findUnusedGrants(ctx, l)

@@ -9,8 +9,8 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 )
 
-// The revocation is reported after the Job was deleted.
-func TestEvents_DeduplicationEndsWithHold(t *testing.T) {
+// A revocation that is reported after its Job's deletion leaves no record in the deduplicator.
+func TestEvents_RecordIsForgottenWhenHoldEnds(t *testing.T) {
 	r := New(&Cluster{Clock: clock.RealClock{}})
 	held := &v1alpha1.DistLock{}
 	held.UID = "lock"

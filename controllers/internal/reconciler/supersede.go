@@ -36,8 +36,8 @@ func (r *Reconciler) addGroups(ctx context.Context, l *load) error {
 	return nil
 }
 
-// ownersInUnknownGroups returns the owners of the grouped Jobs that are not cached yet. The rest of their groups may
-// be missing too.
+// ownersInUnknownGroups returns the owners of grouped Jobs that the watch has not delivered yet. Other Jobs in their
+// groups may also be missing from the cache.
 func (s *snapshot) ownersInUnknownGroups() (owners []string) {
 	for _, r := range s.Observed.Requests {
 		if job := s.Jobs[r.Ref.UID]; r.FirstVersion == notYetWatched && job != nil && protocol.JobGroup(job) != "" {
@@ -70,7 +70,7 @@ func (r *Reconciler) supersede(ctx context.Context, d *decision, p protocol.Supe
 		if err := r.PatchJob(ctx, job, patch); err != nil {
 			return err
 		}
-		// Later patches test the Job as it was read before the decision, apart from this change.
+		// Update the snapshot's Job, so that later patches test for this change.
 		job.Annotations[annotation.Key], d.Jobs[job.UID] = annotation.Value, job
 	}
 	for _, req := range p.Waiters {

@@ -12,9 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// After a conflict, the controller reads the lock at the API server. The watch shows the
-// earlier versions only after that.
-func TestWatch_OlderVersionKeepsObservations(t *testing.T) {
+// After a conflict, the controller reads the lock live. Older versions that the watch delivers later must be ignored.
+func TestWatch_OlderLockVersionIsIgnored(t *testing.T) {
 	c := clocktesting.NewFakePassiveClock(time.Now())
 	r := New(&Cluster{Clock: c})
 	free, held := &v1alpha1.DistLock{}, &v1alpha1.DistLock{}

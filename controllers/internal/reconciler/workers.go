@@ -17,9 +17,9 @@ import (
 const (
 	// Workers is the number of concurrent reconciles to run.
 	Workers = 16
-	// WorkersPerNamespace is how many of them one namespace may occupy.
+	// WorkersPerNamespace is the number of workers that one namespace may occupy.
 	WorkersPerNamespace = 8
-	// maxHubWorkers is how many of them may wait for hubs. The rest stay available for local locks.
+	// maxHubWorkers is the number of workers that may wait for hubs. The rest stay available for local locks.
 	maxHubWorkers = 4
 )
 

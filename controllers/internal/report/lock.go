@@ -81,7 +81,8 @@ func (r *Reporter) reportPause(v View, e protocol.Effects) {
 	}
 }
 
-// pauseKey distinguishes pauses, except for a multi-lock Job, whose paused locks would report in turn.
+// pauseKey identifies a pause for deduplication. A multi-lock Job has one key for all pauses, because its paused locks
+// would otherwise report alternately.
 func pauseKey(v View, w protocol.Request) string {
 	if w.Ref.APIVersion == v1alpha1.SeveralLocks {
 		return ""

@@ -23,7 +23,7 @@ type View struct {
 	BadRequests []BadRequest
 	// Remedy is what a user can do about a missing lock.
 	Remedy string
-	// HubErr is why the lock's hub is unavailable. HubStops has, by owner, why the hub ends a hold.
+	// HubErr is why the lock's hub is unavailable. HubStops maps an owner to the reason why the hub ends its hold.
 	HubErr   error
 	HubStops map[string]string
 }

@@ -121,8 +121,8 @@ func (f *filter) each(ctx context.Context, o metav1.ListOptions, visit func(runt
 	}
 }
 
-// list is used if the API server can't stream the initial objects. It doesn't accept the informer's
-// resourceVersion, with which the watch cache would return all objects at once.
+// list is the fallback if the API server can't stream the initial objects. It ignores the informer's resourceVersion,
+// because the watch cache would then return all objects in one page.
 func (f *filter) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
 	if err := f.reset(ctx); err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ type Scope struct {
 	unscanned  map[string]int // for each namespace that awaits a scan, the value of entries when it entered
 }
 
-// Contains reports whether a namespace is in scope. With a selector, one that is not yet known is not.
+// Contains reports whether a namespace is in scope. If there is a selector, an unknown namespace is out of scope.
 func (s *Scope) Contains(namespace string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

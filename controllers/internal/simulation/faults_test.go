@@ -24,7 +24,7 @@ func (g *generator) degradeNetwork() {
 	w.extraDelay = func(c *connection, written client.Object) time.Duration {
 		l, isLock := written.(*v1alpha1.DistLock)
 		switch {
-		case isLock && len(l.Status.Holders) > 0 && g.isAuthoritative(c.cluster, l) && rivals > 0 && g.use("rival", c.cluster.rivalRate(l)):
+		case isLock && len(l.Status.Holders) > 0 && g.isAuthoritative(c.cluster, l) && rivals > 0 && g.use("rival", c.cluster.competingWriteRate(l)):
 			rivals-- // a program races with this write
 			c.cluster.submit(request{kind: program, locks: l.Name, duration: w.upTo(pick(w, 300*time.Millisecond, 300*time.Millisecond, 3*time.Second))})
 			return 50 * time.Millisecond
@@ -35,8 +35,9 @@ func (g *generator) degradeNetwork() {
 	}
 }
 
-// rivalRate prefers the later writes of a multi-lock acquisition, whose failure forces a rollback.
-func (c *cluster) rivalRate(written *v1alpha1.DistLock) float64 {
+// competingWriteRate returns the probability of a competing write. It is higher for the later writes of a multi-lock
+// acquisition, whose failure forces a rollback.
+func (c *cluster) competingWriteRate(written *v1alpha1.DistLock) float64 {
 	for _, o := range c.list("DistLock") {
 		other := protocol.State{Status: o.(*v1alpha1.DistLock).Status}
 		if _, holds := other.Hold(written.Status.LastGranted); holds && o.GetName() != written.Name {

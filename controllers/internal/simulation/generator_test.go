@@ -27,8 +27,8 @@ var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "cras
 // late one conflict and hides its effect.
 var races = []string{"multi-lock", "raise", "late-write", "rival"}
 
-// jobRequests lists the features that interact with a Job's outcome. Some schedules have only Jobs, and
-// emphasize a few of these and of jobFeatures, because most faults there need three or four at once.
+// jobRequests lists the features that interact with a Job's outcome. Most bugs in that area need three or four
+// features at once, so some schedules use only Jobs and concentrate on a few.
 var jobRequests = []string{"once", "revoke", "fail", "maxHold", "capacity", "supersede", "cancel", "delete-job", "before-1.36"}
 
 // unknownToHistoryCheck lists the features that package invariants, which also checks the real-time
@@ -209,8 +209,8 @@ func (g *generator) submitRequest() {
 	if !g.used.Has("long-work") && (r.kind == claim || r.kind == job && !g.used.Has("maxHold")) && g.use("long-work", 0.05) {
 		r.duration = 11 * time.Minute
 	}
-	// Work is recorded after its claim's deletion only if every replica's watch is current.
-	r.hasty = w.strictOrder && w.chance(0.5)
+	// A deleted claim's work is recorded only if every replica's watch is current.
+	r.deletesClaimEarly = w.strictOrder && w.chance(0.5)
 	if r.kind == program && g.use("lease", 0.5) {
 		r.leaseSeconds = pick[int32](w, 3, 30)
 	}

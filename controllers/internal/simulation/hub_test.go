@@ -15,7 +15,7 @@ import (
 )
 
 // A member whose tokens are ahead of the hub's blocks no other cluster.
-func TestHub_MemberTokenAhead(t *testing.T) {
+func TestHub_MemberWithGreaterTokenBlocksNoOther(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.local.raise("a", 900_000)
@@ -31,7 +31,7 @@ func TestHub_MemberTokenAhead(t *testing.T) {
 }
 
 // Readers in a member never get a greater token than the next writer.
-func TestHub_ReaderTokensBelowNextWriter(t *testing.T) {
+func TestHub_WriterTokenExceedsEarlierReaders(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, firstWriter requestKind) {
 		w.withHubLock(spec{})
 		w.hub.raise("a", 1_000_000)
@@ -101,8 +101,8 @@ func TestHub_SlowHubDoesNotDelayLocalLock(t *testing.T) {
 	})
 }
 
-// A member renews its hub claims, and forgets them when they end.
-func TestHub_ClaimsRenewedThenForgotten(t *testing.T) {
+// A member renews its hub claims, and discards its records of them when they end.
+func TestHub_RenewalRecordsEndWithClaim(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{})
 		w.local.editSpec("a", func(s *spec) { s.Hub.LostAfterSeconds = new(int32(300)) })
@@ -123,7 +123,7 @@ func TestHub_ClaimsRenewedThenForgotten(t *testing.T) {
 }
 
 // A waiter with a withdrawn hub token starts on a recreated local lock.
-func TestHub_WithdrawnTokenOnRecreatedLock(t *testing.T) {
+func TestHub_WaiterStartsAfterLockIsRecreatedAsLocal(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
 		w.local.raise("a", 900_000)
@@ -151,7 +151,7 @@ func TestHub_LaterGrantReplacesToken(t *testing.T) {
 	})
 }
 
-// A member without a capacity stays exclusive on the hub's semaphore.
+// A member's lock without a capacity stays exclusive, even if the hub's lock is a semaphore.
 func TestHub_MemberWithoutCapacity(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{})
@@ -163,8 +163,8 @@ func TestHub_MemberWithoutCapacity(t *testing.T) {
 	})
 }
 
-// A try-lock does not wait if only the hub has room for it.
-func TestHub_TryLockWithoutLocalCapacity(t *testing.T) {
+// A try-lock fails immediately if the hub has free permits but the member does not.
+func TestHub_TryLockFailsIfMemberHasNoFreePermit(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withHubLock(spec{Capacity: new(int32(1))})
 		w.hub.editSpec("a", func(s *spec) { s.Capacity = new(int32(2)) })
@@ -184,7 +184,7 @@ func TestHub_SharedClaimsForDifferentWork(t *testing.T) {
 }
 
 // A hub's rejection is shown only on the rejected claim.
-func TestHub_RejectionOnlyOnRejectedClaim(t *testing.T) {
+func TestHub_RejectionIsNotShownOnOtherClaims(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withHubLock(spec{Slots: []string{"a1", "a2"}})
 		w.hub.start(request{kind: claim, locks: "a", mode: v1alpha1.Exclusive, duration: time.Minute})

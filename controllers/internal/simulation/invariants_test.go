@@ -40,10 +40,10 @@ type specVersion struct {
 // recordSpec tracks who may use a lock, and its capacity, which for a hub lock is the hub's.
 func (w *world) recordSpec(l *v1alpha1.DistLock) {
 	if w.local.lock(l.Name) == l && protocol.ParentRef(l) == nil {
-		if _, barred := w.guestBarredSince[l.Name]; slices.Contains(l.Spec.AllowedNamespaces, guestNamespace) {
-			delete(w.guestBarredSince, l.Name)
+		if _, barred := w.guestDisallowedSince[l.Name]; slices.Contains(l.Spec.AllowedNamespaces, guestNamespace) {
+			delete(w.guestDisallowedSince, l.Name)
 		} else if !barred {
-			w.guestBarredSince[l.Name] = w.now
+			w.guestDisallowedSince[l.Name] = w.now
 		}
 	}
 	history := w.specs[l.Name]
@@ -135,8 +135,8 @@ func (w *world) checkPair(lock string, earlier, next *run) {
 	}
 }
 
-// checkCapacity allows for spec edits: explicit readers are unlimited while there is no capacity,
-// and a request without a mode then counts as one.
+// checkCapacity checks that the running work fits the capacity, allowing for spec edits. Without a capacity, explicit
+// Shared holds are unlimited, and a request without a mode counts as one permit.
 func (w *world) checkCapacity(lock string, running []*run) {
 	oldest := slices.MinFunc(running, func(a, b *run) int { return cmp.Compare(a.created, b.created) })
 	capacity, always := w.capacitySince(lock, oldest.created)
@@ -151,7 +151,7 @@ func (w *world) checkCapacity(lock string, running []*run) {
 	}
 }
 
-// checkSlots relies on slot names that begin with the first letter of their lock.
+// checkSlots checks that no two runs share a slot. Each slot name begins with the first letter of its lock.
 func (w *world) checkSlots(lock string, r *run) {
 	want := len(w.specsSince(lock, w.now)[0].Slots)
 	if want > 0 && !w.isExclusive(r.request, lock) {
@@ -179,10 +179,10 @@ func (c *cluster) checkIsCovered(r *run) {
 	}
 }
 
-// checkNamespace allows a request to start if its namespace was removed only after its creation.
+// checkNamespace checks that a request's namespace was allowed at some time since the request was created.
 func (w *world) checkNamespace(r *request) {
 	parent, _, _ := strings.Cut(r.locks, ".")
-	if since, barred := w.guestBarredSince[parent]; r.guest && barred && since < r.created {
+	if since, barred := w.guestDisallowedSince[parent]; r.guest && barred && since < r.created {
 		w.failf("namespaces: %s runs although %s doesn't allow its namespace", r.name, parent)
 	}
 }

@@ -40,7 +40,7 @@ func (c *cluster) checkStop(before, after *batchv1.Job) {
 	if !stops || i < 0 || before.Spec.Completions == nil || isIndexed(before) {
 		return
 	}
-	// Only another pod, such as a copy, keeps this Job from completing. Stopping that loses no work.
+	// Only another pod, such as a copy, keeps this Job from completing, so stopping the Job loses no work.
 	if u := before.Status.UncountedTerminatedPods; u != nil && before.Status.Active > 0 && before.Status.Succeeded+int32(len(u.Succeeded)) >= *before.Spec.Completions {
 		return
 	}
@@ -91,7 +91,7 @@ func (c *cluster) holds(r *request) bool {
 	})
 }
 
-// validateJobStatus has the API server's rule that the controller's writes could break.
+// validateJobStatus implements the one API server validation rule that the controller's writes could violate.
 func validateJobStatus(j *batchv1.Job) error {
 	if parseIndexes(j.Status.CompletedIndexes).Intersection(parseIndexes(ptr.Deref(j.Status.FailedIndexes, ""))).Len() > 0 {
 		return errors.New("failedIndexes and completedIndexes overlap")

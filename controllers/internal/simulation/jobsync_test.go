@@ -84,7 +84,7 @@ func (s *jobSync) countPods() {
 	}
 }
 
-// actionFor supports the rules "NotIn" for exit codes and DisruptionTarget for conditions.
+// actionFor evaluates a pod failure policy. It supports NotIn for exit codes, and the condition DisruptionTarget.
 func (s *jobSync) actionFor(p *corev1.Pod) batchv1.PodFailurePolicyAction {
 	for _, rule := range ptr.Deref(s.job.Spec.PodFailurePolicy, batchv1.PodFailurePolicy{}).Rules {
 		code := exitCodeOf(p)

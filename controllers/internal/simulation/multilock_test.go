@@ -79,7 +79,7 @@ func TestMultiLock_RevokedReservation(t *testing.T) {
 }
 
 // A running multi-lock Job does not prevent other reservations.
-func TestMultiLock_RunningJobAllowsReservations(t *testing.T) {
+func TestMultiLock_RunningJobDoesNotBlockReservations(t *testing.T) {
 	forKinds(t, allKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "a", "b", "p", "q")
 		w.local.start(request{kind: job, locks: "p,q", ahead: 600, duration: 10 * time.Minute})
@@ -147,7 +147,7 @@ func TestMultiLock_OppositeOrders(t *testing.T) {
 }
 
 // Blocked multi-lock waiters, however many, don't hide a later one whose locks are all free.
-func TestMultiLock_WaiterBeyondTheLimit(t *testing.T) {
+func TestMultiLock_BlockedWaitersDoNotHideLaterOne(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "pool", "busy", "idle")
 		w.local.start(request{kind: claim, locks: "busy", duration: 2 * time.Minute})

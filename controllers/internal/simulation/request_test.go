@@ -27,20 +27,20 @@ const (
 
 // request is a Job, a LockClaim or a program that acquires locks once and works under them.
 type request struct {
-	kind     requestKind
-	locks    string // comma-separated
-	guest    bool   // from guestNamespace
-	mode     v1alpha1.Mode
-	permits  int32
-	once     string
-	tick     int64 // the scheduled time of a CronJob's Job whose owner is gone
-	ahead    int32 // seconds
-	timeout  int32 // seconds
-	skip     bool
-	group    string // distlock.dev/supersede
-	cancels  bool
-	duration time.Duration // of the work; defaults to one second
-	hasty    bool          // deletes its claim without waiting until the work is recorded
+	kind              requestKind
+	locks             string // comma-separated
+	guest             bool   // from guestNamespace
+	mode              v1alpha1.Mode
+	permits           int32
+	once              string
+	tick              int64 // the scheduled time of a CronJob's Job whose owner is gone
+	ahead             int32 // seconds
+	timeout           int32 // seconds
+	skip              bool
+	group             string // distlock.dev/supersede
+	cancels           bool
+	duration          time.Duration // of the work; defaults to one second
+	deletesClaimEarly bool          // deletes its claim without waiting until the work is recorded
 
 	leaseSeconds int32 // of a program
 	renewSeconds int32 // of a claim
@@ -171,7 +171,7 @@ func (r *request) runScript() {
 		done := clone(current())
 		done.Annotations = map[string]string{v1alpha1.DoneAnnotation: "true"}
 		must(c.update(r.name, done, false))
-		w.await(&c.changed, func() bool { return r.hasty || reason() == v1alpha1.ReasonLost })
+		w.await(&c.changed, func() bool { return r.deletesClaimEarly || reason() == v1alpha1.ReasonLost })
 	}
 	must(c.delete(r.name, r.object))
 	w.finish(r, outcome)

@@ -49,7 +49,7 @@ func TestRevoke_JobSucceedsWhileRequeueing(t *testing.T) {
 		first := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second})
 		success := w.now + first.duration
 		w.runFor(2 * time.Second)
-		second := w.local.submit(request{kind: job, locks: "a"})
+		createdUnix := w.local.submit(request{kind: job, locks: "a"})
 		w.runFor(2 * time.Second)
 		w.pause(follower.process, success-w.now+8*time.Millisecond)
 		w.extraDelay = func(c *connection, written client.Object) time.Duration {
@@ -61,8 +61,8 @@ func TestRevoke_JobSucceedsWhileRequeueing(t *testing.T) {
 		}
 		w.local.revoke("a")
 		w.within(time.Minute, "the next grant", func() bool { return w.local.lock("a").Status.FencingToken > first.runs[0].token })
-		if got := w.local.lock("a").Status.Holders[0].Ref.Name; got != second.name {
-			w.failf("%s was granted the lock before %s", got, second.name)
+		if got := w.local.lock("a").Status.Holders[0].Ref.Name; got != createdUnix.name {
+			w.failf("%s was granted the lock before %s", got, createdUnix.name)
 		}
 	})
 }
@@ -126,7 +126,7 @@ func TestRevoke_EvictedPodFailsJob(t *testing.T) {
 	}
 }
 
-// A Job whose pods keep succeeding always has one that is not counted yet. It is stopped all the same.
+// A revoked Job is stopped even if its pods succeed so often that one is always uncounted.
 func TestRevoke_PodsKeepSucceeding(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
@@ -157,7 +157,8 @@ func TestJobRelease_DecidedButUnfinished(t *testing.T) {
 	}
 }
 
-// A pod that has its Job's label but names no lock delays the release, and its end wakes no lock.
+// A pod with the Job's label but no lock annotation delays the release. Its termination triggers no reconcile, so the
+// lock must be polled.
 func TestJobRelease_PodWithoutTheLockAnnotation(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
@@ -169,7 +170,7 @@ func TestJobRelease_PodWithoutTheLockAnnotation(t *testing.T) {
 	})
 }
 
-// The node is lost after the work has ended, so the pod never terminates.
+// A revoked Job is stopped even if its node is lost after the work has ended, so that its pod never terminates.
 func TestRevoke_SidecarNeverStops(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")

@@ -42,7 +42,7 @@ func TestRunOnce_SharedClaims(t *testing.T) {
 func TestRunOnce_ClaimDeletedWhileControllerStalls(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 10}, "a")
-		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 5 * time.Second, hasty: true})
+		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 5 * time.Second, deletesClaimEarly: true})
 		w.local.submit(request{kind: claim, locks: "a", once: "w"})
 		w.runFor(time.Second)
 		for _, r := range w.local.replicas {
@@ -75,7 +75,7 @@ func TestRunOnce_OrphanedScheduledRuns(t *testing.T) {
 }
 
 // Waiters for finished work do not hide the next waiter.
-func TestRunOnce_DoneWaitersDoNotHideNext(t *testing.T) {
+func TestRunOnce_AlreadyDoneWaitersDoNotBlockQueue(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 10}, "a")
 		w.local.start(request{kind: claim, locks: "a", once: "w", duration: 10 * time.Second})

@@ -22,13 +22,13 @@ func (w *world) peers(r *request) []*request {
 	})
 }
 
-func (r *request) second() int64 { return r.object.GetCreationTimestamp().Unix() }
+func (r *request) createdUnix() int64 { return r.object.GetCreationTimestamp().Unix() }
 
-// isOlderThan is the true creation order. A restarted replica can't know it within a second, and then
-// neither Job counts as older.
+// isOlderThan compares the actual creation order. After a restart, Jobs from the same second can't be ordered, so
+// neither counts as older.
 func (r *request) isOlderThan(other *request) bool {
 	restarted := len(r.cluster.replicas) > 2
-	return r.second() < other.second() || !restarted && objects.VersionOf(r.object) < objects.VersionOf(other.object)
+	return r.createdUnix() < other.createdUnix() || !restarted && objects.VersionOf(r.object) < objects.VersionOf(other.object)
 }
 
 func (r *request) wasSuperseded() bool {
@@ -195,7 +195,7 @@ func TestSupersede_ReplicasSeeOppositeOrders(t *testing.T) {
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})
 		w.crash(w.local.replicas[1].process)
 		w.pause(w.local.replicas[0].process, time.Second)
-		first, second := w.local.submit(deploy()), w.local.submit(deploy())
+		first, createdUnix := w.local.submit(deploy()), w.local.submit(deploy())
 		w.runFor(500 * time.Millisecond)
 		edited := clone(latest(w.local, first.object))
 		edited.GetLabels()["edited"] = "true"
@@ -208,14 +208,14 @@ func TestSupersede_ReplicasSeeOppositeOrders(t *testing.T) {
 		}
 		w.startControllers()
 		w.runFor(2 * time.Minute)
-		if first.started() == second.started() {
-			w.failf("want exactly one run, got %s and %s", first.outcome, second.outcome)
+		if first.started() == createdUnix.started() {
+			w.failf("want exactly one run, got %s and %s", first.outcome, createdUnix.outcome)
 		}
 	})
 }
 
 // A Job that started before a restart is not mistaken for the newest.
-func TestSupersede_StartedBeforeRestart(t *testing.T) {
+func TestSupersede_RunningJobIsNotNewestAfterRestart(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		old := w.local.start(deploy())
@@ -251,7 +251,7 @@ func TestSupersede_HoldTimeExcludesWait(t *testing.T) {
 }
 
 // A successor stays ahead of a waiter that was created in the same second as its predecessor.
-func TestSupersede_WaiterFromSameSecond(t *testing.T) {
+func TestSupersede_SuccessorKeepsOrderWithinOneSecond(t *testing.T) {
 	for _, earlier := range []int{0, v1alpha1.MaxQueue} {
 		for _, interval := range []time.Duration{time.Millisecond, 5 * time.Millisecond, 3 * time.Second} {
 			scenario(t, func(w *world) {
@@ -282,7 +282,7 @@ func TestSupersede_NotOvertakenWhilePredecessorStops(t *testing.T) {
 }
 
 // A revocation before a tie-breaker is stored does not make the newest Job the oldest.
-func TestSupersede_RevokeBeforeTieIsStored(t *testing.T) {
+func TestSupersede_RevokeBeforeSequenceNumberIsStored(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.crashControllers()

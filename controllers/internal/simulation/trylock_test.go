@@ -6,7 +6,7 @@ import (
 )
 
 // A skipped Job is not mistaken for one that is running without its lock.
-func TestTryLock_SkippedJobIsNotRunningWithoutLock(t *testing.T) {
+func TestTryLock_SkippedJobIsNotReportedAsUngated(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		w.local.start(request{kind: claim, locks: "a", duration: time.Minute})

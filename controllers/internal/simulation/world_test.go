@@ -44,11 +44,11 @@ type world struct {
 	specs      map[string][]specVersion // by lock name
 	writes     int                      // excluding the member's heartbeat
 
-	guestBarredSince map[string]time.Duration // by lock name
-	allowInvalid     bool                     // a rejected status is not a failure
-	denyDeletions    bool                     // a policy rejects the controller's deletions
-	strictOrder      bool                     // no fault in this simulation can reorder waiters
-	keepsStartTime   bool                     // suspending a Job keeps its startTime, as before Kubernetes 1.36
+	guestDisallowedSince map[string]time.Duration // by lock name
+	allowInvalid         bool                     // a rejected status is not a failure
+	denyDeletions        bool                     // a policy rejects the controller's deletions
+	strictOrder          bool                     // no fault in this simulation can reorder waiters
+	keepsStartTime       bool                     // suspending a Job keeps its startTime, as before Kubernetes 1.36
 
 	partitionedUntil    time.Duration // between the local cluster and the hub
 	delayRate, lossRate float64
@@ -77,7 +77,7 @@ func simulate(t *testing.T, seed uint64, scenario func(*world)) (w *world) {
 	virtualtime.Run(t, func(t *testing.T) {
 		w = &world{ctx: log.IntoContext(t.Context(), logr.Discard()), specs: map[string][]specVersion{}, followerDelay: 300 * time.Millisecond}
 		w.rand = rand.New(rand.NewPCG(seed, 0))
-		w.guestBarredSince = map[string]time.Duration{}
+		w.guestDisallowedSince = map[string]time.Duration{}
 		w.local = w.newCluster("local", 100)
 		scenario(w)
 		for _, task := range w.tasks {

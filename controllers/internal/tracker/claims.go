@@ -10,7 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-// renewal is the value with which a claim was last renewed, and when that was first seen.
+// renewal records a claim's latest renewal value, and when it was first observed.
 type renewal struct {
 	value string
 	first time.Time
@@ -57,7 +57,7 @@ func (t *Tracker) observeRenewal(renewals map[types.UID]renewal, c *v1alpha1.Loc
 	return t.clock.Since(seen.first)
 }
 
-// TakeRetry reports whether a Job or claim may get another hub claim. It allows one per interval.
+// TakeRetry reports whether another hub claim may be created for a Job or claim. It allows one per interval.
 func (t *Tracker) TakeRetry(object types.UID, interval time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// finishedWork outlives its Job or claim, which may be deleted before a reconcile reads it.
+// finishedWork records succeeded run-once work. It outlives its Job or claim, which may be deleted before a reconcile
+// reads it.
 type finishedWork struct {
 	work    map[types.UID]string
 	deleted []deletion // oldest first

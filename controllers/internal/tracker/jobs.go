@@ -18,8 +18,8 @@ const (
 	PodCreationGrace      = time.Minute
 )
 
-// endings records the end of a Job or claim, by the namespace of the lock whose reconcile found it. Any user can
-// write a hold that makes a Job appear deleted, so only the watch's observation applies to every namespace.
+// endings records when a Job or claim ended, separately for each lock namespace. A user can write a hold that makes
+// any Job appear deleted, so only what the watch has observed applies to all namespaces.
 type endings map[string]ending
 
 // byWatch is the key of the watch's observation in endings.
@@ -30,9 +30,9 @@ type ending struct {
 	hasAllPods bool
 }
 
-// SawAllPods reports whether this process has observed every pod that a Job can have under a hold of a lock in this
-// namespace. A Job that was not resumed for the hold has it only because it ran without the lock. It then suffices
-// that the Job has started, because most such Jobs had an earlier hold that a new replica can't see.
+// SawAllPods reports whether this process has observed every pod that a Job can have under a hold in the given lock
+// namespace. If the Job was not resumed for that hold, it ran without the lock. It is then enough that the Job has
+// started, because a new replica can't see the earlier hold that most such Jobs had.
 func (t *Tracker) SawAllPods(namespace string, h v1alpha1.Hold) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -40,8 +40,8 @@ func (t *Tracker) SawAllPods(namespace string, h v1alpha1.Hold) bool {
 	return job.HasAllPods || t.endings[h.Ref.UID][namespace].hasAllPods || job.Started && !job.WasResumedFor(h)
 }
 
-// MarkEnded records, for the locks of a namespace, that a Job is deleted or decided, or that a leased claim's hold
-// has ended. Only the first call counts.
+// MarkEnded records that a Job was deleted or its outcome was decided, or that a leased claim's hold has ended. The
+// record applies to the locks of one namespace, and only the first call counts.
 func (t *Tracker) MarkEnded(namespace string, job types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -111,7 +111,8 @@ func (t *Tracker) Job(uid types.UID) protocol.JobState {
 	return t.jobs[uid]
 }
 
-// MarkAllPodsCreated records, for the locks of a namespace, that a deleted Job can get no further pods.
+// MarkAllPodsCreated records that a deleted Job can get no further pods. The record applies to the locks of one
+// namespace.
 func (t *Tracker) MarkAllPodsCreated(namespace string, job types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -196,8 +196,8 @@ func (t *Tracker) since(first time.Time) time.Duration {
 	return t.clock.Since(first)
 }
 
-// ObserveBlocker returns the age of a blocker, its cached explanation, and the age of that. An empty name means no
-// blocker.
+// ObserveBlocker returns the age of a blocker, its cached explanation, and the age of the explanation. An empty name
+// means no blocker.
 func (t *Tracker) ObserveBlocker(lock types.UID, name string) (lasted time.Duration, why string, known time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

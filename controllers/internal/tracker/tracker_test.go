@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// This holds for every ending, including a removal by force and the lock's deletion.
-func TestTracker_ForgottenWithHold(t *testing.T) {
+// An ended hold is forgotten however it ends, including by forced removal and by the lock's deletion.
+func TestTracker_ForgetsJobWhenHoldEnds(t *testing.T) {
 	job := types.UID("job")
 	held := &v1alpha1.DistLock{}
 	held.UID = "lock"
@@ -40,8 +40,7 @@ func TestTracker_ForgottenWithHold(t *testing.T) {
 	}
 }
 
-// A standby counts, too, so that the time after a deletion does not begin again with each
-// leader.
+// A follower also times a deletion, so that the grace period does not restart with each new leader.
 func TestTracker_DeletionCountsFromWatchEvent(t *testing.T) {
 	held := &v1alpha1.DistLock{}
 	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}}
@@ -66,7 +65,7 @@ func TestTracker_DeletionCountsFromWatchEvent(t *testing.T) {
 	}
 }
 
-// The lock may be granted to the Job as long as it is in the stored queue.
+// A deleted Job is remembered, because it can still be granted the lock while it is in the stored queue.
 func TestTracker_DeletedWaiterIsRemembered(t *testing.T) {
 	c := clocktesting.NewFakePassiveClock(time.Now())
 	o := New(c)
@@ -82,7 +81,8 @@ func TestTracker_DeletedWaiterIsRemembered(t *testing.T) {
 	}
 }
 
-// A status can name any UID, and the name next to it can be wrong, so that the Job appears to be deleted.
+// A hand-written hold with a real UID and a wrong name makes the Job appear deleted. That must not affect other
+// namespaces.
 func TestTracker_ForgedHoldInAnotherNamespace(t *testing.T) {
 	c := clocktesting.NewFakePassiveClock(time.Now())
 	o := New(c)

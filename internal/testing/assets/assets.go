@@ -111,7 +111,7 @@ func ensure(ctx context.Context, o Options, wanted ...programs) (string, error) 
 	return install(ctx, o, caches)
 }
 
-// install tries each source on the first cache that the source can fill.
+// install tries each source, for the first cache that it can fill.
 func install(ctx context.Context, o Options, caches []*cache) (string, error) {
 	var failures strings.Builder
 	for _, source := range o.From {

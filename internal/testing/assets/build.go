@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// build compiles the programs into part. The servers share one binary, which each name links to.
+// build compiles the programs into the directory part. The servers are one binary with a link for each name.
 func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
 	if err := linkPrograms(ctx, part, log, controlPlane, c.what.borrowed); err != nil {
 		return err

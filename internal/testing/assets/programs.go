@@ -42,7 +42,7 @@ var (
 		name: "node", names: []string{"kubelet", "kube-scheduler"}, checked: []string{"kubelet"}, released: []string{"kubelet", "kube-scheduler"},
 		module: ".", pkg: "./node",
 	}
-	// etcd completes a control plane that is prebuilt. conda-forge's and Debian's etcd are too old.
+	// etcd is built from source for a prebuilt control plane, because conda-forge's and Debian's are too old.
 	etcd = programs{name: "etcd", names: []string{"etcd"}, checked: []string{"etcd"}, module: ".", pkg: "./etcd"}
 )
 

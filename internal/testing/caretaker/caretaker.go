@@ -17,11 +17,10 @@ import (
 //go:embed caretaker.sh
 var script string
 
-// variable lists the caretakers of this process and of its ancestors.
-const variable = "DISTLOCK_CARETAKERS"
+// markerEnv is the environment variable that lists the caretakers of this process and its ancestors.
+const markerEnv = "DISTLOCK_CARETAKERS"
 
-// start starts the caretaker of this process. It returns the file to which the names of
-// folders are written.
+// start starts this process's caretaker. It returns a pipe for the names of the directories to remove.
 var start = sync.OnceValues(func() (*os.File, error) {
 	input, folders, err := os.Pipe()
 	if err != nil {
@@ -35,7 +34,7 @@ var start = sync.OnceValues(func() (*os.File, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("starting a caretaker: %w", err)
 	}
-	return folders, os.Setenv(variable, os.Getenv(variable)+mark)
+	return folders, os.Setenv(markerEnv, os.Getenv(markerEnv)+mark)
 })
 
 // Watch makes the caretaker kill all later descendants of this process when it exits. Add Mark to a command that does
@@ -46,7 +45,7 @@ func Watch() error {
 }
 
 // Mark returns the environment entry that identifies a descendant. Call Watch first.
-func Mark() string { return variable + "=" + os.Getenv(variable) }
+func Mark() string { return markerEnv + "=" + os.Getenv(markerEnv) }
 
 // Remove makes the caretaker remove a directory when this process exits.
 func Remove(folder string) error {

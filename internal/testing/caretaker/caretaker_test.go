@@ -20,8 +20,8 @@ import (
 // owner is the variable that turns the test binary into a parent process with a directory.
 const owner = "DISTLOCK_TEST_OWNER"
 
-// started is a script. Its shells ignore SIGTERM. Each has a child, and a group, a session
-// and an environment of its own.
+// started is a script whose shells ignore SIGTERM. Each has a child, and its own process group, session and
+// environment.
 const started = `trap '' TERM HUP INT
 sh -c 'echo $$; sleep 1000' &
 setsid sh -c 'echo $$; sleep 1000' &
@@ -55,7 +55,7 @@ func own(folder string) error {
 	return nil
 }
 
-// Nothing is left of a process, however it exits.
+// No descendant or directory remains, however the process exits.
 func TestCaretaker_CleansUpAfterAnyExit(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("SKIPPED: only Linux shows the environment of processes")

@@ -50,8 +50,8 @@ type Options struct {
 	// set here, and so override them.
 	EtcdArgs, APIServerArgs, ControllerManagerArgs []string
 
-	// FirstRevision is a number above which the resourceVersions begin, such as
-	// Nanoseconds; by default, they begin at 1. It needs the source tree.
+	// FirstRevision is the number above which resourceVersions begin, such as Nanoseconds. By default they begin at 1.
+	// Setting it requires the source tree.
 	FirstRevision int64
 	// PodSeed seeds the timing of the pod runner (see podrunner.Options.Seed).
 	PodSeed uint64

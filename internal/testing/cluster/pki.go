@@ -31,7 +31,7 @@ type pki struct {
 	ca  *x509.Certificate
 }
 
-// The files that the components are started with.
+// The names of the certificate and key files.
 func (p *pki) caFile() string              { return filepath.Join(p.dir, "ca.crt") }
 func (p *pki) serverCertFile() string      { return filepath.Join(p.dir, "server.crt") }
 func (p *pki) serverKeyFile() string       { return filepath.Join(p.dir, "server.key") }
@@ -86,7 +86,7 @@ func (p *pki) client(user string, groups ...string) (certPEM, keyPEM []byte, err
 	})
 }
 
-// sign fills in what all certificates have in common, creates a key, and signs.
+// sign fills in a certificate's common fields, creates its key, and signs it.
 func (p *pki) sign(template x509.Certificate) (certPEM, keyPEM []byte, err error) {
 	key, err := newKey()
 	if err != nil {

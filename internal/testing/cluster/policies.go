@@ -98,7 +98,7 @@ func newPolicyProbe(older bool) policyProbe {
 	return probe
 }
 
-// createProbe stores the policies, and after each its binding.
+// createProbe creates each policy, followed by its binding.
 func (c *Cluster) createProbe(ctx context.Context, p policyProbe) error {
 	api := c.client.AdmissionregistrationV1()
 	meta := metav1.ObjectMeta{Name: p.name}

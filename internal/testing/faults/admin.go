@@ -29,7 +29,7 @@ type Admin struct {
 	done map[string]int
 }
 
-// ErrNothing means that there was no object for the action.
+// ErrNothing means that the action found no object to act on.
 var ErrNothing = errors.New("nothing there")
 
 // Act performs a random action, if it has an object to act on.

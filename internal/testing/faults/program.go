@@ -87,8 +87,8 @@ func (p *Program) Freeze(ctx context.Context, d time.Duration) {
 	Pause(ctx, d)
 }
 
-// Halt stops the process until goOn is called.
-func (p *Program) Halt() (goOn func()) {
+// Halt stops the process until resume is called.
+func (p *Program) Halt() (resume func()) {
 	p.signal(syscall.SIGSTOP)
 	return func() { p.signal(syscall.SIGCONT) }
 }

@@ -241,7 +241,7 @@ func (p *Proxy) count(fault string) {
 	p.counts[fault]++
 }
 
-// Injected returns how many faults there were, and a text with the number of each kind.
+// Injected returns the total number of injected faults, and a summary by kind.
 func Injected(proxies ...*Proxy) (sum int, kinds string) {
 	counts := map[string]int{}
 	for _, p := range proxies {

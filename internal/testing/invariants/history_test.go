@@ -43,8 +43,8 @@ func finished(v Version) Version {
 	return v
 }
 
-// putBack returns the version of a Job that was put at the end of the queue in this second.
-func putBack(v Version, second int) Version {
+// requeuedAt returns a version of a Job that was requeued in the given second.
+func requeuedAt(v Version, second int) Version {
 	v.Object.(*batchv1.Job).Annotations[v1alpha1.QueuedAtAnnotation] = start.Add(time.Duration(second) * time.Second).Format(metav1.RFC3339Micro)
 	return v
 }
@@ -65,8 +65,8 @@ func gated(v Version) Version {
 	return v
 }
 
-// unmarked returns a pod of a Job that the gate missed.
-func unmarked(v Version) Version {
+// ungatedPod returns a pod of a Job that the gate missed.
+func ungatedPod(v Version) Version {
 	p := v.Object.(*corev1.Pod)
 	p.Annotations, p.Labels = nil, map[string]string{batchv1.ControllerUidLabel: p.OwnerReferences[0].Name}
 	return v
@@ -96,16 +96,16 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 		"a hold that ends before its pod":  {[]Version{lockAt(10, 5, holdBy("a", 5, exclusive)), podAt(11, "a", corev1.PodRunning), lockAt(12, 5)}, "pods before the next"},
 		"a pod beside another Job's hold":  {[]Version{lockAt(10, 5, holdBy("b", 5, exclusive)), podAt(11, "a", corev1.PodRunning)}, "pods before the next"},
 		"a grant beside the unmarked pod of a Job that was taken in": {[]Version{
-			gated(jobAt(1, "a", 0)), unmarked(podAt(2, "a", corev1.PodRunning)), lockAt(10, 5, holdBy("b", 5, shared)),
+			gated(jobAt(1, "a", 0)), ungatedPod(podAt(2, "a", corev1.PodRunning)), lockAt(10, 5, holdBy("b", 5, shared)),
 		}, "pods before the next"},
 		"a grant to a Job that was taken in, after its pod": {[]Version{
-			gated(jobAt(1, "a", 0)), unmarked(podAt(2, "a", corev1.PodRunning)), unmarked(podAt(3, "a", corev1.PodFailed)), lockAt(10, 5, holdBy("a", 5, exclusive)),
+			gated(jobAt(1, "a", 0)), ungatedPod(podAt(2, "a", corev1.PodRunning)), ungatedPod(podAt(3, "a", corev1.PodFailed)), lockAt(10, 5, holdBy("a", 5, exclusive)),
 		}, ""},
 		"the later of two Jobs first":                     {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, holdBy("b", 5, exclusive))}, "order"},
 		"a Shared Job past an earlier Exclusive one":      {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, holdBy("b", 5, shared))}, "order"},
 		"an earlier second that was stored later":         {[]Version{jobAt(2, "a", 0), jobAt(1, "b", 1), lockAt(10, 5, holdBy("b", 5, exclusive))}, ""},
-		"a Job that was put back to the end of the queue": {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), putBack(jobAt(3, "a", 0), 2), lockAt(10, 5, holdBy("b", 5, exclusive))}, ""},
-		"a Job past those it was put back behind":         {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), putBack(jobAt(3, "a", 0), 2), lockAt(10, 5, holdBy("a", 5, exclusive))}, "order"},
+		"a Job that was put back to the end of the queue": {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), requeuedAt(jobAt(3, "a", 0), 2), lockAt(10, 5, holdBy("b", 5, exclusive))}, ""},
+		"a Job past those it was put back behind":         {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 1), requeuedAt(jobAt(3, "a", 0), 2), lockAt(10, 5, holdBy("a", 5, exclusive))}, "order"},
 		"either of two Jobs of the same second":           {[]Version{jobAt(1, "a", 0), jobAt(2, "b", 0), lockAt(10, 5, holdBy("b", 5, exclusive))}, ""},
 		"order of the versions does not matter":           {[]Version{lockAt(12, 5), podAt(11, "a", corev1.PodRunning), lockAt(10, 5, holdBy("a", 5, exclusive))}, "pods before the next"},
 		"shared holds side by side":                       {[]Version{lockAt(10, 5, holdBy("a", 5, shared), holdBy("b", 5, shared))}, ""},

@@ -10,8 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// asking returns the version of a Job with one more annotation.
-func asking(v Version, annotation, value string) Version {
+// withAnnotation returns a version of a Job with an additional annotation.
+func withAnnotation(v Version, annotation, value string) Version {
 	v.Object.(*batchv1.Job).Annotations[annotation] = value
 	return v
 }
@@ -21,7 +21,7 @@ func failed(v Version, reason string) Version {
 	return v
 }
 
-func remembering(v Version, work ...string) Version {
+func withRemember(v Version, work ...string) Version {
 	v.Object.(*v1alpha1.DistLock).Status.Done = work
 	return v
 }
@@ -41,7 +41,7 @@ func TestChecker_LockTypeViolations(t *testing.T) {
 	const once, skip = v1alpha1.OnceAnnotation, v1alpha1.IfHeldAnnotation
 	held := func() Version { return lockAt(10, 5, holdBy("a", 5, v1alpha1.Shared)) }
 	next := func(work ...string) Version {
-		return remembering(lockAt(14, 12, holdBy("b", 12, v1alpha1.Exclusive)), work...)
+		return withRemember(lockAt(14, 12, holdBy("b", 12, v1alpha1.Exclusive)), work...)
 	}
 	for name, c := range map[string]struct {
 		versions []Version
@@ -50,19 +50,19 @@ func TestChecker_LockTypeViolations(t *testing.T) {
 		"a pod in its slot":         {[]Version{withSlot(held(), "red"), withSlot(podAt(11, "a", corev1.PodRunning), "red")}, ""},
 		"a pod in another's slot":   {[]Version{withSlot(held(), "red"), withSlot(podAt(11, "a", corev1.PodRunning), "blue")}, "exclusion"},
 		"a pod that knows no slot":  {[]Version{withSlot(held(), "red"), podAt(11, "a", corev1.PodRunning)}, "exclusion"},
-		"work that succeeds twice":  {[]Version{finished(asking(jobAt(1, "a", 0), once, "x")), finished(asking(jobAt(2, "b", 0), once, "x"))}, "once"},
-		"two works":                 {[]Version{finished(asking(jobAt(1, "a", 0), once, "x")), finished(asking(jobAt(2, "b", 0), once, "y"))}, ""},
-		"work that fails, and then": {[]Version{failed(asking(jobAt(1, "a", 0), once, "x"), "BackoffLimitExceeded"), finished(asking(jobAt(2, "b", 0), once, "x"))}, ""},
+		"work that succeeds twice":  {[]Version{finished(withAnnotation(jobAt(1, "a", 0), once, "x")), finished(withAnnotation(jobAt(2, "b", 0), once, "x"))}, "once"},
+		"two works":                 {[]Version{finished(withAnnotation(jobAt(1, "a", 0), once, "x")), finished(withAnnotation(jobAt(2, "b", 0), once, "y"))}, ""},
+		"work that fails, and then": {[]Version{failed(withAnnotation(jobAt(1, "a", 0), once, "x"), "BackoffLimitExceeded"), finished(withAnnotation(jobAt(2, "b", 0), once, "x"))}, ""},
 		"work that was forgotten": {[]Version{
-			finished(asking(jobAt(1, "a", 0), once, "x")), remembering(lockAt(10, 5), "x"), remembering(lockAt(11, 5), "y"), finished(asking(jobAt(12, "b", 0), once, "x")),
+			finished(withAnnotation(jobAt(1, "a", 0), once, "x")), withRemember(lockAt(10, 5), "x"), withRemember(lockAt(11, 5), "y"), finished(withAnnotation(jobAt(12, "b", 0), once, "x")),
 		}, ""},
-		"one that gives up without a pod":    {[]Version{failed(asking(jobAt(1, "a", 0), skip, "Skip"), "LockHeld")}, ""},
-		"one that gives up and had a pod":    {[]Version{held(), podAt(11, "a", corev1.PodSucceeded), failed(asking(jobAt(12, "a", 0), skip, "Skip"), "LockHeld")}, "giving up"},
-		"a revoked one that gives up":        {[]Version{held(), podAt(11, "a", corev1.PodSucceeded), failed(putBack(jobAt(12, "a", 0), 3), "WaitTimeout")}, ""},
-		"past one that does not wait":        {[]Version{asking(jobAt(1, "a", 0), skip, "Skip"), jobAt(2, "b", 1), next()}, ""},
-		"past one whose work is done":        {[]Version{asking(jobAt(1, "a", 0), once, "x"), jobAt(2, "b", 1), next("x")}, ""},
-		"past one whose work is not done":    {[]Version{asking(jobAt(1, "a", 0), once, "x"), jobAt(2, "b", 1), next("y")}, "order"},
-		"one whose time is over is no break": {[]Version{asking(jobAt(1, "a", 0), v1alpha1.WaitTimeoutAnnotation, "1s"), jobAt(2, "b", 1), next()}, ""},
+		"one that gives up without a pod":    {[]Version{failed(withAnnotation(jobAt(1, "a", 0), skip, "Skip"), "LockHeld")}, ""},
+		"one that gives up and had a pod":    {[]Version{held(), podAt(11, "a", corev1.PodSucceeded), failed(withAnnotation(jobAt(12, "a", 0), skip, "Skip"), "LockHeld")}, "giving up"},
+		"a revoked one that gives up":        {[]Version{held(), podAt(11, "a", corev1.PodSucceeded), failed(requeuedAt(jobAt(12, "a", 0), 3), "WaitTimeout")}, ""},
+		"past one that does not wait":        {[]Version{withAnnotation(jobAt(1, "a", 0), skip, "Skip"), jobAt(2, "b", 1), next()}, ""},
+		"past one whose work is done":        {[]Version{withAnnotation(jobAt(1, "a", 0), once, "x"), jobAt(2, "b", 1), next("x")}, ""},
+		"past one whose work is not done":    {[]Version{withAnnotation(jobAt(1, "a", 0), once, "x"), jobAt(2, "b", 1), next("y")}, "order"},
+		"one whose time is over is no break": {[]Version{withAnnotation(jobAt(1, "a", 0), v1alpha1.WaitTimeoutAnnotation, "1s"), jobAt(2, "b", 1), next()}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			broken := Check(c.versions)

@@ -9,7 +9,7 @@ import (
 )
 
 // A process that exits right after SIGTERM keeps its own exit code.
-func TestWorker_UnprocessedExitKeepsCode(t *testing.T) {
+func TestWorker_ExitRightAfterSIGTERMKeepsCode(t *testing.T) {
 	now := metav1.Now()
 	w := terminatingWorker(t, &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: "pod", DeletionTimestamp: &now, DeletionGracePeriodSeconds: ptr.To(int64(60))},

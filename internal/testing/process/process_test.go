@@ -17,8 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// parent is a variable that turns the test binary into a process that has a child, for the
-// test that kills it.
+// parent is the environment variable that makes the test binary start a child, so that a test can kill the parent.
 const parent = "DISTLOCK_TEST_PARENT"
 
 func TestMain(m *testing.M) {
@@ -170,15 +169,14 @@ func exists(file string) bool {
 	return err == nil
 }
 
-// eventually waits until holds does.
+// eventually waits until the condition is true.
 func eventually(t *testing.T, holds func() bool) error {
 	t.Helper()
 	return wait.PollUntilContextTimeout(t.Context(), 5*time.Millisecond, time.Minute, true,
 		func(context.Context) (bool, error) { return holds(), nil })
 }
 
-// running reports whether pid is a process that has not ended. If it has ended, its parent
-// may not have waited for it yet.
+// running reports whether a process is alive. A zombie counts as ended.
 func running(pid int) bool {
 	stat, err := exec.Command("ps", "-o", "stat=", "-p", strconv.Itoa(pid)).Output()
 	return err == nil && !strings.HasPrefix(string(stat), "Z")

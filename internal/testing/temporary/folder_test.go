@@ -11,7 +11,7 @@ import (
 )
 
 // Only the directories of killed owners are swept.
-func TestFolder_SweptOnlyIfOwnerDied(t *testing.T) {
+func TestFolder_RemovedOnlyIfOwnerDied(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	owned, err := New("ours-")
 	fixture.Must(t, err)

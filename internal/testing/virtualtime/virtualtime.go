@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// bubbles has the *bubble of each namespace that is on virtual time.
+// bubbles maps each namespace that is on virtual time to its *bubble.
 var bubbles sync.Map
 
 // Test runs f in a synctest bubble. Clients that use Wrap reach the namespace with the

@@ -36,7 +36,7 @@ func expires(t *testing.T, v *View, l *v1alpha1.DistLock) bool {
 
 // What was seen of one version says nothing of another one in which the hold was
 // renewed or is another.
-func TestView_OverdueOnlyIfUnchanged(t *testing.T) {
+func TestView_HoldIsOverdueOnlyIfNotRenewed(t *testing.T) {
 	now := &manualClock{}
 	v := New(nil, "ledger", now.read)
 	t0 := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -92,7 +92,7 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 	}
 }
 
-// policyNames has the names of the policies, which are also those of their bindings.
+// policyNames lists the names of the policies, which their bindings share.
 var policyNames = []string{
 	"distlock-gate-jobs", "distlock-gate-cronjobs", "distlock-check-request", "distlock-check-gated", "distlock-check-cronjobs",
 	"distlock-guard-jobs", "distlock-guard-pods", "distlock-guard-bindings", "distlock-guard-cronjobs", "distlock-guard-locks",
@@ -172,7 +172,7 @@ func TestAdoption_NoGrantsDuringScan(t *testing.T) {
 	s.heldBy("ledger", gated) // package invariants checks that no pods of the other Job still run
 }
 
-// A replica that doesn't lead also grants locks, and puts no Job behind its lock.
+// A follower also grants locks, but does not adopt Jobs, so it must wait for its own scan.
 func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	s := newTestNamespace(t, shared)
 	s.deletePolicies()
@@ -247,7 +247,7 @@ func TestAdoption_FailureBlocksOnlyItsLock(t *testing.T) {
 	s.heldBy("ledger", ungated)
 }
 
-// The controller runs already when it finds the missed Jobs. One of its writes hangs.
+// The controller is already running when it finds the ungated Jobs, and one of its writes hangs.
 func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
 	s := newTestNamespace(t, shared)
 	s.CreateLock("ledger")
@@ -270,8 +270,8 @@ func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
 	s.heldBy("other", s.worker("elsewhere", "other"))
 }
 
-// The controller starts before the policies exist, so it is not ready. When they are
-// installed, it puts the older Jobs behind their locks.
+// The controller starts before the policies exist, so it is not ready. Once they are installed, it adopts the existing
+// Jobs.
 func TestAdoption_PoliciesInstalledAfterController(t *testing.T) {
 	s := newTestNamespace(t, shared)
 	s.deletePolicies()

@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { shared = e; return nil }, env.Pods))
 }
 
-// testNamespace is a namespace on a control plane, and what a test does there.
+// testNamespace is a namespace with helpers for a test.
 type testNamespace struct {
 	*env.Env
 	fixture.Workspace
@@ -56,8 +56,7 @@ func inNamespace(t *testing.T, e *env.Env, ns string) testNamespace {
 	return testNamespace{e, fixture.In(t, e.Client(), ns, waitTimeout), t, ns}
 }
 
-// newTestNamespace creates a namespace. Every stored version in its namespace is checked against the
-// rules (package invariants).
+// newTestNamespace creates a namespace in which package invariants checks every stored version.
 func newTestNamespace(t *testing.T, e *env.Env) testNamespace {
 	t.Helper()
 	s := inNamespace(t, e, e.Namespace(t))
@@ -65,8 +64,7 @@ func newTestNamespace(t *testing.T, e *env.Env) testNamespace {
 	return s
 }
 
-// worker returns a Job whose pod runs until it is killed, two seconds after it was asked to
-// end.
+// worker returns a Job whose pod ignores SIGTERM, and is killed after two seconds.
 func (s testNamespace) worker(name, lock string, change ...func(*batchv1.Job)) *batchv1.Job {
 	s.t.Helper()
 	j := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: name}, Spec: jobSpec("trap '' TERM; sleep 1000")}
@@ -121,9 +119,8 @@ func (s testNamespace) heldBy(lock string, j *batchv1.Job) *v1alpha1.DistLock {
 	})
 }
 
-// granted reports whether a Job was granted the lock. If a Job ran without the lock, it may
-// have a hold that only keeps others out. This one was revoked from the beginning, and
-// doesn't count.
+// granted reports whether a Job was granted the lock. A hold that was created revoked does not count, because it only
+// blocks others while the Job runs without its lock.
 func granted(l *v1alpha1.DistLock, j *batchv1.Job) bool {
 	return len(l.Status.Holders) == 1 && l.Status.Holders[0].Ref.UID == j.UID && l.Status.Holders[0].RevokeTime == nil
 }
@@ -146,7 +143,8 @@ func complete(j *batchv1.Job) bool {
 	})
 }
 
-// end deletes a Job and its pods, once it runs. Before that it would keep its lock for another minute.
+// end waits until a Job is running, and then deletes it and its pods. A Job that is deleted earlier keeps its lock for
+// a minute.
 func (s testNamespace) end(j *batchv1.Job) {
 	s.t.Helper()
 	s.AwaitJob(j.Name, "running", running)
@@ -242,7 +240,7 @@ func (s testNamespace) kubectl(args ...string) string {
 	return string(out)
 }
 
-// manager is the controller as users run it: its program, with its service account.
+// manager is the controller's binary, running with its service account.
 type manager struct {
 	t      *testing.T
 	logged func() string

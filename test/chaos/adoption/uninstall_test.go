@@ -18,8 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// If users delete dist/install.yaml, this deletes the CRDs, and so the locks, while the
-// controller still runs.
+// Deleting dist/install.yaml deletes the CRDs, and therefore the locks, while the controller is still running.
 func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	e, err := env.Start(t.Context(), env.Pods)
 	fixture.Must(t, err)
@@ -48,7 +47,7 @@ func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 	}
 }
 
-// requests notes what the controller does about Jobs without a lock.
+// requests records the controller's requests about Jobs without a lock.
 type requests struct {
 	next  http.RoundTripper
 	asked chan struct{} // signaled when the controller checks whether the CRD exists
@@ -70,7 +69,7 @@ func (r *requests) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// forget removes what was noted until now.
+// forget discards the recorded requests.
 func (r *requests) forget() {
 	for {
 		select {
@@ -95,7 +94,7 @@ func (r *requests) awaitCRDCheck(t *testing.T, why string) {
 	}
 }
 
-// startInProcess runs the controller, and notes its requests.
+// startInProcess runs the controller in this process, and records its requests.
 func (s testNamespace) startInProcess() *requests {
 	s.t.Helper()
 	r := &requests{asked: make(chan struct{}, 1), wrote: make(chan string, 100)}
@@ -103,7 +102,7 @@ func (s testNamespace) startInProcess() *requests {
 	return r
 }
 
-// startWith runs the controller with a network that the test has made.
+// startWith runs the controller with the given transport.
 func (s testNamespace) startWith(network func(http.RoundTripper) http.RoundTripper, change ...func(*ctrl.Options)) {
 	s.t.Helper()
 	cfg, err := s.ControllerConfig(s.t.Context())

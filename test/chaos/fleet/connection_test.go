@@ -84,7 +84,7 @@ func TestHub_TryLockWaitsForSlowHub(t *testing.T) {
 
 // A Job skips its lock only if the hub stays unavailable.
 func TestHub_TryLockSkipsAfterLongOutage(t *testing.T) {
-	// not parallel: it cuts off a cluster
+	// not parallel: it partitions a cluster
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
 	t.Cleanup(func() { east.Link.Cut(false) })
 	skips := func(name string) {

@@ -31,8 +31,8 @@ var (
 	trouble = flag.Duration("fleet.trouble", 15*time.Second, "how long clusters are cut off and controllers are killed in each run")
 )
 
-// jobsInEach is how many Jobs each cluster has in one run.
-const jobsInEach = 8
+// jobsPerCluster is the number of Jobs per cluster in one run.
+const jobsPerCluster = 8
 
 // workEnv makes the test binary act as a Job's workload, in a directory that all Jobs share.
 const workEnv = "DISTLOCK_TEST_FLEET"
@@ -59,21 +59,21 @@ func workIn(dir string) int {
 	return 0
 }
 
-// Jobs of three clusters share a lock, while clusters are cut off, controllers are killed, and holds are
-// revoked. Each has to run once, alone, and with a greater token than all before it.
+// Jobs in three clusters share a lock during partitions, controller crashes and revocations. Each must run once,
+// alone, and with a greater token than its predecessors.
 func TestHub_NoOverlapUnderRandomFaults(t *testing.T) {
-	// not parallel: it cuts off clusters
+	// not parallel: it partitions clusters
 	for seed := range *seeds {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
-			for i := range jobsInEach {
+			for i := range jobsPerCluster {
 				for _, c := range clusters() {
 					createWork(t, c, ns, fmt.Sprintf("job-%d", i), dir)
 				}
 			}
 			counts := injectFaults(t, ns, faults.NewDice(uint64(seed), 1))
 			for _, c := range clusters() {
-				for i := range jobsInEach {
+				for i := range jobsPerCluster {
 					untilJob(t, c, ns, fmt.Sprintf("job-%d", i), func(j *batchv1.Job) bool {
 						if j.Status.Failed > 0 {
 							t.Fatalf("%s: Job %s has failed", c.Name, j.Name)
@@ -99,7 +99,7 @@ func createWork(t *testing.T, c *fleet.Cluster, ns, name, dir string) {
 	fixture.Must(t, c.Client.Create(t.Context(), j))
 }
 
-// injectFaults returns what it has done.
+// injectFaults injects random faults, and returns a summary of them.
 func injectFaults(t *testing.T, ns string, dice *faults.Dice) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
@@ -155,8 +155,8 @@ func checkRecords(t *testing.T, log string) int {
 		}
 		last, turns = max(last, token), turns+1
 	}
-	if turns < 3*jobsInEach {
-		t.Errorf("%d turns of %d Jobs", turns, 3*jobsInEach)
+	if turns < 3*jobsPerCluster {
+		t.Errorf("%d turns of %d Jobs", turns, 3*jobsPerCluster)
 	}
 	return turns
 }

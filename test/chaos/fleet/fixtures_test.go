@@ -28,8 +28,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fleet"
 )
 
-// shared creates a namespace in each cluster, and a lock ledger that lives at the hub. It returns the
-// namespace.
+// shared creates a namespace in each cluster, with the hub lock ledger. It returns the namespace's name.
 func shared(t *testing.T, atHub, here v1alpha1.DistLockSpec) string {
 	t.Helper()
 	ns := strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name()))
@@ -123,7 +122,7 @@ func awaitEvent(t *testing.T, c *fleet.Cluster, ns, text string) {
 	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool { return strings.Contains(e.Note, text) })
 }
 
-// awaitWaitingEvent waits for a Job's one event about its wait, which may report a slow hub instead.
+// awaitWaitingEvent waits for a Job's waiting event, which may report a slow hub instead.
 func awaitWaitingEvent(t *testing.T, c *fleet.Cluster, ns, text string) {
 	t.Helper()
 	until(t, c, ns, &eventsv1.EventList{}, func(e *eventsv1.Event) bool {

@@ -109,7 +109,7 @@ func TestHub_PromptHandover(t *testing.T) {
 
 // While the hub is unavailable, holders continue and nothing starts.
 func TestHub_OutageKeepsHoldersAndBlocksWaiters(t *testing.T) {
-	// not parallel: it cuts off a cluster
+	// not parallel: it partitions a cluster
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	untilJob(t, east, ns, "first", runs)
@@ -156,8 +156,8 @@ func TestHub_RevokeStopsMemberJob(t *testing.T) {
 }
 
 // The lock has no local waiter, so nothing else triggers a reconcile.
-func TestHub_NewKubeconfigCatchesUp(t *testing.T) {
-	// not parallel: other locks would have the kubeconfig read
+func TestHub_NewKubeconfigDeliversMissedChanges(t *testing.T) {
+	// not parallel: other tests' locks would reload the kubeconfig
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, east, ns, "first", []string{"sleep", "1000"})
 	one := tokenOf(t, untilJob(t, east, ns, "first", runs))
@@ -174,7 +174,7 @@ func TestHub_NewKubeconfigCatchesUp(t *testing.T) {
 
 // A member that is partitioned for too long stops its Jobs.
 func TestHub_LongPartitionStopsJobs(t *testing.T) {
-	// not parallel: it cuts off a cluster
+	// not parallel: it partitions a cluster
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	l := &v1alpha1.DistLock{}
 	fixture.Must(t, east.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
@@ -238,15 +238,15 @@ func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 		return c.Spec.LockName == ns+"/ledger" && len(c.Status.Conditions) > 0
 	})
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	goOn := all.Hub.Controller.Halt()
-	t.Cleanup(goOn)
+	resume := all.Hub.Controller.Halt()
+	t.Cleanup(resume)
 	fixture.Must(t, h.Release(t.Context()))
 	l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].LeaseDurationSeconds == nil
 	})
 	fixture.Must(t, all.Hub.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil,
 		`[{"op": "add", "path": "/status/holders/0/revokeTime", "value": %q}]`, time.Now().UTC().Format(metav1.RFC3339Micro)))))
-	goOn()
+	resume()
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 	awaitCleanup(t, ns)
@@ -315,11 +315,11 @@ func TestHub_MembersDoNotShareClaim(t *testing.T) {
 func TestHub_ControllerUnavailable(t *testing.T) {
 	// not parallel: it stops the hub's controller
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
-	goOn := all.Hub.Controller.Halt()
-	t.Cleanup(goOn)
+	resume := all.Hub.Controller.Halt()
+	t.Cleanup(resume)
 	jobIn(t, east, ns, "waits", []string{"true"})
 	awaitEvent(t, east, ns, "hub main has not responded: check the DistLock controller there")
-	goOn()
+	resume()
 	untilJob(t, east, ns, "waits", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
 }
 

@@ -38,7 +38,7 @@ func TestHub_TokensIncreaseAfterMove(t *testing.T) {
 }
 
 // A lock keeps its token and run-once records when it moves to a hub and back.
-func TestHub_MoveAndMoveBack(t *testing.T) {
+func TestHub_StateSurvivesMoveAndReturn(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{})
 	move := strings.ReplaceAll(env.Commands(t, "docs/tasks/multi-cluster.md", "move"), "payments", ns)
@@ -81,7 +81,7 @@ func TestHub_RunOnceAcrossClusters(t *testing.T) {
 	awaitCleanup(t, ns)
 }
 
-// The hub's controller is away, for an upgrade or after a crash, when the work succeeds.
+// The hub's controller is down when the work succeeds.
 func TestHub_RunOnceWithoutHubController(t *testing.T) {
 	// not parallel: it stops the hub's controller
 	ns, dir := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{}), t.TempDir()
@@ -89,14 +89,14 @@ func TestHub_RunOnceWithoutHubController(t *testing.T) {
 	untilJob(t, east, ns, "first", runs)
 	jobIn(t, west, ns, "second", []string{"false"}, v1alpha1.OnceAnnotation, "pay-42")
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	goOn := all.Hub.Controller.Halt()
-	t.Cleanup(goOn)
+	resume := all.Hub.Controller.Halt()
+	t.Cleanup(resume)
 	finish(t, dir, "first")
 	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool {
 		return c.Spec.LockName == ns+"/ledger" && c.Annotations[v1alpha1.DoneAnnotation] == "true"
 	})
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return j.Status.Succeeded == 1 })
-	goOn()
+	resume()
 	all.Hub.Controller.Kill()
 	untilJob(t, west, ns, "second", func(j *batchv1.Job) bool { return j.Status.CompletionTime != nil })
 	awaitCleanup(t, ns)
@@ -104,7 +104,7 @@ func TestHub_RunOnceWithoutHubController(t *testing.T) {
 
 // Only the member's lock then records the work's success.
 func TestHub_RunOnceClaimDeletedDuringOutage(t *testing.T) {
-	// not parallel: it cuts off a cluster
+	// not parallel: it partitions a cluster
 	ns := shared(t, v1alpha1.DistLockSpec{Remember: 5}, v1alpha1.DistLockSpec{})
 	fixture.Must(t, east.Client.Create(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "first"}, Spec: v1alpha1.LockClaimSpec{LockName: "ledger", Once: "pay-42"}}))
 	first := until(t, east, ns, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool { return c.Status.FencingToken > 0 })

@@ -21,8 +21,7 @@ import (
 // members is the number of etcd's members.
 const members = 3
 
-// startControlPlane starts a control plane with several members of etcd. The first and the
-// last one each have an API server.
+// startControlPlane starts a control plane with several etcd members. The first and the last each have an API server.
 func (s *testbed) startControlPlane(t *testing.T) {
 	t.Helper()
 	dir := filepath.Join(t.ArtifactDir(), "cluster")
@@ -65,8 +64,8 @@ func (s *testbed) killMembers() {
 	}
 }
 
-// addProxies puts a proxy in front of each API server, on which requests can fail. In front
-// of the proxy, it puts a link, which can be slow or silent.
+// addProxies puts two layers in front of each API server: a proxy that fails requests, and a link that delays or drops
+// traffic.
 func (s *testbed) addProxies() error {
 	for i, server := range s.servers {
 		p, err := faults.NewProxy(server, faults.NewDice(s.seed, uint64(100+i)))
@@ -93,7 +92,7 @@ func (s *testbed) disconnect() {
 	}
 }
 
-// newLink returns a network of its own between some clients and an address.
+// newLink returns a separate link from some clients to an address.
 func newLink(upstream string) (*toxiproxy.Proxy, error) {
 	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
 	link := toxiproxy.NewProxy(server, "link", "127.0.0.1:0", upstream)

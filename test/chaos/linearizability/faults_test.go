@@ -31,42 +31,41 @@ func (s *testbed) lanes() []*lane {
 	}
 	first, second := []*cluster.Component{s.APIServer}, []*cluster.Component{s.second}
 	servers := []fault{
-		killComponents("etcd killed", s.etcds[:1], s.etcds), stalled("etcd stalled", s.etcds[:1], s.etcds), s.peers.alone("etcd member cut off", members-1),
-		killComponents("API server killed", first, second), stalled("API server stalled", first, second),
-		s.upgraded("upgrade", controllers),
+		killComponents("etcd killed", s.etcds[:1], s.etcds), stallFault("etcd stalled", s.etcds[:1], s.etcds), s.peers.alone("etcd member cut off", members-1),
+		killComponents("API server killed", first, second), stallFault("API server stalled", first, second),
+		s.upgradeFault("upgrade", controllers),
 	}
 	if s.disk != "" {
 		servers = append(servers, s.full("disk full"))
 	}
 	return []*lane{
 		{every: 2 * time.Second, faults: []fault{
-			killed("worker killed", slices.Concat(s.workers, s.commands)), frozen("workers frozen", 4*lease, s.workers, 3), s.set("workers' clocks set", s.workers, 3),
+			killFault("worker killed", slices.Concat(s.workers, s.commands)), freezeFault("workers frozen", 4*lease, s.workers, 3), s.set("workers' clocks set", s.workers, 3),
 		}},
 		{every: 12 * time.Second, faults: []fault{
-			killed("controller killed", controllers), frozen("controller frozen", 20*time.Second, controllers, 1),
-			s.set("controllers' clocks set", controllers, 2), leading("two leaders", s.impostor),
+			killFault("controller killed", controllers), freezeFault("controller frozen", 20*time.Second, controllers, 1),
+			s.set("controllers' clocks set", controllers, 2), extraLeaderFault("two leaders", s.secondLeader),
 		}},
 		{every: 8 * time.Second, faults: servers},
 		{every: 5 * time.Second, faults: []fault{
-			disruptedWatches("network slow", s.links,
+			linkFault("network slow", s.links,
 				`{"type": "latency", "stream": "upstream", "attributes": {"latency": 2000, "jitter": 1500}}`,
 				`{"type": "latency", "stream": "downstream", "attributes": {"latency": 2000, "jitter": 1500}}`),
-			disruptedWatches("network silent", s.links,
+			linkFault("network silent", s.links,
 				`{"type": "timeout", "stream": "upstream", "attributes": {"timeout": 0}}`,
 				`{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
-			disruptedWatches("answers lost", s.links, `{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
-			disruptedWatches("connections reset", s.links, `{"type": "reset_peer", "attributes": {"timeout": 100}}`),
+			linkFault("answers lost", s.links, `{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
+			linkFault("connections reset", s.links, `{"type": "reset_peer", "attributes": {"timeout": 100}}`),
 		}},
-		{every: 2 * time.Second, faults: []fault{failing("requests fail", s.proxies)}},
-		{every: 4 * time.Second, faults: []fault{ordered("hold revoked", s.admin.Revoke), ordered("pod deleted", s.admin.DeletePod)}},
+		{every: 2 * time.Second, faults: []fault{requestFault("requests fail", s.proxies)}},
+		{every: 4 * time.Second, faults: []fault{adminFault("hold revoked", s.admin.Revoke), adminFault("pod deleted", s.admin.DeletePod)}},
 		{every: 15 * time.Second, faults: []fault{s.deleted("Job deleted")}},
-		{every: 15 * time.Second, faults: []fault{s.silent("watches silent")}},
+		{every: 15 * time.Second, faults: []fault{s.silentWatchFault("watches silent")}},
 	}
 }
 
-// ordered is a fault that an administrator causes, as soon as there is an object for it and
-// the API server answers.
-func ordered(class string, do func(context.Context) error) fault {
+// adminFault returns a fault in which an administrator acts, as soon as there is an object to act on.
+func adminFault(class string, do func(context.Context) error) fault {
 	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
 		retry(ctx, do)
 		return nil
@@ -81,19 +80,19 @@ func retry(ctx context.Context, do func(context.Context) error) {
 	}
 }
 
-// deleted deletes a Job. It returns when no lock is kept for the pods of a deleted Job. If
-// no controller has seen that Job start, this takes a minute from when a controller leads.
+// deleted deletes a Job, and returns once no deleted Job holds a lock. That takes a minute if no controller saw the
+// Job start.
 func (s *testbed) deleted(class string) fault {
 	return fault{class, 1, func(ctx context.Context, _ time.Duration, _ int) error {
 		retry(ctx, s.admin.DeleteJob)
 		return wait.PollUntilContextTimeout(context.WithoutCancel(ctx), time.Second, 2*cleanupTimeout, false, func(ctx context.Context) (bool, error) {
-			checkRegister, err := s.keptForPods(ctx)
+			checkRegister, err := s.heldByDeletedJob(ctx)
 			return err == nil && !checkRegister, nil
 		})
 	}}
 }
 
-func (s *testbed) keptForPods(ctx context.Context) (bool, error) {
+func (s *testbed) heldByDeletedJob(ctx context.Context) (bool, error) {
 	var locks v1alpha1.DistLockList
 	var jobs batchv1.JobList
 	if err := errors.Join(s.Client().List(ctx, &locks), s.Client().List(ctx, &jobs)); err != nil {
@@ -109,16 +108,16 @@ func (s *testbed) keptForPods(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// killed sends SIGKILL to a program, which restarts a second later.
-func killed(class string, programs []*faults.Program) fault {
+// killFault sends SIGKILL to a program, which restarts a second later.
+func killFault(class string, programs []*faults.Program) fault {
 	return fault{class, 1, func(_ context.Context, _ time.Duration, victim int) error {
 		programs[victim%len(programs)].Kill()
 		return nil
 	}}
 }
 
-// frozen suspends n programs at once, and resumes them.
-func frozen(class string, longest time.Duration, programs []*faults.Program, n int) fault {
+// freezeFault suspends n programs at once, and resumes them.
+func freezeFault(class string, longest time.Duration, programs []*faults.Program, n int) fault {
 	return fault{class, longest, func(ctx context.Context, lasts time.Duration, victim int) error {
 		var all sync.WaitGroup
 		for i := range n {
@@ -150,8 +149,8 @@ func (s *testbed) set(class string, programs []*faults.Program, n int) fault {
 // clockOf returns the file with a program's clock offset.
 func (s *testbed) clockOf(program string) string { return filepath.Join(s.Dir(), "clock-"+program) }
 
-// leading runs an extra controller without leader election.
-func leading(class string, replica *faults.Replica) fault {
+// extraLeaderFault runs an extra controller without leader election.
+func extraLeaderFault(class string, replica *faults.Replica) fault {
 	return fault{class, 15 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		ctx, cancel := context.WithTimeout(ctx, lasts)
 		defer cancel()
@@ -177,8 +176,8 @@ func killComponents(class string, groups ...[]*cluster.Component) fault {
 	}}
 }
 
-// startAgain starts a part of the control plane that has ended, or is about to end. On a busy machine,
-// this may take longer than one try.
+// startAgain restarts a control plane component that has exited or is about to. It retries, because a busy machine can
+// time out.
 func startAgain(ctx context.Context, part *cluster.Component) error {
 	if part.Start(context.WithoutCancel(ctx)) == nil {
 		return nil
@@ -186,8 +185,8 @@ func startAgain(ctx context.Context, part *cluster.Component) error {
 	return part.Start(context.WithoutCancel(ctx))
 }
 
-// stalled suspends one group with its connections open, and then resumes it.
-func stalled(class string, groups ...[]*cluster.Component) fault {
+// stallFault suspends one group with its connections open, and then resumes it.
+func stallFault(class string, groups ...[]*cluster.Component) fault {
 	return fault{class, 8 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
 		group := groups[victim%len(groups)]
 		var errs []error
@@ -202,8 +201,8 @@ func stalled(class string, groups ...[]*cluster.Component) fault {
 	}}
 }
 
-// full fills the disk of the first etcd. This etcd ends sooner or later. It is started
-// again when there is room.
+// full fills the disk of the first etcd member, which eventually exits. It then frees the space and restarts the
+// member.
 func (s *testbed) full(class string) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		filler := filepath.Join(s.disk, "filler")
@@ -226,9 +225,8 @@ type zeros struct{}
 
 func (zeros) Read(to []byte) (int, error) { clear(to); return len(to), nil }
 
-// upgraded applies the manifests again. Then it stops one controller after the other in
-// order, and each comes back.
-func (s *testbed) upgraded(class string, controllers []*faults.Program) fault {
+// upgradeFault reapplies the manifests, and restarts the controllers one at a time.
+func (s *testbed) upgradeFault(class string, controllers []*faults.Program) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		if err := s.Install(context.WithoutCancel(ctx), s.tree); err != nil {
 			return err
@@ -241,8 +239,8 @@ func (s *testbed) upgraded(class string, controllers []*faults.Program) fault {
 	}}
 }
 
-// disruptedWatches changes all traffic on one of the links.
-func disruptedWatches(class string, links []*toxiproxy.Proxy, toxics ...string) fault {
+// linkFault disrupts all traffic on one of the links.
+func linkFault(class string, links []*toxiproxy.Proxy, toxics ...string) fault {
 	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, victim int) error {
 		link := links[victim%len(links)]
 		for _, toxic := range toxics {
@@ -256,8 +254,8 @@ func disruptedWatches(class string, links []*toxiproxy.Proxy, toxics ...string) 
 	}}
 }
 
-// failing lets single requests fail, in all the ways that a Proxy has.
-func failing(class string, proxies []*faults.Proxy) fault {
+// requestFault makes a Proxy inject its request failures.
+func requestFault(class string, proxies []*faults.Proxy) fault {
 	return fault{class, 20 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		for _, p := range proxies {
 			p.Calm(false)

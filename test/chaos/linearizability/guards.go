@@ -1,13 +1,13 @@
 package linearizability
 
-// guard is a safety mechanism of the product, with patches that disable it. With it disabled, the checks must fail for
-// each of its fault classes, which proves that they can detect a violation.
+// guard is one of the product's safety mechanisms, with patches that disable it. The checks must then fail for each of
+// its fault classes, which proves that they can detect a violation.
 type guard struct {
 	name    string
 	classes []string // the classes of faults that it is for
 	off     []patch
-	// progress means that disabling the guard only leaves unfinished requests. For other guards those prove nothing,
-	// because the machine may be busy.
+	// progress means that disabling the guard causes only unfinished requests. For other guards, unfinished requests prove
+	// nothing, because the machine may be busy.
 	progress bool
 }
 

@@ -37,7 +37,7 @@ func runUntilViolation(t *testing.T, g guard, class string, on infrastructure) {
 	for chance := *seed; chance < *seed+*seeds; chance++ {
 		var broken []string
 		t.Run(fmt.Sprint("seed ", chance), func(t *testing.T) {
-			broken = run(t, scenario{infrastructure: on, seed: chance, length: 45 * time.Second, calm: lease, cleanupTimeout: 15 * lease, classes: []string{class}}).all()
+			broken = run(t, scenario{infrastructure: on, seed: chance, length: 45 * time.Second, faultFreeTime: lease, cleanupTimeout: 15 * lease, classes: []string{class}}).all()
 		})
 		broken = slices.DeleteFunc(broken, func(b string) bool {
 			return b == noSessions || !g.progress && (strings.HasPrefix(b, remainingObjects) || strings.HasPrefix(b, recoveryLimit))

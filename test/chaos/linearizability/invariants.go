@@ -44,8 +44,8 @@ func checkNoOverlap(turns []*history.Turn, capacity map[string]int) (broken []st
 	return broken
 }
 
-// taken checks that no hold ends while its holder may still rely on it.
-func taken(turns []*history.Turn) (broken []string) {
+// checkNoEarlyEnd checks that no hold ends while its holder still considers it valid.
+func checkNoEarlyEnd(turns []*history.Turn) (broken []string) {
 	for _, t := range turns {
 		if t.Gone != 0 && t.Gone < t.Until {
 			broken = append(broken, fmt.Sprintf("%s: the hold of %s with token %d was gone at %d, and should have lasted until %d",

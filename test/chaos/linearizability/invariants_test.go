@@ -9,7 +9,9 @@ import (
 // The checker finds violations of each invariant.
 func TestInvariants_CheckerFindsViolations(t *testing.T) {
 	capacity := map[string]int{"x": 3}
-	holding := func(turns ...*history.Turn) []string { return append(checkNoOverlap(turns, capacity), taken(turns)...) }
+	holding := func(turns ...*history.Turn) []string {
+		return append(checkNoOverlap(turns, capacity), checkNoEarlyEnd(turns)...)
+	}
 	gone := turn("a", 0, 1, 1, 2, 5)
 	gone.Gone = 6
 	written := turn("a", 0, 4, 1, 2, 5, wrote(3, 4, "", "a1", history.Accepted))

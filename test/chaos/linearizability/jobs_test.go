@@ -27,7 +27,7 @@ func (s *testbed) createJobs(ctx context.Context, d *faults.Dice) {
 	}
 }
 
-// job returns a Job. Some don't wait, or not for long, and some do work only once.
+// job returns a random Job, which may have a wait timeout or run-once work.
 func (s *testbed) job(name, lock string, permits int, d *faults.Dice) *batchv1.Job {
 	annotations := map[string]string{v1alpha1.LockAnnotation: lock, v1alpha1.ModeAnnotation: string(v1alpha1.Exclusive)}
 	work, keep := history.Work(lock), int32(20) // time to see that the Job has finished
@@ -46,7 +46,7 @@ func (s *testbed) job(name, lock string, permits int, d *faults.Dice) *batchv1.J
 			annotations[v1alpha1.IfHeldAnnotation] = v1alpha1.SkipIfHeld
 		}
 	}
-	if history.Several(lock) {
+	if history.IsMultiLock(lock) {
 		delete(annotations, v1alpha1.PermitsAnnotation) // these go with one lock only
 		permits = min(permits, 1)                       // of each
 	}

@@ -16,13 +16,13 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// thinkTime is how long the check may search for an order.
-const thinkTime = 5 * time.Minute
+// searchTimeout limits the search for a linearization.
+const searchTimeout = 5 * time.Minute
 
 // maxWriteLatency is the write latency above which the machine is too busy for timing checks.
 const maxWriteLatency = 2 * time.Second
 
-// checkHistory adds everything that is broken to found, and prints a summary.
+// checkHistory adds every violation to found, and prints a summary.
 func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings) findings {
 	t.Helper()
 	turns, err := history.Read(s.histories)
@@ -34,7 +34,7 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 	each := turnsByLock(turns, slots)
 	checked, unordered, undecided := s.order(t, withSlots(each))
 	found.incomplete = undecided
-	found.safety = slices.Concat(unordered, checkNoOverlap(withSlots(each), capacity), checkSlots(each, slots), taken(turns), checkRegister(turns, registers),
+	found.safety = slices.Concat(unordered, checkNoOverlap(withSlots(each), capacity), checkSlots(each, slots), checkNoEarlyEnd(turns), checkRegister(turns, registers),
 		once(append(turnsOfJobs(versions), turns...)), invariants.Check(versions))
 	classes, processes := map[string]int{}, map[string]bool{}
 	for _, i := range injected {
@@ -46,7 +46,7 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 		processes[turn.Process] = true
 		if turn.Granted != 0 {
 			granted++
-			if history.Several(turn.Lock) {
+			if history.IsMultiLock(turn.Lock) {
 				several++
 			}
 			if turn.Local != 0 {
@@ -60,7 +60,7 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 	if s.longestWrite > maxWriteLatency {
 		t.Logf("NOT judged: who had to wait how long, and in which order: a single write took %s, more than %s, so the machine is too busy", s.longestWrite, maxWriteLatency)
 	} else {
-		found.timing = slices.Concat(slow(works), checkOrder(each, s.calmSince), checkProgress(turns, s.calmSince))
+		found.timing = slices.Concat(checkRecoveryTimes(works), checkOrder(each, s.faultFreeSince), checkProgress(turns, s.faultFreeSince))
 	}
 	inSessions, opened := bound(versions)
 	t.Logf("%d holds were bound to %d sessions", inSessions, opened)
@@ -77,28 +77,28 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 	return found
 }
 
-// order searches for an order in which everything that the processes saw can have happened.
+// order searches for a linearization of the processes' observations.
 func (s *testbed) order(t *testing.T, turns []*history.Turn) (checked int, broken, undecided []string) {
 	t.Helper()
 	for object, all := range operations(turns, capacity) {
 		checked += len(all)
-		result := porcupine.CheckOperationsTimeout(model, all, thinkTime)
+		result := porcupine.CheckOperationsTimeout(model, all, searchTimeout)
 		if result == porcupine.Ok {
 			continue
 		}
 		if result == porcupine.Unknown {
-			undecided = append(undecided, fmt.Sprintf("%s: the search for an order did not finish within %s", object, thinkTime))
+			undecided = append(undecided, fmt.Sprintf("%s: the search for an order did not finish within %s", object, searchTimeout))
 			continue
 		}
 		picture := filepath.Join(t.ArtifactDir(), object+".html")
 		broken = append(broken, fmt.Sprintf("%s: no order explains what the processes saw: %s; see %s", object, result, picture))
-		_, info := porcupine.CheckOperationsVerbose(model, all, thinkTime) // this takes much longer
+		_, info := porcupine.CheckOperationsVerbose(model, all, searchTimeout) // this takes much longer
 		fixture.Must(t, porcupine.VisualizePath(model, info, picture))
 	}
 	return checked, broken, undecided
 }
 
-// checkRegister returns what the registers have accepted.
+// checkRegister checks the registers, and returns the writes that they have accepted.
 func (s *testbed) checkRegister(t *testing.T) (map[string][]entry, error) {
 	t.Helper()
 	db, err := sql.Open("pgx", s.registers)

@@ -33,7 +33,7 @@ type step struct {
 	victim       int
 }
 
-// next returns the next step. The same dice give the same steps.
+// next returns the next step. The same seed gives the same steps.
 func (l *lane) next(d *faults.Dice) step {
 	if len(l.left) == 0 {
 		for i := range l.faults {
@@ -47,13 +47,13 @@ func (l *lane) next(d *faults.Dice) step {
 	return s
 }
 
-// injected is a fault that has happened, with times of history.Now.
+// injected records a fault that was injected. Its times come from history.Now.
 type injected struct {
 	class        string
 	began, ended int64
 }
 
-// record has all faults that have happened. It is safe for concurrent use.
+// record lists the injected faults. It is safe for concurrent use.
 type record struct {
 	mu  sync.Mutex
 	all []injected

@@ -44,8 +44,7 @@ func runWithOwnMounts(m *testing.M) int {
 	return again.ExitCode()
 }
 
-// smallDisk makes dir a small file system, which can be filled, and returns it. It returns
-// "" if this process is not allowed to do so.
+// smallDisk mounts a small file system on dir, and returns dir. It returns "" if this process may not mount.
 func smallDisk(dir string) (string, error) {
 	if os.Getenv(ownMounts) == "" {
 		return "", nil

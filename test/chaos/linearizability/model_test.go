@@ -12,7 +12,7 @@ import (
 func turn(process string, permits int, token, asked, granted, given int64, writes ...history.Write) *history.Turn {
 	return &history.Turn{
 		Process: process, Lock: "x", Permits: permits, Token: token,
-		Asked: asked, Granted: granted, Given: given, Until: 1000, Writes: writes,
+		Requested: asked, Granted: granted, ReleaseStarted: given, Until: 1000, Writes: writes,
 	}
 }
 

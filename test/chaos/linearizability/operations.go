@@ -26,7 +26,7 @@ func operations(turns []*history.Turn, capacity map[string]int) map[string][]por
 			all[object] = append(all[object], porcupine.Operation{ClientId: processes[t.Process], Input: operation, Call: from, Return: to})
 		}
 		if t.Granted != 0 && t.Over() > t.Granted {
-			add("lock "+t.Lock, grant{t.Token, t.Permits, capacity[t.Lock], t.Local}, t.Asked, t.Granted)
+			add("lock "+t.Lock, grant{t.Token, t.Permits, capacity[t.Lock], t.Local}, t.Requested, t.Granted)
 			add("lock "+t.Lock, end{t.Permits}, t.Over(), t.Over())
 		}
 		for _, w := range t.Writes {
@@ -43,7 +43,7 @@ func operations(turns []*history.Turn, capacity map[string]int) map[string][]por
 // turnsByLock groups turns by lock. A multi-lock turn appears under each of its locks, with the same token.
 func turnsByLock(turns []*history.Turn, slots map[string][]string) (all []*history.Turn) {
 	for _, t := range turns {
-		if !history.Several(t.Lock) {
+		if !history.IsMultiLock(t.Lock) {
 			all = append(all, t)
 			continue
 		}

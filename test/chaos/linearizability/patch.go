@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// patch changes a file of the product, only for the programs of one run.
+// patch modifies a source file for the binaries of one run.
 type patch struct {
 	file string // its path from the top of the tree
 	old  string // this text must be in the file once; empty: the file is new

@@ -90,7 +90,7 @@ func (p *peers) args(i int) []string {
 	}
 }
 
-// member returns etcd i, with its data below dir. It is ready when the others run, too.
+// member returns etcd member i, with its data below dir. It becomes ready once the other members are running.
 func (p *peers) member(ctx context.Context, i int, dir string) (*cluster.Component, error) {
 	programs, err := assets.Find(ctx)
 	if err != nil {
@@ -112,7 +112,7 @@ func (p *peers) member(ctx context.Context, i int, dir string) (*cluster.Compone
 		"--data-dir="+filepath.Join(dir, name), "--listen-client-urls="+clients, "--advertise-client-urls="+clients, "--log-level=warn", "--unsafe-no-fsync")...), nil
 }
 
-// alone cuts a member off from the others. Its clients can still reach it.
+// alone partitions a member from the other members. Its clients can still reach it.
 func (p *peers) alone(class string, i int) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		p.cut[i]()

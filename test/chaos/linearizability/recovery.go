@@ -21,8 +21,8 @@ const recovery = lease + 15*time.Second
 // recoveryLimit is the prefix of the finding for a slow recovery.
 const recoveryLimit = "it took too long until all locks were granted again:"
 
-// slow checks the recovery time of each fault class.
-func slow(recoveries map[string]time.Duration) (broken []string) {
+// checkRecoveryTimes checks the recovery time of each fault class.
+func checkRecoveryTimes(recoveries map[string]time.Duration) (broken []string) {
 	for class, took := range recoveries {
 		if took > recovery {
 			broken = append(broken, fmt.Sprintf("%s %s after %q, more than %s", recoveryLimit, took, class, recovery))
@@ -64,11 +64,11 @@ func nextGrant(turns []*history.Turn, lock string, after int64) (free, granted i
 		switch {
 		case t.Lock != lock || t.Granted == 0:
 		case t.Granted >= after:
-			waited = waited || t.Asked < after && t.With == ""
+			waited = waited || t.Requested < after && t.With == ""
 			if next == nil || t.Granted < next.Granted {
 				next = t
 			}
-		case t.Given != 0 || t.Job:
+		case t.ReleaseStarted != 0 || t.Job:
 			free = max(free, t.Over())
 		}
 	}
@@ -76,7 +76,7 @@ func nextGrant(turns []*history.Turn, lock string, after int64) (free, granted i
 		return 0, 0
 	}
 	for _, t := range turns {
-		if t.Lock == lock && history.Ahead(t.With) > 0 && t.Asked < next.Granted { // it may reserve the lock while it waits for another
+		if t.Lock == lock && history.Ahead(t.With) > 0 && t.Requested < next.Granted { // it may reserve the lock while it waits for another
 			free = max(free, min(max(t.Granted, t.Refused), next.Granted))
 		}
 	}

@@ -15,7 +15,7 @@ func on(lock string, t *history.Turn) *history.Turn {
 
 // A recovery lasts for as long as a lock with waiters stays free.
 func TestRecovery_FreeLockWithWaiters(t *testing.T) {
-	keeps := &history.Turn{Lock: "lock1", With: "lock1,lock2", Asked: 3, Refused: 33}
+	keeps := &history.Turn{Lock: "lock1", With: "lock1,lock2", Requested: 3, Refused: 33}
 	turns := []*history.Turn{
 		keeps, on("lock1", turn("g", 0, 7, 5, 34, 34)),
 		on("ledger", turn("a", 0, 1, 5, 30, 40)), on("ledger", turn("b", 0, 2, 25, 50, 60)),
@@ -26,7 +26,7 @@ func TestRecovery_FreeLockWithWaiters(t *testing.T) {
 	if want := map[string]time.Duration{"killed": 10, "frozen": 20}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if broken := slow(map[string]time.Duration{"killed": recovery, "frozen": recovery + 1}); len(broken) != 1 {
+	if broken := checkRecoveryTimes(map[string]time.Duration{"killed": recovery, "frozen": recovery + 1}); len(broken) != 1 {
 		t.Errorf("found %q, want one", broken)
 	}
 }

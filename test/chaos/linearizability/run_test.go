@@ -27,7 +27,7 @@ var (
 	length  = flag.Duration("faults.time", time.Minute, "how long things fail")
 	seed    = flag.Uint64("faults.seed", 0, "seed of chance; 0: a new one")
 	seeds   = flag.Uint64("faults.seeds", 1, "how many seeds, one after the other, from that on")
-	quiet   = flag.Duration("faults.calm", calm, "how long the processes go on when nothing fails any more")
+	quiet   = flag.Duration("faults.calm", faultFreeTime, "how long the processes go on when nothing fails any more")
 	only    = flag.String("faults.only", "", "classes of faults, with commas between them; by default all")
 	alone   = flag.Bool("faults.alone", false, "one fault at a time, and a pause after it, so that it is seen how long each is felt")
 	built   = flag.String("faults.built", "", "folder for the programs, so that the next run need not build them; by default a temporary one")
@@ -35,15 +35,15 @@ var (
 )
 
 const (
-	// calm is the default duration of the fault-free phase. After settling, the leases of dead holders have expired,
+	// faultFreeTime is the default duration of the fault-free phase. After settling, the leases of dead holders have expired,
 	// and a controller is the leader.
-	calm, settling = time.Minute, 25 * time.Second
+	faultFreeTime, settling = time.Minute, 25 * time.Second
 	// cleanupTimeout limits the final cleanup. A deleted Job can keep its lock for a minute.
 	cleanupTimeout = 2 * time.Minute
 )
 
 // The history is linearizable under all faults.
-func TestLinearizability_WhileEverythingFails(t *testing.T) {
+func TestLinearizability_UnderAllFaults(t *testing.T) {
 	if *seed == 0 {
 		*seed = uint64(time.Now().Unix())
 	}
@@ -67,7 +67,7 @@ type scenario struct {
 
 	seed           uint64
 	length         time.Duration // how long faults happen
-	calm           time.Duration // how long nothing fails after that
+	faultFreeTime  time.Duration // how long nothing fails after that
 	cleanupTimeout time.Duration // the longest time until nothing is left
 	classes        []string      // the classes of faults; "": all
 	alone          bool          // one fault at a time
@@ -92,7 +92,7 @@ func (sc scenario) lanes(s *testbed) (lanes []*lane) {
 	return lanes
 }
 
-// run runs a scenario, and returns everything that was broken.
+// run runs a scenario, and returns its findings.
 func run(t *testing.T, sc scenario) findings {
 	t.Helper()
 	s, into := newTestbed(t, sc), &record{}
@@ -123,7 +123,7 @@ func (s *testbed) keepReplicas(t *testing.T) {
 	})
 }
 
-// play lets the workers work while faults happen, and for a while after that.
+// play runs the workers during the faults, and through the fault-free phase that follows.
 func (s *testbed) play(ctx context.Context, sc scenario, into *record) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var parts, lanes sync.WaitGroup
@@ -140,24 +140,23 @@ func (s *testbed) play(ctx context.Context, sc scenario, into *record) error {
 		begin(&parts, func() error { return w.Keep(ctx) })
 	}
 	parts.Go(func() { s.createJobs(ctx, faults.NewDice(sc.seed, 1001)) })
-	failing, cancel := context.WithTimeout(ctx, sc.length)
+	requestFault, cancel := context.WithTimeout(ctx, sc.length)
 	defer cancel()
 	for i, l := range sc.lanes(s) {
-		begin(&lanes, func() error { return l.run(failing, faults.NewDice(sc.seed, uint64(i)), into) })
+		begin(&lanes, func() error { return l.run(requestFault, faults.NewDice(sc.seed, uint64(i)), into) })
 	}
-	<-failing.Done()
+	<-requestFault.Done()
 	lanes.Wait()
 	for _, p := range s.proxies {
 		p.AwaitLate()
 	}
-	s.calmSince = history.Now() + int64(settling)
-	faults.Pause(ctx, min(sc.calm, settling))
-	s.longestWrite = s.probe(ctx, sc.calm-settling)
+	s.faultFreeSince = history.Now() + int64(settling)
+	faults.Pause(ctx, min(sc.faultFreeTime, settling))
+	s.longestWrite = s.probe(ctx, sc.faultFreeTime-settling)
 	return context.Cause(ctx)
 }
 
-// probe writes a little now and then. It returns the longest time that a write took. This
-// shows how busy the machine is.
+// probe sends periodic writes, and returns the longest latency as a measure of the machine's load.
 func (s *testbed) probe(ctx context.Context, length time.Duration) (longest time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, length)
 	defer cancel()
@@ -172,8 +171,7 @@ func (s *testbed) probe(ctx context.Context, length time.Duration) (longest time
 
 const remainingObjects = "nobody works any more, and still there is"
 
-// awaitCleanup returns when there is no hold, no waiter, no claim and no Job that still
-// has to run.
+// awaitCleanup waits until no hold, waiter, claim or unfinished Job is left.
 func (s *testbed) awaitCleanup(ctx context.Context, cleanupTimeout time.Duration) error {
 	left, last := "?", error(nil)
 	err := wait.PollUntilContextTimeout(ctx, time.Second, cleanupTimeout, true, func(ctx context.Context) (bool, error) {

@@ -16,19 +16,19 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-// sessions is the lock that has a lock for each worker's session.
+// sessions is the per-key parent of the workers' sessions.
 const sessions = "sessions"
 
 // noSessions is the finding for a run in which no hold joined a session.
 const noSessions = "no hold was bound to a session, so sessions were not tested"
 
-// heldForLong are locks for sessions: only a hold that is renewed joins one. Each worker wants two.
-var heldForLong = []string{"long0", "long1", "long2", "long3", "long4", "long5", "long6", "long7"}
+// sessionLocks lists the locks that exercise sessions, because only a renewed hold joins one. Each worker requests two.
+var sessionLocks = []string{"long0", "long1", "long2", "long3", "long4", "long5", "long6", "long7"}
 
 // inSession reports whether a hold is bound to a session.
 func inSession(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "DistLock" }
 
-// bound returns how many holds were bound to how many sessions.
+// bound returns the number of holds that joined a session, and the number of sessions.
 func bound(versions []invariants.Version) (holds, sessions int) {
 	owners, refs := map[string]bool{}, map[types.UID]bool{}
 	for _, v := range versions {
@@ -45,9 +45,9 @@ func bound(versions []invariants.Version) (holds, sessions int) {
 	return len(owners), len(refs)
 }
 
-// silent is a fault that revokes all holds in sessions while their workers' watches are blocked. The holders must stop
+// silentWatchFault is a fault that revokes all holds in sessions while their workers' watches are blocked. The holders must stop
 // without seeing the revocation.
-func (s *testbed) silent(class string) fault {
+func (s *testbed) silentWatchFault(class string) fault {
 	return fault{class, 4 * lease, func(ctx context.Context, lasts time.Duration, _ int) error {
 		retry(ctx, func(ctx context.Context) error {
 			return s.inSessions(ctx, func(*v1alpha1.DistLock) error { return nil })
@@ -64,7 +64,7 @@ func (s *testbed) silent(class string) fault {
 	}}
 }
 
-// silence returns the file that keeps these watches silent while it exists.
+// silence returns the path of a file that blocks these watches while it exists.
 func (s *testbed) silence() string { return filepath.Join(s.Dir(), "silence") }
 
 // inSessions calls f with each lock whose hold is bound to a session. It fails if there is none.

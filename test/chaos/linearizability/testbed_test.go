@@ -32,10 +32,10 @@ import (
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
-// capacity and slots configure each lock. several lists the multi-lock requests, and asked all requests of the
-// workers.
+// capacity and slots configure each lock. several lists the multi-lock requests, and asked lists all the workers'
+// requests.
 var (
-	capacity = map[string]int{"pool": 3, "pair": 2, "many": 8, "devices": 3, history.Works: 0, history.Desk: 0}
+	capacity = map[string]int{"pool": 3, "pair": 2, "many": 8, "devices": 3, history.RunOnceLock: 0, history.LocalTurnsLock: 0}
 	slots    = map[string][]string{"devices": {"red", "green", "blue"}}
 	several  = []string{"disk,network", "tape,disk", "lock0,network,devices", "lock1,lock2"}
 	asked    []string
@@ -46,38 +46,38 @@ func init() {
 		capacity[fmt.Sprint("lock", i)] = 0
 	}
 	asked = append(slices.Sorted(maps.Keys(capacity)), several...)
-	for _, name := range append([]string{"disk", "network", "tape", sessions}, heldForLong...) { // some of these are never requested alone
+	for _, name := range append([]string{"disk", "network", "tape", sessions}, sessionLocks...) { // some of these are never requested alone
 		capacity[name] = 0
 	}
 }
 
-// testbed has everything that takes part in a run.
+// testbed holds the components of one run.
 type testbed struct {
 	*env.Env
 	infrastructure
 
-	tree      string // top of the source
-	disk      string // the disk of the first etcd, if it is a small one; else empty
-	namespace string
-	seed      uint64
-	histories string
-	peers     *peers
-	etcds     []*cluster.Component // all members
-	second    *cluster.Component   // the API server on the last of them
-	servers   []*rest.Config       // of both API servers
-	proxies   []*faults.Proxy
-	links     []*toxiproxy.Proxy // each has some of the workers
-	replicas  []*faults.Replica
-	impostor  *faults.Replica // a controller that leads without asking
-	workers   []*faults.Program
-	commands  []*faults.Program // workers that "kubectl distlock run" runs
-	admin     *faults.Admin
-	calmSince int64 // by history.Now
+	tree           string // top of the source
+	disk           string // the disk of the first etcd, if it is a small one; else empty
+	namespace      string
+	seed           uint64
+	histories      string
+	peers          *peers
+	etcds          []*cluster.Component // all members
+	second         *cluster.Component   // the API server on the last of them
+	servers        []*rest.Config       // of both API servers
+	proxies        []*faults.Proxy
+	links          []*toxiproxy.Proxy // each has some of the workers
+	replicas       []*faults.Replica
+	secondLeader   *faults.Replica // a controller that leads without asking
+	workers        []*faults.Program
+	commands       []*faults.Program // workers that "kubectl distlock run" runs
+	admin          *faults.Admin
+	faultFreeSince int64 // by history.Now
 
 	longestWrite time.Duration // the longest write since then
 }
 
-// infrastructure has what several runs can share.
+// infrastructure holds the components that several runs share.
 type infrastructure struct {
 	programs  string // the directory of the controller and the worker
 	registers string // the data source of the database
@@ -155,7 +155,7 @@ func (s *testbed) createObjects(ctx context.Context) error {
 			l.Spec.Capacity = new(int32(permits))
 		}
 		l.Spec.PerKey = name == sessions
-		if name == history.Works {
+		if name == history.RunOnceLock {
 			l.Spec.Remember = 100 // eight minutes
 		}
 		objects = append(objects, l)
@@ -185,8 +185,8 @@ func (s *testbed) addReplicas(ctx context.Context) error {
 		r.Env = s.environment(name, kubeconfig)
 		s.replicas = append(s.replicas, r)
 	}
-	s.replicas, s.impostor = s.replicas[:2], s.replicas[2]
-	s.impostor.Args = slices.DeleteFunc(s.impostor.Args, func(arg string) bool { return arg == "--leader-elect" })
+	s.replicas, s.secondLeader = s.replicas[:2], s.replicas[2]
+	s.secondLeader.Args = slices.DeleteFunc(s.secondLeader.Args, func(arg string) bool { return arg == "--leader-elect" })
 	return nil
 }
 
@@ -206,9 +206,9 @@ func (s *testbed) addWorkers(ctx context.Context) error {
 	for i := range *workers {
 		name, locks := fmt.Sprint("worker", i), asked
 		if i%4 == 0 { // its goroutines often want the same lock
-			locks = append(slices.Repeat([]string{history.Desk}, len(locks)), locks...)
+			locks = append(slices.Repeat([]string{history.LocalTurnsLock}, len(locks)), locks...)
 		}
-		two := []string{heldForLong[i%len(heldForLong)], heldForLong[(i+1)%len(heldForLong)]}
+		two := []string{sessionLocks[i%len(sessionLocks)], sessionLocks[(i+1)%len(sessionLocks)]}
 		command := s.worker(name, strings.Join(slices.Concat(locks, slices.Repeat(two, len(locks)/4)), " "))
 		if i%3 < 2 {
 			command = append(command, "-sessions="+sessions, "-silence="+s.silence())

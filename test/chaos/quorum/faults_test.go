@@ -56,7 +56,7 @@ func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 	}
 }
 
-// injectFaults returns what it has done. Everything works again after it.
+// injectFaults injects random faults, recovers from all of them, and returns a summary.
 func injectFaults(t *testing.T, programs []*program, dice *faults.Dice) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *trouble)

@@ -22,7 +22,7 @@ import (
 // resource. The arguments are the lock's name, the record file, and the kubeconfigs.
 const programVariable = "DISTLOCK_TEST_QUORUM"
 
-// lease is short, so that it often runs out.
+// lease is short, so that holds often expire.
 const lease = 4 * time.Second
 
 func runProgram(dir string) error {
@@ -103,7 +103,7 @@ func writeTo(resource string, token int64) (accepted bool, err error) {
 	return err == nil, err
 }
 
-// program is such a process, at a site of its own.
+// program is a worker process at its own site.
 type program struct {
 	*process.Process
 	*site

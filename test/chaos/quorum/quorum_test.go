@@ -81,7 +81,7 @@ func TestQuorum_MinorityLostAndReacquired(t *testing.T) {
 	}
 }
 
-// The first cluster has the greatest tokens, and the second holder never asks it.
+// The first cluster has the greatest tokens, and the second holder never contacts it.
 func TestQuorum_TokensIncreaseAcrossMajorities(t *testing.T) {
 	t.Parallel()
 	name, here, there := newLock(t), newSite(t), newSite(t)
@@ -168,7 +168,7 @@ func TestQuorum_RevokeInOneCluster(t *testing.T) {
 	until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
 }
 
-// A hold in one cluster alone costs the quorum only that cluster.
+// Another holder in a single cluster only removes that cluster from the quorum.
 func TestQuorum_MinorityHolderDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	name, q, other := newLock(t), newSite(t).quorum(t), newSite(t).quorum(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// backUp returns a copy of what the cluster has stored.
+// backUp returns a copy of the cluster's etcd data.
 func (c *member) backUp(t *testing.T) string {
 	t.Helper()
 	backup := filepath.Join(t.TempDir(), "etcd")
@@ -23,7 +23,7 @@ func (c *member) backUp(t *testing.T) string {
 	return backup
 }
 
-// restore has the cluster forget all that was stored after a backup.
+// restore resets the cluster to a backup.
 func (c *member) restore(t *testing.T, backup string) {
 	t.Helper()
 	c.APIServer.Kill()

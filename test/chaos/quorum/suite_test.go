@@ -119,7 +119,7 @@ func start(ctx context.Context, program string) (*member, error) {
 	return m, nil
 }
 
-// newLock creates a lock in all clusters, and returns its name. The clusters' tokens are far from each other, as those of
+// newLock creates a lock in all clusters, and returns its name. The clusters' tokens differ widely, as they do between
 // clusters of different ages.
 func newLock(t *testing.T) string {
 	t.Helper()
@@ -140,7 +140,7 @@ func (c *member) read(t *testing.T, name string) *v1alpha1.DistLock {
 	return l
 }
 
-// until waits until something is so.
+// until waits until a condition is true.
 var until = fixture.Poller{Interval: 50 * time.Millisecond, Timeout: waitTimeout}.Until
 
 // site is a location for programs, with a link to each cluster.
@@ -167,7 +167,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// quorum returns what a program at the site uses.
+// quorum returns a Quorum that connects from this site.
 func (s *site) quorum(t *testing.T) *lock.Quorum {
 	t.Helper()
 	q, stop, err := connect(s.kubeconfigs[:])
@@ -185,7 +185,7 @@ func (s *site) quorum(t *testing.T) *lock.Quorum {
 	return q
 }
 
-// connect returns a Quorum, and what closes its clients.
+// connect returns a Quorum, and a function that closes its clients.
 func connect(kubeconfigs []string) (q *lock.Quorum, stop func(context.Context) error, err error) {
 	clients := make([]*lock.Client, len(kubeconfigs))
 	for i, file := range kubeconfigs {

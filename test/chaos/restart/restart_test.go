@@ -67,7 +67,7 @@ func TestOutage_APIServerRestarts(t *testing.T) {
 			end(controlPlane.APIServer)
 			fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
 
-			// This happens before all watches are back.
+			// This runs before all watches have reconnected.
 			fixture.Must(t, controlPlane.Client().Delete(t.Context(), claims[0]))
 			fixture.Must(t, setPhase(t.Context(), pod, corev1.PodSucceeded))
 			untilLock(t, ns, "claim", func(l *v1alpha1.DistLock) bool {

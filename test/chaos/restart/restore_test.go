@@ -14,8 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The same backup is restored twice. The second time, it doesn't have the tokens that were
-// raised after the first time.
+// The same backup is restored twice. The second restore also loses the tokens that were raised after the first.
 func TestRestore_RaisedTokensExceedEarlierOnes(t *testing.T) {
 	ns, backup := controlPlane.Namespace(t), filepath.Join(t.TempDir(), "etcd")
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})

@@ -17,17 +17,16 @@ import (
 
 const (
 	sampleEvery = 5 * time.Second
-	// settling is how long a process runs before its size is measured.
-	settling = 5 * time.Minute
-	// remarkable is how long a lock with waiters can go without a grant before its state is logged.
-	remarkable = 45 * time.Second
+	// warmUp is how long a process runs before its size is measured.
+	warmUp = 5 * time.Minute
+	// logStallAfter is how long a lock with waiters may go without a grant before the test logs its state.
+	logStallAfter = 45 * time.Second
 	// stuckAfter is how long a lock with waiters may go without a grant. A failover takes about 17 s, and a failed pod
 	// is replaced after about 10 s.
 	stuckAfter = 3 * time.Minute
 )
 
-// gauges measures every few seconds how large the replicas are, and whether the locks are
-// granted.
+// gauges periodically records the replicas' memory use, and whether each lock is being granted.
 type gauges struct {
 	client    client.Reader
 	namespace string
@@ -84,7 +83,7 @@ func (g *gauges) readLocks(ctx context.Context) error {
 			g.tokens[l.Name], g.granted[l.Name] = l.Status.FencingToken, time.Now()
 		}
 		stall := time.Since(g.granted[l.Name])
-		if stall >= remarkable && stall < remarkable+sampleEvery {
+		if stall >= logStallAfter && stall < logStallAfter+sampleEvery {
 			g.notes = append(g.notes, fmt.Sprintf("%s: %s has had no grant for %s%s",
 				time.Now().Format(time.TimeOnly), l.Name, stall.Round(time.Second), g.holders(ctx, &l)))
 		}
@@ -93,7 +92,7 @@ func (g *gauges) readLocks(ctx context.Context) error {
 	return nil
 }
 
-// holders returns what the holders of a lock do, and how many wait.
+// holders describes a lock's holders and the number of its waiters.
 func (g *gauges) holders(ctx context.Context, l *v1alpha1.DistLock) (text string) {
 	for _, h := range l.Status.Holders {
 		text += fmt.Sprintf("; held by %s with token %d, revoked: %t", h.Owner, h.FencingToken, h.RevokeTime != nil)
@@ -123,12 +122,12 @@ func (g *gauges) longestStall() (string, time.Duration) {
 	return name, g.stalls[name]
 }
 
-// growth compares the size of a replica's process after settling with its size at the end.
-// Each is the median of a quarter of the time.
+// growth compares a replica's memory use after settling with that at the end. Each value is the median over a quarter
+// of the run.
 func (g *gauges) growth(r *faults.Replica) (first, last size, lived time.Duration, grown bool) {
 	all := g.sizes[r]
 	lived = time.Duration(len(all)) * sampleEvery
-	settled := all[min(int(settling/sampleEvery), len(all)/3):]
+	settled := all[min(int(warmUp/sampleEvery), len(all)/3):]
 	quarter := max(1, len(settled)/4)
 	if len(settled) == 0 {
 		return first, last, lived, true // there was nothing to measure

@@ -21,9 +21,8 @@ import (
 // node is the name of the node on which all pods run.
 const node = "played"
 
-// kubelet does the work of the scheduler and the kubelet for a namespace. A pod runs for up
-// to two seconds. It succeeds, or now and then fails. A pod that is deleted takes some time
-// to end, with or without success, and to be removed.
+// kubelet acts as the scheduler and kubelet for a namespace. A pod runs for up to two seconds, and occasionally fails.
+// A deleted pod takes a random time to terminate and to be removed.
 type kubelet struct {
 	client client.WithWatch
 	dice   *faults.Dice
@@ -84,7 +83,7 @@ func (k *kubelet) observe(ctx context.Context, e watch.Event) {
 		deleted = make(chan struct{})
 		k.deleted[pod.UID] = deleted
 		go func() {
-			if err := k.run(ctx, pod, deleted); !passable(ctx, err) {
+			if err := k.run(ctx, pod, deleted); !isIgnorable(ctx, err) {
 				k.fail(err)
 			}
 		}()
@@ -134,9 +133,8 @@ func (k *kubelet) run(ctx context.Context, pod *corev1.Pod, deleted <-chan struc
 	return nil
 }
 
-// passable reports whether an error is nil, or only means that the pod is gone or that the
-// test ends.
-func passable(ctx context.Context, err error) bool {
+// isIgnorable reports whether an error is nil, or only means that the pod is gone or the test is ending.
+func isIgnorable(ctx context.Context, err error) bool {
 	return err == nil || ctx.Err() != nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err)
 }
 

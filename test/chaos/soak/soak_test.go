@@ -39,8 +39,8 @@ var (
 )
 
 const (
-	// cutting is the average time between two cuts of all connections.
-	cutting = 45 * time.Second
+	// disconnectInterval is the average interval at which all connections are closed.
+	disconnectInterval = 45 * time.Second
 	// waitTimeout limits the final waits.
 	waitTimeout = 5 * time.Minute
 )
@@ -59,7 +59,7 @@ type soak struct {
 	gauges    *gauges
 	tally     *tally
 	broken    []string
-	judged    int
+	checked   int
 	kills     int
 	freezes   int
 }
@@ -186,14 +186,14 @@ func (s *soak) keeps() []func(context.Context) error {
 	return all
 }
 
-// injectFaults kills leaders, cuts connections, and does what administrators do.
+// injectFaults kills leaders, closes connections, and performs administrative actions.
 func (s *soak) injectFaults(ctx context.Context, t *testing.T) error {
 	ctx, cancel := context.WithTimeout(ctx, *duration)
 	defer cancel()
 	var parts sync.WaitGroup
 	parts.Go(func() {
 		for ctx.Err() == nil {
-			faults.Pause(ctx, s.admin.Dice.Duration(2*cutting))
+			faults.Pause(ctx, s.admin.Dice.Duration(2*disconnectInterval))
 			s.proxies[s.admin.Dice.UpTo(len(s.proxies))].CutAll()
 		}
 	})
@@ -210,8 +210,7 @@ func (s *soak) injectFaults(ctx context.Context, t *testing.T) error {
 	return adminErr
 }
 
-// killLeaders kills the leader again and again. Now and then, it stops the next one for
-// longer than its lease.
+// killLeaders repeatedly kills the leader, and occasionally freezes the next one for longer than its lease.
 func (s *soak) killLeaders(ctx context.Context, t *testing.T) {
 	for ctx.Err() == nil {
 		faults.Pause(ctx, *killing/2+s.admin.Dice.Duration(*killing)) // so this is not always at the same second as the new Jobs
@@ -227,7 +226,7 @@ func (s *soak) killLeaders(ctx context.Context, t *testing.T) {
 	}
 }
 
-// leader waits for a replica that leads; nil when ctx ends.
+// leader waits for a leader. It returns nil when ctx ends.
 func (s *soak) leader(ctx context.Context) *faults.Replica {
 	for ctx.Err() == nil {
 		if r := faults.Leader(ctx, s.replicas); r != nil {
@@ -259,11 +258,11 @@ func (s *soak) settle(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("no Job comes any more, and still %s: %w", left, errors.Join(err, context.Cause(ctx), s.kubelet.failed()))
 	}
-	s.judged, err = s.watcher.Finish(ctx)
+	s.checked, err = s.watcher.Finish(ctx)
 	return err
 }
 
-// left returns what has not ended yet.
+// left describes the Jobs and holds that have not ended.
 func (s *soak) left(ctx context.Context) (string, error) {
 	var all v1alpha1.DistLockList
 	if err := s.Client().List(ctx, &all, client.InNamespace(s.namespace)); err != nil {
@@ -286,8 +285,7 @@ func (s *soak) left(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-// checkResults prints a summary, and fails the test if anything was wrong. For broken rules, the
-// test has already failed.
+// checkResults prints a summary, and fails the test for any finding. Invariant violations have already failed it.
 func (s *soak) checkResults(t *testing.T) {
 	runs, pods := s.tally.finishedRuns()
 	grants, least := s.tally.granted(*locks)
@@ -302,7 +300,7 @@ func (s *soak) checkResults(t *testing.T) {
 	for _, note := range s.gauges.notes {
 		t.Log(note)
 	}
-	t.Logf("%d stored versions judged, %d breaks of the law", s.judged, len(s.broken))
+	t.Logf("%d stored versions judged, %d breaks of the law", s.checked, len(s.broken))
 	for _, r := range s.replicas {
 		first, last, lived, grown := s.gauges.growth(r)
 		t.Logf("replica %s, as it has been for the last %s: first %s; last %s", r.Name, lived, first, last)

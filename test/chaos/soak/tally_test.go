@@ -55,7 +55,7 @@ func (y *tally) count(v invariants.Version) {
 	}
 }
 
-// granted returns how often all locks were granted, and the lowest number of a single lock.
+// granted returns the total number of grants, and the minimum for any one lock.
 func (y *tally) granted(locks int) (sum, least int) {
 	y.mu.Lock()
 	defer y.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// workload is some locks, and CronJobs that use them. The CronJobs are due every minute.
+// workload is a set of locks, and CronJobs that use them every minute.
 type workload struct {
 	client    client.Client
 	namespace string

@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// This is the Job of docs/tasks/agent.md. The kubelet starts the main container when the probe of the
-// sidecar has succeeded. There it asks the agent in the same way, because the image has no Python.
+// This is the Job from docs/tasks/agent.md. Its main container starts once the sidecar's probe has succeeded. It then
+// runs the same probe, because the image has no Python.
 func TestAgent_SidecarJobCompletes(t *testing.T) {
 	s := newNodeFixture(t)
 	s.account()

@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// Both are due in the same second of every minute, and work for some time.
+// Both CronJobs are due in the same second of every minute, and each run takes several seconds.
 func TestCronJobs_MutualExclusion(t *testing.T) {
 	s := newNodeFixture(t)
 	l := s.lock("ledger")
@@ -47,9 +47,8 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 	}
 }
 
-// grants watches a lock. It returns a function with the tokens that were granted since
-// then, by the name of the Job. They come from the stored versions of the lock, and not
-// from the Jobs.
+// grants watches a lock, and returns a function that reports the tokens granted so far, by Job name. It reads them
+// from the lock's stored versions.
 func (s *nodeFixture) grants(l *v1alpha1.DistLock) func() map[string]int64 {
 	s.Helper()
 	w, err := c.Watch(s.Context(), &v1alpha1.DistLockList{}, client.InNamespace(s.ns))

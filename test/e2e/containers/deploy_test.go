@@ -46,7 +46,7 @@ func TestDeploy_Upgrade(t *testing.T) {
 	if left := shell(t, "kubectl get validatingadmissionpolicy distlock-retired --ignore-not-found -o name"); left != "" {
 		t.Errorf("%s was not removed", left)
 	}
-	s.stillOnly(holder)
+	s.expectOnlyProcess(holder)
 	shell(t, "kubectl delete job holder -n "+s.ns)
 	s.until(1, guard.Ended, "waiter")
 	s.expectNoOverlap()
@@ -82,8 +82,8 @@ func (s *nodeFixture) controller() *appsv1.Deployment {
 	return d
 }
 
-// stillOnly checks that a process is running, and that no other has started.
-func (s *nodeFixture) stillOnly(began guard.Entry) {
+// expectOnlyProcess checks that a process is running, and that no other has started.
+func (s *nodeFixture) expectOnlyProcess(began guard.Entry) {
 	s.Helper()
 	if log := s.log(); len(log) != 1 || len(s.processes(began.Who)) != 1 {
 		s.Errorf("%s is not the only process: %s", began.Who, text(log))

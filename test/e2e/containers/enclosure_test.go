@@ -37,7 +37,7 @@ func startEnclosure(ctx context.Context, folder string) (site, error) {
 		return nil, err
 	}
 	e := &enclosure{Cluster: control, registry: httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
-	for number, taints := range [][]corev1.Taint{nil, {mayBeLost}} {
+	for number, taints := range [][]corev1.Taint{nil, {secondNodeTaint}} {
 		n, err := realnode.Start(ctx, control, programs, number+1, taints...)
 		if err != nil {
 			return nil, err

@@ -22,8 +22,8 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// managers is locked by the test that may disturb the managers. Tests that need a leader
-// all the time lock it for reading.
+// managers guards the controller replicas. A test that disrupts them takes the write lock, and one that needs a leader
+// takes the read lock.
 var managers sync.RWMutex
 
 // election is the longest time without a leader after a kill: a 15 s lease, plus two standby polls of up to 4.4 s,
@@ -70,7 +70,7 @@ func TestFailover_LeaderKilled(t *testing.T) {
 		t.Errorf("nobody led for %s", took)
 	}
 	s.expectNoOverlap()
-	s.stillHeld("kept")
+	s.expectStillHeld("kept")
 	untilRolledOut(s)
 }
 
@@ -100,8 +100,8 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 	s.until(jobs, guard.Ended, "job-")
 	s.until(programs, guard.Ended, "program-")
 	s.expectNoOverlap()
-	s.stillHeld("kept")
-	s.managersFitTheirRequests()
+	s.expectStillHeld("kept")
+	s.expectWithinResourceRequests()
 
 	log := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Lock != "ledger" })
 	if want := 2 * (jobs + programs); len(log) != want {
@@ -116,9 +116,9 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 	t.Logf("the update took %s; nobody held the lock for at most %s", seconds(after-before), seconds(longest))
 }
 
-// managersFitTheirRequests checks that the managers use no more on a small cluster than they
-// request, and that no probe has killed one of them.
-func (s *nodeFixture) managersFitTheirRequests() {
+// expectWithinResourceRequests checks that the replicas stay within their resource requests, and that no probe has
+// restarted one.
+func (s *nodeFixture) expectWithinResourceRequests() {
 	s.Helper()
 	var pods corev1.PodList
 	fixture.Must(s, c.List(s.Context(), &pods, client.InNamespace(v1alpha1.ControllerNamespace)))
@@ -140,8 +140,7 @@ func (s *nodeFixture) managersFitTheirRequests() {
 	}
 }
 
-// awaitLeader waits until another manager leads than before, and returns it: the name of its
-// pod, an underscore, and a part that differs for each process.
+// awaitLeader waits for a new leader, and returns its identity, which is its pod's name and a suffix for the process.
 func awaitLeader(s *nodeFixture, before string) string {
 	s.Helper()
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: v1alpha1.ControllerNamespace, Name: "distlock-controller-manager.distlock.dev"}}
@@ -164,8 +163,8 @@ func untilRolledOut(s *nodeFixture) {
 	})
 }
 
-// stillHeld checks that this program has held its lock all the time.
-func (s *nodeFixture) stillHeld(name string) {
+// expectStillHeld checks that this process has held its lock throughout.
+func (s *nodeFixture) expectStillHeld(name string) {
 	s.Helper()
 	if log := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Who != name }); len(log) != 1 {
 		s.Errorf("%s did not simply go on: %s", name, text(log))

@@ -35,8 +35,7 @@ type nodeFixture struct {
 	nodes []node // the nodes that some pods may use
 }
 
-// newNodeFixture creates a fixture on the first node, where no test disturbs another. The test runs
-// in parallel with others.
+// newNodeFixture creates a fixture on the first node, which no test disrupts. It marks the test as parallel.
 func newNodeFixture(t *testing.T) *nodeFixture {
 	t.Helper()
 	t.Parallel()
@@ -50,7 +49,7 @@ func fixtureOn(t *testing.T, nodes ...node) *nodeFixture {
 	return s
 }
 
-// uncheckedFixture creates a fixture without these checks, for a test that removes the rules.
+// uncheckedFixture creates a fixture without invariant checks, for a test that removes the policies.
 func uncheckedFixture(t *testing.T, nodes ...node) *nodeFixture {
 	t.Helper()
 	s := &nodeFixture{T: t, on: nodes[0], nodes: nodes}
@@ -108,12 +107,12 @@ func (s *nodeFixture) pod(command ...string) corev1.PodSpec {
 		RestartPolicy:                 corev1.RestartPolicyNever,
 		TerminationGracePeriodSeconds: new(int64(60)),
 		NodeSelector:                  map[string]string{corev1.LabelHostname: s.on.Name()},
-		Tolerations:                   []corev1.Toleration{{Key: mayBeLost.Key, Operator: corev1.TolerationOpExists}},
+		Tolerations:                   []corev1.Toleration{{Key: secondNodeTaint.Key, Operator: corev1.TolerationOpExists}},
 		Containers: []corev1.Container{{
 			Name: "work", Image: imageWork, Command: command,
 			Env:          []corev1.EnvVar{{Name: "STAGE", Value: s.ns}},
 			VolumeMounts: []corev1.VolumeMount{{Name: "guard", MountPath: "/guard"}},
-			// The pod's status then has the end of its output.
+			// This copies the end of the output into the pod's status.
 			TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
 		}},
 		Volumes: []corev1.Volume{{Name: "guard", VolumeSource: corev1.VolumeSource{
@@ -122,7 +121,7 @@ func (s *nodeFixture) pod(command ...string) corev1.PodSpec {
 	}
 }
 
-// job creates a Job that names a lock. The flags are for its work.
+// job creates a Job that requests a lock. The flags are passed to its workload.
 func (s *nodeFixture) job(name, lock string, flags []string, change ...func(*batchv1.JobSpec)) *batchv1.Job {
 	s.Helper()
 	j := &batchv1.Job{
@@ -136,7 +135,7 @@ func (s *nodeFixture) job(name, lock string, flags []string, change ...func(*bat
 	return j
 }
 
-// holder creates a pod that takes a lock by itself, with the service account holder.
+// holder creates a pod that acquires a lock with the Go client, as the service account holder.
 func (s *nodeFixture) holder(name, lock string, flags []string, change ...func(*corev1.PodSpec)) *corev1.Pod {
 	s.Helper()
 	p := &corev1.Pod{
@@ -151,7 +150,7 @@ func (s *nodeFixture) holder(name, lock string, flags []string, change ...func(*
 	return p
 }
 
-// account creates the service account holder, which may take every lock in this namespace.
+// account creates the service account holder, which may acquire every lock in this namespace.
 func (s *nodeFixture) account() {
 	s.Helper()
 	fixture.Must(s, c.Create(s.Context(), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "holder"}}))
@@ -162,7 +161,7 @@ func (s *nodeFixture) account() {
 	}))
 }
 
-// revoke asks the only holder of a lock to stop, as an administrator does.
+// revoke revokes a lock's only hold, as an administrator would.
 func (s *nodeFixture) revoke(lock string) {
 	s.Helper()
 	l := &v1alpha1.DistLock{}
@@ -178,8 +177,8 @@ func (s *nodeFixture) untilWaiting(lock string, n int32) {
 		fmt.Sprintf("waited for by %d", n), func(l *v1alpha1.DistLock) bool { return l.Status.Waiting == n })
 }
 
-// whyKilled returns the reason that the kubelet gives for a killed container.
-func (s *nodeFixture) whyKilled(pod string) string {
+// terminationReason returns the reason that the kubelet gives for a killed container.
+func (s *nodeFixture) terminationReason(pod string) string {
 	s.Helper()
 	p := &corev1.Pod{}
 	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: pod}, p))
@@ -221,5 +220,5 @@ func text(v any) string {
 	return string(out)
 }
 
-// seconds returns a time in the form in which the tests print it.
+// seconds formats a duration for the test log.
 func seconds(d time.Duration) string { return d.Round(10 * time.Millisecond).String() }

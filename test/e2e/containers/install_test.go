@@ -12,7 +12,7 @@ import (
 )
 
 // This test runs before the parallel ones, because DistLock is not installed during it.
-func TestUninstall_AndReinstallInAnyOrder(t *testing.T) {
+func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 	s := uncheckedFixture(t, testSite.Nodes()[0])
 	image := s.controller().Spec.Template.Spec.Containers[0].Image
 	s.lock("ledger")

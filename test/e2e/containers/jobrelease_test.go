@@ -75,7 +75,7 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 			if second.Token != first.Token || next.Token <= second.Token {
 				t.Errorf("tokens %d, %d, and %d of the next Job", first.Token, second.Token, next.Token)
 			}
-			if why := s.whyKilled(first.Who); why != killed.reason {
+			if why := s.terminationReason(first.Who); why != killed.reason {
 				t.Errorf("the kubelet says %q, want %q", why, killed.reason)
 			}
 		})
@@ -96,7 +96,7 @@ func TestJobRelease_JobFails(t *testing.T) {
 	s.expectNoOverlap()
 }
 
-// The gate stores another phase than the kubelet reports. The kubelet must still remove the pod.
+// The gate stores a different phase from the one that the kubelet reports. The kubelet must still remove the pod.
 func TestPodReplacement_DeletedPodExitsWithZero(t *testing.T) {
 	s := newNodeFixture(t)
 	s.lock("ledger")

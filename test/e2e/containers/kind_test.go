@@ -13,7 +13,7 @@ import (
 // kindVersion is a version of kind whose default Kubernetes is new enough.
 const kindVersion = "v0.33.0"
 
-// kind is a site whose nodes are containers, which Docker runs.
+// kind is a site whose nodes are Docker containers.
 type kind struct {
 	folder string
 }
@@ -41,7 +41,7 @@ nodes:
     kind: JoinConfiguration
     nodeRegistration:
       taints: [{key: %s, effect: %s}]
-`, mayBeLost.Key, mayBeLost.Effect), 0o600)
+`, secondNodeTaint.Key, secondNodeTaint.Effect), 0o600)
 	if err != nil {
 		return nil, err
 	}

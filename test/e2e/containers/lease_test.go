@@ -14,11 +14,11 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// long is a lease that no test waits for, so an earlier grant proves another cause. Tests that wait for an expiry use
+// long is a lease that outlasts every test, so a grant can't be due to its expiry. Tests that wait for an expiry use
 // the default lease.
 const (
-	long  = "-lease=5m"
-	lease = v1alpha1.DefaultLeaseSeconds * time.Second
+	longLease = "-lease=5m"
+	lease     = v1alpha1.DefaultLeaseSeconds * time.Second
 )
 
 // A program releases its lock on SIGTERM. Otherwise the kubelet's report ends the hold, which requires a leader before
@@ -26,8 +26,8 @@ const (
 func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
 	t.Parallel()
 	for name, flags := range map[string][]string{
-		"as soon as its program has ended":    {long, "-for=10m"},
-		"also when its program heeds nothing": {long, "-for=10m", "-deaf"},
+		"as soon as its program has ended":    {longLease, "-for=10m"},
+		"also when its program heeds nothing": {longLease, "-for=10m", "-deaf"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newNodeFixture(t)
@@ -56,7 +56,7 @@ func TestLease_EndsWhenKilledPodTerminates(t *testing.T) {
 	s := newNodeFixture(t)
 	s.account()
 	s.lock("ledger")
-	s.holder("killed", "ledger", []string{long, "-for=10m"})
+	s.holder("killed", "ledger", []string{longLease, "-for=10m"})
 	first := s.until(1, guard.Began, "killed")
 	s.holder("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
@@ -105,8 +105,8 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 	})
 }
 
-// For the kernel, a stopped process is still working, so the next one overlaps with it. The
-// token keeps this from doing harm: see below.
+// A stopped process keeps its file lock, so the guard reports an overlap. The checks below show that the token makes
+// this harmless.
 func TestLease_StoppedProcessLosesLock(t *testing.T) {
 	s := newNodeFixture(t)
 	s.account()

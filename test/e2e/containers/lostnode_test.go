@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// secondNode is locked by the test that may lose that node.
+// secondNode is a mutex for the tests that disconnect the second node.
 var secondNode sync.Mutex
 
 // onSecondNode creates a fixture whose pods run on the second node.
@@ -30,7 +30,7 @@ func onSecondNode(t *testing.T) *nodeFixture {
 	return fixtureOn(t, nodes[1], nodes[0])
 }
 
-// lose stops the node's kubelet and containerd, until the end of the test at the latest.
+// lose stops the node's kubelet and containerd. They are restarted when the test ends, if not before.
 func (s *nodeFixture) lose() {
 	s.Helper()
 	s.Cleanup(func() {
@@ -56,7 +56,7 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	s.job("finishes", "finishes", []string{"-for=15s"})
 	for _, name := range []string{"stays", "evicted", "finishes"} {
 		s.until(1, guard.Began, name)
-		s.job("next-"+name, name, nil, elsewhere)
+		s.job("next-"+name, name, nil, onHealthyNode)
 	}
 	evicted := s.podOf("evicted")
 
@@ -91,9 +91,9 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	s.lock("revoked")
 	s.lock("replaced")
 	s.job("revoked", "revoked", []string{"-for=10m"})
-	s.job("replaced", "replaced", []string{"-for=10m"}, anywhere(s.on))
+	s.job("replaced", "replaced", []string{"-for=10m"}, onEitherNode(s.on))
 	first, kept := s.until(1, guard.Began, "revoked"), s.until(1, guard.Began, "replaced")
-	s.job("next", "revoked", []string{"-for=10m"}, elsewhere)
+	s.job("next", "revoked", []string{"-for=10m"}, onHealthyNode)
 	s.untilWaiting("revoked", 1)
 
 	s.lose()
@@ -136,19 +136,19 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	t.Logf("the node came back, and the processes that nobody knew of were gone after %s", seconds(s.now()-returned))
 }
 
-// view returns what an operator sees.
+// view returns the cluster state that an operator would see.
 func (s *nodeFixture) view() string {
 	s.Helper()
 	return shell(s.T, "kubectl get nodes; kubectl -n "+s.ns+" get distlocks,jobs,pods")
 }
 
-// elsewhere lets a Job's pods run on the node that is not lost.
-func elsewhere(j *batchv1.JobSpec) {
+// onHealthyNode schedules a Job's pods on the healthy node.
+func onHealthyNode(j *batchv1.JobSpec) {
 	j.Template.Spec.NodeSelector = map[string]string{corev1.LabelHostname: testSite.Nodes()[0].Name()}
 }
 
-// anywhere lets a Job's pods run on both nodes, and on the first one while it is there.
-func anywhere(first node) func(*batchv1.JobSpec) {
+// onEitherNode lets a Job's pods run on either node, with a preference for the first.
+func onEitherNode(first node) func(*batchv1.JobSpec) {
 	return func(j *batchv1.JobSpec) {
 		j.Template.Spec.NodeSelector = nil
 		j.Template.Spec.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
@@ -195,7 +195,7 @@ func (s *nodeFixture) holderOf(lock string) string {
 	return l.Status.Holders[0].Ref.Name
 }
 
-// count returns how many processes of this pod have begun.
+// count returns the number of processes that a pod has started.
 func count(log []guard.Entry, who string) (n int) {
 	for _, e := range log {
 		if is(guard.Began, who)(e) || is(guard.Overlap, who)(e) {

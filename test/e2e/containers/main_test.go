@@ -21,7 +21,7 @@ import (
 // imageWork is on every node. It has /work and, in the PATH, coupons and kubectl-distlock.
 const imageWork = "distlock.dev/work:e2e"
 
-// The tests share these. DistLock is installed, and both of its replicas are ready.
+// All tests share these variables. DistLock is installed, and both replicas are ready.
 var (
 	testSite site
 	c        client.WithWatch // has the admin's access, and knows DistLock's types

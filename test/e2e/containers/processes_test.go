@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// log returns everything that the processes have written down, in the order of time.
+// log returns the entries that the processes have recorded, in time order.
 func (s *nodeFixture) log() []guard.Entry {
 	s.Helper()
 	var all []guard.Entry
@@ -29,12 +29,12 @@ func (s *nodeFixture) log() []guard.Entry {
 	return slices.Compact(all) // two nodes may be the same machine
 }
 
-// is matches a note of a process whose pod's name begins with this text.
+// is matches the log entries of pods whose names have the given prefix.
 func is(what, who string) func(guard.Entry) bool {
 	return func(e guard.Entry) bool { return e.What == what && strings.HasPrefix(e.Who, who) }
 }
 
-// until waits for the nth such entry in the log, and returns it.
+// until waits for the nth matching log entry, and returns it.
 func (s *nodeFixture) until(n int, what, who string) guard.Entry {
 	s.Helper()
 	var log, found []guard.Entry
@@ -60,8 +60,8 @@ func (s *nodeFixture) eventually(isSo func() bool) bool {
 	}) == nil
 }
 
-// expectNoOverlap checks that no two processes worked under the same lock at the same time,
-// and that the tokens have only risen.
+// expectNoOverlap checks that no two processes worked under the same lock concurrently, and that tokens never
+// decreased.
 func (s *nodeFixture) expectNoOverlap() {
 	s.Helper()
 	log, last := s.log(), map[string]int64{}
@@ -82,8 +82,7 @@ func (s *nodeFixture) processes(pod string) []string {
 	return processes(s.T, s.on, "STAGE="+s.ns, "HOSTNAME="+pod)
 }
 
-// processes returns the processes on a node whose environment has all these entries. It
-// asks the kernel.
+// processes returns the processes on a node whose environment has all the given entries, according to /proc.
 func processes(t *testing.T, on node, environment ...string) []string {
 	t.Helper()
 	script := "for e in /proc/[0-9]*/environ; do true"

@@ -16,8 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// This is the Job of examples/container. Behind its entry point, it has another program,
-// because the image has no shell.
+// This is the Job from examples/container. It runs a different command, because the image has no shell.
 func TestRun_MutualExclusion(t *testing.T) {
 	s := newNodeFixture(t)
 	s.account()
@@ -85,7 +84,7 @@ func TestRun_Revoked(t *testing.T) {
 	s.expectNoOverlap()
 }
 
-// The packets of the pod are lost, and the command ignores SIGTERM.
+// The pod's network is partitioned, and the command ignores SIGTERM.
 func TestRun_PodPartitioned(t *testing.T) {
 	s := newNodeFixture(t)
 	s.account()
@@ -106,8 +105,8 @@ func TestRun_PodPartitioned(t *testing.T) {
 	}
 }
 
-// underPlugin returns a pod whose entry point is kubectl distlock run for the lock ledger.
-// Some flags are for this command, and others for the work.
+// underPlugin returns a pod that runs its workload under kubectl distlock run ledger. It takes separate flags for run
+// and for the workload.
 func (s *nodeFixture) underPlugin(name string, flags []string, work ...string) *corev1.Pod {
 	s.Helper()
 	command := append([]string{"kubectl-distlock", "run", "ledger"}, flags...)

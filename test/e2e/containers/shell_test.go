@@ -9,8 +9,7 @@ import (
 // root is the top of the source tree.
 const root = "../../.."
 
-// shell runs commands at the top of the source tree, as an administrator of the cluster who
-// has kubectl. It returns what they print.
+// shell runs commands at the root of the source tree with an administrator's kubeconfig, and returns their output.
 func shell(t *testing.T, script string) string {
 	t.Helper()
 	out, err := runAsAdmin(t.Context(), root, script)

@@ -18,8 +18,7 @@ type site interface {
 	DeployVariables() string
 	// LoaderVariables is like DeployVariables, but makes it load the image instead of pushing it.
 	LoaderVariables(ctx context.Context) (string, error)
-	// Nodes returns two nodes. The managers run on the first. A test may lose the second,
-	// so that has a taint.
+	// Nodes returns two nodes. The controller runs on the first. The second is tainted, because tests may disconnect it.
 	Nodes() []node
 	// Stop removes everything that the site has installed on this machine.
 	Stop() error
@@ -35,5 +34,5 @@ type node interface {
 	Return(ctx context.Context) error
 }
 
-// mayBeLost is the taint of the second node. Only pods that tolerate it run there.
-var mayBeLost = corev1.Taint{Key: "distlock.dev/may-be-lost", Effect: corev1.TaintEffectNoSchedule}
+// secondNodeTaint is the taint of the second node. Only pods that tolerate it run there.
+var secondNodeTaint = corev1.Taint{Key: "distlock.dev/may-be-lost", Effect: corev1.TaintEffectNoSchedule}

@@ -18,23 +18,21 @@ import (
 // waitTimeout limits every wait.
 const waitTimeout = time.Minute
 
-// guarded is a database, and what the tests must know about it.
-type guarded struct {
+// testDatabase is a database under test, with its properties.
+type testDatabase struct {
 	fence.Dialect
 	*sql.DB
-	// levels has its isolation levels, apart from the default one.
+	// levels lists its isolation levels other than the default.
 	levels []sql.IsolationLevel
-	// oneWriter: every write waits for the transaction that is writing, even if the two
-	// write different rows.
-	oneWriter bool
+	// serializesWrites means that write transactions are serialized, even if they change different rows.
+	serializesWrites bool
 	// transient reports whether a transaction failed because of another one, and should be
 	// tried again.
 	transient func(error) bool
 }
 
-// These are the tables of the tests. account has one number for each resource. Writers read
-// it and then add one. journal has a row for each write. aside is neither guarded nor
-// written.
+// These are the test tables. account has a counter for each resource, which writers read and increment. journal has a
+// row for each write. aside is neither fenced nor written.
 var tables = []string{
 	"CREATE TABLE account (resource VARCHAR(255) NOT NULL PRIMARY KEY, n BIGINT NOT NULL)",
 	"CREATE TABLE journal (resource VARCHAR(255) NOT NULL, n BIGINT NOT NULL, token BIGINT NOT NULL, PRIMARY KEY (resource, n))",
@@ -42,7 +40,7 @@ var tables = []string{
 }
 
 // prepare creates the tables. The pool keeps a connection for each of many goroutines.
-func (d *guarded) prepare(t *testing.T) *guarded {
+func (d *testDatabase) prepare(t *testing.T) *testDatabase {
 	t.Helper()
 	t.Cleanup(func() {
 		if err := d.Close(); err != nil {
@@ -57,7 +55,7 @@ func (d *guarded) prepare(t *testing.T) *guarded {
 	return d
 }
 
-func (d *guarded) begin(t *testing.T, level sql.IsolationLevel) *sql.Tx {
+func (d *testDatabase) begin(t *testing.T, level sql.IsolationLevel) *sql.Tx {
 	t.Helper()
 	tx, err := d.BeginTx(t.Context(), &sql.TxOptions{Isolation: level})
 	fixture.Must(t, err)
@@ -65,7 +63,7 @@ func (d *guarded) begin(t *testing.T, level sql.IsolationLevel) *sql.Tx {
 	return tx
 }
 
-func (d *guarded) exec(t *testing.T, statement string, args ...any) {
+func (d *testDatabase) exec(t *testing.T, statement string, args ...any) {
 	t.Helper()
 	if _, err := d.ExecContext(t.Context(), d.bind(statement), args...); err != nil {
 		t.Fatalf("%s: %v", statement, err)
@@ -73,7 +71,7 @@ func (d *guarded) exec(t *testing.T, statement string, args ...any) {
 }
 
 // advance checks and stores a token in a transaction of its own.
-func (d *guarded) advance(t *testing.T, resource string, token int64) error {
+func (d *testDatabase) advance(t *testing.T, resource string, token int64) error {
 	t.Helper()
 	tx := d.begin(t, sql.LevelDefault)
 	if err := d.Advance(t.Context(), tx, resource, token); err != nil {
@@ -82,8 +80,8 @@ func (d *guarded) advance(t *testing.T, resource string, token int64) error {
 	return tx.Commit()
 }
 
-// passes checks that a token is accepted.
-func (d *guarded) passes(t *testing.T, resource string, token int64) {
+// expectAccepted checks that a token is accepted.
+func (d *testDatabase) expectAccepted(t *testing.T, resource string, token int64) {
 	t.Helper()
 	if err := d.advance(t, resource, token); err != nil {
 		t.Errorf("token %d: %v", token, err)
@@ -91,7 +89,7 @@ func (d *guarded) passes(t *testing.T, resource string, token int64) {
 }
 
 // mark returns the stored token, or 0 if there is none.
-func (d *guarded) mark(t *testing.T, resource string) int64 {
+func (d *testDatabase) mark(t *testing.T, resource string) int64 {
 	t.Helper()
 	var mark int64
 	err := d.QueryRowContext(t.Context(), d.bind("SELECT token FROM distlock_fence WHERE resource = ?"), resource).Scan(&mark)
@@ -102,15 +100,14 @@ func (d *guarded) mark(t *testing.T, resource string) int64 {
 }
 
 // newAccount creates an account with the number 0.
-func (d *guarded) newAccount(t *testing.T, resource string) {
+func (d *testDatabase) newAccount(t *testing.T, resource string) {
 	t.Helper()
 	d.exec(t, "INSERT INTO account VALUES (?, 0)", resource)
 }
 
-// write reads the account's number, adds one to it, and adds a row to the journal. If two
-// do this at the same time, one of the two additions is lost, or they collide in the
-// journal.
-func (d *guarded) write(ctx context.Context, tx *sql.Tx, resource string, token int64) error {
+// write increments the account's counter and adds a row to the journal. Two concurrent calls either lose an increment
+// or collide in the journal.
+func (d *testDatabase) write(ctx context.Context, tx *sql.Tx, resource string, token int64) error {
 	var n int64
 	if err := tx.QueryRowContext(ctx, d.bind("SELECT n FROM account WHERE resource = ?"), resource).Scan(&n); err != nil {
 		return err
@@ -123,7 +120,7 @@ func (d *guarded) write(ctx context.Context, tx *sql.Tx, resource string, token 
 }
 
 // journal returns the tokens of all committed writes, in their order.
-func (d *guarded) journal(t *testing.T, resource string) []int64 {
+func (d *testDatabase) journal(t *testing.T, resource string) []int64 {
 	t.Helper()
 	rows, err := d.QueryContext(t.Context(), d.bind("SELECT n, token FROM journal WHERE resource = ? ORDER BY n"), resource)
 	fixture.Must(t, err)
@@ -141,7 +138,7 @@ func (d *guarded) journal(t *testing.T, resource string) []int64 {
 }
 
 // bind converts placeholders to the database's syntax.
-func (d *guarded) bind(statement string) string {
+func (d *testDatabase) bind(statement string) string {
 	for i := 1; d.Dialect == fence.PostgreSQL && strings.Contains(statement, "?"); i++ {
 		statement = strings.Replace(statement, "?", fmt.Sprintf("$%d", i), 1)
 	}

@@ -30,7 +30,7 @@ func TestFence_MariaDB(t *testing.T) {
 			if _, err := server.ExecContext(t.Context(), "CREATE DATABASE "+name); err != nil {
 				t.Fatal(err)
 			}
-			db := (&guarded{
+			db := (&testDatabase{
 				Dialect: fence.MySQL, DB: open(t, socket, name, params),
 				levels:    []sql.IsolationLevel{sql.LevelReadUncommitted, sql.LevelReadCommitted, sql.LevelSerializable},
 				transient: mysqlTransient,
@@ -48,7 +48,7 @@ func TestFence_MariaDB(t *testing.T) {
 }
 
 // testTruncateEndsGuard shows a limitation: TRUNCATE commits the transaction, so later statements are not fenced.
-func testTruncateEndsGuard(t *testing.T, d *guarded) {
+func testTruncateEndsGuard(t *testing.T, d *testDatabase) {
 	const resource = "truncated"
 	d.newAccount(t, resource)
 	tx := d.begin(t, sql.LevelDefault)
@@ -56,7 +56,7 @@ func testTruncateEndsGuard(t *testing.T, d *guarded) {
 	if _, err := tx.ExecContext(t.Context(), "TRUNCATE TABLE aside"); err != nil {
 		t.Fatal(err)
 	}
-	d.passes(t, resource, 6) // it doesn't have to wait
+	d.expectAccepted(t, resource, 6) // it doesn't have to wait
 	if err := d.write(t.Context(), tx, resource, 5); err != nil || !strings.Contains(page(t), "`TRUNCATE`") {
 		t.Errorf("the page says too much: %v", err)
 	}

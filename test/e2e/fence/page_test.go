@@ -36,9 +36,9 @@ func TestFence_DocumentedTableDefinitions(t *testing.T) {
 	}
 }
 
-// documentedScript runs the script with this name on the page, with several tokens. The
-// script calls program, a client of the database. The token before is 7.
-func documentedScript(t *testing.T, s database.Server, d *guarded, name, program string, environment ...string) {
+// documentedScript runs the named script from the page with several tokens, starting from a stored token of 7. program
+// is the database client that the script calls.
+func documentedScript(t *testing.T, s database.Server, d *testDatabase, name, program string, environment ...string) {
 	t.Helper()
 	found := regexp.MustCompile("(?s)<!-- " + name + ": run by test/e2e/fence -->\n```sh\n(.*?)```").FindStringSubmatch(page(t))
 	if found == nil {
@@ -49,7 +49,7 @@ func documentedScript(t *testing.T, s database.Server, d *guarded, name, program
 	}
 	d.exec(t, "CREATE TABLE ledger (id BIGINT PRIMARY KEY, total BIGINT NOT NULL, token BIGINT NOT NULL)")
 	d.exec(t, "INSERT INTO ledger VALUES (1, 0, 7)")
-	d.passes(t, "ledger", 7)
+	d.expectAccepted(t, "ledger", 7)
 	asItIs := strings.Replace(found[1], "total = total + 100", "total = total", 1)
 	folder := filepath.Dir(s.Glob(program))
 	environment = append(s.Command(t.Context(), program).Env, environment...)

@@ -20,7 +20,7 @@ func TestFence_PostgreSQL(t *testing.T) {
 	s, source := database.StartPostgreSQL(t)
 	pool, err := sql.Open("pgx", source)
 	fixture.Must(t, err)
-	db := (&guarded{
+	db := (&testDatabase{
 		Dialect: fence.PostgreSQL, DB: pool,
 		levels:    []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable},
 		transient: postgresTransient,
@@ -39,12 +39,12 @@ func postgresTransient(err error) bool {
 	return errors.As(err, &pg) && slices.Contains([]string{"40001", "40P01"}, pg.Code)
 }
 
-func withPgx(t *testing.T, db *guarded, source string) {
+func withPgx(t *testing.T, db *testDatabase, source string) {
 	ctx := t.Context()
 	conn, err := pgx.Connect(ctx, source)
 	fixture.Must(t, err)
 	defer func() { _ = conn.Close(ctx) }()
-	db.passes(t, "pgx", 7)
+	db.expectAccepted(t, "pgx", 7)
 	for _, token := range []int64{6, 7, 9, 8} {
 		_ = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			if err := fence.AdvancePgx(ctx, tx, "pgx", token); errors.Is(err, fence.ErrStaleToken) != (token%2 == 0) {

@@ -14,10 +14,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// promises has what is true on every database.
+// promises lists the tests that must pass on every database.
 var promises = []struct {
 	name string
-	test func(*testing.T, *guarded)
+	test func(*testing.T, *testDatabase)
 }{
 	{"a lower token is refused, an equal or a greater one passes", testLowerToken},
 	{"a refusal names resource, token and mark", testRejectionDetails},
@@ -32,14 +32,14 @@ var promises = []struct {
 	{"in any order of commits the tokens of the writes only rise", testMonotonicTokens},
 }
 
-func testGuarantees(t *testing.T, d *guarded) {
+func testGuarantees(t *testing.T, d *testDatabase) {
 	t.Helper()
 	for _, p := range promises {
 		t.Run(p.name, func(t *testing.T) { p.test(t, d) })
 	}
 }
 
-func testLowerToken(t *testing.T, d *guarded) {
+func testLowerToken(t *testing.T, d *testDatabase) {
 	const resource = "lower"
 	for _, row := range []struct {
 		token, mark int64
@@ -69,9 +69,9 @@ func testLowerToken(t *testing.T, d *guarded) {
 	}
 }
 
-func testRejectionDetails(t *testing.T, d *guarded) {
+func testRejectionDetails(t *testing.T, d *testDatabase) {
 	const resource = "named"
-	d.passes(t, resource, 307)
+	d.expectAccepted(t, resource, 307)
 	err := d.advance(t, resource, 306)
 	var stale *fence.StaleTokenError
 	if !errors.As(err, &stale) || *stale != (fence.StaleTokenError{Resource: resource, Token: 306, Mark: 307}) {
@@ -79,10 +79,10 @@ func testRejectionDetails(t *testing.T, d *guarded) {
 	}
 }
 
-func testCommitAfterRejection(t *testing.T, d *guarded) {
+func testCommitAfterRejection(t *testing.T, d *testDatabase) {
 	const resource = "refused"
 	d.newAccount(t, resource)
-	d.passes(t, resource, 5)
+	d.expectAccepted(t, resource, 5)
 	for _, token := range []int64{4, 0} { // a stale token, and an invalid one
 		tx := d.begin(t, sql.LevelDefault)
 		fixture.Must(t, d.write(t.Context(), tx, resource, token))
@@ -98,11 +98,11 @@ func testCommitAfterRejection(t *testing.T, d *guarded) {
 	}
 }
 
-func testRollback(t *testing.T, d *guarded) {
+func testRollback(t *testing.T, d *testDatabase) {
 	const resource = "rolled back"
 	for _, mark := range []int64{0, 3} {
 		if mark > 0 {
-			d.passes(t, resource, mark)
+			d.expectAccepted(t, resource, mark)
 		}
 		tx := d.begin(t, sql.LevelDefault)
 		fixture.Must(t, d.Advance(t.Context(), tx, resource, 9))
@@ -111,10 +111,10 @@ func testRollback(t *testing.T, d *guarded) {
 			t.Errorf("the mark is %d, want %d", got, mark)
 		}
 	}
-	d.passes(t, resource, 4)
+	d.expectAccepted(t, resource, 4)
 }
 
-func testInvalidInput(t *testing.T, d *guarded) {
+func testInvalidInput(t *testing.T, d *testDatabase) {
 	for _, row := range []struct {
 		resource string
 		token    int64
@@ -138,10 +138,10 @@ func testInvalidInput(t *testing.T, d *guarded) {
 	}
 }
 
-func testSeparateMarks(t *testing.T, d *guarded) {
+func testSeparateMarks(t *testing.T, d *testDatabase) {
 	names := []string{"a", "A", "a ", " a", "á", "a\u0301", "ß", "ss", "a'; DROP TABLE account; --", "%", "_", strings.Repeat("é", 127) + "x"}
 	for i, name := range names {
-		d.passes(t, name, int64(100-i))
+		d.expectAccepted(t, name, int64(100-i))
 	}
 	for i, name := range names {
 		if got := d.mark(t, name); got != int64(100-i) {
@@ -151,7 +151,7 @@ func testSeparateMarks(t *testing.T, d *guarded) {
 }
 
 // The holder's transaction starts before the next holder's, and continues after it.
-func testPausedHolder(t *testing.T, d *guarded) {
+func testPausedHolder(t *testing.T, d *testDatabase) {
 	for _, level := range append(d.levels, sql.LevelDefault) {
 		for _, earlier := range []int64{0, 4, 5} { // the stored token when the holder begins
 			for _, snapshot := range []bool{false, true} {
@@ -163,12 +163,12 @@ func testPausedHolder(t *testing.T, d *guarded) {
 	}
 }
 
-func pauses(t *testing.T, d *guarded, level sql.IsolationLevel, earlier int64, snapshot bool) {
+func pauses(t *testing.T, d *testDatabase, level sql.IsolationLevel, earlier int64, snapshot bool) {
 	t.Helper()
 	resource := t.Name()
 	d.newAccount(t, resource)
 	if earlier > 0 {
-		d.passes(t, resource, earlier)
+		d.expectAccepted(t, resource, earlier)
 	}
 	holder := d.begin(t, level)
 	if snapshot {
@@ -191,13 +191,13 @@ func pauses(t *testing.T, d *guarded, level sql.IsolationLevel, earlier int64, s
 
 // Otherwise the next holder could commit first, and the write with the lower token would
 // come after it.
-func testSuccessorWaits(t *testing.T, d *guarded) {
+func testSuccessorWaits(t *testing.T, d *testDatabase) {
 	for _, earlier := range []int64{0, 4, 5} { // with 5, the row doesn't change
 		t.Run(fmt.Sprintf("mark %d", earlier), func(t *testing.T) {
 			resource := t.Name()
 			d.newAccount(t, resource)
 			if earlier > 0 {
-				d.passes(t, resource, earlier)
+				d.expectAccepted(t, resource, earlier)
 			}
 			holder := d.begin(t, sql.LevelDefault)
 			fixture.Must(t, d.Advance(t.Context(), holder, resource, 5))
@@ -218,15 +218,15 @@ func testSuccessorWaits(t *testing.T, d *guarded) {
 	}
 }
 
-func testIndependentResources(t *testing.T, d *guarded) {
-	if d.oneWriter {
+func testIndependentResources(t *testing.T, d *testDatabase) {
+	if d.serializesWrites {
 		t.Skip("this database has one writer at a time")
 	}
 	for _, known := range []bool{false, true} {
 		for i := range 5 {
 			resource := fmt.Sprintf("apart %t %d", known, i)
 			if known {
-				d.passes(t, resource, 1)
+				d.expectAccepted(t, resource, 1)
 			}
 			// Each transaction stays open while the next ones run.
 			if err := d.Advance(t.Context(), d.begin(t, sql.LevelDefault), resource, 2); err != nil {
@@ -236,7 +236,7 @@ func testIndependentResources(t *testing.T, d *guarded) {
 	}
 }
 
-func testConcurrentSetup(t *testing.T, d *guarded) {
+func testConcurrentSetup(t *testing.T, d *testDatabase) {
 	d.exec(t, "DROP TABLE distlock_fence")
 	var all sync.WaitGroup
 	for range workers {
@@ -247,7 +247,7 @@ func testConcurrentSetup(t *testing.T, d *guarded) {
 		})
 	}
 	all.Wait()
-	d.passes(t, "created", 1)
+	d.expectAccepted(t, "created", 1)
 	if err := d.CreateTable(t.Context(), d.DB); err != nil {
 		t.Error(err)
 	}

@@ -19,15 +19,15 @@ const (
 	attempts = 40
 )
 
-// testMonotonicTokens lets many writers write at the same time. Most of their tokens rise, and
-// some come late. What is stored in the end must be in order.
-func testMonotonicTokens(t *testing.T, d *guarded) {
+// testMonotonicTokens runs many concurrent writers, a few of which use stale tokens. The committed writes must be in
+// token order.
+func testMonotonicTokens(t *testing.T, d *testDatabase) {
 	for _, level := range append(d.levels, sql.LevelDefault) {
 		t.Run(level.String(), func(t *testing.T) { race(t, d, level) })
 	}
 }
 
-func race(t *testing.T, d *guarded, level sql.IsolationLevel) {
+func race(t *testing.T, d *testDatabase, level sql.IsolationLevel) {
 	t.Helper()
 	resource := t.Name()
 	d.newAccount(t, resource)
@@ -44,7 +44,7 @@ func race(t *testing.T, d *guarded, level sql.IsolationLevel) {
 			for range attempts {
 				token := newest.Add(rand.Int64N(2)) - rand.Int64N(4)
 				var stale *fence.StaleTokenError
-				switch err := d.transaction(t, level, resource, token, commitMostly); {
+				switch err := d.transaction(t, level, resource, token, commitOrRollBack); {
 				case errors.As(err, &stale):
 					mu.Lock()
 					refusals = append(refusals, *stale)
@@ -78,16 +78,16 @@ func race(t *testing.T, d *guarded, level sql.IsolationLevel) {
 
 var errRolledBack = errors.New("rolled back by its own choice")
 
-// commitMostly commits a transaction, and sometimes rolls it back.
-func commitMostly(tx *sql.Tx) error {
+// commitOrRollBack commits a transaction, and sometimes rolls it back.
+func commitOrRollBack(tx *sql.Tx) error {
 	if rand.IntN(8) == 0 {
 		return errors.Join(errRolledBack, tx.Rollback())
 	}
 	return tx.Commit()
 }
 
-// transaction writes with a token. If another transaction is in the way, it begins again.
-func (d *guarded) transaction(t *testing.T, level sql.IsolationLevel, resource string, token int64, end func(*sql.Tx) error) error {
+// transaction writes with a token, and retries after a conflict with another transaction.
+func (d *testDatabase) transaction(t *testing.T, level sql.IsolationLevel, resource string, token int64, end func(*sql.Tx) error) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -99,7 +99,7 @@ func (d *guarded) transaction(t *testing.T, level sql.IsolationLevel, resource s
 	}
 }
 
-func (d *guarded) once(ctx context.Context, level sql.IsolationLevel, resource string, token int64, end func(*sql.Tx) error) error {
+func (d *testDatabase) once(ctx context.Context, level sql.IsolationLevel, resource string, token int64, end func(*sql.Tx) error) error {
 	tx, err := d.BeginTx(ctx, &sql.TxOptions{Isolation: level})
 	if err != nil {
 		return err

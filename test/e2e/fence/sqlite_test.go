@@ -30,11 +30,11 @@ func TestFence_SQLiteOtherModes(t *testing.T) {
 	}
 }
 
-func openSQLite(t *testing.T, params string) *guarded {
+func openSQLite(t *testing.T, params string) *testDatabase {
 	t.Helper()
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "db")+"?_pragma=synchronous(OFF)&"+params)
 	fixture.Must(t, err)
-	return (&guarded{Dialect: fence.SQLite, DB: db, oneWriter: true, transient: sqliteTransient}).prepare(t)
+	return (&testDatabase{Dialect: fence.SQLite, DB: db, serializesWrites: true, transient: sqliteTransient}).prepare(t)
 }
 
 // sqliteTransient reports whether the error is SQLITE_BUSY, or one of its extended codes.

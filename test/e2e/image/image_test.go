@@ -15,8 +15,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-// wrapper runs buildah with storage in the directory $WORK and without pulls. It mounts this machine's shell, Go and
-// Go caches into the build, where they make up the stand-in for golang.
+// wrapper runs buildah without pulls, with its storage in $WORK. It mounts the host's shell, Go toolchain and caches
+// in place of the golang base image.
 const wrapper = `#!/bin/sh -e
 command=$1
 shift

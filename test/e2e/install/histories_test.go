@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The controller may be upgraded before the CRDs.
+// The controller works if it is upgraded before the CRDs.
 func TestHistory_CRDMissing(t *testing.T) {
 	const said = "can't write LockHistories"
 	ns := testEnv.Namespace(t)

@@ -38,7 +38,7 @@ func TestGuide_TwoLocks(t *testing.T) {
 	}
 }
 
-// A killed waiter leaves the queue, and one that is alive stays in it for longer than that takes.
+// A killed waiter leaves the queue, while a live one stays in it beyond the same timeout.
 func TestGuide_KilledWaiter(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)

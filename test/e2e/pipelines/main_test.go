@@ -23,7 +23,7 @@ const (
 	waitTimeout = 2 * time.Minute
 	// shortTTL replaces the default time after which a killed runner's hold ends.
 	shortTTL = "12s"
-	// hostile is an input that must stay data.
+	// hostile is an input that would run commands if it were evaluated as shell text.
 	hostile = `--help "; $(touch injected) ` + "`touch injected`"
 )
 

@@ -64,7 +64,7 @@ func TestTekton_HoldsUntilFinally(t *testing.T) {
 	r.untilFree(t)
 }
 
-// A killed step leaves its claim, which finally deletes.
+// A killed step leaves its claim behind, and the finally task deletes it.
 func TestTekton_CanceledWhileWaiting(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)

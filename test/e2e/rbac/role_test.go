@@ -43,8 +43,7 @@ func TestControllerRole_LeastPrivilege(t *testing.T) {
 	policy, log := filepath.Join(dir, "policy"), filepath.Join(dir, "log")
 	fixture.Must(t, os.WriteFile(policy, []byte(auditPolicy), 0o600))
 	e, err := env.Start(t.Context(), env.Pods, func(o *cluster.Options) {
-		// Without these features, a Job that has run is started again in the same way as
-		// before Kubernetes 1.36.
+		// Without these feature gates, a Job that has run is restarted as it was before Kubernetes 1.36.
 		const gates = "--feature-gates=MutableSchedulingDirectivesForSuspendedJobs=false,MutablePodResourcesForSuspendedJobs=false"
 		o.APIServerArgs = []string{"--audit-policy-file=" + policy, "--audit-log-path=" + log, gates}
 		o.ControllerManagerArgs = []string{gates}

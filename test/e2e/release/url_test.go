@@ -44,7 +44,7 @@ func main() { _, _ = lock.NewClient(nil) }
 	})
 }
 
-// user has its own home directory and git and Go settings.
+// user is an environment with its own home directory, git configuration and Go settings.
 type user struct {
 	home      string
 	variables []string
@@ -70,7 +70,7 @@ func (u user) run(t *testing.T, script string) string {
 	return run(t, u.home, u.variables, script)
 }
 
-// published returns a repository with this source tree, on main and as v0.1.0.
+// published returns a git repository that has this source tree on main and at the tag v0.1.0.
 func published(t *testing.T, u user) string {
 	t.Helper()
 	repository := filepath.Join(t.TempDir(), "distlock.git")

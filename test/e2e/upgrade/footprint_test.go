@@ -38,7 +38,7 @@ func (s *releasedCluster) cronJob(t *testing.T, name string, own, jobs annotatio
 	return cron
 }
 
-// tryRun returns the request of a run that is created now, or why it is rejected.
+// tryRun dry-runs a Job from the CronJob, and returns its gated label, lock and mode, or the admission error.
 func (s *releasedCluster) tryRun(t *testing.T, cron *batchv1.CronJob) string {
 	t.Helper()
 	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKeyFromObject(cron), cron))

@@ -208,7 +208,7 @@ func (s *releasedCluster) runsOnce(t *testing.T, work string) bool {
 	return strings.TrimSpace(string(out)) == "ran"
 }
 
-// stored returns what an upgrade must preserve of each lock.
+// stored returns the state of each lock that an upgrade must preserve.
 func (s *releasedCluster) stored(t *testing.T) map[string][]any {
 	t.Helper()
 	var locks v1alpha1.DistLockList

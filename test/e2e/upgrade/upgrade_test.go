@@ -101,7 +101,7 @@ func upgradeWithHoldersAndWaiters(t *testing.T, s *releasedCluster) {
 	if !reflect.DeepEqual(now.Status.Holders, held.Status.Holders) || !reflect.DeepEqual(now.Status.Queue, before.Status.Queue) {
 		t.Errorf("before the upgrade %+v, after it %+v", before.Status, now.Status)
 	}
-	// The first release put no DISTLOCK_SLOT into its Jobs. They can still be applied with an empty env.
+	// Version 0.1.0 did not add DISTLOCK_SLOT to its Jobs. Their manifests can still be applied with an empty env.
 	var waits batchv1.Job
 	fixture.Must(t, s.admin.Get(t.Context(), client.ObjectKey{Namespace: s.namespace, Name: "second"}, &waits))
 	waits.Spec.Template.Spec.Containers[0].Env = nil
@@ -262,8 +262,7 @@ func (s *releasedCluster) job(name string) *batchv1.Job {
 	}
 }
 
-// oldProgram runs a command with the plugin of the release. This contains the same
-// client as Go programs of that time.
+// oldProgram runs a command under the released plugin, which contains that release's Go client.
 func (s *releasedCluster) oldProgram(t *testing.T, name string) *process.Process {
 	t.Helper()
 	args := append([]string{"run", "programs", "-n", s.namespace, "--kubeconfig", s.Kubeconfig(), "--"}, s.commandUntilFinished(name)...)
@@ -274,8 +273,7 @@ func (s *releasedCluster) oldProgram(t *testing.T, name string) *process.Process
 	return p
 }
 
-// newProgram holds the lock with the present client until finish is called. It returns its
-// token.
+// newProgram holds the lock with the current client until finish is called. It returns its token.
 func (s *releasedCluster) newProgram(t *testing.T, name string) (token int64) {
 	locks, err := lock.NewClient(s.Config(), lock.Namespace(s.namespace))
 	if err == nil {

@@ -28,7 +28,8 @@ import (
 // QueueLabel names the LocalQueue of a Job.
 const QueueLabel = "kueue.x-k8s.io/queue-name"
 
-// onLoopback is the configuration for running outside a pod. It takes the webhook's port and certificate directory.
+// onLoopback is the format string of Kueue's configuration outside a pod. Its arguments are the webhook's port and
+// certificate directory.
 const onLoopback = `
 namespace: kueue-system
 health: {healthProbeBindAddress: "127.0.0.1:0"}

@@ -16,7 +16,8 @@ import (
 // Quota is the CPU quota of each queue. Jobs that request all of it run one at a time.
 const Quota = "100m"
 
-// queues takes a namespace, the name of its LocalQueue, and the queueing strategy.
+// queues is the format string of the queue manifests. Its arguments are the namespace, the LocalQueue's name and the
+// queueing strategy.
 const queues = `---
 {apiVersion: kueue.x-k8s.io/v1beta2, kind: ResourceFlavor, metadata: {name: any}}
 ---

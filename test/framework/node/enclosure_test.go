@@ -23,16 +23,16 @@ import (
 // enclosing is the variable that makes this program start an enclosure, for the test that kills it.
 const enclosing = "DISTLOCK_TEST_ENCLOSING"
 
-// This is the orphan's command line, and what it writes.
+// orphan is the command line of an orphaned process, and litter is the file that it writes.
 const (
-	orphan = "DISTLOCK_TEST_ORPHAN"
-	litter = "/var/lib/distlock-test-litter"
+	orphan       = "DISTLOCK_TEST_ORPHAN"
+	leftoverFile = "/var/lib/distlock-test-litter"
 )
 
 func TestMain(m *testing.M) {
 	switch {
 	case Enclosed():
-		os.Exit(makeAMess())
+		os.Exit(modifyHost())
 	case os.Getenv(enclosing) != "":
 		folder, err := temporary.New("distlock-test-")
 		if err == nil {
@@ -44,12 +44,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// makeAMess changes a machine in the same ways as a node. It ends with the exit code 3, or
-// when it is killed.
-func makeAMess() int {
+// modifyHost modifies the host as a node does. It exits with code 3, unless it is killed.
+func modifyHost() int {
 	own := os.Getenv(enclosureEnv)
 	for _, err := range []error{
-		os.WriteFile(litter, nil, 0o600),
+		os.WriteFile(leftoverFile, nil, 0o600),
 		os.WriteFile("/proc/sys/kernel/panic", []byte("77"), 0),
 		createCgroup(own + "/node/pod"),
 		exec.Command("sh", "-c", "ip link add mess type bridge; for c in /sys/fs/cgroup/*/"+own+"/node/pod; do echo $$ >$c/cgroup.procs; done; "+
@@ -140,7 +139,7 @@ func TestEnclosure_CleansUpKilledPredecessor(t *testing.T) {
 // left returns what an enclosure has left behind.
 func left(name string) []string {
 	var found []string
-	for _, pattern := range []string{litter, filepath.Join(os.TempDir(), name), cgroups + "/" + name, cgroups + "/*/" + name, "/sys/class/net/mess"} {
+	for _, pattern := range []string{leftoverFile, filepath.Join(os.TempDir(), name), cgroups + "/" + name, cgroups + "/*/" + name, "/sys/class/net/mess"} {
 		paths, _ := filepath.Glob(pattern)
 		found = append(found, paths...)
 	}

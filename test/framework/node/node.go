@@ -110,8 +110,7 @@ func (n *Node) Return(ctx context.Context) error {
 		return err
 	}
 	n.started = time.Now().Truncate(time.Second) // the API has whole seconds
-	// A kubelet ends if containerd has not read its state yet. systemd would start it
-	// again, too.
+	// A kubelet exits if containerd has not loaded its state yet, so restart it as systemd would.
 	var last error
 	err := wait.PollUntilContextTimeout(ctx, time.Second, readyTimeout, true, func(ctx context.Context) (bool, error) {
 		last = n.kubelet.Start(ctx)

@@ -45,8 +45,7 @@ func newLock(ctx context.Context, spec v1alpha1.DistLockSpec) (*v1alpha1.DistLoc
 	return l, admin.Create(ctx, l)
 }
 
-// write stores a status in place of l's. If that succeeds, l is what is stored. Otherwise
-// it returns the rules that the write breaks.
+// write replaces l's status, and updates l on success. Otherwise it returns the rules that the write violates.
 func write(ctx context.Context, l *v1alpha1.DistLock, st v1alpha1.DistLockStatus, options ...client.SubResourceUpdateOption) ([]string, error) {
 	next := l.DeepCopy()
 	next.Status = *st.DeepCopy()
@@ -74,7 +73,7 @@ func broken(err error) ([]string, error) {
 	return rules, nil
 }
 
-// bounds has the API server's messages for rules that are bounds in the schema.
+// bounds lists the API server's messages for rules that the schema expresses as bounds.
 var bounds = map[error]string{
 	protocol.ErrTooManyHolders:  "Too many: 257: must have at most 256 items",
 	protocol.ErrTokenOutOfRange: "9223372036854774785: fencingToken in body should be less than or equal to 9223372036854774784",

@@ -14,9 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// The protocol makes random changes to a lock on a real API server, which must accept all
-// of them. Before each, the test changes the write in some way and tries it without storing
-// it. Both sets of rules must agree on that, too.
+// The protocol makes random changes to a lock, and a real API server must accept all of them. Each write is also
+// corrupted and sent as a dry run, on which the schema and protocol.Validate must agree.
 func TestTransitions_RandomWrites(t *testing.T) {
 	accepted, spoilt, refused := 0, 0, 0
 	ctx := t.Context()

@@ -139,8 +139,7 @@ func heldLock(t *testing.T) *v1alpha1.DistLock {
 	return l
 }
 
-// If this rule were below status in the schema, it would not run when the whole status is
-// removed.
+// The rule is on the root of the schema. Below status, it would not run when the whole status is removed.
 func TestSchema_HeldStatusCannotBeRemoved(t *testing.T) {
 	l := heldLock(t)
 	for _, patch := range []string{
@@ -159,8 +158,7 @@ func TestSchema_HeldStatusCannotBeRemoved(t *testing.T) {
 	}
 }
 
-// Manifests have no status, and if one has,
-// it is ignored.
+// A status in a manifest is ignored.
 func TestSchema_SpecWriteKeepsHolders(t *testing.T) {
 	l := heldLock(t)
 	bare := &v1alpha1.DistLock{ObjectMeta: l.ObjectMeta, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(4)), LeaseDurationSeconds: 30}}

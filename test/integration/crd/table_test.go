@@ -11,10 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// transition is a write of a lock's status. protocol.Validate checks it in Go, and the
-// schema in the API server. history has the statuses that were stored before, one after the
-// other. All of them are allowed, and the first one replaces an empty status. If want is
-// not nil, the write breaks this rule, and no other.
+// transition is a write of a lock's status, which both protocol.Validate and the schema check. history lists the valid
+// statuses that precede it. want is the one rule that the write violates, or nil.
 type transition struct {
 	name     string
 	capacity int32 // the lock's capacity while history is stored; 0: it has none
@@ -52,7 +50,7 @@ var fencing = []transition{
 	{name: "the mark is raised", history: history{status(7, x("a", 7))}, write: status(1000, x("a", 7))},
 	{name: "a grant after the mark was raised", history: history{status(7), status(1000)}, write: status(1001, x("a", 1001))},
 
-	// These tokens differ by one, and are the same number as doubles.
+	// These tokens differ by one, but are equal as float64.
 	{name: "a grant with the next token above 2^53", history: history{status(large, x("a", large))}, write: status(large+1, x("b", large+1))},
 	{name: "a grant over 2^53", history: history{status(1<<53 - 1)}, write: status(1<<53, x("a", 1<<53))},
 	{name: "the token decreases by one above 2^53", history: history{status(large + 1)}, write: status(large), want: protocol.ErrTokenDecreased},
@@ -121,32 +119,32 @@ var capacities = []transition{
 	{name: "a hold over a lowered capacity is granted again", capacity: 5, later: new(int32(2)), history: history{status(7, s("a", 7, permits(5)))}, write: status(8, s("a", 8, permits(5))), want: protocol.ErrOverCapacity},
 }
 
-// What doesn't know status.done would lose it.
+// An older writer would drop status.done.
 var remembering = []transition{
 	{name: "an old program finds nothing to lose", remember: 3, write: status(7)},
 	{name: "an old program takes the lock", remember: 3, write: status(7, x("a", 7)), want: protocol.ErrOldWriter},
-	{name: "a new program takes the lock", remember: 3, write: knowing(status(7, x("a", 7)))},
-	{name: "an old program writes after a new one", remember: 3, history: history{knowing(status(7, x("a", 7)))}, write: status(7), want: protocol.ErrOldWriter},
+	{name: "a new program takes the lock", remember: 3, write: withRules(status(7, x("a", 7)))},
+	{name: "an old program writes after a new one", remember: 3, history: history{withRules(status(7, x("a", 7)))}, write: status(7), want: protocol.ErrOldWriter},
 	{name: "an old program uses a lock that remembers nothing", history: history{status(7, x("a", 7))}, write: status(8, x("b", 8))},
 }
 
 // A Shared hold has a slot for each of its permits.
 var slotted = []transition{
-	{name: "a slot each", slots: slotNames, write: having(status(7, s("a", 7), s("b", 7)), "a", "b")},
-	{name: "a slot for each permit", slots: slotNames, write: having(status(7, s("a", 7, permits(2))), "a", "a")},
-	{name: "an Exclusive hold has all", slots: slotNames, write: having(status(7, x("a", 7)), "a", "a")},
-	{name: "a slot is free again", slots: slotNames, history: history{having(status(7, s("a", 7)), "a")}, write: having(status(7))},
+	{name: "a slot each", slots: slotNames, write: withSlotsAssigned(status(7, s("a", 7), s("b", 7)), "a", "b")},
+	{name: "a slot for each permit", slots: slotNames, write: withSlotsAssigned(status(7, s("a", 7, permits(2))), "a", "a")},
+	{name: "an Exclusive hold has all", slots: slotNames, write: withSlotsAssigned(status(7, x("a", 7)), "a", "a")},
+	{name: "a slot is free again", slots: slotNames, history: history{withSlotsAssigned(status(7, s("a", 7)), "a")}, write: withSlotsAssigned(status(7))},
 
 	{name: "an old program takes a slot", slots: slotNames, write: status(7, x("a", 7)), want: protocol.ErrOldWriter},
-	{name: "a hold without a slot", slots: slotNames, write: having(status(7, s("a", 7), s("b", 7)), "a"), want: protocol.ErrSlots},
-	{name: "a hold loses its slot", slots: slotNames, history: history{having(status(7, s("a", 7)), "a")}, write: having(status(7, s("a", 7))), want: protocol.ErrSlots},
-	{name: "a slot outlasts its hold", slots: slotNames, history: history{having(status(7, s("a", 7), s("b", 7)), "a", "b")}, write: having(status(7, s("b", 7)), "a", "b"), want: protocol.ErrSlots},
+	{name: "a hold without a slot", slots: slotNames, write: withSlotsAssigned(status(7, s("a", 7), s("b", 7)), "a"), want: protocol.ErrSlots},
+	{name: "a hold loses its slot", slots: slotNames, history: history{withSlotsAssigned(status(7, s("a", 7)), "a")}, write: withSlotsAssigned(status(7, s("a", 7))), want: protocol.ErrSlots},
+	{name: "a slot outlasts its hold", slots: slotNames, history: history{withSlotsAssigned(status(7, s("a", 7), s("b", 7)), "a", "b")}, write: withSlotsAssigned(status(7, s("b", 7)), "a", "b"), want: protocol.ErrSlots},
 }
 
 var slotNames = []string{"red", "blue"}
 
-// having returns a status in which these owners have the first slots.
-func having(st v1alpha1.DistLockStatus, owners ...string) v1alpha1.DistLockStatus {
+// withSlotsAssigned returns a status in which these owners have the first slots.
+func withSlotsAssigned(st v1alpha1.DistLockStatus, owners ...string) v1alpha1.DistLockStatus {
 	st.Rules = v1alpha1.StatusRules
 	for i, owner := range owners {
 		st.Slots = append(st.Slots, v1alpha1.HeldSlot{Name: slotNames[i], Owner: owner})
@@ -154,7 +152,7 @@ func having(st v1alpha1.DistLockStatus, owners ...string) v1alpha1.DistLockStatu
 	return st
 }
 
-func knowing(st v1alpha1.DistLockStatus) v1alpha1.DistLockStatus {
+func withRules(st v1alpha1.DistLockStatus) v1alpha1.DistLockStatus {
 	st.Rules, st.Done = v1alpha1.StatusRules, []string{"work"}
 	return st
 }
@@ -192,7 +190,7 @@ var limits = []transition{
 // large is a token on a cluster whose resourceVersions are nanoseconds.
 const large = 1766000000000000000
 
-// noon is the time when all holds here were granted.
+// noon is the grant time of every hold in this file.
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func status(token int64, holders ...v1alpha1.Hold) v1alpha1.DistLockStatus {
@@ -218,8 +216,7 @@ func s(owner string, token int64, options ...func(*v1alpha1.Hold)) v1alpha1.Hold
 	return h
 }
 
-// many returns Shared holds. The names of their owners have the greatest length, and differ
-// only at the end.
+// many returns Shared holds whose owners have the maximum length, and differ only at the end.
 func many(from, to int, token int64, options ...func(*v1alpha1.Hold)) []v1alpha1.Hold {
 	var holds []v1alpha1.Hold
 	for i := from; i < to; i++ {

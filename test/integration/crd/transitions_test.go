@@ -123,11 +123,12 @@ func rulesOf(schema apiextensionsv1.JSONSchemaProps) (messages []string) {
 	return messages
 }
 
-// Otherwise a holder would have no slot, or the lock would be over capacity.
-func TestTransitions_HeldLockKeepsSlots(t *testing.T) {
+// Slots can't be added or removed while the lock is held. Otherwise a holder would have no slot, or the lock would be
+// over capacity.
+func TestTransitions_SlotsCannotBeToggledWhileHeld(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
 	fixture.Must(t, err)
-	if rules, err := write(t.Context(), l, knowing(status(7, s("a", 7)))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(7, s("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	l.Spec.Slots = []string{"red", "blue"}
@@ -136,11 +137,11 @@ func TestTransitions_HeldLockKeepsSlots(t *testing.T) {
 	}
 }
 
-// Otherwise what is done now would not be remembered.
-func TestTransitions_HeldLockKeepsRemember(t *testing.T) {
+// spec.remember can't be added or removed while the lock is held. Otherwise the running work would not be recorded.
+func TestTransitions_RememberCannotBeToggledWhileHeld(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
 	fixture.Must(t, err)
-	if rules, err := write(t.Context(), l, knowing(status(7, x("a", 7)))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(7, x("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	l.Spec.Remember = 0
@@ -148,7 +149,7 @@ func TestTransitions_HeldLockKeepsRemember(t *testing.T) {
 		t.Errorf("while it is held: error %v, it breaks %q", err, rules)
 	}
 	l.Spec.Remember = 3
-	if rules, err := write(t.Context(), l, knowing(status(7))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(7))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	l.Spec.Remember = 0
@@ -186,11 +187,11 @@ func TestTransitions_RenewalCostWith256Holds_Slow(t *testing.T) {
 	}
 }
 
-// Otherwise two clusters could hold it.
-func TestTransitions_HeldLockKeepsHub(t *testing.T) {
+// The hub can't be changed while the lock is held. Otherwise two clusters could hold it.
+func TestTransitions_HubCannotChangeWhileHeld(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 0))
 	fixture.Must(t, err)
-	if rules, err := write(t.Context(), l, knowing(status(7, x("a", 7)))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(7, x("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	const rule = "spec.hub can be set, changed or removed only while the lock is free"
@@ -199,14 +200,14 @@ func TestTransitions_HeldLockKeepsHub(t *testing.T) {
 		t.Errorf("moved to a hub while it is held: error %v, it breaks %q", err, rules)
 	}
 	l.Spec.Hub = nil
-	if rules, err := write(t.Context(), l, knowing(status(7))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(7))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	l.Spec.Hub = &v1alpha1.Hub{Name: "main"}
 	if err := admin.Update(t.Context(), l); err != nil {
 		t.Errorf("moved while it is free: %v", err)
 	}
-	if rules, err := write(t.Context(), l, knowing(status(8, x("a", 8)))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(8, x("a", 8)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	for what, hub := range map[string]v1alpha1.Hub{

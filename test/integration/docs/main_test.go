@@ -14,8 +14,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-// patience limits every wait.
-const patience = time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = time.Minute
 
 var testEnv *env.Env
 
@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(env.Main(m, func(_ context.Context, e *env.Env) error { testEnv = e; return nil }, env.Pods))
 }
 
-// namespace creates a namespace with the objects that the examples of the pages are about.
+// namespace creates a namespace with the objects that the documented examples refer to.
 func namespace(t *testing.T, manifests ...string) string {
 	t.Helper()
 	ns := testEnv.Namespace(t)
@@ -57,7 +57,7 @@ func refused(t *testing.T, ns, script string) string {
 func until(t *testing.T, ns, script, want string) {
 	t.Helper()
 	var got string
-	err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		out, err := testEnv.TryShell(ctx, t, t.TempDir(), ns, script)
 		got = strings.TrimSpace(out)
 		return err == nil && got == want, nil
@@ -100,5 +100,5 @@ spec:
       containers: [{name: main, image: example.com/work, command: [sh, -c, "trap '' TERM; while :; do sleep 0.2; done"]}]`
 }
 
-// holder is a script that prints the name behind the first hold.
+// holder is a script that prints the name of the first holder.
 const holder = `kubectl get distlock ledger -o jsonpath='{.status.holders[0].ref.name}'`

@@ -59,8 +59,7 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	until(t, ns, `kubectl get job by-hand -o jsonpath='{.spec.suspend} {.metadata.annotations.distlock\.dev/lock}'`, "true ledger")
 }
 
-// No Job can be created here without being gated. So the command is changed to list the
-// gated ones.
+// Every Job in this cluster is gated, so invert the command's selector.
 func TestOperations_ListAnnotatedJobs(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t, lock, job("annotated"), strings.Replace(job("ordinary"), ", annotations: {distlock.dev/lock: ledger}", "", 1))
@@ -104,7 +103,7 @@ func TestOperations_RaiseAllTokens(t *testing.T) {
 // being deleted.
 func untilNoOtherLocks(t *testing.T, ns string) {
 	t.Helper()
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		locks := &v1alpha1.DistLockList{}
 		err := testEnv.Client().List(ctx, locks)
 		return !slices.ContainsFunc(locks.Items, func(l v1alpha1.DistLock) bool { return l.Namespace != ns }), err
@@ -133,7 +132,7 @@ func TestOperations_RaiseLargeTokens(t *testing.T) {
 	}
 }
 
-// as lets another user run the kubectl commands of a script.
+// as makes a script's kubectl commands impersonate another user.
 func as(user, script string) string {
 	return strings.ReplaceAll(script, "kubectl ", "kubectl --as="+user+" ")
 }

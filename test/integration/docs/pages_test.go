@@ -69,7 +69,7 @@ func wantSections(t *testing.T, inPage, inCode []string) {
 	}
 }
 
-// sections returns the headings of the third level below a heading of the second level.
+// sections returns the level 3 headings under a level 2 heading.
 func sections(t *testing.T, under string) []string {
 	t.Helper()
 	_, part, found := strings.Cut(read(t, path(t, operations)), "\n## "+under+"\n")

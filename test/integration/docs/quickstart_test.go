@@ -113,7 +113,7 @@ func wantSamples(t *testing.T, ns, page string) {
 	t.Helper()
 	for _, s := range samples(t, page) {
 		var got string
-		err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+		err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 			got = strings.NewReplacer(ns, "default", yearly, nightly).Replace(shell(t, ns, withPlugin(t, s.command))) //nolint:contextcheck // it uses the test's context
 			return stable(got) == stable(s.output), nil
 		})
@@ -123,7 +123,7 @@ func wantSamples(t *testing.T, ns, page string) {
 	}
 }
 
-// varying matches what differs between runs, in the order in which stable replaces it.
+// varying matches the parts of the output that differ between runs, in the order in which stable replaces them.
 var varying = []struct {
 	pattern *regexp.Regexp
 	with    string

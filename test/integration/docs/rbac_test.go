@@ -110,8 +110,7 @@ func TestRBAC_ExampleRoleCoversOneLock(t *testing.T) {
 	}
 }
 
-// A list is authorized by its field selector. So this test really lists the lock by its
-// name.
+// A list request is authorized by its field selector, so send a real one that selects the lock by name.
 func TestRBAC_ExampleRoleListsByName(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t, strings.ReplaceAll(lock, "ledger", "reports"), lock)
@@ -141,7 +140,7 @@ func wantAccess(t *testing.T, ns, user string, want access) {
 			RawSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, want.selecting).String(),
 		}
 	}
-	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		asked := review.DeepCopy()
 		err := testEnv.Client().Create(ctx, asked)
 		return err == nil && asked.Status.Allowed == want.allowed, err

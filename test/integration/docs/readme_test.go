@@ -9,8 +9,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-// If both shells used the same name for their claim, the second one would wait for the
-// claim of the first.
+// Each shell needs its own claim name. Otherwise the second would wait on the first one's claim.
 func TestClaim_DocumentedScript(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// No controller runs, so every Job that is put behind its lock waits.
+// No controller is running, so every gated Job waits.
 func TestRecipes_JobsAreGated(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "recipes.md"))
 	fixture.Must(t, err)

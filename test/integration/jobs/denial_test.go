@@ -43,7 +43,7 @@ func TestJobUpdateRefused_WebhookWithoutAStatusCode(t *testing.T) {
 	job := jobOn(t, ns, "work", "true")
 	fixture.Must(t, admin.Create(t.Context(), denier))
 	defer func() { fixture.Must(t, admin.Delete(t.Context(), denier)) }()
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		return admin.Patch(ctx, job, client.MergeFrom(job), client.DryRunAll) != nil, nil
 	}))
 	release()

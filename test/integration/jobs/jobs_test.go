@@ -28,7 +28,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 var (
 	testEnv *env.Env
@@ -169,7 +169,7 @@ func TestController_LogsReadiness(t *testing.T) {
 	byWebhook, err := testEnv.NeedsWebhook()
 	fixture.Must(t, err)
 	pod := until(t, v1alpha1.ControllerNamespace, &corev1.PodList{}, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		log, err := os.ReadFile(testEnv.Pods.LogFile(pod, pod.Spec.Containers[0].Name))
 		return strings.Contains(string(log), "Starting workers") && strings.Contains(string(log), "Serving the webhook") == byWebhook, err
 	}))
@@ -225,7 +225,7 @@ func untilJob(t *testing.T, ns, name string, wanted func(*batchv1.Job) bool) *ba
 // until watches the objects of a kind until one matches.
 func until[T client.Object](t *testing.T, ns string, list client.ObjectList, wanted func(T) bool) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := admin.Watch(ctx, list, client.InNamespace(ns))
 	fixture.Must(t, err)

@@ -103,7 +103,7 @@ func (p *twins) do(operation string) {
 	})
 }
 
-// compare waits until the twin without a lock is at rest, and the other one equals it.
+// compare waits until the twin without a lock has settled, and the other twin equals it.
 func (p *twins) compare(after string, atRest func(job *batchv1.Job, running int) bool) {
 	var differences []string
 	equalAtRest := func() bool {
@@ -112,7 +112,7 @@ func (p *twins) compare(after string, atRest func(job *batchv1.Job, running int)
 		differences = difference(locked, plain)
 		return ready && len(differences) == 0
 	}
-	err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(p.Context(), 200*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		return equalAtRest(), nil
 	})
 	if err != nil {

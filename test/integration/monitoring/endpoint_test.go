@@ -31,8 +31,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-// patience limits every wait.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = 2 * time.Minute
 
 // The leader's metrics are served to authorized clients.
 func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
@@ -86,11 +86,11 @@ func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 			}
 		}
 	}
-	leader.Stop(patience)
+	leader.Stop(waitTimeout)
 	standby.until(t, reader, "leads and shows the hold", held)
 }
 
-// scrape has the metrics of an endpoint, by name.
+// scrape holds the metrics of an endpoint, by name.
 type scrape map[string]*dto.MetricFamily
 
 // value returns the value of a gauge with one series. If there is none, it is negative.
@@ -160,7 +160,7 @@ func (m *manager) get(ctx context.Context, token string) (code int, body []byte,
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	// The replica has signed its certificate itself.
+	// The replica's certificate is self-signed.
 	c := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true}}
 	resp, err := c.Do(req)
 	if err != nil {
@@ -178,7 +178,7 @@ func (m *manager) until(t *testing.T, token, what string, wanted func(scrape) bo
 	var s scrape
 	var last []byte
 	var unreachable error
-	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		var code int
 		if code, last, unreachable = m.get(ctx, token); code != http.StatusOK {
 			return false, nil // not yet

@@ -32,7 +32,7 @@ func documented(t *testing.T) []string {
 	return names
 }
 
-// namesIn returns the metrics in an expression; for a histogram, its own name.
+// namesIn returns the metric names in an expression. A histogram is listed without its suffix.
 func namesIn(expr string) []string {
 	var names []string
 	for _, name := range metricName.FindAllString(quoted.ReplaceAllString(expr, ""), -1) {
@@ -122,8 +122,7 @@ func TestDashboard_ShowsEveryMetric(t *testing.T) {
 	}
 }
 
-// wantAllServed checks the metrics in alerts and dashboard that are not DistLock's own: the
-// manager must serve all of them.
+// wantAllServed checks that the controller serves the third-party metrics that the alerts and the dashboard use.
 func wantAllServed(t *testing.T, served map[string]bool) {
 	t.Helper()
 	used := map[string]bool{}

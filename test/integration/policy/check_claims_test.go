@@ -44,7 +44,7 @@ func TestCheckClaims_HoldFor(t *testing.T) {
 	expect(t, author.Create(t.Context(), leased), "cannot be combined with spec.leaseDurationSeconds")
 }
 
-// Another user can extend a claim, but can't put words into its creator's mouth.
+// Another user can extend a claim, but can't change its attribution.
 func TestCheckClaims_UpdateByAnotherUser(t *testing.T) {
 	claim := newClaim(newNamespace(t), "mine", nil)
 	protocol.Annotate(claim, v1alpha1.Attribution{User: authorUser, Reason: "load test"})
@@ -55,7 +55,7 @@ func TestCheckClaims_UpdateByAnotherUser(t *testing.T) {
 	expect(t, admin.Update(t.Context(), claim), "must be your own username")
 }
 
-func TestGuardHolds_AttributionsOfOthers(t *testing.T) {
+func TestGuardHolds_RejectsChangingOthersAttributions(t *testing.T) {
 	namespace := guardedNamespace(t)
 	a, b := newCaller(t, namespace, "a", "distlock-holder-role"), newCaller(t, namespace, "b", "distlock-holder-role")
 	l := stored(t, namespace, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{a.request(v1alpha1.Shared), b.request(v1alpha1.Shared)}, nil)

@@ -111,7 +111,7 @@ func TestGateJobs_ManualRunIsNotRunOnce(t *testing.T) {
 	}
 }
 
-// GitOps tools do this. Their manifest doesn't have the copied annotations.
+// GitOps tools reapply a manifest that lacks the copied annotations.
 func TestReapply_CronJob(t *testing.T) {
 	const manifest = `{"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "nightly", "annotations": {"distlock.dev/lock": "a"}},
 		"spec": {"schedule": "0 0 1 1 *", "jobTemplate": {"spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "x"}]}}}}}}`
@@ -142,33 +142,33 @@ func TestWarnCronJobs_RequestInBothPlaces(t *testing.T) {
 		"spec.jobTemplate.metadata.annotations[distlock.dev/lock]: is ignored": {"lock": "b"},
 		"spec.jobTemplate.metadata.annotations still has it":                   nil,
 	} {
-		var said warnings
-		warned, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, &said)
+		var messages warnings
+		warned, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, &messages)
 		fixture.Must(t, err)
 		next := cron.DeepCopy()
 		next.Annotations = prefixed(own)
 		fixture.Must(t, warned.Update(t.Context(), next, client.DryRunAll))
-		if got := strings.Join(said.all(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := strings.Join(messages.all(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("with %v: got the warnings %q, want %q", own, got, want)
 		}
 	}
 }
 
 type warnings struct {
-	mu   sync.Mutex
-	said []string
+	mu       sync.Mutex
+	messages []string
 }
 
 func (w *warnings) HandleWarningHeaderWithContext(_ context.Context, _ int, _ string, text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.said = append(w.said, text)
+	w.messages = append(w.messages, text)
 }
 
 func (w *warnings) all() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.said)
+	return slices.Clone(w.messages)
 }
 
 // The concurrency policy Replace is rejected on a CronJob with a lock.
@@ -212,8 +212,7 @@ func TestCheckCronJobs_ReplaceRejected(t *testing.T) {
 	})
 }
 
-// The CronJob is older than DistLock, and is invalid. The garbage collector must still be
-// able to remove its finalizer.
+// The CronJob is invalid and predates DistLock. The garbage collector must still be able to remove its finalizer.
 func TestCheckCronJobs_BeingDeleted(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	cron.Finalizers = []string{"example.com/hold"}

@@ -87,7 +87,7 @@ func TestGateJobs_NotAnnotated(t *testing.T) {
 	}
 }
 
-// This happens after a backup, or with a copy to another namespace: all marks are there.
+// A Job that is restored from a backup, or copied to another namespace, already has all of the gate's changes.
 func TestGateJobs_ExportedJob(t *testing.T) {
 	first := newJob(newNamespace(t), locked, mode("Shared"), permits("2"), initContainer(),
 		variables(corev1.EnvVar{Name: "A", Value: "$(DISTLOCK_NAME)"}))

@@ -20,9 +20,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// This is what happens when a cluster is upgraded: at first there is the webhook, then
-// both, and then only the policies. In the meantime, Jobs are created all the time, and the
-// webhook's certificates are renewed.
+// A cluster upgrade moves from the webhook, through both gates, to the policies. Meanwhile Jobs are created
+// continuously, and the webhook's certificates are renewed.
 func TestGate_MigrationWithoutGap(t *testing.T) {
 	env.RequireMutatingPolicies(t, controlPlane)
 	want := gatedJob(t)
@@ -94,8 +93,7 @@ func createContinuously(ctx context.Context, t *testing.T) (n int) {
 	return n
 }
 
-// gatedJob returns a Job as the gate leaves it, with an init container and variables of its
-// own.
+// gatedJob returns a Job as the gate stores it, with an init container and the user's own variables.
 func gatedJob(t *testing.T) *batchv1.Job {
 	t.Helper()
 	job := newJob("default", locked, initContainer(), variables(fieldEnv("NODE", "spec.nodeName")))

@@ -99,7 +99,7 @@ func TestCheckPods_Copies(t *testing.T) {
 }
 
 // Volcano repeats a pod's annotations in its Binding.
-func TestBindings_MatchNoPolicy(t *testing.T) {
+func TestPodBinding_WithAnnotationsIsAdmitted(t *testing.T) {
 	pod := podsOf(t, runningJob(t, newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Template.Spec.SchedulerName = "volcano" })))[0]
 	binding := &corev1.Binding{
 		ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name, Annotations: maps.Clone(pod.Annotations)},

@@ -36,8 +36,8 @@ func guardedNamespace(t *testing.T) string {
 	return ns.Name
 }
 
-// newCaller returns a caller whose service account has these ClusterRoles in its namespace.
-// The token is bound to a pod, which never runs, if the caller has a name.
+// newCaller returns a caller whose service account has the given ClusterRoles in its namespace. If the caller has a
+// name, its token is bound to a pod of that name, which never runs.
 func newCaller(t *testing.T, namespace, name string, roles ...string) *caller {
 	t.Helper()
 	installRoles(t)
@@ -98,7 +98,7 @@ func (c *caller) request(mode v1alpha1.Mode) v1alpha1.Waiter {
 	return v1alpha1.Waiter{Owner: c.owner(), Mode: mode, Permits: 1, LeaseDurationSeconds: new(int32(15)), Ref: c.ref()}
 }
 
-// claim is what the queue has of a claim of the caller.
+// claim returns the queue entry for one of the caller's claims.
 func (c *caller) claim(name string, mode v1alpha1.Mode) v1alpha1.Waiter {
 	uid := types.UID("uid-of-" + name)
 	return v1alpha1.Waiter{
@@ -107,7 +107,7 @@ func (c *caller) claim(name string, mode v1alpha1.Mode) v1alpha1.Waiter {
 	}
 }
 
-// stored returns a lock with this spec, which these requests hold, and for which others wait.
+// stored returns a lock with the given spec, holders and waiters.
 func stored(t *testing.T, namespace string, spec v1alpha1.DistLockSpec, holders, queue []v1alpha1.Waiter) *v1alpha1.DistLock {
 	t.Helper()
 	lock := &v1alpha1.DistLock{Spec: spec}
@@ -128,7 +128,7 @@ func stored(t *testing.T, namespace string, spec v1alpha1.DistLockSpec, holders,
 // write is one update of a lock's status.
 type write func(*v1alpha1.DistLock)
 
-// try has a caller write a lock's status, as a dry run.
+// try sends a caller's status write as a dry run.
 func try(t *testing.T, c client.Client, lock *v1alpha1.DistLock, f write) error {
 	t.Helper()
 	lock = lock.DeepCopy()
@@ -136,7 +136,7 @@ func try(t *testing.T, c client.Client, lock *v1alpha1.DistLock, f write) error 
 	return c.Status().Update(t.Context(), lock, client.DryRunAll)
 }
 
-// by makes a write of what the protocol does.
+// by returns the write that a protocol transition makes.
 func by(t *testing.T, f func(protocol.State) (protocol.State, error)) write {
 	t.Helper()
 	return func(l *v1alpha1.DistLock) {
@@ -175,7 +175,7 @@ func TestGuardHolds_OnlyHolderEndsHold(t *testing.T) {
 	overseer := newCaller(t, ns, "overseer", holder, overseeing)
 	shared, exclusive := v1alpha1.Shared, v1alpha1.Exclusive
 	spec := v1alpha1.DistLockSpec{Capacity: new(int32(3)), MinHoldSeconds: 5, LockDelaySeconds: 3, Remember: 2}
-	// Both hold the lock. A third one and I wait to have it alone.
+	// Both callers hold the lock. A third caller and the first one are waiting for Exclusive holds.
 	held := stored(t, ns, spec, []v1alpha1.Waiter{other.request(shared), me.request(shared)},
 		[]v1alpha1.Waiter{third.claim("a", exclusive), me.claim("b", exclusive), third.claim("c", shared)})
 	theirs := stored(t, ns, spec, []v1alpha1.Waiter{other.request(exclusive)}, nil)
@@ -277,7 +277,7 @@ func TestGuardHolds_OnlyHolderEndsHold(t *testing.T) {
 }
 
 // A holder cannot change the slots of other holders.
-func TestGuardHolds_SlotsOfOthers(t *testing.T) {
+func TestGuardHolds_RejectsChangingOthersSlots(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)
 	spec := v1alpha1.DistLockSpec{Slots: []string{"a", "b", "c"}}
@@ -334,7 +334,7 @@ func TestGuardClaims_PodManagesOnlyOwnClaims(t *testing.T) {
 }
 
 // Outside a pod, no caller owns a hold.
-func TestGuardHolds_OutsidePodUsesClaim(t *testing.T) {
+func TestGuardHolds_CallerOutsidePodMustUseClaim(t *testing.T) {
 	ns := guardedNamespace(t)
 	person := newCaller(t, ns, "", holder)
 	lock := stored(t, ns, v1alpha1.DistLockSpec{}, nil, nil)
@@ -344,8 +344,7 @@ func TestGuardHolds_OutsidePodUsesClaim(t *testing.T) {
 	}
 }
 
-// The API server refuses a write if the policy costs too much. This lock is as full as it can
-// be.
+// The API server rejects a write if the policy exceeds its cost budget, so use the largest possible lock.
 func TestGuardHolds_MaximumHolders(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder)

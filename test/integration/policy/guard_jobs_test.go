@@ -42,10 +42,10 @@ func (c change) try(t *testing.T, as client.Client, o client.Object) {
 }
 
 const (
-	fixed        = "cannot be changed while the Job is waiting or running"
-	onlyAtBirth  = "a Job can request a lock only on creation"
-	suspendIsOur = "spec.suspend: is managed by DistLock"
-	replacement  = "spec.podReplacementPolicy: must remain Failed"
+	fixed            = "cannot be changed while the Job is waiting or running"
+	onlyAtCreation   = "a Job can request a lock only on creation"
+	suspendIsManaged = "spec.suspend: is managed by DistLock"
+	replacement      = "spec.podReplacementPolicy: must remain Failed"
 )
 
 // guarded lists the changes that are rejected for both a waiting and a running Job.
@@ -82,8 +82,8 @@ func TestGuardJobs_Waiting(t *testing.T) {
 		c.try(t, author, job)
 	}
 	for _, c := range []change{
-		{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsOur},
-		{"it is started by taking suspend out", false, `{"spec": {"suspend": null}}`, suspendIsOur},
+		{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsManaged},
+		{"it is started by taking suspend out", false, `{"spec": {"suspend": null}}`, suspendIsManaged},
 		{"its lock is taken off and it is started at once", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}, "spec": {"suspend": false}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
 		{"it is called finished and its lock taken off in one write", true, `{"metadata": {"annotations": {"distlock.dev/lock": null}}, "status": {"conditions": [{"type": "Complete", "status": "True"}, {"type": "SuccessCriteriaMet", "status": "True"}], "startTime": "2026-01-01T00:00:00Z", "completionTime": "2026-01-01T00:00:00Z", "active": 0, "ready": 0}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
 		{"its pods are given a token", false, `{"spec": {"template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "7"}}}}}`, "spec.template.metadata.annotations[distlock.dev/fencing-token]: " + fixed},
@@ -96,14 +96,14 @@ func TestGuardJobs_Waiting(t *testing.T) {
 		{"its pods are put on certain nodes", false, `{"spec": {"template": {"spec": {"nodeSelector": {"disk": "fast"}}}}}`, ""},
 		{"its pods get another label", false, `{"spec": {"template": {"metadata": {"labels": {"team": "a"}, "annotations": {"example.com/x": "y"}}}}}`, ""},
 
-		// The API server refuses these itself. No policy has to do it.
+		// The API server rejects these changes without any policy.
 		{"its pods' controller-uid is changed", false, `{"spec": {"template": {"metadata": {"labels": {"batch.kubernetes.io/controller-uid": "x"}}}}}`, "`selector` does not match template `labels`"},
 		{"it gets a selector of its own", false, `{"spec": {"selector": {"matchLabels": {"app": "x"}}}}`, "field is immutable"},
 		{"it gets another controller", false, `{"spec": {"managedBy": "example.com/other"}}`, "field is immutable"},
 	} {
 		c.try(t, author, job)
 	}
-	change{"it is started by system:masters", false, `{"spec": {"suspend": false}}`, suspendIsOur}.try(t, admin, job)
+	change{"it is started by system:masters", false, `{"spec": {"suspend": false}}`, suspendIsManaged}.try(t, admin, job)
 }
 
 // A running Job's request and token cannot be changed.
@@ -113,7 +113,7 @@ func TestGuardJobs_Running(t *testing.T) {
 		c.try(t, author, job)
 	}
 	for _, c := range []change{
-		{"it is suspended", false, `{"spec": {"suspend": true}}`, suspendIsOur},
+		{"it is suspended", false, `{"spec": {"suspend": true}}`, suspendIsManaged},
 		{"its pods are given another token", false, `{"spec": {"template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "8"}}}}}`, "field is immutable"},
 	} {
 		c.try(t, author, job)
@@ -121,12 +121,12 @@ func TestGuardJobs_Running(t *testing.T) {
 }
 
 // Each step is refused.
-func TestGuardJobs_TwoStepResume(t *testing.T) {
+func TestGuardJobs_RejectsResumeInTwoSteps(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	for _, step := range []struct{ patch, want string }{
 		{`{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, fixed},
 		{`{"metadata": {"labels": {"distlock.dev/gated": null}}}`, fixed},
-		{`{"spec": {"suspend": false}}`, suspendIsOur},
+		{`{"spec": {"suspend": false}}`, suspendIsManaged},
 	} {
 		expect(t, author.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(step.patch)), asKubectlPatch), step.want)
 	}
@@ -139,17 +139,17 @@ func TestGuardJobs_TwoStepResume(t *testing.T) {
 	}
 }
 
-// Only the controller can put a Job behind a lock later.
+// Only the controller can add a lock to an existing Job.
 func TestGuardJobs_AnnotationOnlyAtCreation(t *testing.T) {
 	job := newJob(newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) }))
 	fixture.Must(t, author.Create(t.Context(), job))
 	for _, c := range []change{
-		{"the annotation is added", false, `{"metadata": {"annotations": {"distlock.dev/lock": "nightly"}}}`, "metadata.annotations[distlock.dev/lock]: " + onlyAtBirth},
-		{"the label is added", false, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]: " + onlyAtBirth},
+		{"the annotation is added", false, `{"metadata": {"annotations": {"distlock.dev/lock": "nightly"}}}`, "metadata.annotations[distlock.dev/lock]: " + onlyAtCreation},
+		{"the label is added", false, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]: " + onlyAtCreation},
 		{"the label is added through its status", true, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]: "}, // by either of two policies
-		{"a mode is added", false, `{"metadata": {"annotations": {"distlock.dev/mode": "Shared"}}}`, "metadata.annotations[distlock.dev/mode]: " + onlyAtBirth},
-		{"the label is added to its pods", false, `{"spec": {"template": {"metadata": {"labels": {"distlock.dev/gated": "true"}}}}}`, "spec.template.metadata.labels[distlock.dev/gated]: " + onlyAtBirth},
-		{"a token is added to its pods", false, `{"spec": {"template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "7"}}}}}`, "spec.template.metadata.annotations[distlock.dev/fencing-token]: " + onlyAtBirth},
+		{"a mode is added", false, `{"metadata": {"annotations": {"distlock.dev/mode": "Shared"}}}`, "metadata.annotations[distlock.dev/mode]: " + onlyAtCreation},
+		{"the label is added to its pods", false, `{"spec": {"template": {"metadata": {"labels": {"distlock.dev/gated": "true"}}}}}`, "spec.template.metadata.labels[distlock.dev/gated]: " + onlyAtCreation},
+		{"a token is added to its pods", false, `{"spec": {"template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "7"}}}}}`, "spec.template.metadata.annotations[distlock.dev/fencing-token]: " + onlyAtCreation},
 		{"it is started", false, `{"spec": {"suspend": false}}`, ""},
 		{"its pods may overlap", false, `{"spec": {"podReplacementPolicy": "Failed"}}`, ""},
 		{"it is given to Kueue", false, `{"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "q"}}}`, ""},
@@ -158,8 +158,7 @@ func TestGuardJobs_AnnotationOnlyAtCreation(t *testing.T) {
 	}
 }
 
-// The annotated Job is older than the policies. The controller finds it and puts it behind
-// its lock.
+// The annotated Job predates the policies, and the controller adopts it.
 func TestGuardJobs_BeforeAdoption(t *testing.T) {
 	job := newJob(newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) }))
 	fixture.Must(t, author.Create(t.Context(), job))
@@ -167,7 +166,7 @@ func TestGuardJobs_BeforeAdoption(t *testing.T) {
 	fixture.Must(t, author.Status().Patch(t.Context(), job, annotation)) // no policy sees this write
 	for _, c := range []change{
 		{"its lock is taken off", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, fixed},
-		{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsOur},
+		{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsManaged},
 		{"replacements are to overlap", false, `{"spec": {"podReplacementPolicy": "Failed"}}`, replacement},
 		{"the label is added", false, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]: " + fixed},
 	} {
@@ -225,12 +224,12 @@ func TestGuardJobs_FinishedJobExempt(t *testing.T) {
 	}
 }
 
-// The status of the condition counts, and not that the condition is there.
-func TestGuardJobs_CompleteConditionFalse(t *testing.T) {
+// A condition counts only if its status is True.
+func TestGuardJobs_FalseCompleteConditionIsNotFinished(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
-	said := `{"status": {"conditions": [{"type": "Complete", "status": "False"}, {"type": "Failed", "status": "Unknown"}]}}`
-	fixture.Must(t, author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(said))))
-	change{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsOur}.try(t, author, job)
+	messages := `{"status": {"conditions": [{"type": "Complete", "status": "False"}, {"type": "Failed", "status": "Unknown"}]}}`
+	fixture.Must(t, author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(messages))))
+	change{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsManaged}.try(t, author, job)
 }
 
 // A finished Job is not guarded. Marking a waiting Job as complete is safe, because it is irreversible and the Job
@@ -249,7 +248,7 @@ func TestGuardJobs_ForgedCompletionNeverRuns(t *testing.T) {
 		err := author.Status().Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(back)))
 		expect(t, err, "cannot disable the terminal Complete=True condition")
 	}
-	// The Job controller has run a Job that it saw later. So it has seen this one.
+	// The Job controller has run a later Job, so it has also observed this one.
 	finishedJob(t, job.Namespace, batchv1.JobComplete, command("true"))
 	if pods := podsOf(t, job); len(pods) != 0 {
 		t.Errorf("%d pods", len(pods))
@@ -272,7 +271,7 @@ func runningJob(t *testing.T, namespace string, edits ...edit) *batchv1.Job {
 	return job
 }
 
-// finishedJob returns a Job that has run a command to its end, and has this condition.
+// finishedJob returns a Job that has run a command and finished with the given condition.
 func finishedJob(t *testing.T, namespace string, end batchv1.JobConditionType, edits ...edit) *batchv1.Job {
 	t.Helper()
 	job := waitingJob(t, namespace, edits...)

@@ -37,7 +37,7 @@ func TestGuardLocks_HeldLock(t *testing.T) {
 	expect(t, author.Delete(t.Context(), lock), "")
 }
 
-// To replace a lock by force is to delete it and to create it again.
+// A forced replacement deletes and recreates the lock, so it is rejected while the lock is held.
 func TestGuardLocks_ForceReplace(t *testing.T) {
 	lock := heldLock(t, newNamespace(t), "job/nightly/1")
 	manifest := filepath.Join(t.TempDir(), "lock.yaml")
@@ -66,8 +66,7 @@ func TestGuardLocks_FreeLock(t *testing.T) {
 	expect(t, author.DeleteAllOf(t.Context(), &v1alpha1.DistLock{}, client.InNamespace(namespace)), "")
 }
 
-// Faults 30 and 32. If its namespace is deleted, a held lock is deleted, too, and so is a
-// gated Job with its pod.
+// Deleting a namespace also deletes a held lock, and a gated Job with its pod.
 func TestGuardLocks_NamespaceDeletion(t *testing.T) {
 	namespace := newNamespace(t)
 	heldLock(t, namespace, "job/nightly/1")

@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-func TestGuardPods_GatedPods(t *testing.T) {
+func TestGuardPods_RejectsChangesToLockMetadata(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	pod := podsOf(t, job)[0]
 	const known = ": is immutable, because DistLock uses it to track gated pods"
@@ -21,7 +21,7 @@ func TestGuardPods_GatedPods(t *testing.T) {
 		{"its old controller-uid is changed", false, `{"metadata": {"labels": {"controller-uid": "x"}}}`, "metadata.labels[controller-uid]" + known},
 		{"its label is taken off", false, `{"metadata": {"labels": {"distlock.dev/gated": null}}}`, "metadata.labels[distlock.dev/gated]" + known},
 		{"its label is taken off through its status", true, `{"metadata": {"labels": {"distlock.dev/gated": null}}}`, "metadata.labels[distlock.dev/gated]" + known},
-		// The order in which they are named makes no difference.
+		// The order of the removed labels does not matter.
 		{"label and controller-uid are taken off at once", false, `{"metadata": {"labels": {"distlock.dev/gated": null, "batch.kubernetes.io/controller-uid": null}}}`, "metadata.labels[distlock.dev/gated]"},
 		{"controller-uid and label are taken off at once", false, `{"metadata": {"labels": {"distlock.dev/gated": null, "batch.kubernetes.io/controller-uid": null}}}`, "metadata.labels[batch.kubernetes.io/controller-uid]"},
 		{"its token is changed", false, `{"metadata": {"annotations": {"distlock.dev/fencing-token": "8"}}}`, "metadata.annotations[distlock.dev/fencing-token]" + known},
@@ -52,7 +52,7 @@ func TestGuardPods_CannotBecomeGated(t *testing.T) {
 
 // These subresources are not guarded, because they change no metadata.
 func TestGuardPods_Subresources(t *testing.T) {
-	// If the pod were on the tests' node, that would refuse any resize.
+	// The test node would reject any resize, so use another scheduler.
 	job := runningJob(t, newNamespace(t), spec(func(s *batchv1.JobSpec) { s.Template.Spec.SchedulerName = "nobody" }))
 	pod := podsOf(t, job)[0]
 	for _, sub := range []string{"ephemeralcontainers", "resize"} {

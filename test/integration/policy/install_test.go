@@ -137,8 +137,7 @@ func failurePolicyOf(policy string) admissionregistrationv1.FailurePolicyType {
 	return admissionregistrationv1.Fail
 }
 
-// The policies compile even if everything else is missing: they have no parameters. And
-// they fail closed.
+// The policies have no parameters, so they compile even if everything else is missing. They also fail closed.
 func TestInstall_PoliciesStandAloneAndFailClosed(t *testing.T) {
 	var mutating admissionregistrationv1.MutatingAdmissionPolicyList
 	var validating admissionregistrationv1.ValidatingAdmissionPolicyList
@@ -177,8 +176,7 @@ func TestInstall_PoliciesStandAloneAndFailClosed(t *testing.T) {
 	}
 }
 
-// kube-controller-manager checks the types in validating policies. It writes what it finds
-// into their status.
+// kube-controller-manager type-checks the validating policies, and writes the result to their status.
 func TestInstall_NoExpressionWarnings(t *testing.T) {
 	err := eventually(t.Context(), func(ctx context.Context) error {
 		var policies admissionregistrationv1.ValidatingAdmissionPolicyList

@@ -19,7 +19,8 @@ func manyAnnotations(n int) edit {
 	}
 }
 
-// Searching a large map takes quadratic time. A misplaced key that goes unnoticed shows that no policy has searched it.
+// Searching a large map takes quadratic time. The test shows that no policy searches one, by checking that a misplaced
+// key goes unnoticed.
 func TestLargeObjects_UnrelatedMapsAreNotSearched(t *testing.T) {
 	stray := annotate(v1alpha1.ModeAnnotation, "Shared")
 	for n, want := range map[int]string{200: "name the lock in metadata.annotations", 30_000: ""} {
@@ -29,7 +30,7 @@ func TestLargeObjects_UnrelatedMapsAreNotSearched(t *testing.T) {
 	expectWarningOnCreate(t, "", newJob("default", manyAnnotations(30_000), annotate("distlock.io/lock", "nightly")))
 }
 
-func TestLargeObjects_LockIsStillFound(t *testing.T) {
+func TestLargeObjects_AnnotatedJobIsStillGated(t *testing.T) {
 	job := newJob("default", manyAnnotations(300), locked)
 	fixture.Must(t, author.Create(t.Context(), job, client.DryRunAll))
 	if missing := gateMissing(job); missing != nil {

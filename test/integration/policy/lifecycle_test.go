@@ -18,8 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The guards must not keep the Job controller, the scheduler and the kubelet from their
-// work.
+// The policies must not block the Job controller, the scheduler or the kubelet.
 func TestGatedJob_CompletesWithToken(t *testing.T) {
 	const name, container = "nightly", "main"
 	job := newJob(newNamespace(t), locked, command("sh", "-c", `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN $MINE"`),
@@ -36,9 +35,9 @@ func TestGatedJob_CompletesWithToken(t *testing.T) {
 	if pod.Annotations["distlock.dev/fencing-token"] != "7" || pod.Annotations["distlock.dev/lock"] != name || pod.Labels["distlock.dev/gated"] != "true" {
 		t.Errorf("the pod has annotations %v and labels %v", pod.Annotations, pod.Labels)
 	}
-	said, err := os.ReadFile(controlPlane.Pods.LogFile(&pod, container))
-	if err != nil || string(said) != name+" 7 7\n" {
-		t.Errorf("the pod said %q, %v", said, err)
+	messages, err := os.ReadFile(controlPlane.Pods.LogFile(&pod, container))
+	if err != nil || string(messages) != name+" 7 7\n" {
+		t.Errorf("the pod said %q, %v", messages, err)
 	}
 }
 
@@ -47,8 +46,7 @@ func TestGatedJob_SuspendedByController(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	patchAs(t, controller, job, `{"spec": {"suspend": true}, "metadata": {"annotations": {"distlock.dev/queued-at": "2026-01-01T00:00:00.000000Z"}}}`)
 	awaitJob(t, job, "is suspended", func() bool { return isTrue(job, batchv1.JobSuspended) && job.Status.Active == 0 })
-	// Start it again. Now the token can be changed; before Kubernetes 1.36, this is only
-	// true if the Job has no start time.
+	// Resume the Job with a new token. Before Kubernetes 1.36, that requires removing its start time.
 	fixture.Must(t, controller.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(`{"status": {"startTime": null}}`))))
 	patchAs(t, controller, job, `{"spec": {"suspend": false, "template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "8"}}}}}`)
 	awaitJob(t, job, "has a pod", func() bool { return job.Status.Active == 1 })

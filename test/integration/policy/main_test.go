@@ -37,10 +37,9 @@ var (
 	controlPlane *cluster.Cluster
 	// adminConfig has the access of system:masters, as the cluster provides it.
 	adminConfig *rest.Config
-	// admin creates what a test needs.
+	// admin creates the objects that a test needs.
 	admin client.Client
-	// author is ada. She is a cluster administrator, and the policies make no exception for
-	// her.
+	// author is a cluster administrator named ada, for whom the policies make no exception.
 	author client.Client
 	// controller is DistLock's service account.
 	controller client.Client
@@ -106,8 +105,7 @@ func grantEverything(ctx context.Context, users ...string) error {
 	return client.IgnoreAlreadyExists(admin.Create(ctx, binding))
 }
 
-// eventually calls done until it returns nil. When patience is over, it returns the last
-// error.
+// eventually calls done until it returns nil. After the timeout, it returns the last error.
 func eventually(ctx context.Context, done func(context.Context) error) error {
 	var last error
 	err := wait.PollUntilContextTimeout(ctx, 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {

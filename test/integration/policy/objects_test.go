@@ -10,10 +10,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// edit changes a template. A Job is made from it, or the jobTemplate of a CronJob.
+// edit changes the template of a Job, or of a CronJob's jobTemplate.
 type edit func(*batchv1.JobTemplateSpec)
 
-// newTemplate returns a template with one container, and without any mark of DistLock.
+// newTemplate returns a template with one container and no DistLock metadata.
 func newTemplate(edits ...edit) batchv1.JobTemplateSpec {
 	t := batchv1.JobTemplateSpec{}
 	t.Annotations = map[string]string{}
@@ -45,7 +45,7 @@ func newCronJob(namespace string, edits ...edit) *batchv1.CronJob {
 	return cron
 }
 
-// locked is an edit that asks for the lock "nightly".
+// locked is an edit that requests the lock "nightly".
 var locked = annotate(v1alpha1.LockAnnotation, "nightly")
 
 func annotate(key, value string) edit {

@@ -26,7 +26,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// sabotageLabel is a label of a Job or CronJob. It says what the webhook does to it.
+// sabotageLabel selects the mutation that the test webhook applies to a Job or CronJob.
 const sabotageLabel = "example.com/sabotage"
 
 // sabotages lists mutations that may follow the gate, and the rejection that each must cause.
@@ -48,8 +48,8 @@ var sabotages = map[string]struct {
 	}, "spec.template.spec.containers[].env[DISTLOCK_FENCING_TOKEN]: set by DistLock"},
 }
 
-// A webhook runs after every mutating policy. With IfNeeded, it runs once more
-// after the policies have run again. So it has the last word.
+// A webhook runs after all mutating policies, and again after their reinvocation, so its changes are always applied
+// last.
 func TestOtherAdmission_WebhookCannotUndoGate(t *testing.T) {
 	startWebhook(t)
 	for name, s := range sabotages {

@@ -20,8 +20,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// These are three manifests: one without any of DistLock's fields, one with all that a user
-// may set, and one with empty fields, as templates write them.
+// There are three manifests: one without DistLock's fields, one with all that a user may set, and one with the empty
+// fields that templates produce.
 const (
 	plainFile = `---
 {apiVersion: batch/v1, kind: Job, metadata: {name: again, annotations: {distlock.dev/lock: nightly}}, spec: {template: {
@@ -35,8 +35,8 @@ const (
   containers: [{name: main, image: example.com/main%s}]}}}}`
 )
 
-// ways lists the ways to apply a file. Helm and Argo CD use the first, and Flux the last.
-var ways = [][]string{
+// applyMethods lists the ways to apply a file. Helm and Argo CD use the first, and Flux the last.
+var applyMethods = [][]string{
 	{"apply"},
 	{"apply", "--server-side"},
 	{"apply", "--server-side", "--field-manager=other"},
@@ -47,7 +47,7 @@ var ways = [][]string{
 func TestReapply_EveryMethodAndPhase_Slow(t *testing.T) {
 	t.Parallel()
 	for name, file := range map[string]string{"plain": plainFile, "with both fields": fullFile, "with empty fields": emptyFile} {
-		for _, first := range ways[:2] {
+		for _, first := range applyMethods[:2] {
 			t.Run(name+" created by "+strings.Join(first, " "), func(t *testing.T) {
 				t.Parallel()
 				a := newApplier(t, fmt.Sprintf(file, ""))
@@ -125,7 +125,7 @@ func (a applier) job(t *testing.T) *batchv1.Job {
 func (a applier) expectIdempotentApply(t *testing.T, phase string, suspended bool) {
 	t.Helper()
 	before := a.job(t)
-	for _, way := range append(ways, ways...) {
+	for _, way := range append(applyMethods, applyMethods...) {
 		a.kubectl(t, way...)
 		now := a.job(t)
 		if now.Generation != before.Generation || ptr.Deref(now.Spec.Suspend, false) != suspended || *now.Spec.PodReplacementPolicy != batchv1.Failed {
@@ -141,14 +141,14 @@ func (a applier) expectIdempotentApply(t *testing.T, phase string, suspended boo
 
 // A client without a field manager.
 func TestWarnJobs_ResumeAttempt(t *testing.T) {
-	said := &warnings{}
-	somebody, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, said)
+	messages := &warnings{}
+	somebody, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, messages)
 	fixture.Must(t, err)
 	job := waitingJob(t, newNamespace(t))
 	start := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"suspend": false}}`))
 	fixture.Must(t, somebody.Patch(t.Context(), job, start))
-	if !*job.Spec.Suspend || !strings.Contains(strings.Join(said.all(), ""), "is waiting for DistLock nightly") {
-		t.Errorf("suspend is %v, and it was said: %q", *job.Spec.Suspend, said.all())
+	if !*job.Spec.Suspend || !strings.Contains(strings.Join(messages.all(), ""), "is waiting for DistLock nightly") {
+		t.Errorf("suspend is %v, and it was said: %q", *job.Spec.Suspend, messages.all())
 	}
 	fixture.Must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error { // the Job controller writes, too
 		if err := admin.Get(t.Context(), client.ObjectKeyFromObject(job), job); err != nil {
@@ -163,7 +163,7 @@ func TestWarnJobs_ResumeAttempt(t *testing.T) {
 	if err := somebody.Patch(t.Context(), job, start, asKubectlPatch); err == nil {
 		t.Error("started by hand")
 	} else {
-		expect(t, err, suspendIsOur)
+		expect(t, err, suspendIsManaged)
 	}
 }
 

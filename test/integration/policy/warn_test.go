@@ -18,11 +18,11 @@ import (
 // want is empty.
 func expectWarning(t *testing.T, want string, request func(client.Client) error) {
 	t.Helper()
-	said := &warnings{}
-	c, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, said)
+	messages := &warnings{}
+	c, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, messages)
 	fixture.Must(t, err)
 	fixture.Must(t, request(client.NewDryRunClient(c)))
-	if got := said.all(); want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want)) {
+	if got := messages.all(); want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want)) {
 		t.Errorf("got the warnings %q, want %q", got, want)
 	}
 }

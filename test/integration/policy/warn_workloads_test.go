@@ -73,7 +73,7 @@ func TestWarnWorkloads_OtherLockInPodTemplate(t *testing.T) {
 }
 
 // Using the once annotation as a switch causes a warning.
-func TestWarnWorkloads_RunOnceAsSwitch(t *testing.T) {
+func TestWarnWorkloads_OnceSetToTrue(t *testing.T) {
 	for name, want := range map[string]string{"true": "not a switch", "False": "not a switch", "schema-42": ""} {
 		once, claim := annotate(v1alpha1.OnceAnnotation, name), newClaim("default", "once", nil)
 		claim.Spec.Once = name

@@ -103,7 +103,7 @@ func version(t *testing.T, o client.Object) int {
 	return v
 }
 
-// Writes are counted by their resourceVersions, so the result does not depend on the machine's speed.
+// Progress is measured in resourceVersions, so the result does not depend on the machine's speed.
 func TestBurst_NamespacesTakeTurns_Slow(t *testing.T) {
 	const burst, limit = 1000, 50
 	useOwnCluster(t)

@@ -161,7 +161,8 @@ func testOrderOnEntry(t *testing.T) {
 	u.setInScope(false)
 }
 
-// A status write can annotate a running Job unnoticed. It stands for a Job that predates the installation.
+// No policy rejects annotating a running Job through its status, so this simulates a Job that predates the
+// installation.
 func testAdoptionOnEntry(t *testing.T) {
 	u := newTenant(t)
 	job := u.newJob("early", "")

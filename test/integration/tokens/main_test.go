@@ -24,8 +24,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// patience limits every wait.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = 2 * time.Minute
 
 var (
 	testEnv *env.Env
@@ -46,8 +46,7 @@ func TestMain(m *testing.M) {
 	}, env.Pods, env.Nanoseconds))
 }
 
-// ledgerIn creates a namespace with a lock. Every stored version there is checked against
-// the rules (package invariants).
+// ledgerIn creates a namespace with a lock, in which package invariants checks every stored version.
 func ledgerIn(t *testing.T) (ns string) {
 	t.Helper()
 	ns = testEnv.Namespace(t)
@@ -71,7 +70,7 @@ func newProgram(t *testing.T, ns string) *lock.Client {
 // until watches the objects of a kind until one matches.
 func until[T client.Object](t *testing.T, ns string, list client.ObjectList, what string, wanted func(T) bool) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := admin.Watch(ctx, list, client.InNamespace(ns))
 	fixture.Must(t, err)

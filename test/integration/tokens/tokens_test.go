@@ -88,8 +88,7 @@ func TestLargeToken_IncreasesAfterRecreation(t *testing.T) {
 	wantRising(t, tokens...)
 }
 
-// If a program reads two tokens as doubles, and one is greater by one, they are the same
-// number.
+// Two consecutive tokens of this size are equal as float64.
 func TestLargeToken_FenceRejectsPredecessor(t *testing.T) {
 	ns := ledgerIn(t)
 	clientset, err := kubernetes.NewForConfig(testEnv.Config())
@@ -169,7 +168,7 @@ func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 // asynchronously.
 func tryUntil(t *testing.T, c *lock.Client, wanted func(error) bool) (last error) {
 	t.Helper()
-	if err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (bool, error) {
+	if err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		h, err := c.TryAcquire(ctx, "reports")
 		if err == nil {
 			err = h.Release(ctx)
@@ -182,8 +181,7 @@ func tryUntil(t *testing.T, c *lock.Client, wanted func(error) bool) (last error
 	return last
 }
 
-// greatestToken changes the greatest token that a lock's CRD allows, and returns what it
-// was.
+// greatestToken sets the maximum token in the lock's CRD, and returns the previous maximum.
 func greatestToken(t *testing.T, bound string) (before string) {
 	t.Helper()
 	const status = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/"

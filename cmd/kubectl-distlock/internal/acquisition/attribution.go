@@ -44,10 +44,10 @@ func (f *AttributionFlags) Declared() v1alpha1.Attribution {
 	return protocol.Bounded(a)
 }
 
-// identityTimeout limits the request for the caller's username, which a hold can do without.
+// identityTimeout limits the optional request for the caller's username.
 const identityTimeout = 2 * time.Second
 
-// Attribution returns Declared with the username that the API server reports, if it does.
+// Attribution returns the result of Declared, plus the authenticated username if the API server reports one.
 func (f *AttributionFlags) Attribution(ctx context.Context, c *cli.Cluster) v1alpha1.Attribution {
 	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
 	defer cancel()

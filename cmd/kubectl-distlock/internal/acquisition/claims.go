@@ -1,4 +1,4 @@
-// Package acquisition has what the subcommands that wait for a lock share: flags, claims and progress.
+// Package acquisition contains the flags, claim handling and progress output of the subcommands that wait for a lock.
 package acquisition
 
 import (

@@ -24,8 +24,8 @@ import (
 // firstRenewalDelay lets a request for a free lock finish without any update.
 const firstRenewalDelay = 500 * time.Millisecond
 
-// KeepWaiting marks a waiting claim as unconfirmed, and renews it until ctx ends. The result reports whether a
-// renewal is overdue for so long that the controller may have deleted the claim.
+// KeepWaiting marks a waiting claim as unconfirmed, and renews it until ctx ends. Its result reports whether renewals
+// have failed for so long that the controller may have deleted the claim.
 func KeepWaiting(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (lapsed func() bool) {
 	var renewed atomic.Int64 // by the wall clock, which also advances while the machine is asleep
 	go func() {
@@ -45,7 +45,7 @@ func KeepWaiting(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 	}
 }
 
-// renew writes only over a version that is not granted. A delayed write therefore can't undo a confirmation.
+// renew updates the claim only if it is not yet granted, so a delayed renewal can't undo a confirmation.
 func renew(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, count int) error {
 	ctx, cancel := context.WithTimeout(ctx, protocol.UnconfirmedPeriod/4)
 	defer cancel()
@@ -62,7 +62,7 @@ func renew(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim, count
 	return c.Patch(ctx, now, patch)
 }
 
-// Confirm ends a granted claim's need for renewals, and returns its new version.
+// Confirm marks a granted claim as no longer needing renewals, and returns the updated claim.
 func Confirm(ctx context.Context, c *cli.Cluster, granted *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	if protocol.RenewalPeriod(granted) == 0 {
 		return granted, nil

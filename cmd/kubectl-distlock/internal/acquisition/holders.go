@@ -24,11 +24,11 @@ const stateTimeout = 5 * time.Second
 // TokenText formats a hold's fencing token.
 func TokenText(h v1alpha1.Hold) string { return strconv.FormatInt(h.FencingToken, 10) }
 
-// Holder and lockState describe a lock without reading the objects that name it.
+// Holder describes a lock's holders from its status alone, without reading their Jobs or claims.
 func Holder(l *v1alpha1.DistLock) string    { return inspect.Holders(&diagnosis.Usage{Lock: l}) }
 func lockState(l *v1alpha1.DistLock) string { return inspect.State(&diagnosis.Usage{Lock: l}) }
 
-// blockerOf returns what is unusual about a lock's first hold, or "" if nothing is or it can't be read.
+// blockerOf describes what blocks a lock's first hold. It returns "" if nothing does, or if the hold can't be read.
 func blockerOf(ctx context.Context, c *cli.Cluster, l *v1alpha1.DistLock) string {
 	if len(l.Status.Holders) == 0 {
 		return ""

@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// MaxPermits is the most that the CRDs accept.
+// MaxPermits is the largest number of permits that the CRDs accept.
 const MaxPermits = 1_000_000
 
 // LockFlags are the flags that run and acquire share, such as the mode and the wait timeout.

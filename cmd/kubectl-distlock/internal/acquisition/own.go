@@ -28,8 +28,8 @@ var (
 	ErrNoOwnHold = errors.New("you do not hold it")
 )
 
-// FindClaim returns the claim from acquire that the argument of release or extend names: by its Handle, by its name,
-// or by the name of its lock if it is the caller's own. Without an argument, it uses the environment.
+// FindClaim returns the claim that the argument of release or extend refers to. The argument is a Handle, a claim
+// name, or the name of a lock that the caller holds. Without an argument, FindClaim uses $DISTLOCK_CLAIM.
 func FindClaim(ctx context.Context, c *cli.Cluster, args []string) (*v1alpha1.LockClaim, error) {
 	given, uid := os.Getenv(enclosing.ClaimEnv), ""
 	if len(args) > 0 {
@@ -70,8 +70,8 @@ func exists(ctx context.Context, c *cli.Cluster, lock string) bool {
 	return err == nil
 }
 
-// ownClaim returns the claim that the environment names for a lock, or else the caller's only granted claim on it. People and
-// pipelines often share credentials, so the self-declared user and the pipeline run must match too.
+// ownClaim returns the caller's claim on a lock: the one in $DISTLOCK_CLAIM, or else the caller's only granted claim.
+// People and pipelines often share credentials, so the self-declared user and the pipeline run must match too.
 func ownClaim(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
 	if handle := os.Getenv(enclosing.ClaimEnv); strings.Count(handle, "/") == 2 && strings.HasPrefix(handle, c.Namespace+"/") && sameLocks(os.Getenv(v1alpha1.LockNameEnv), lock) {
 		return FindClaim(ctx, c, []string{handle}) // never a successor's claim

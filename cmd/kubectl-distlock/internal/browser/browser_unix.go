@@ -4,5 +4,5 @@ package browser
 
 import "syscall"
 
-// ownSession keeps Ctrl-C from ending the browser, too.
+// ownSession starts the browser in a new session, so that Ctrl-C does not stop it.
 func ownSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }

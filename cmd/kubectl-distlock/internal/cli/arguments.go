@@ -25,14 +25,14 @@ func CheckArguments(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("%q: unexpected argument; usage: %s", args[len(names)], cmd.UseLine())
 }
 
-// resources are the names of kinds in arguments.
+// resources lists the accepted spellings of each kind in an argument.
 var resources = map[string][]string{
 	"DistLock":  {"distlock", "distlocks", "dl"},
 	"LockClaim": {"lockclaim", "lockclaims", "lc"},
 	"Job":       {"job", "jobs"},
 }
 
-// NameOfKind lists the accepted spellings of each kind in arguments.
+// NameOfKind returns the object name in an argument of the form NAME or KIND/NAME. It fails for another kind.
 func NameOfKind(kind, argument, given string) (string, error) {
 	name := given
 	if resource, after, found := strings.Cut(given, "/"); found {

@@ -95,7 +95,8 @@ func (c *Cluster) Lock(ctx context.Context, given string) (*v1alpha1.DistLock, e
 	return l, err
 }
 
-// LockToAcquire is like lock, but returns a per-key lock that doesn't exist yet as the controller will create it.
+// LockToAcquire is like Lock. For a per-key lock that doesn't exist yet, it returns the lock that the controller will
+// create.
 func (c *Cluster) LockToAcquire(ctx context.Context, given string) (*v1alpha1.DistLock, error) {
 	name, err := NameOfKind("DistLock", "NAME", given)
 	if err != nil {
@@ -126,7 +127,7 @@ func (c *Cluster) Inspector() inspect.Client {
 	return inspect.Client{Client: c.WithWatch, Warn: c.Infof}
 }
 
-// QuietInspector is for optional details, whose absence needs no warning.
+// QuietInspector returns an inspector that prints no warnings, for optional details.
 func (c *Cluster) QuietInspector() inspect.Client {
 	return inspect.Client{Client: c.WithWatch, Warn: func(string, ...any) {}}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// completionTimeout is how long the shell may have to wait.
+// completionTimeout limits how long shell completion waits for the API server.
 const completionTimeout = 3 * time.Second
 
 // NoFiles disables the completion of file names.
@@ -85,7 +85,7 @@ func NamesIn(list runtime.Object) (names []string) {
 	return names
 }
 
-// CompleteContexts completes the last of several names.
+// CompleteContexts completes the last name in a comma-separated list of kubeconfig contexts.
 func (p *Plugin) CompleteContexts(_ *cobra.Command, _ []string, begun string) (found []cobra.Completion, _ cobra.ShellCompDirective) {
 	config, err := p.KubectlFlags.ToRawKubeConfigLoader().RawConfig()
 	if err != nil {

@@ -17,7 +17,7 @@ const (
 	ExitLost     = 79  // the hold was lost or revoked
 	ExitTimedOut = 124 // --wait is over, as with timeout(1)
 
-	// For run alone, as with timeout(1) and env(1).
+	// These exit codes apply only to run. They match those of timeout(1) and env(1).
 	ExitRunFailed = 125 // run itself failed, and the command did not run
 	ExitCannotRun = 126 // the command was found and cannot be started
 	ExitNotFound  = 127 // the command was not found

@@ -53,7 +53,7 @@ func (d *durationValue) Set(text string) error {
 	return err
 }
 
-// Values of --dry-run, as kubectl has them.
+// The values of --dry-run, which are the same as in kubectl.
 const (
 	dryRunNone   = "none"
 	DryRunClient = "client" // no change is sent
@@ -80,7 +80,7 @@ func (p *Plugin) DryRunNote() string {
 	return ""
 }
 
-// flagValue is pflag.Value.
+// flagValue has the methods of pflag.Value.
 type flagValue interface {
 	String() string
 	Set(text string) error

@@ -1,4 +1,4 @@
-// Package cli has what all subcommands share: the connection, flags, output, completion and exit codes.
+// Package cli contains the code that all subcommands share: the connection, flags, output, completion and exit codes.
 package cli
 
 import (

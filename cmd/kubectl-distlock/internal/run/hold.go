@@ -23,7 +23,7 @@ import (
 // preflightTimeout is added to --wait for the requests that precede queuing.
 const preflightTimeout = 2 * time.Second
 
-// flagNames has run's names for the options of package lock.
+// flagNames maps the options of package lock to the flags of run.
 var flagNames = map[lockerr.Option]string{
 	lockerr.Wait: "--wait", lockerr.Lease: "--lease", lockerr.Ahead: "--ahead", lockerr.Permits: "--permits", lockerr.Once: "--once",
 	lockerr.Shared: "--shared", lockerr.Exclusive: "--exclusive", lockerr.Reentrant: "--reentrant", lockerr.Key: "--key",
@@ -89,8 +89,8 @@ func (o *runOptions) withExitCode(name string, err error) error {
 	return err
 }
 
-// isFinal reports whether a preflight check has rejected the request. If it has only failed to read the
-// lock, package lock retries and makes the same checks.
+// isFinal reports whether a preflight check has rejected the request. A failure to read the lock is not final, because
+// package lock retries and repeats the checks.
 func isFinal(err error) bool {
 	_, hasCode := errors.AsType[cli.ExitError](err)
 	return hasCode

@@ -123,7 +123,7 @@ found, %d lock held (--no-wait or nested), %d timed out (--wait), %d hold lost o
 the command started, %d command not executable, %d command not found.`, cli.ExitSignal, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitRunFailed, cli.ExitCannotRun, cli.ExitNotFound)
 }
 
-// withRunCode defaults an error's exit code to that of a failure of run itself.
+// withRunCode gives an error without an exit code the code for a failure of run itself.
 func withRunCode(err error) error {
 	if _, hasCode := errors.AsType[cli.ExitError](err); err == nil || hasCode {
 		return err

@@ -18,14 +18,14 @@ type What string
 
 // A turn is requested, and granted or denied. The holder then checks its hold, writes, and releases the lock.
 const (
-	Asks     What = "asks"     // sets Lock, Permits, Job, Local and Work
-	Granted  What = "granted"  // with Token and Slots
-	Refused  What = "refused"  // Why
-	Sure     What = "sure"     // Until
-	Writes   What = "writes"   // Value to Register
-	Written  What = "written"  // sets Before, or Why on failure
-	Releases What = "releases" // sets Work if it has succeeded
-	Released What = "released" // or else Why
+	Requests  What = "asks"     // sets Lock, Permits, Job, Local and Work
+	Granted   What = "granted"  // with Token and Slots
+	Refused   What = "refused"  // Why
+	Confirmed What = "sure"     // Until
+	Writes    What = "writes"   // Value to Register
+	Written   What = "written"  // sets Before, or Why on failure
+	Releases  What = "releases" // sets Work if it has succeeded
+	Released  What = "released" // or else Why
 )
 
 // These errors are definite. After any other error, the operation may have taken effect, or may still do so.
@@ -43,7 +43,7 @@ type Event struct {
 	// Turn is the one-based number of the turn within its process.
 	Turn int `json:"turn"`
 
-	// Lock is the name of the lock. If they are several, they are separated by commas.
+	// Lock is the name of the lock, or a comma-separated list.
 	Lock string `json:"lock,omitempty"`
 	// Permits is the number of permits of a Shared turn, or 0 for an Exclusive one.
 	Permits int `json:"permits,omitempty"`
@@ -56,8 +56,7 @@ type Event struct {
 	Slots string `json:"slots,omitempty"`
 	// Work is the name of work that must succeed only once.
 	Work string `json:"work,omitempty"`
-	// Until is the time until which the holder may rely on its hold, according to the
-	// holder itself.
+	// Until is the end of the hold's validity, as the holder computed it.
 	Until int64 `json:"until,omitempty"`
 	// Register is the target of a write, Value is its unique value, and Before is the value that it replaced.
 	Register string `json:"register,omitempty"`
@@ -77,8 +76,8 @@ func Now() int64 {
 
 // Recorder writes the file of a process. It is safe for concurrent use.
 type Recorder struct {
-	// Life is the one-based number of the process among those with its name.
-	Life int
+	// Incarnation counts the restarts of the process with this name, starting at 1.
+	Incarnation int
 
 	mu   sync.Mutex
 	file *os.File
@@ -89,7 +88,7 @@ func NewRecorder(dir, name string) (*Recorder, error) {
 	for life := 1; ; life++ {
 		file, err := os.OpenFile(filepath.Join(dir, fmt.Sprintf("%s-%d.jsonl", name, life)), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if !errors.Is(err, fs.ErrExist) {
-			return &Recorder{Life: life, file: file}, err
+			return &Recorder{Incarnation: life, file: file}, err
 		}
 	}
 }

@@ -21,13 +21,13 @@ type Turn struct {
 	Slots   []string
 	Work    string // its run-once work
 
-	Asked, Granted int64 // before the call, and after its return
-	Refused        int64 // after the return of a call that was not granted the lock
-	Token          int64
+	Requested, Granted int64 // before the call, and after its return
+	Refused            int64 // after the return of a call that was not granted the lock
+	Token              int64
 	// Until is the last time until which the holder could rely on its hold.
 	Until int64
-	// Given is when the release started. Gone is when it returned that the hold no longer existed.
-	Given, Gone int64
+	// ReleaseStarted is when the release started. Gone is when the release reported that the hold no longer existed.
+	ReleaseStarted, Gone int64
 	// Done is when its Work succeeded. Noted is when the lock confirmed the record. Known is when the lock reported
 	// the work as already done.
 	Done, Noted, Known int64
@@ -35,7 +35,7 @@ type Turn struct {
 	Writes []Write
 }
 
-// Write is one write to what the lock guards.
+// Write is one write to the resource that the lock protects.
 type Write struct {
 	Called, Returned        int64
 	Register, Value, Before string
@@ -55,14 +55,14 @@ const (
 // Over returns the earliest time at which the lock may be granted again: the start of the release, or the loss of the
 // hold. It can precede Granted if the response was late.
 func (t *Turn) Over() int64 {
-	if t.Given != 0 {
-		return min(t.Given, t.Until)
+	if t.ReleaseStarted != 0 {
+		return min(t.ReleaseStarted, t.Until)
 	}
 	return t.Until
 }
 
-// Slot returns the name of a slot as a lock of its own. It is also the name of a register, and
-// can be part of a file's name.
+// Slot returns the name under which a slot is checked as a lock. That is also its register's name, and is safe in a
+// file name.
 func Slot(lock, slot string) string { return lock + "-" + slot }
 
 // Read returns the turns of all history files in a directory.
@@ -100,8 +100,8 @@ func readFile(path string) ([]*Turn, error) {
 		if torn = json.Unmarshal(lines.Bytes(), &e); torn != nil {
 			continue
 		}
-		if e.What == Asks {
-			turns = append(turns, &Turn{Process: process, Lock: e.Lock, Permits: e.Permits, Local: e.Local, Job: e.Job, Work: e.Work, Asked: e.At})
+		if e.What == Requests {
+			turns = append(turns, &Turn{Process: process, Lock: e.Lock, Permits: e.Permits, Local: e.Local, Job: e.Job, Work: e.Work, Requested: e.At})
 		}
 		if e.Turn != len(turns) {
 			return nil, fmt.Errorf("turn %d after %d: %s", e.Turn, len(turns), lines.Bytes())
@@ -113,7 +113,7 @@ func readFile(path string) ([]*Turn, error) {
 
 func (t *Turn) take(e Event) {
 	switch e.What {
-	case Asks:
+	case Requests:
 	case Refused:
 		if t.Refused = e.At; e.Why == Known {
 			t.Known = e.At
@@ -121,14 +121,14 @@ func (t *Turn) take(e Event) {
 	case Granted:
 		t.Granted, t.Token = e.At, e.Token
 		t.Slots = strings.FieldsFunc(e.Slots, func(r rune) bool { return r == ',' })
-	case Sure:
+	case Confirmed:
 		t.Until = max(t.Until, e.Until)
 	case Writes:
 		t.Writes = append(t.Writes, Write{Called: e.At, Register: e.Register, Value: e.Value})
 	case Written:
 		t.Writes[len(t.Writes)-1].take(e)
 	case Releases:
-		if t.Given = e.At; e.Work != "" {
+		if t.ReleaseStarted = e.At; e.Work != "" {
 			t.Done = e.At
 		}
 	case Released:

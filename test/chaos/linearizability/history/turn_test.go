@@ -15,12 +15,12 @@ func TestTurns_ParsedFromLog(t *testing.T) {
 	r, err := NewRecorder(dir, "a")
 	fixture.Must(t, err)
 	for _, e := range []Event{
-		{At: 1, Turn: 1, What: Asks, Lock: "x", Permits: 2},
+		{At: 1, Turn: 1, What: Requests, Lock: "x", Permits: 2},
 		{At: 2, Turn: 1, What: Refused, Why: "held"},
-		{At: 3, Turn: 2, What: Asks, Lock: "y"},
+		{At: 3, Turn: 2, What: Requests, Lock: "y"},
 		{At: 4, Turn: 2, What: Granted, Token: 7, Slots: "red,blue"},
-		{At: 5, Turn: 2, What: Sure, Until: 9},
-		{At: 5, Turn: 2, What: Sure, Until: 8},
+		{At: 5, Turn: 2, What: Confirmed, Until: 9},
+		{At: 5, Turn: 2, What: Confirmed, Until: 8},
 		{At: 6, Turn: 2, What: Writes, Register: "y-red", Value: "1"},
 		{At: 7, Turn: 2, What: Written, Before: "0"},
 		{At: 8, Turn: 2, What: Writes, Value: "2"},
@@ -29,11 +29,11 @@ func TestTurns_ParsedFromLog(t *testing.T) {
 		{At: 11, Turn: 2, What: Written, Why: "the connection was cut"},
 		{At: 12, Turn: 2, What: Releases},
 		{At: 13, Turn: 2, What: Released, Why: Taken},
-		{At: 14, Turn: 3, What: Asks, Lock: "z", Work: "w"},
+		{At: 14, Turn: 3, What: Requests, Lock: "z", Work: "w"},
 		{At: 15, Turn: 3, What: Granted, Token: 8},
 		{At: 16, Turn: 3, What: Releases, Work: "w"},
 		{At: 17, Turn: 3, What: Released},
-		{At: 18, Turn: 4, What: Asks, Lock: "z", Work: "w"},
+		{At: 18, Turn: 4, What: Requests, Lock: "z", Work: "w"},
 		{At: 19, Turn: 4, What: Refused, Why: Known},
 	} {
 		r.Note(e)
@@ -41,14 +41,14 @@ func TestTurns_ParsedFromLog(t *testing.T) {
 	got, err := Read(dir)
 	fixture.Must(t, err)
 	want := []*Turn{
-		{Process: "a-1", Lock: "x", Permits: 2, Asked: 1, Refused: 2},
-		{Process: "a-1", Lock: "y", Asked: 3, Granted: 4, Token: 7, Slots: []string{"red", "blue"}, Until: 9, Given: 12, Gone: 13, Writes: []Write{
+		{Process: "a-1", Lock: "x", Permits: 2, Requested: 1, Refused: 2},
+		{Process: "a-1", Lock: "y", Requested: 3, Granted: 4, Token: 7, Slots: []string{"red", "blue"}, Until: 9, ReleaseStarted: 12, Gone: 13, Writes: []Write{
 			{Called: 6, Returned: 7, Register: "y-red", Value: "1", Before: "0", Outcome: Accepted},
 			{Called: 8, Returned: 9, Value: "2", Outcome: Rejected},
 			{Called: 10, Value: "3"},
 		}},
-		{Process: "a-1", Lock: "z", Work: "w", Asked: 14, Granted: 15, Token: 8, Given: 16, Done: 16, Noted: 17, Slots: []string{}},
-		{Process: "a-1", Lock: "z", Work: "w", Asked: 18, Refused: 19, Known: 19},
+		{Process: "a-1", Lock: "z", Work: "w", Requested: 14, Granted: 15, Token: 8, ReleaseStarted: 16, Done: 16, Noted: 17, Slots: []string{}},
+		{Process: "a-1", Lock: "z", Work: "w", Requested: 18, Refused: 19, Known: 19},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -73,7 +73,7 @@ func TestTurns_OnlyLastLineMayBeTruncated(t *testing.T) {
 func TestTurns_RestartedWorkerIsNewProcess(t *testing.T) {
 	dir := t.TempDir()
 	for life := 1; life < 4; life++ {
-		if r, err := NewRecorder(dir, "a"); err != nil || r.Life != life {
+		if r, err := NewRecorder(dir, "a"); err != nil || r.Incarnation != life {
 			t.Errorf("life %d: %+v, %v", life, r, err)
 		}
 	}

@@ -6,31 +6,31 @@ import (
 	"time"
 )
 
-// Desk is the lock that is used with local turns.
-const Desk = "desk"
+// LocalTurnsLock is the lock that is used with local turns.
+const LocalTurnsLock = "desk"
 
-// IsHeldForLong reports whether a lock's turns are long enough for its holds to join sessions.
-func IsHeldForLong(lock string) bool { return strings.HasPrefix(lock, "long") }
+// HasLongHolds reports whether a lock's turns are long enough for its holds to join sessions.
+func HasLongHolds(lock string) bool { return strings.HasPrefix(lock, "long") }
 
-// Several reports whether a request names several locks, separated by commas.
-func Several(locks string) bool { return strings.Contains(locks, ",") }
+// IsMultiLock reports whether a request names several locks, separated by commas.
+func IsMultiLock(locks string) bool { return strings.Contains(locks, ",") }
 
 // Ahead returns how far a request is moved ahead, or zero. Without it, a multi-lock request would yield to single
 // requests for five minutes.
 func Ahead(locks string) time.Duration {
-	if Several(locks) && strings.HasPrefix(locks, "lock") {
+	if IsMultiLock(locks) && strings.HasPrefix(locks, "lock") {
 		return 10 * time.Minute
 	}
 	return 0
 }
 
-// Works is the lock that is used for run-once work.
-const Works = "works"
+// RunOnceLock is the lock that is used for run-once work.
+const RunOnceLock = "works"
 
 // Work returns the current run-once work of a lock, or "" if it has none. Requests within a few seconds get the same
 // name.
 func Work(lock string) string {
-	if lock != Works {
+	if lock != RunOnceLock {
 		return ""
 	}
 	return fmt.Sprint("work", Now()/int64(5*time.Second))

@@ -16,7 +16,7 @@ import (
 	"github.com/distlock-dev/distlock/test/chaos/linearizability/history"
 )
 
-// workerLabel is a label with the name of the worker, on its claims.
+// workerLabel marks each claim with the name of its worker.
 const workerLabel = "worker"
 
 // claim creates a LockClaim without a lease, and waits until it is granted or gives up.
@@ -39,7 +39,7 @@ func (w *clientAPIs) claimAs(ctx context.Context, r request, spec v1alpha1.LockC
 	if r.permits > 0 {
 		mode, c.Spec.Permits = v1alpha1.Shared, new(int32(r.permits)) //nolint:gosec // a few
 	}
-	if history.Several(r.lock) {
+	if history.IsMultiLock(r.lock) {
 		c.Spec.Permits = nil // these go with one lock only
 	}
 	if ahead := history.Ahead(r.lock); ahead > 0 {
@@ -73,8 +73,8 @@ func (w *clientAPIs) sweep(ctx context.Context) {
 	}
 }
 
-// persist retries until it succeeds, because a leftover claim would hold its lock forever.
-func persist(ctx context.Context, what func() error) error {
+// retryUntilSuccess retries until it succeeds, because a leftover claim would hold its lock forever.
+func retryUntilSuccess(ctx context.Context, what func() error) error {
 	for {
 		err := client.IgnoreNotFound(what())
 		if err == nil || !faults.Pause(ctx, 200*time.Millisecond) {
@@ -119,11 +119,11 @@ func (b bound) token() int64 { return b.claimed.Status.FencingToken }
 
 func (b bound) slots() string { return b.claimed.Status.Slot }
 
-func (b bound) isValid() (until int64, ok bool) { return history.Now(), true }
+func (b bound) validUntil() (until int64, ok bool) { return history.Now(), true }
 
 func (b bound) release(ctx context.Context, _ bool) string {
 	ctx = context.WithoutCancel(ctx)
-	if err := persist(ctx, func() error { return b.objects.Delete(ctx, b.claimed) }); err != nil {
+	if err := retryUntilSuccess(ctx, func() error { return b.objects.Delete(ctx, b.claimed) }); err != nil {
 		return err.Error()
 	}
 	b.mine.Delete(b.claimed.Name)

@@ -97,7 +97,7 @@ func (l leased) token() int64 { return l.h.Token() }
 
 func (l leased) slots() string { return l.h.Slot() }
 
-func (l leased) isValid() (until int64, ok bool) {
+func (l leased) validUntil() (until int64, ok bool) {
 	now := history.Now() // this must come before the hold is checked
 	left := time.Until(l.h.ValidUntil())
 	return now + int64(left), l.h.Context().Err() == nil && left > 0

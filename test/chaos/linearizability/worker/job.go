@@ -32,20 +32,20 @@ func (w *worker) runAsJob(ctx context.Context, o options) error {
 		ctx, w.slow = context.WithoutCancel(ctx), true
 	}
 	w.turn++
-	w.note(history.Event{What: history.Asks, At: o.asked, Lock: o.locks, Permits: o.permits, Job: true, Work: o.work})
+	w.note(history.Event{What: history.Requests, At: o.asked, Lock: o.locks, Permits: o.permits, Job: true, Work: o.work})
 	if !w.use(ctx, running(token), request{lock: o.locks, permits: o.permits, work: o.work}) {
 		return errors.New("the work was not done to the end")
 	}
 	return nil
 }
 
-// running is the hold of a pod that runs.
+// running is the hold of a running pod's Job.
 type running int64
 
 func (r running) token() int64 { return int64(r) }
 
 func (r running) slots() string { return os.Getenv(v1alpha1.SlotEnv) }
 
-func (r running) isValid() (until int64, ok bool) { return history.Now(), true }
+func (r running) validUntil() (until int64, ok bool) { return history.Now(), true }
 
 func (r running) release(context.Context, bool) string { return "" }

@@ -29,13 +29,13 @@ type request struct {
 	work    string // the run-once work, or empty
 }
 
-// hold is a hold of a lock, however it was granted.
+// hold is the interface of a hold, for every client API.
 type hold interface {
 	token() int64
 	slots() string
-	// isValid returns the time of history.Now until which the holder may rely on the hold. If
-	// ok is false, the holder must stop.
-	isValid() (until int64, ok bool)
+	// validUntil returns the end of the hold's validity, on the clock of history.Now. If ok is false, the holder must
+	// stop.
+	validUntil() (until int64, ok bool)
 	// release returns history.Taken if the hold no longer existed, and "" otherwise. done marks the run-once work as
 	// successful.
 	release(ctx context.Context, done bool) (why string)
@@ -44,7 +44,7 @@ type hold interface {
 // worker takes turns sequentially.
 type worker struct {
 	id        string
-	notes     *history.Recorder
+	recorder  *history.Recorder
 	registers *registers
 	dice      *faults.Dice
 	turn      int
@@ -52,19 +52,19 @@ type worker struct {
 }
 
 func newWorker(o options, name string, registers *registers) (*worker, error) {
-	notes, err := history.NewRecorder(o.histories, name)
+	recorder, err := history.NewRecorder(o.histories, name)
 	if err != nil {
 		return nil, err
 	}
-	id := fmt.Sprintf("%s-%d", name, notes.Life)
+	id := fmt.Sprintf("%s-%d", name, recorder.Incarnation)
 	stream := fnv.New64()
 	_, _ = stream.Write([]byte(id))
-	return &worker{id: id, notes: notes, registers: registers, dice: faults.NewDice(o.seed, stream.Sum64())}, nil
+	return &worker{id: id, recorder: recorder, registers: registers, dice: faults.NewDice(o.seed, stream.Sum64())}, nil
 }
 
 func (w *worker) note(e history.Event) {
 	e.Turn = w.turn
-	w.notes.Note(e)
+	w.recorder.Note(e)
 }
 
 // take takes one turn with a random client API.
@@ -77,23 +77,23 @@ func (w *worker) take(ctx context.Context, clientAPIs *clientAPIs, lock string) 
 		acquire = clientAPIs.claim
 	case n == 5:
 		acquire = clientAPIs.claimIfFree
-	case history.Several(lock):
+	case history.IsMultiLock(lock):
 		acquire = clientAPIs.all
 	case n < 4:
 		acquire = clientAPIs.try
-	case lock == history.Desk:
+	case lock == history.LocalTurnsLock:
 		r.permits, r.local, acquire = 0, os.Getpid(), clientAPIs.localTurns
 	}
-	if history.IsHeldForLong(lock) {
+	if history.HasLongHolds(lock) {
 		r.permits = 0
 	}
-	if history.Several(lock) {
+	if history.IsMultiLock(lock) {
 		r.permits = min(r.permits, 1) // of each
 	}
 	if r.work != "" {
 		r.permits, acquire = 0, clientAPIs.wait
 	}
-	w.note(history.Event{What: history.Asks, Lock: lock, Permits: r.permits, Local: r.local, Work: r.work})
+	w.note(history.Event{What: history.Requests, Lock: lock, Permits: r.permits, Local: r.local, Work: r.work})
 	h, err := acquire(ctx, r)
 	if err != nil {
 		why := err.Error()
@@ -122,7 +122,7 @@ func (w *worker) use(ctx context.Context, h hold, r request) (done bool) {
 
 // registers returns the registers that the hold protects: one per slot, or one per lock.
 func (r request) registers(h hold) (all []string) {
-	if h.slots() != "" && !history.Several(r.lock) {
+	if h.slots() != "" && !history.IsMultiLock(r.lock) {
 		for slot := range strings.SplitSeq(h.slots(), ",") {
 			all = append(all, history.Slot(r.lock, slot))
 		}
@@ -132,19 +132,19 @@ func (r request) registers(h hold) (all []string) {
 	return all
 }
 
-// work writes to the register a few times. It usually checks its hold first, but can still write without the lock if
-// it skips the check or is frozen after it.
+// work writes to the register a few times, usually after checking its hold. It can write without the lock if it skips
+// the check, or is frozen after it.
 func (w *worker) work(ctx context.Context, h hold, r request) (done bool) {
 	registers, careless, pause, steps := r.registers(h), w.dice.OneIn(3), shortPause, shortTurn
-	if history.IsHeldForLong(r.lock) {
+	if history.HasLongHolds(r.lock) {
 		pause, steps = longPause, 2*longTurn
 	} else if w.slow || w.dice.OneIn(5) {
 		pause, steps = longPause, longTurn
 	}
 	for step := range 1 + w.dice.UpTo(steps) {
-		until, isValid := h.isValid()
-		if isValid {
-			w.note(history.Event{What: history.Sure, Until: until})
+		until, validUntil := h.validUntil()
+		if validUntil {
+			w.note(history.Event{What: history.Confirmed, Until: until})
 		} else if !careless {
 			return false
 		}

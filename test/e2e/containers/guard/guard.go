@@ -33,8 +33,7 @@ const bootTime = 7
 // Entry is one line of the log.
 type Entry struct {
 	What string
-	// At is the time since the machine was started, as in /proc/uptime. All containers on
-	// the machine have this clock.
+	// At is the machine's uptime, which all its containers share.
 	At    time.Duration
 	Lock  string
 	Token int64
@@ -93,7 +92,7 @@ func (g *Guard) Leave() error {
 	return errors.Join(g.Note(Ended), g.alone.Close())
 }
 
-// Runs returns how many processes have begun to work with this token of a lock.
+// Runs returns the number of processes that have started under this lock and token.
 func Runs(dir, lock string, token int64) (n int, err error) {
 	log, err := os.Open(filepath.Join(dir, LogFile))
 	if errors.Is(err, os.ErrNotExist) {

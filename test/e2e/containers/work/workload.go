@@ -18,7 +18,7 @@ type workload struct {
 	exhaustMemory bool
 }
 
-// work returns when the work is done, or after a delay once ctx has ended.
+// work returns when the work is done, or a configured delay after ctx has ended.
 func (s *workload) work(ctx context.Context, lock string, token int64) error {
 	who, err := os.Hostname()
 	if err != nil {

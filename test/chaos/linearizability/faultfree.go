@@ -24,16 +24,16 @@ const (
 // and local turns have no queue position.
 func checkOrder(turns []*history.Turn, since int64) (broken []string) {
 	for _, a := range turns {
-		if a.Asked <= since || a.With != "" || a.Local != 0 {
+		if a.Requested <= since || a.With != "" || a.Local != 0 {
 			continue
 		}
 		for _, b := range turns {
 			if b.Local != 0 || history.Ahead(b.With) > 0 {
 				continue
 			}
-			if a.Lock == b.Lock && a.Granted != 0 && b.Granted != 0 && b.Asked-a.Asked > int64(orderTolerance) && b.Token < a.Token {
+			if a.Lock == b.Lock && a.Granted != 0 && b.Granted != 0 && b.Requested-a.Requested > int64(orderTolerance) && b.Token < a.Token {
 				broken = append(broken, fmt.Sprintf("%s: %s got it with token %d before %s with token %d, and had asked %s later",
-					a.Lock, b.Process, b.Token, a.Process, a.Token, time.Duration(b.Asked-a.Asked)))
+					a.Lock, b.Process, b.Token, a.Process, a.Token, time.Duration(b.Requested-a.Requested)))
 			}
 		}
 	}
@@ -46,12 +46,12 @@ func checkProgress(turns []*history.Turn, since int64) (broken []string) {
 	for _, t := range turns {
 		locks := strings.Split(t.Lock, ",")
 		waitedUntil := max(t.Granted, t.Refused)
-		if t.Asked < since || waitedUntil == 0 || t.Job {
+		if t.Requested < since || waitedUntil == 0 || t.Job {
 			continue
 		}
-		free := t.Asked
+		free := t.Requested
 		for _, other := range each {
-			if other == t || !slices.Contains(locks, other.Lock) || other.Asked > waitedUntil {
+			if other == t || !slices.Contains(locks, other.Lock) || other.Requested > waitedUntil {
 				continue
 			}
 			if history.Ahead(other.With) > 0 { // it may reserve the lock while it waits for another

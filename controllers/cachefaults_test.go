@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// hideFromCache makes a controller whose caches lack some objects, as if these had not arrived
-// yet. hidden has their names, by resource. The controller can still read them by name.
+// hideFromCache makes a controller's caches omit some objects, as if the watch had not delivered them yet. hidden maps
+// each resource to their names. Live reads still find them.
 func hideFromCache(hidden map[string]string) func(*settings) {
 	return func(s *settings) { s.hidden = hidden }
 }
@@ -30,8 +30,7 @@ func (n *network) withoutHidden(req *http.Request) *http.Request {
 	return req
 }
 
-// steppedClock is a clock that a test sets ahead. Its wall clock and its monotonic clock
-// jump together.
+// steppedClock is a clock that a test advances. Its wall time and monotonic time advance together.
 type steppedClock struct {
 	mu      sync.Mutex
 	ahead   time.Duration
@@ -56,8 +55,7 @@ func (c *steppedClock) step(d time.Duration) {
 	c.ahead += d
 }
 
-// stop lets no time pass for the controller until goOn is called. So no lease and no pause ends
-// before the test has prepared everything, however slow the machine is.
+// stop freezes the clock until unfreeze is called, so that no lease or pause expires during a slow test setup.
 func (c *steppedClock) stop() {
 	now := c.Now()
 	c.mu.Lock()
@@ -65,15 +63,15 @@ func (c *steppedClock) stop() {
 	c.stopped = now
 }
 
-func (c *steppedClock) goOn() {
+func (c *steppedClock) unfreeze() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ahead, c.stopped = time.Until(c.stopped), time.Time{}
 }
 
-func readsClock(c *steppedClock) func(*settings) { return func(s *settings) { s.clock = c } }
+func withClock(c *steppedClock) func(*settings) { return func(s *settings) { s.clock = c } }
 
-// stoppedClock returns a clock that stands still until goOn is called.
+// stoppedClock returns a clock that is frozen until unfreeze is called.
 func stoppedClock() *steppedClock {
 	c := &steppedClock{}
 	c.stop()

@@ -12,15 +12,15 @@ func TestChecker_FindsViolationsWithoutFaults(t *testing.T) {
 	const s = int64(time.Second)
 	first, second := turn("a", 0, 1, 2*s, 11*s, 14*s), turn("b", 0, 2, 13*s, 15*s, 16*s)
 	first.Until, second.Until = 100*s, 100*s
-	hasty, slow := *second, *second
-	hasty.Token, hasty.Granted, hasty.Given = 0, 13*s, 13*s
-	slow.Granted, slow.Given = 25*s, 26*s
+	hasty, checkRecoveryTimes := *second, *second
+	hasty.Token, hasty.Granted, hasty.ReleaseStarted = 0, 13*s, 13*s
+	checkRecoveryTimes.Granted, checkRecoveryTimes.ReleaseStarted = 25*s, 26*s
 	aside, both := *first, *second
 	aside.With, both.Lock = "x,y", "x,y"
-	both.Granted, both.Given = 25*s, 26*s
+	both.Granted, both.ReleaseStarted = 25*s, 26*s
 	onOther := turn("c", 0, 3, 13*s, 14*s, 20*s)
 	onOther.Lock, onOther.Until = "y", 100*s
-	never := history.Turn{Process: "c", Lock: second.Lock, Asked: 13 * s, Refused: 43 * s}
+	never := history.Turn{Process: "c", Lock: second.Lock, Requested: 13 * s, Refused: 43 * s}
 	for _, c := range []struct {
 		name   string
 		broken []string
@@ -33,9 +33,9 @@ func TestChecker_FindsViolationsWithoutFaults(t *testing.T) {
 		{"woken when both locks are free", checkProgress([]*history.Turn{first, onOther, &both}, s), 0},
 		{"woken late when both locks are free", checkProgress([]*history.Turn{first, &both}, s), 1},
 		{"woken at once", checkProgress([]*history.Turn{first, second}, s), 0},
-		{"woken late", checkProgress([]*history.Turn{first, &slow}, s), 1},
+		{"woken late", checkProgress([]*history.Turn{first, &checkRecoveryTimes}, s), 1},
 		{"never woken", checkProgress([]*history.Turn{first, &never}, s), 1},
-		{"woken late while something failed", checkProgress([]*history.Turn{first, &slow}, 14*s), 0},
+		{"woken late while something failed", checkProgress([]*history.Turn{first, &checkRecoveryTimes}, 14*s), 0},
 	} {
 		if len(c.broken) != c.want {
 			t.Errorf("%s: found %q, want %d", c.name, c.broken, c.want)
@@ -43,9 +43,9 @@ func TestChecker_FindsViolationsWithoutFaults(t *testing.T) {
 	}
 }
 
-// Requests arrive for calm - settling without faults. The checks are vacuous unless that exceeds their bounds.
+// Requests arrive without faults for faultFreeTime minus settling. The checks are vacuous unless that exceeds their bounds.
 func TestFaultFreePhase_LongEnoughToFindViolations(t *testing.T) {
-	if window := calm - settling; window < 3*orderTolerance || window < 3*maxIdleTime {
+	if window := faultFreeTime - settling; window < 3*orderTolerance || window < 3*maxIdleTime {
 		t.Errorf("the fault-free phase checks requests for %s, which is too short for the bounds %s and %s", window, orderTolerance, maxIdleTime)
 	}
 }

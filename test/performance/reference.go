@@ -13,30 +13,29 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// withOwnConnection gives a client a connection of its own. client-go has one connection for each
-// dialer.
+// withOwnConnection gives a client a separate connection. client-go opens one for each dialer.
 func withOwnConnection(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
 	config.Dial = (&net.Dialer{}).DialContext
 	return config
 }
 
-// leaseFloor measures Lease updates, the cheapest write that a lock in the API server can make. It
-// uses JSON, as custom resources do.
-type leaseFloor struct {
+// referenceLease measures Lease updates as a reference, because they are the cheapest possible lock write. It uses JSON,
+// as custom resources do.
+type referenceLease struct {
 	leases  coordinationclient.LeaseInterface
 	lease   *coordinationv1.Lease
 	samples []time.Duration
 }
 
-func newLeaseFloor(ctx context.Context, s *testbed, namespace string) (*leaseFloor, error) {
+func newReferenceLease(ctx context.Context, s *testbed, namespace string) (*referenceLease, error) {
 	config := withOwnConnection(s.Config())
 	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeJSON, runtime.ContentTypeJSON
 	c, err := coordinationclient.NewForConfig(config)
 	if err != nil {
 		return nil, err
 	}
-	f := &leaseFloor{leases: c.Leases(namespace)}
+	f := &referenceLease{leases: c.Leases(namespace)}
 	f.lease, err = f.leases.Create(ctx, &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Name: "floor"},
 		Spec:       coordinationv1.LeaseSpec{HolderIdentity: new("bench"), LeaseDurationSeconds: new(int32(15)), AcquireTime: new(metav1.NowMicro())},
@@ -45,7 +44,7 @@ func newLeaseFloor(ctx context.Context, s *testbed, namespace string) (*leaseFlo
 }
 
 // sample renews the Lease once.
-func (f *leaseFloor) sample(ctx context.Context) error {
+func (f *referenceLease) sample(ctx context.Context) error {
 	sent := metav1.NowMicro()
 	f.lease.Spec.RenewTime = &sent
 	stored, err := f.leases.Update(ctx, f.lease, metav1.UpdateOptions{})
@@ -57,7 +56,7 @@ func (f *leaseFloor) sample(ctx context.Context) error {
 }
 
 // rate returns the updates per second over n sequential updates.
-func (f *leaseFloor) rate(ctx context.Context, n int) (float64, error) {
+func (f *referenceLease) rate(ctx context.Context, n int) (float64, error) {
 	began := time.Now()
 	for range n {
 		if err := f.sample(ctx); err != nil {
