@@ -20,4 +20,5 @@ if git cat-file -e "$commit^{commit}" 2>/dev/null; then
 fi
 [[ $* != *kueue* ]] || make bin/kueue
 go build -C test/performance "${flags[@]}" -o "$PWD/bin/bench" .
+unset GOGC # the measured programs would inherit it
 exec bin/bench "$@"
