@@ -203,7 +203,7 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	waits := false
 	err := c.Follow(inTime, &v1alpha1.LockClaimList{}, func(found runtime.Object) bool {
 		now, there := found.(*v1alpha1.LockClaim)
-		if !there {
+		if !there || now.UID != claim.UID { // after a relist, the name can belong to another caller's claim
 			refusal = cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted while waiting", claim.Name)
 			return true
 		}

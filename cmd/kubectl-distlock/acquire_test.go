@@ -230,6 +230,26 @@ func TestAcquire_ClaimDeletedWhileWaiting(t *testing.T) {
 	(<-done).ends(t, cli.ExitLost, "deleted while waiting")
 }
 
+// A waiter that was disconnected does not adopt the grant of another caller's claim with the same name.
+func TestAcquire_ClaimReplacedWhileDisconnected(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	first := acquire(t, ns, "ledger", "first")
+	p := newProxy(t, testEnv.Config().Host)
+	done := make(chan result, 1)
+	go func() { done <- distlock(t, ns, "acquire", "ledger", "--claim", "deploy", "--server", p.url) }()
+	waiter := untilClaim(t, ns, "deploy", v1alpha1.ReasonWaiting)
+	p.close()
+	fixture.Must(t, admin.Delete(t.Context(), waiter))
+	distlock(t, ns, "release", first).ok(t)
+	other := acquire(t, ns, "ledger", "deploy")
+	newProxyAt(t, testEnv.Config().Host, p.l.Addr().String())
+	(<-done).ends(t, cli.ExitLost, "deleted while waiting")
+	if now := acquisition.Handle(claimNamed(t, ns, "deploy")); now != other {
+		t.Errorf("the other caller's claim %s was replaced by %s", other, now)
+	}
+}
+
 // A failed acquire prints a failing command. Otherwise a script with eval would continue without the lock.
 func TestAcquire_UsageErrorFailsEval(t *testing.T) {
 	for _, line := range []string{"acquire ledger --permits none", "acquire ledger --no-such-flag", "acquire", "acquire ledger --shared --exclusive"} {

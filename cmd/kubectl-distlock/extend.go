@@ -40,7 +40,7 @@ func extendCommand(p *cli.Plugin) *cobra.Command {
 CLAIM is as for release.
 
 Exit codes: %d if the hold has ended or was revoked. If CLAIM is the value that acquire printed,
-code 0 proves that the lock was held throughout.`, cli.ExitLost),
+code 0 proves that the lock was held throughout. For a hub lock, that requires a reachable hub.`, cli.ExitLost),
 		Example: cli.Examples(`
 			# Keep the lock for one more hour from now
 			kubectl distlock extend staging --for 1h
@@ -107,14 +107,16 @@ func (o *extendOptions) checkStillHeld(ctx context.Context, c *cli.Cluster, clai
 		if err != nil {
 			return err
 		}
-		switch h, holds := (protocol.State{Status: l.Status}).Hold(protocol.ClaimOwner(claim.UID)); {
+		h, holds := protocol.State{Status: l.Status}.Hold(protocol.ClaimOwner(claim.UID))
+		switch {
 		case !holds || h.FencingToken != claim.Status.FencingToken:
 			return cli.ExitWith(cli.ExitLost, "LockClaim %q has lost DistLock %q: stop the work, then release the claim", claim.Name, name)
 		case h.RevokeTime != nil:
 			return cli.ExitWith(cli.ExitLost, "the hold of DistLock %q was revoked: stop the work, then release LockClaim %q", name, claim.Name)
-		default:
-			warnIfRevokedEarlier(c, l, time.Since(h.AcquireTime.Time)+o.duration)
+		case l.Spec.Hub != nil:
+			c.Infof("warning: the hold of DistLock %q was checked only in this cluster, and not at its hub", name)
 		}
+		warnIfRevokedEarlier(c, l, time.Since(h.AcquireTime.Time)+o.duration)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -95,8 +96,31 @@ func TestRelease_LockNameSelectsNoOtherHold(t *testing.T) {
 	t.Setenv(claimEnv, first)
 	t.Setenv(v1alpha1.LockNameEnv, "ledger")
 	distlock(t, ns, "extend", "ledger", "--for", "1h").ends(t, cli.ExitLost)
-	distlock(t, ns, "release", "ledger").ends(t, 0, "nothing to release")
+	distlock(t, ns, "release", "ledger").ends(t, 0, "nothing to release", "unset DISTLOCK_CLAIM")
 	claimNamed(t, ns, "successor")
+}
+
+// Under run, DISTLOCK_NAME names the inner lock while DISTLOCK_CLAIM still names the outer claim.
+func TestRelease_LockNameIgnoresClaimOfAnotherLock(t *testing.T) {
+	ns := ledger(t)
+	lockIn(t, ns, "db")
+	t.Setenv(claimEnv, acquire(t, ns, "ledger", "outer"))
+	t.Setenv(v1alpha1.LockNameEnv, "db")
+	distlock(t, ns, "release", "db").ends(t, cli.ExitUsage, "you do not hold it")
+	claimNamed(t, ns, "outer")
+}
+
+// A claim can have the name of a lock. A reservation is then protected, and releasing an older kind of claim warns.
+func TestRelease_ClaimNamedLikeLock(t *testing.T) {
+	t.Parallel()
+	ns := ledger(t)
+	lockIn(t, ns, "db")
+	asBob := []string{"release", "ledger", "--as", "bob", "--as-group", "system:masters"}
+	distlock(t, ns, "acquire", "ledger,db", "--for", "1h", "--claim", "ledger").ok(t)
+	distlock(t, ns, asBob...).ends(t, cli.ExitUsage, "you do not hold it")
+	distlock(t, ns, "release", "lockclaim/ledger").ok(t)
+	acquire(t, ns, "ledger", "ledger")
+	distlock(t, ns, asBob...).ends(t, 0, "warning:", "not necessarily yours")
 }
 
 func TestAcquire_ForExceedsMaxHold(t *testing.T) {
@@ -107,7 +131,7 @@ func TestAcquire_ForExceedsMaxHold(t *testing.T) {
 	distlock(t, ns, "extend", "ledger", "--for", "2h").ends(t, 0, "revokes a hold after 10m")
 }
 
-// If its claim can't be updated, a waiter still gets the lock.
+// If its claim can't be updated, a waiter warns that the claim would outlive it, and still gets the lock.
 func TestAcquire_UpdatesRejected(t *testing.T) {
 	t.Parallel()
 	ns := ledger(t)
@@ -120,4 +144,7 @@ func TestAcquire_UpdatesRejected(t *testing.T) {
 	distlock(t, ns, "run", "ledger", "--wait", "2s", "--", "true").ends(t, cli.ExitTimedOut) // by now it has tried to renew
 	distlock(t, ns, "release", first).ok(t)
 	waiter.exits(t, 0)
+	if out := waiter.errs.String(); !strings.Contains(out, "if this process is killed") {
+		t.Errorf("there is no warning in %q", out)
+	}
 }

@@ -56,7 +56,7 @@ func release(ctx context.Context, c *cli.Cluster, args []string) error {
 	if err := acquisition.DeleteClaim(ctx, c, claim); err != nil {
 		return err
 	}
-	if condition := acquisition.GrantedCondition(claim); condition != nil && condition.Reason == v1alpha1.ReasonLost {
+	if acquisition.IsLost(claim) {
 		return cli.ExitWith(cli.ExitLost, "LockClaim %q was deleted, but had already lost DistLock %q: another holder may have overlapped", claim.Name, claim.Spec.LockName)
 	}
 	if printers.IsTerminal(c.Stdout) {

@@ -42,6 +42,12 @@ func GrantedCondition(c *v1alpha1.LockClaim) *metav1.Condition {
 	return meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
 }
 
+// IsLost reports whether the controller has found a claim's hold to be gone.
+func IsLost(claim *v1alpha1.LockClaim) bool {
+	condition := GrantedCondition(claim)
+	return condition != nil && condition.Reason == v1alpha1.ReasonLost
+}
+
 // CreateClaim creates a claim exactly once, despite lost responses (rule: lost replies). It continues after ctx ends,
 // so that the caller can delete a claim that was created.
 func CreateClaim(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
@@ -35,8 +36,11 @@ func KeepWaiting(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim)
 				return
 			case <-time.After(delay):
 			}
-			if retry.RetryOnConflict(retry.DefaultRetry, func() error { return renew(ctx, c, claim, count) }) == nil {
+			switch err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return renew(ctx, c, claim, count) }); {
+			case err == nil:
 				renewed.Store(time.Now().Unix())
+			case count == 1 && (apierrors.IsForbidden(err) || apierrors.IsInvalid(err)):
+				c.Infof("warning: LockClaim %q can't be patched, so it stays in the queue if this process is killed: %v", claim.Name, err)
 			}
 		}
 	}()

@@ -47,9 +47,10 @@ func FindClaim(ctx context.Context, c *cli.Cluster, args []string) (*v1alpha1.Lo
 	if err != nil {
 		return nil, err
 	}
+	isLockName := uid == "" && name == given && exists(ctx, c, name)
 	found, err := ReadClaim(ctx, c, name)
 	switch {
-	case apierrors.IsNotFound(err) && uid == "" && name == given && exists(ctx, c, name):
+	case apierrors.IsNotFound(err) && isLockName:
 		return ownClaim(ctx, c, name)
 	case apierrors.IsNotFound(err):
 		return nil, fmt.Errorf("%w: there is no LockClaim %q in namespace %q", ErrNoClaim, name, c.Namespace)
@@ -59,10 +60,30 @@ func FindClaim(ctx context.Context, c *cli.Cluster, args []string) (*v1alpha1.Lo
 		return nil, fmt.Errorf("%w: LockClaim %q was already released, and a newer claim has its name", ErrNoClaim, name)
 	case found.Annotations[AttemptAnnotation] == "":
 		return nil, cli.ExitWith(cli.ExitFailed, "LockClaim %q was not created by kubectl distlock acquire: if it is yours, run %s", name, DeleteCommand(c.Namespace, name))
-	case uid == "" && name == given && found.Spec.LockName == name && protocol.HoldFor(found) > 0: // the argument also names the lock
-		return ownClaim(ctx, c, name)
+	case isLockName:
+		if protocol.HoldFor(found) > 0 {
+			return ownClaim(ctx, c, name)
+		}
+		c.Infof("warning: %q is both a lock and a claim; selecting the claim, which is not necessarily yours", name)
 	}
 	return found, nil
+}
+
+// claimInEnv returns the claim in $DISTLOCK_CLAIM if the environment says that it is for a lock, and otherwise nil.
+// It fails with ErrNoClaim if that claim is gone, so that the caller never selects a successor's claim instead.
+func claimInEnv(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
+	handle := os.Getenv(enclosing.ClaimEnv)
+	if strings.Count(handle, "/") != 2 || !strings.HasPrefix(handle, c.Namespace+"/") || !sameLocks(os.Getenv(v1alpha1.LockNameEnv), lock) {
+		return nil, nil
+	}
+	claim, err := FindClaim(ctx, c, []string{handle})
+	switch {
+	case errors.Is(err, ErrNoClaim):
+		return nil, fmt.Errorf("%w (to select another hold, unset %s)", err, enclosing.ClaimEnv)
+	case err != nil || !sameLocks(claim.Spec.LockName, lock): // run replaces only the lock's name in the environment
+		return nil, err
+	}
+	return claim, nil
 }
 
 func exists(ctx context.Context, c *cli.Cluster, lock string) bool {
@@ -73,8 +94,8 @@ func exists(ctx context.Context, c *cli.Cluster, lock string) bool {
 // ownClaim returns the caller's claim on a lock: the one in $DISTLOCK_CLAIM, or else the caller's only granted claim.
 // People and pipelines often share credentials, so the self-declared user and the pipeline run must match too.
 func ownClaim(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
-	if handle := os.Getenv(enclosing.ClaimEnv); strings.Count(handle, "/") == 2 && strings.HasPrefix(handle, c.Namespace+"/") && sameLocks(os.Getenv(v1alpha1.LockNameEnv), lock) {
-		return FindClaim(ctx, c, []string{handle}) // never a successor's claim
+	if claim, err := claimInEnv(ctx, c, lock); claim != nil || err != nil {
+		return claim, err
 	}
 	me := (&AttributionFlags{}).Attribution(ctx, c)
 	similar, err := inspect.List[*v1alpha1.LockClaim](ctx, c, &v1alpha1.LockClaimList{}, func(o metav1.Object) bool {
@@ -88,6 +109,9 @@ func ownClaim(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockC
 	own := slices.DeleteFunc(slices.Clone(similar), func(claim *v1alpha1.LockClaim) bool {
 		return !sameLocks(claim.Spec.LockName, lock) || me.Link != "" && protocol.AttributionOf(claim).Link != me.Link
 	})
+	if holding := slices.DeleteFunc(slices.Clone(own), IsLost); len(holding) > 0 {
+		own = holding
+	}
 	switch {
 	case err != nil:
 		return nil, err
