@@ -21,8 +21,8 @@ type jumpingClock struct {
 	seconds atomic.Int64
 }
 
-// Now implements clock.PassiveClock. In a time.Time that has a monotonic time, the first
-// word has the seconds of the wall clock above 30 bits of nanoseconds.
+// Now implements clock.PassiveClock. It shifts only the wall clock, by editing the first word of the time.Time, which
+// stores the seconds above bit 30.
 func (c *jumpingClock) Now() time.Time {
 	now := c.steppedClock.Now()
 	*(*uint64)(unsafe.Pointer(&now)) += uint64(c.seconds.Load()) << 30

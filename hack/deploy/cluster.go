@@ -59,7 +59,7 @@ func currentCluster(ctx context.Context) (*cluster, error) {
 func (c *cluster) checkServer(ctx context.Context) error {
 	server, err := c.kubectl(ctx, "config", "view", "--minify", "--output=jsonpath={.clusters[0].cluster.server}")
 	if err == nil && server != c.server {
-		return fmt.Errorf("context %q now names %s instead of %s, so nothing was applied: run make deploy again", c.context, server, c.server)
+		return fmt.Errorf("context %q now names %s instead of %s, so nothing was changed: run the command again", c.context, server, c.server)
 	}
 	return err
 }

@@ -29,6 +29,9 @@ func uninstall(ctx context.Context, c *cluster, o options) error {
 	if err := confirm(ctx, c, o.confirm, "Uninstall DistLock and delete all locks?", os.Stdin); err != nil {
 		return err
 	}
+	if err := c.checkServer(ctx); err != nil {
+		return err
+	}
 	for _, part := range slices.Concat([]string{"config/manager"}, c.gate.policies, []string{"config/crd", "config/rbac"}) {
 		fmt.Printf("Deleting %s.\n", part)
 		wait := part == "config/manager" || part == "config/crd" // the others are deleted immediately

@@ -158,7 +158,7 @@ func TestRequest_PartialBodyTimesOut(t *testing.T) {
 }
 
 // Idle connections do not delay a release.
-func TestRelease_IdleConnections(t *testing.T) {
+func TestRelease_NotDelayedByIdleConnections(t *testing.T) {
 	serve(t, func(s *served) {
 		s.want(200, "POST /v1/locks/b", "")
 		for _, sent := range []string{"", partialBody, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"} {

@@ -81,7 +81,7 @@ func (h Holder) Blocker(now time.Time) Blocker {
 	switch {
 	case protocol.IsPause(h.Claim):
 		b.Reason = ForPause
-	case h.isReservation():
+	case h.awaitsOtherLocks():
 		b.Detail = "it has reserved this lock and is waiting for its other locks"
 	case IsJob(h.Hold):
 		b = h.jobBlocker(now)
@@ -113,7 +113,7 @@ func finalizersOf(o metav1.Object) string {
 	return " (" + Summarize(o.GetFinalizers()) + ")"
 }
 
-func (h Holder) isReservation() bool {
+func (h Holder) awaitsOtherLocks() bool {
 	if h.Ref == nil || h.Ref.APIVersion != v1alpha1.SeveralLocks || h.RevokeTime != nil {
 		return false
 	}

@@ -247,7 +247,7 @@ func TestDecide_GrantsLeadingWaitersTogether(t *testing.T) {
 }
 
 // Jobs that are running without their lock go first and are revoked immediately.
-func TestRunningWithoutLock_GrantedFirstAndRevoked(t *testing.T) {
+func TestRunningWithoutLock_GetsRevokedHoldBeforeWaiters(t *testing.T) {
 	wait := []protocol.Request{requestAt(exclusive("a"), 1, 1), running(requestAt(bound(exclusive("b")), 2, 2))}
 	checkDecisions(t, map[string]holdAction{
 		"on a free lock": {waiting: wait,

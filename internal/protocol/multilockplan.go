@@ -69,7 +69,7 @@ func planMultiLocks(before, decided State, observed []MultiLockFacts, free []Req
 	return plans
 }
 
-// plan acquires all locks. If that is impossible, it rolls back the holds unless they are reserved.
+// plan acquires all locks. If that is impossible, it rolls back the holds, unless the request may keep partial holds.
 func (m MultiLockFacts) plan(now time.Time) MultiLockPlan {
 	r := m.Request(v1alpha1.DistLockSpec{})
 	next, err := GrantAll(m.Locks, func(spec v1alpha1.DistLockSpec) v1alpha1.Waiter { return m.Request(spec).Waiter }, r.RevokedToken, now)

@@ -111,10 +111,10 @@ func (w implementation) measureContention(ctx context.Context, section, during t
 
 // contest counts the grants and waits of contending goroutines.
 type contest struct {
-	section time.Duration
-	from    time.Time // the start of the measurement
-	until   time.Time // or after
-	inside  atomic.Int32
+	section       time.Duration
+	from          time.Time // the start of the measurement
+	until         time.Time // or after
+	activeHolders atomic.Int32
 
 	mu       sync.Mutex
 	sections int
@@ -159,13 +159,13 @@ func (c *contest) take(ctx context.Context, t contender) error {
 	if err != nil {
 		return fmt.Errorf("acquiring: %w", err)
 	}
-	if c.inside.Add(1) > 1 {
+	if c.activeHolders.Add(1) > 1 {
 		return errOverlap
 	}
 	if c.section > 0 {
 		c.work(ctx)
 	}
-	c.inside.Add(-1)
+	c.activeHolders.Add(-1)
 	if err := t.release(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("releasing: %w", err)
 	}

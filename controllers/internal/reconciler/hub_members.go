@@ -55,7 +55,7 @@ func (r *Reconciler) memberLeaseLeft(ctx context.Context, namespace string) (lef
 	return renewed.Add(time.Duration(*lease.Spec.LeaseDurationSeconds) * time.Second).Sub(now), true
 }
 
-// findUnusedGrants expires the claims that hold the lock for a lost member that never used it.
+// findUnusedGrants marks for deletion each granted claim that a lost member never acknowledged.
 func (r *Reconciler) findUnusedGrants(ctx context.Context, l *load) {
 	for _, h := range l.Lock.Status.Holders {
 		if h.Ref == nil {

@@ -47,7 +47,7 @@ func (s *snapshot) ownersInUnknownGroups() (owners []string) {
 	return owners
 }
 
-// applyGroups carries out the supersessions. It returns the owners of the Jobs that must not start now.
+// applyGroups carries out the supersessions. It returns the hold owner names of the Jobs that must not start now.
 func (r *Reconciler) applyGroups(ctx context.Context, d *decision, e protocol.Effects) (withheld sets.Set[string], errs []error) {
 	if len(e.Supersessions) > 0 {
 		d.Jobs = maps.Clone(d.Jobs) // the decision's Jobs get the annotations that are stored below

@@ -37,7 +37,7 @@ func (r *request) wasSuperseded() bool {
 
 func (w *world) hasSuccessor(r *request) bool { return slices.ContainsFunc(w.peers(r), r.isOlderThan) }
 
-// earliestPosition returns the best position that a request can have inherited.
+// earliestPosition returns the earliest queue time that a request could inherit from a Job that it superseded.
 func (w *world) earliestPosition(r *request) time.Duration {
 	position := r.position()
 	for _, other := range w.peers(r) {
@@ -298,7 +298,7 @@ func TestSupersede_RevokeBeforeSequenceNumberIsStored(t *testing.T) {
 }
 
 // An older client drops status.pinned with each write. The controller restores it, even for a deleted Job.
-func TestSupersede_OlderClientDropsThePinnedGroup(t *testing.T) {
+func TestSupersede_OlderClientDropsPinnedStatusField(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Capacity: new(int32(3))}, "a")
 		old := w.local.start(request{kind: job, locks: "a", group: "deploy", duration: time.Minute})

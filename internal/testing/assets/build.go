@@ -57,7 +57,7 @@ func (c *cache) addEtcd(ctx context.Context, part string, log io.Writer) error {
 	return linkPrograms(ctx, part, log, etcd, etcd.names)
 }
 
-// linkPrograms links programs of another set into part. The links are hard, so the cache can be moved.
+// linkPrograms hard-links the programs of another set into the directory part, so the cache can be moved.
 func linkPrograms(ctx context.Context, part string, log io.Writer, from programs, names []string) error {
 	if len(names) == 0 {
 		return nil

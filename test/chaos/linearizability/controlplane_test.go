@@ -36,7 +36,7 @@ func (s *testbed) startControlPlane(t *testing.T) {
 	var starting sync.WaitGroup // together, because none is ready alone
 	errs := make([]error, members)
 	s.etcds = make([]*cluster.Component, members)
-	t.Cleanup(s.killMembers)
+	t.Cleanup(s.killEtcdMembers)
 	for i := 1; i < members; i++ {
 		s.etcds[i], err = s.peers.member(t.Context(), i, dir)
 		fixture.Must(t, err)
@@ -56,7 +56,7 @@ func (s *testbed) startControlPlane(t *testing.T) {
 	fixture.Must(t, second.Start(t.Context()))
 }
 
-func (s *testbed) killMembers() {
+func (s *testbed) killEtcdMembers() {
 	for _, part := range append(s.etcds, s.second) {
 		if part != nil {
 			part.Kill()

@@ -22,7 +22,7 @@ const sessions = "sessions"
 // noSessions is the finding for a run in which no hold joined a session.
 const noSessions = "no hold was bound to a session, so sessions were not tested"
 
-// sessionLocks lists the locks that exercise sessions, because only a renewed hold joins one. Each worker requests two.
+// sessionLocks are held long enough to be renewed, which is when a hold joins a session. Each worker requests two.
 var sessionLocks = []string{"long0", "long1", "long2", "long3", "long4", "long5", "long6", "long7"}
 
 // inSession reports whether a hold is bound to a session.

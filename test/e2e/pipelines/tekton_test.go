@@ -25,7 +25,8 @@ func (r *runner) tektonTask(t *testing.T, name string, params map[string]string)
 				Steps  []corev1.Container
 			}
 		}
-		if fixture.Must(t, yaml.Unmarshal(document, &task)); task.Metadata.Name != name {
+		fixture.Must(t, yaml.Unmarshal(document, &task))
+		if task.Metadata.Name != name {
 			continue
 		}
 		pairs := []string{"$(results.token.path)", "token"}

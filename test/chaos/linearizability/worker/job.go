@@ -39,7 +39,7 @@ func (w *worker) runAsJob(ctx context.Context, o options) error {
 	return nil
 }
 
-// running is the hold of a running pod's Job.
+// running is the hold of the Job whose pod runs this process. It stores the fencing token.
 type running int64
 
 func (r running) token() int64 { return int64(r) }
