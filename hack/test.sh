@@ -27,7 +27,7 @@ compat)
   ;;
 all)
   # make faults, make e2e and make test-ecosystem run the other suites.
-  flags=(-skip=WhileEverythingFails "${flags[@]}")
+  flags=(-skip=TestLinearizability_UnderAllFaults "${flags[@]}")
   suites=$(go list -C test ./... | grep -v -e '/e2e/containers$' -e '/ecosystem$')
   # gotestsum reports any other output as an error.
   output=$(hack/oldest-client-go.sh 2>&1) || { echo "$output" >&2; failed=1; }
