@@ -47,6 +47,7 @@ func TestGuide_KilledWaiter(t *testing.T) {
 	r.untilWaiting(t, 1)
 	killed := r.start(t, nil, env.BuildPlugin(t), "acquire", "staging", "--claim", "killed")
 	first := r.untilLock(t, "with two waiting", func(s v1alpha1.DistLockStatus) bool { return len(s.Queue) == 2 }).Queue[0]
+	r.admin(t, `kubectl wait lockclaim/killed --timeout=1m --for=jsonpath='{.metadata.annotations.distlock\.dev/unconfirmed}'=true`)
 	killed.Kill()
 	r.untilLock(t, "with the first alone", func(s v1alpha1.DistLockStatus) bool { return len(s.Queue) == 1 && s.Queue[0].Owner == first.Owner })
 	r.admin(t, "kubectl distlock release staging")
