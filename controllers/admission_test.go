@@ -31,7 +31,7 @@ func TestJobStart_RejectedByAnotherPolicy(t *testing.T) {
 	untilLock(t, ns, "nightly", "held", heldBy(j))
 	untilEvent(t, ns, "JobUpdateRefused")
 	if n, ok := c.metricValue(t, "distlock_refused_job_updates_total", nil); !ok || n < 1 {
-		t.Errorf("%v refusals are counted", n)
+		t.Errorf("%v rejections are counted", n)
 	}
 	fixture.Must(t, admin.Delete(t.Context(), &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: ns}}))
 	untilStarted(t, ns, "a")
@@ -101,7 +101,7 @@ func TestValidation_InvalidReferenceNames(t *testing.T) {
 			ObjectMeta: metav1.ObjectMeta{Namespace: ns, GenerateName: "c-"}, Spec: v1alpha1.LockClaimSpec{LockName: name},
 		})
 		if err == nil || !strings.Contains(err.Error(), "spec.lockName") {
-			t.Errorf("a claim on %q: %v, want a refusal that names spec.lockName", name, err)
+			t.Errorf("a claim on %q: %v, want a rejection that names spec.lockName", name, err)
 		}
 	}
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
@@ -114,6 +114,6 @@ func TestValidation_InvalidReferenceNames(t *testing.T) {
 		return s, nil
 	})
 	if err == nil || !strings.Contains(err.Error(), "ref.name") {
-		t.Errorf("a waiter without a name: %v, want a refusal that names ref.name", err)
+		t.Errorf("a waiter without a name: %v, want a rejection that names ref.name", err)
 	}
 }

@@ -109,7 +109,7 @@ func TestCooldown_SkewedSchedulersRunOnce_Slow(t *testing.T) {
 	lockIn(t, ns, "tick", v1alpha1.DistLockSpec{MinHoldSeconds: minHold})
 	for tick, order := range [][]string{{"east", "west"}, {"west", "east"}, {"east", "west"}} {
 		begun := time.Now()
-		clk.stop() // the late one comes before the lock is open again
+		clk.stop() // the slow client arrives during the cooldown
 		var results []error
 		for _, scheduler := range order {
 			results = append(results, acquireAndRelease(t, ns, "tick", scheduler))
@@ -160,7 +160,7 @@ func acquireAndRelease(t *testing.T, ns, lock, owner string) error {
 	})
 }
 
-// Kubernetes never records a completion time before the start time.
+// A Job that is skipped as already done completes even if the controller's clock is ahead of the API server's.
 func TestRunOnce_AlreadyDoneWithSkewedClock(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -49,7 +49,7 @@ func TestCrossNamespace_AllowedJob(t *testing.T) {
 	untilFree(t, shared, "ledger")
 	for _, said := range eventMessages(t, team) {
 		if strings.Contains(said, "first") || strings.Contains(said, "third") {
-			t.Errorf("the other namespace learns who holds the lock: %s", said)
+			t.Errorf("the holder is disclosed to the other namespace: %s", said)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestCrossNamespace_NoLateStartAfterRemoval(t *testing.T) {
 			answer := stalls.responseCodes(c.starts)
 			unblock()
 			if code := await(t, answer, "an answer"); code == http.StatusOK {
-				t.Error("it was started beside the next one")
+				t.Error("the Job was started concurrently with the next holder")
 			}
 		})
 	}
@@ -117,7 +117,7 @@ func TestCrossNamespace_DisallowedLockIsInvisible(t *testing.T) {
 		said[lock] = strings.ReplaceAll(text, lock, "LOCK")
 	}
 	if said["private"] != said["missing"] {
-		t.Errorf("of a lock that is not allowed:\n%s\nof one that is missing:\n%s", said["private"], said["missing"])
+		t.Errorf("for a disallowed lock:\n%s\nfor a missing lock:\n%s", said["private"], said["missing"])
 	}
 	l := &v1alpha1.DistLock{}
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKey{Namespace: shared, Name: "private"}, l))

@@ -27,12 +27,12 @@ func TestEvents_HolderHasNoPod(t *testing.T) {
 	b := jobOn(t, ns, "b", "nightly")
 	for _, o := range []client.Object{b, l} {
 		if said := awaitEvent(t, o, "LockHeldUp").Note; !strings.Contains(said, ownerOf(a)) || !strings.Contains(said, "violates PodSecurity") {
-			t.Errorf("%s is told %q", o.GetName(), said)
+			t.Errorf("%s got %q", o.GetName(), said)
 		}
 	}
 	c.awaitMetric(t, "distlock_waiting_for", 1, `reason="start"`)
 	if said := awaitEvent(t, jobOn(t, ns, "c", "nightly"), "WaitingForLock").Note; !strings.Contains(said, "violates PodSecurity") {
-		t.Errorf("who comes later is told %q", said)
+		t.Errorf("a later waiter got %q", said)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestEvents_HolderDeleted_Slow(t *testing.T) {
 		_, until, _ := strings.Cut(said, "the Job was deleted, but a pod might still be created until ")
 		end, err := time.Parse(time.RFC3339, strings.SplitN(until, " ", 2)[0])
 		if left := end.Sub(deleted); err != nil || left < 50*time.Second || left > 70*time.Second {
-			t.Errorf("%s is told %q, %v after the deletion", o.GetName(), said, left)
+			t.Errorf("%s got %q, %v after the deletion", o.GetName(), said, left)
 		}
 	}
 	awaitEventContaining(t, b, "LockHeldUp", "its pod "+pod.Name+" has not terminated")

@@ -156,7 +156,7 @@ func awaitEventContaining(t *testing.T, o client.Object, reason, part string) *e
 			return event
 		}
 	}
-	t.Fatalf("%s was never told %s %s", o.GetName(), reason, part)
+	t.Fatalf("%s never got the event %s %s", o.GetName(), reason, part)
 	return nil
 }
 
@@ -175,6 +175,6 @@ func expectEventCounts(t *testing.T, o client.Object, want map[string]int) {
 		}
 	}
 	if !maps.Equal(told, want) {
-		t.Errorf("%s was told %v, want %v", o.GetName(), told, want)
+		t.Errorf("%s got %v, want %v", o.GetName(), told, want)
 	}
 }

@@ -36,7 +36,7 @@ func TestEvents_WrittenSequentially_Slow(t *testing.T) {
 	await(t, first, "the first event")
 	untilClaim(t, claimOn(t, ns, "last", "nightly", nil), v1alpha1.ReasonWaiting) // the controller decides about it after all the others
 	if n := under.Load(); n != 1 {
-		t.Errorf("%d events under way at a time", n)
+		t.Errorf("%d events were in flight concurrently", n)
 	}
 	unblock()
 	for _, job := range waiting {
@@ -65,7 +65,7 @@ func TestEvents_NotRepeatedWhileLoading(t *testing.T) {
 	defer unblock()
 	next.start(t)
 	await(t, reads, "the reading")
-	awaitResponse(t, ns) // by now it has looked at both locks
+	awaitResponse(t, ns) // both locks have been reconciled by now
 	unblock()
 	awaitEvent(t, jobOn(t, ns, "last", "a"), "WaitingForLock")
 	for _, job := range waiting {

@@ -46,7 +46,7 @@ func TestFailover_LeaderKilledAtEachWrite_Slow(t *testing.T) {
 						defer func() { <-limit }()
 						t.Run(name, func(t *testing.T) {
 							if len(s.run(t, n, stored, other)) < n {
-								t.Errorf("it never came to write %d", n)
+								t.Errorf("the controller never sent write %d", n)
 							}
 						})
 					})

@@ -37,7 +37,7 @@ func TestFailover_ControllerRestarts(t *testing.T) {
 	clk := stoppedClock()
 	startController(t, ns, withClock(clk))
 	claim := claimOn(t, ns, "after", "nightly", nil)
-	untilClaim(t, claim, v1alpha1.ReasonWaiting) // the new controller has now looked at the lock
+	untilClaim(t, claim, v1alpha1.ReasonWaiting) // the new controller has reconciled the lock
 	clk.unfreeze()
 	leased.renewTimes(t, 10) // for longer than its lease
 
@@ -46,7 +46,7 @@ func TestFailover_ControllerRestarts(t *testing.T) {
 		t.Errorf("held by %s with token %d, before by %s with %d", h.Owner, h.FencingToken, was.Owner, was.FencingToken)
 	}
 	if j := untilJob(t, ns, "b", "there", func(*batchv1.Job) bool { return true }); !suspended(j) {
-		t.Error("b was started beside a")
+		t.Error("b was started concurrently with a")
 	}
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilStarted(t, ns, b.Name)
@@ -82,7 +82,7 @@ func TestOutage_JobsCreatedWithoutController(t *testing.T) {
 	setPhase(t, podOf(t, free), corev1.PodSucceeded)
 	untilJob(t, ns, "free", "completed", completed)
 	if pods := podsOf(t, gated); len(pods) > 0 {
-		t.Fatalf("the gated Job has %d pods and nobody granted it the lock", len(pods))
+		t.Fatalf("the gated Job has %d pods without holding the lock", len(pods))
 	}
 	startController(t, ns)
 	untilStarted(t, ns, "gated")
@@ -122,7 +122,7 @@ func TestLease_RenewalRacesExpiry(t *testing.T) {
 		onResponse := c.responseCodes(put)
 		unblock()
 		if code := await(t, onResponse, "the answer to the expiry"); code != http.StatusConflict {
-			t.Errorf("the expiry was answered %d", code)
+			t.Errorf("the expiry got status %d", code)
 		}
 		untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
 		l := untilQueued(t, ns, "service", 1)
@@ -192,7 +192,7 @@ func TestStaleCache_GrantConflicts(t *testing.T) {
 	onResponse := c.responseCodes(writes(http.MethodPut, "/distlocks/nightly/status"))
 	unblock()
 	if code := await(t, onResponse, "the answer to the grant"); code != http.StatusConflict {
-		t.Errorf("the grant was answered %d", code)
+		t.Errorf("the grant got status %d", code)
 	}
 	l := untilQueued(t, ns, "nightly", 1)
 	if len(l.Status.Holders) != 1 || l.Status.FencingToken != holder.token {
@@ -268,7 +268,7 @@ func TestRevoke_DelayedResumeIsRejected(t *testing.T) {
 	onResponse := stalled.responseCodes(writes(http.MethodPatch, "/jobs/j1"))
 	unblock()
 	if code := await(t, onResponse, "the late resume"); code != http.StatusUnprocessableEntity {
-		t.Errorf("the late resume was answered %d", code)
+		t.Errorf("the late resume got status %d", code)
 	}
 	now := untilJob(t, ns, "j1", "there", func(*batchv1.Job) bool { return true })
 	if !suspended(now) || now.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != was.Spec.Template.Annotations[v1alpha1.TokenAnnotation] {
@@ -297,7 +297,7 @@ func await[T any](t *testing.T, c <-chan T, what string) T {
 	case v := <-c:
 		return v
 	case <-ctx.Done():
-		t.Fatalf("%s never came", what)
+		t.Fatalf("timed out waiting for %s", what)
 		panic("unreachable")
 	}
 }

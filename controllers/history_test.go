@@ -247,7 +247,7 @@ func TestHistory_BusyLockIsRateLimited_Slow(t *testing.T) {
 		take()
 	}
 	if n := writes.Load(); n > 2 {
-		t.Errorf("%d writes for %d turns", n, turns)
+		t.Errorf("%d writes for %d holds", n, turns)
 	}
 	i.stopAfter(t, ns, "service", turns-1)
 	var recorded int64
@@ -255,7 +255,7 @@ func TestHistory_BusyLockIsRateLimited_Slow(t *testing.T) {
 		recorded += max(turn.Turns, 1)
 	}
 	if recorded != turns {
-		t.Errorf("%d of %d turns are recorded", recorded, turns)
+		t.Errorf("%d of %d holds are recorded", recorded, turns)
 	}
 }
 

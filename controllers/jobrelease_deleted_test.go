@@ -17,8 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// promptRelease is how long a deleted Job that never had a pod may keep its lock. It is far below the minute that the
-// controller waits if a pod might exist.
+// promptRelease limits how long a deleted Job that never had a pod may keep its lock. It is well below
+// PodCreationGrace.
 const promptRelease = 30 * time.Second
 
 // A Job that is deleted between its grant and its resume does not delay the next waiter.
@@ -78,8 +78,8 @@ func TestJobRelease_JobDeletedBeforeItsGrant(t *testing.T) {
 	awaitPromptStart(t, b, released)
 }
 
-// A new leader sees a deleted Job that has run and no longer holds the lock, and must conclude that its hold has
-// ended. A warm leader was watching as a follower, and a cold one has just started.
+// A new leader must not wait for a deleted Job whose hold has already ended. In the warm case the leader was a follower
+// before, and in the cold case it has just started.
 func TestJobRelease_DeletedBeforeFailover_Slow(t *testing.T) {
 	t.Parallel()
 	for _, warm := range []bool{true, false} {

@@ -44,7 +44,7 @@ func TestJobRelease_PodCreationInFlight_Slow(t *testing.T) {
 			stop(t, a)
 			triggerReconciles(t, ns)
 			if l := untilQueued(t, ns, "nightly", 4); !heldBy(a)(l) {
-				t.Errorf("the lock was passed on while a pod was under way: %+v", l.Status)
+				t.Errorf("the lock was handed over while a pod was in flight: %+v", l.Status)
 			}
 			await(t, time.After(podCreationDelay), "the end of the short wait")
 			unblock()

@@ -87,7 +87,7 @@ func TestJobRelease_ForeignPodWithJobLabel(t *testing.T) {
 	setPhase(t, pod, corev1.PodFailed)
 	await(t, reached, "the pod in the failed one's place")
 	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
-		t.Errorf("the hold ended while a pod was under way: %+v", l.Status)
+		t.Errorf("the hold ended while a pod was in flight: %+v", l.Status)
 	}
 	unblock()
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)

@@ -65,7 +65,7 @@ func TestJobRelease_DeletedJobWaitsForPod(t *testing.T) {
 			fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(propagation)))
 			await(t, listed, "the look for pods") // the controller lists the pods after five seconds
 			if l := untilQueued(t, ns, "nightly", 1); !heldBy(a)(l) {
-				t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
+				t.Fatalf("the lock was handed over while the pod was running: %+v", l.Status)
 			}
 			setPhase(t, pod, corev1.PodFailed)
 			untilStarted(t, ns, b.Name)
@@ -93,7 +93,7 @@ func TestJobRelease_ForgedCompletion(t *testing.T) {
 	}))
 	await(t, listed, "the look for pods")
 	if l := untilQueued(t, ns, "nightly", 1); !heldBy(a)(l) {
-		t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
+		t.Fatalf("the lock was handed over while the pod was running: %+v", l.Status)
 	}
 	setPhase(t, pod, corev1.PodSucceeded)
 	untilStarted(t, ns, b.Name)
@@ -115,7 +115,7 @@ func TestRevoke_JobRequeuedAtEnd(t *testing.T) {
 		return suspended(j) && len(j.Status.Conditions) > 0 && j.Status.Conditions[0].Status == corev1.ConditionTrue
 	})
 	untilEvent(t, ns, "LockRevoked")
-	again := untilClaim(t, claimOn(t, ns, "e", "nightly", nil), v1alpha1.ReasonWaiting) // the controller has now looked at the lock again
+	again := untilClaim(t, claimOn(t, ns, "e", "nightly", nil), v1alpha1.ReasonWaiting) // the controller has reconciled the lock again
 	fixture.Must(t, admin.Delete(t.Context(), again))
 	if l := untilQueued(t, ns, "nightly", 3); !heldBy(a)(l) {
 		t.Fatalf("the lock was passed on while the pod of a was terminating: %+v", l.Status)
@@ -165,7 +165,7 @@ func TestRunningWithoutLock_SuspendedAndBlocksGrants(t *testing.T) {
 		t.Errorf("the intruder's hold is not revoked: %+v", h)
 	}
 	if j := untilJob(t, ns, "later", "there", func(*batchv1.Job) bool { return true }); !suspended(j) {
-		t.Error("another Job was started beside the intruder's pod")
+		t.Error("another Job was started while the pod without the lock was running")
 	}
 	setPhase(t, pod, corev1.PodFailed)
 	untilStarted(t, ns, later.Name)

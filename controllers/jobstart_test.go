@@ -35,7 +35,7 @@ func TestJobStart_BeforeSuspendedCondition(t *testing.T) {
 	held := untilLock(t, ns, "nightly", "held", heldBy(a))
 	resumed := untilJob(t, ns, "a", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })
 	if len(resumed.Status.Conditions) > 0 || resumed.Status.StartTime != nil {
-		t.Fatalf("the Job controller was there before: %+v", resumed.Status)
+		t.Fatalf("the Job controller wrote first: %+v", resumed.Status)
 	}
 	unfreeze()
 	if pod := podOf(t, a); pod.Annotations[v1alpha1.TokenAnnotation] != tokenIn(held) {
@@ -59,7 +59,7 @@ func TestJobStart_ConcurrentStatusWrite(t *testing.T) {
 	onResponse := c.responseCodes(writes(http.MethodPatch, "/jobs/a"))
 	unblock()
 	if code := await(t, onResponse, "the answer to the resume"); code != http.StatusOK {
-		t.Errorf("the resume was answered %d", code)
+		t.Errorf("the resume got status %d", code)
 	}
 	untilStarted(t, ns, "a")
 }
@@ -79,7 +79,7 @@ func TestJobStart_RejectedResumeIsRetried(t *testing.T) {
 	onResponse := c.responseCodes(writes(http.MethodPatch, "/jobs/a"))
 	unblock()
 	if code := await(t, onResponse, "the answer to the resume"); code != http.StatusUnprocessableEntity {
-		t.Errorf("the resume was answered %d", code)
+		t.Errorf("the resume got status %d", code)
 	}
 	if j := untilStarted(t, ns, "a"); j.Spec.Template.Annotations[v1alpha1.TokenAnnotation] != tokenIn(held) {
 		t.Errorf("started with the token %q, granted with %s", j.Spec.Template.Annotations[v1alpha1.TokenAnnotation], tokenIn(held))

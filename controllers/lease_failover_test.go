@@ -43,7 +43,7 @@ func TestFailover_KeepsLeases_Slow(t *testing.T) {
 	ns := namespace(t)
 	elected := func(s *settings) {
 		s.LeaderElection, s.LeaderElectionNamespace = true, v1alpha1.ControllerNamespace
-		s.LeaderElectionID = "distlock-controller-manager.distlock.dev" // the one that the Role allows
+		s.LeaderElectionID = "distlock-controller-manager.distlock.dev" // the name that the Role allows
 		s.LeaseDuration, s.RenewDeadline, s.RetryPeriod = new(8*time.Second), new(6*time.Second), new(250*time.Millisecond)
 	}
 	leader := startController(t, ns, elected)
@@ -58,7 +58,7 @@ func TestFailover_KeepsLeases_Slow(t *testing.T) {
 	await(t, time.After(lease/2*time.Second), "the middle of the lease")
 	select {
 	case <-standby.mgr.Elected():
-		t.Fatal("the standby leads beside the leader")
+		t.Fatal("both replicas are the leader")
 	default:
 	}
 	leader.kill()

@@ -31,7 +31,7 @@ func TestLostResponse_EachControllerWrite_Slow(t *testing.T) {
 						defer func() { <-limit }()
 						t.Run(fmt.Sprintf("that of write %d, %s, stored %v late", i+1, write, late), func(t *testing.T) {
 							if len(s.runWithLostResponse(t, i+1, late)) <= i {
-								t.Errorf("it never came to write %d", i+1)
+								t.Errorf("the controller never sent write %d", i+1)
 							}
 						})
 					})

@@ -101,7 +101,7 @@ func TestMetrics_WaitersAndWaitTime(t *testing.T) {
 	setPhase(t, podOf(t, j), corev1.PodSucceeded)
 	later.awaitMetric(t, "distlock_wait_seconds", 1)
 	if sum, ok := later.metricValue(t, "distlock_wait_seconds_sum", nil); !ok || sum < 3600 {
-		t.Errorf("one that has waited for an hour by the controller's clock has waited for %v seconds", sum)
+		t.Errorf("a one-hour wait by the controller's clock is measured as %v seconds", sum)
 	}
 }
 

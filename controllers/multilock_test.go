@@ -150,7 +150,7 @@ func TestMultiLock_ReservesAfterLongWait(t *testing.T) {
 		t.Errorf("it runs with one of two locks: %s", pods[0].Name)
 	}
 	if told := awaitEvent(t, both, "WaitingForLock"); strings.Contains(told.Note, "place 0") {
-		t.Errorf("it is told %q", told.Note)
+		t.Errorf("it got %q", told.Note)
 	}
 	setPhase(t, b, corev1.PodSucceeded)
 	for range 3 {
@@ -171,7 +171,7 @@ func TestMultiLock_HubLockRejected(t *testing.T) {
 	for i := range 5 {
 		both := untilClaim(t, claimOn(t, ns, fmt.Sprintf("both-%d", i), "near,far", nil), v1alpha1.ReasonWaiting)
 		if why := both.Status.Conditions[0].Message; !strings.Contains(why, "DistLock far is a hub lock") {
-			t.Errorf("it was told %q", why)
+			t.Errorf("it got %q", why)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestPerKey_MisspelledParent(t *testing.T) {
 	awaitEventContaining(t, jobOn(t, ns, "not-per-key", "customers.7"), "LockNotFound", "set spec.perKey of DistLock customers")
 	claim := untilClaim(t, claimOn(t, ns, "claim", "customers.8", nil), v1alpha1.ReasonLockNotFound)
 	if said := claim.Status.Conditions[0].Message; !strings.Contains(said, "set spec.perKey of DistLock customers") {
-		t.Errorf("the claim is told %q", said)
+		t.Errorf("the claim got %q", said)
 	}
 	var locks v1alpha1.DistLockList
 	fixture.Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
@@ -231,7 +231,7 @@ func TestPerKey_UseRacesDeletion(t *testing.T) {
 	user.removeHold(t)
 	unblock()
 	if code := <-deleted; code != 409 {
-		t.Errorf("the deletion is answered %d", code)
+		t.Errorf("the deletion got status %d", code)
 	}
 	fixture.Must(t, user.renew(t.Context()))
 }

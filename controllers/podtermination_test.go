@@ -35,7 +35,7 @@ func TestRevoke_NextJobWaitsForPod(t *testing.T) {
 		}
 	}
 	if pods := podsOf(t, b); len(pods) > 0 {
-		t.Fatalf("b has %d pods beside a's", len(pods))
+		t.Fatalf("b has %d pods while a's pod is running", len(pods))
 	}
 	setPhase(t, pod, corev1.PodFailed)
 	setPhase(t, podOf(t, b), corev1.PodSucceeded)
@@ -130,7 +130,7 @@ func TestPodReplacement_WaitsForTermination(t *testing.T) {
 	fixture.Must(t, admin.Delete(t.Context(), ungatedPod))
 	podOf(t, ungated)
 	if pods := podsOf(t, a); len(pods) != 1 {
-		t.Errorf("a has %d pods, want the one that terminates", len(pods))
+		t.Errorf("a has %d pods, want only the terminating one", len(pods))
 	}
 	setPhase(t, pod, corev1.PodFailed)
 	untilJob(t, ns, "a", "between two pods", func(j *batchv1.Job) bool { return j.Status.Failed == 1 })
@@ -242,7 +242,7 @@ func TestJobRelease_EmptyPodListPage(t *testing.T) {
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", isStopped)
 	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
-		t.Errorf("the lock was passed on while the pod was there: %+v", l.Status)
+		t.Errorf("the lock was handed over while the pod was running: %+v", l.Status)
 	}
 	setPhase(t, pod, corev1.PodFailed)
 	untilStarted(t, ns, b.Name)

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/adoption"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
 	"github.com/distlock-dev/distlock/controllers/internal/keys"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
 )
@@ -49,7 +50,11 @@ type Reconciler struct {
 	MaxKeys      int
 	KeyRetention time.Duration
 
-	core      *reconciler.Reconciler
+	core      *reconciler.Reconciler // nil before SetupWithManager
+	memory    *reconciler.Memory
+	watches   *reconciler.Watches
+	metrics   *metrics.Collector
+	queue     *lockQueue // nil until the controller starts
 	scope     *scope.Scope
 	histories *history.Recorder
 	scanner   *adoption.Scanner // nil without WatchPolicies

@@ -26,10 +26,10 @@ func TestJobRelease_IgnoresPodOfEarlierHold(t *testing.T) {
 	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	reached, unblock := blockPodCreation(t, ns, "a")
-	succeedWhenRevoked(t, a, pod) // the kubelet doesn't remove the pod for a while
+	succeedWhenRevoked(t, a, pod) // the kubelet removes the pod later
 	await(t, reached, "the pod of the second run")
 	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
-		t.Errorf("the hold ended while a pod was under way: %+v", l.Status)
+		t.Errorf("the hold ended while a pod was in flight: %+v", l.Status)
 	}
 	unblock()
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)

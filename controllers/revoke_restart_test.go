@@ -27,7 +27,7 @@ func TestRevoke_JobRestartsDespiteImmutableTemplate_Slow(t *testing.T) {
 	version, err := api.Discovery().ServerVersion()
 	fixture.Must(t, err)
 	if minor, err := strconv.Atoi(version.Minor); err != nil || minor < 35 {
-		t.Skipf("Kubernetes 1.%s has no such gates: it is so in all tests", version.Minor)
+		t.Skipf("Kubernetes 1.%s lacks these feature gates, and all tests cover its behavior", version.Minor)
 	}
 	useControlPlane(t, func(o *cluster.Options) {
 		o.APIServerArgs = []string{"--feature-gates=MutableSchedulingDirectivesForSuspendedJobs=false,MutablePodResourcesForSuspendedJobs=false"}
@@ -88,6 +88,6 @@ func TestJobStart_RetriedUntilTemplateIsMutable(t *testing.T) {
 	untilFree(t, ns, "nightly")
 	expectEventCounts(t, a, map[string]int{"LockGranted": 1})
 	if n, _ := c.metricValue(t, "distlock_refused_job_updates_total", nil); n != 0 {
-		t.Errorf("%v refusals by others are counted", n)
+		t.Errorf("%v rejections by others are counted", n)
 	}
 }

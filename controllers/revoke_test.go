@@ -133,7 +133,7 @@ func TestRevoke_OneSharedHolder(t *testing.T) {
 	revoke(t, ns, "licences", ownerOf(jobs[1]))
 	untilJob(t, ns, "two", "known to be suspended", isStopped)
 	if l := reconcileAndGet(t, ns, "licences"); len(l.Status.Holders) != 3 {
-		t.Fatalf("the permit was passed on while the pod of two was there: %+v", l.Status)
+		t.Fatalf("the permit was handed over while the pod of two was running: %+v", l.Status)
 	}
 	setPhase(t, pods[1], corev1.PodFailed)
 	after := untilLock(t, ns, "licences", "held by four and waited for by two", func(l *v1alpha1.DistLock) bool {
@@ -183,7 +183,7 @@ func TestJobRelease_DeletedWhileSuspended_Slow(t *testing.T) {
 	reconcileAndGet(t, ns, "nightly")
 	fixture.Must(t, admin.Delete(t.Context(), a, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	if l := reconcileAndGet(t, ns, "nightly"); !heldBy(a)(l) {
-		t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
+		t.Fatalf("the lock was handed over while the pod was running: %+v", l.Status)
 	}
 	ended := time.Now()
 	setPhase(t, pod, corev1.PodFailed)

@@ -43,7 +43,7 @@ func TestRunningWithoutLock_DeletedJobBlocksGrants(t *testing.T) {
 				fixture.Must(t, admin.Delete(t.Context(), holder))
 				untilLock(t, ns, "nightly", "let go by the claim", func(l *v1alpha1.DistLock) bool { return !heldByClaim(holder)(l) })
 				if l := reconcileAndGet(t, ns, "nightly"); heldBy(later)(l) {
-					t.Fatalf("the lock was passed on while the pod was there: %+v", l.Status)
+					t.Fatalf("the lock was handed over while the pod was running: %+v", l.Status)
 				}
 				setPhase(t, pod, corev1.PodFailed)
 				setPhase(t, podOf(t, later), corev1.PodSucceeded)

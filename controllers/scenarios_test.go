@@ -53,7 +53,7 @@ func playRevocation(t *testing.T, ns string) {
 
 func playExpiry(t *testing.T, ns string) {
 	lock := getLock(t, ns, "nightly")
-	dead := claimOn(t, ns, "dead", "nightly", new(int32(4))) // next comes before it expires
+	dead := claimOn(t, ns, "dead", "nightly", new(int32(4))) // the next claim arrives before the hold expires
 	held := firstLockVersion(t, lock, heldByClaim(dead))
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonGranted)
 	if next.Status.FencingToken <= held.Status.FencingToken {
@@ -92,7 +92,7 @@ func playJobWithoutLock(t *testing.T, ns string) {
 	})
 	untilQueued(t, ns, "nightly", 1)
 	if j := untilJob(t, ns, "later", "there", func(*batchv1.Job) bool { return true }); !suspended(j) {
-		t.Error("another Job was started beside the intruder's pod")
+		t.Error("another Job was started while the pod without the lock was running")
 	}
 	stop(t, ns, "intruder")
 	setPhase(t, running(t, later), corev1.PodSucceeded)

@@ -33,7 +33,7 @@ func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	}
 	fixture.Must(t, admin.Create(t.Context(), claim))
 	if said := untilClaim(t, claim, v1alpha1.ReasonGranted).Status.Conditions[0].Message; !strings.Contains(said, "exclusively: spec.permits: 2 has no effect") {
-		t.Errorf("the claim is told %q", said)
+		t.Errorf("the claim got %q", said)
 	}
 }
 
@@ -50,5 +50,5 @@ func awaitRecorded(t *testing.T, ns, note string) {
 			return
 		}
 	}
-	t.Errorf("no event says %q", note)
+	t.Errorf("no event printed %q", note)
 }

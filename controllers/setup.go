@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/selection"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/utils/clock"
@@ -28,7 +29,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/finish"
 	"github.com/distlock-dev/distlock/controllers/internal/history"
-	"github.com/distlock-dev/distlock/controllers/internal/hub"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/policies"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
 	"github.com/distlock-dev/distlock/controllers/internal/scope"
@@ -44,21 +45,21 @@ func New(clk clock.PassiveClock) *Reconciler {
 
 // initialize creates the internal state on first use, so that a struct literal works like New.
 func (r *Reconciler) initialize() {
-	if r.core != nil {
+	if r.memory != nil {
 		return
 	}
 	if r.Clock == nil {
 		r.Clock = clock.RealClock{}
 	}
 	r.Cluster = &reconciler.Cluster{Clock: clockField{r}, Live: liveField{r}, Events: eventsField{r}}
-	r.core, r.scope = reconciler.New(r.Cluster), &scope.Scope{}
-	r.core.InScope, r.core.IsEntering = r.scope.Contains, r.scope.IsEntering
+	r.memory, r.metrics, r.scope = reconciler.NewMemory(r.Cluster), metrics.New(r.Cluster.Clock, r.Leads), &scope.Scope{}
+	r.watches = &reconciler.Watches{Cluster: r.Cluster, Memory: r.memory, Scope: r.scope}
 }
 
 // Metrics returns the metrics of this process. Register them once.
 func (r *Reconciler) Metrics() prometheus.Collector {
 	r.initialize()
-	return r.core.Metrics
+	return r.metrics
 }
 
 // CacheOptions returns the cache options for this Reconciler's manager, and must not be used for another. The cache
@@ -70,10 +71,10 @@ func (r *Reconciler) CacheOptions() cache.Options {
 		gated = gated.Add(*marked)
 	}
 	return cache.Options{NewInformer: r.scope.NewInformer, DefaultTransform: policies.StripOther, ByObject: map[client.Object]cache.ByObject{
-		&batchv1.Job{}:        {Label: gated, Transform: r.core.Transform},
-		&corev1.Pod{}:         {Label: gated, Transform: r.core.Transform},
-		&v1alpha1.LockClaim{}: {Transform: r.core.Transform},
-		&v1alpha1.DistLock{}:  {Transform: r.core.Transform},
+		&batchv1.Job{}:        {Label: gated, Transform: r.memory.Transform},
+		&corev1.Pod{}:         {Label: gated, Transform: r.memory.Transform},
+		&v1alpha1.LockClaim{}: {Transform: r.memory.Transform},
+		&v1alpha1.DistLock{}:  {Transform: r.memory.Transform},
 	}}
 }
 
@@ -91,39 +92,24 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 		return err
 	}
 	recorder := events.NewRecorder(api.EventsV1(), mgr.GetScheme(), r.Clock)
-	if err := errors.Join(mgr.Add(recorder), finish.AddTo(mgr, recorder), mgr.Add(onEveryReplica(r.core.FindDeletedHolders))); err != nil {
+	if err := errors.Join(mgr.Add(recorder), finish.AddTo(mgr, recorder), mgr.Add(onEveryReplica(r.watches.FindDeletedHolders))); err != nil {
 		return err
 	}
 	r.Client, r.Live, r.Events, r.Elected = mgr.GetClient(), mgr.GetAPIReader(), recorder, mgr.Elected()
 	r.Cluster.Client = &clientField{r.Client, r}
-	r.core.Pods = reconciler.NewHolderPodWatcher(ctx, api)
-	r.core.Hubs = hub.New(ctx, r.HubsDir, r.core.ClusterID, r.Leads, r.core.LocksHeldAt)
-	r.core.Metrics.Hubs = func() map[string]bool { return r.core.Hubs.Reachable(ctx, mgr.GetCache()) }
-	if err := mgr.Add(r.core.Hubs); err != nil {
+	o, err := r.addComponents(ctx, mgr, api)
+	if err != nil {
 		return err
 	}
-	if r.core.Server, err = serverclock.New(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient()); err != nil {
-		return err
-	}
-	if err := addIndexes(ctx, mgr.GetFieldIndexer()); err != nil {
-		return fmt.Errorf("indexing the cache: %w", err)
-	}
-	if r.histories, err = history.AddTo(mgr, r.Clock, r.Leads); err != nil {
-		return err
-	}
-	r.core.Keys.Max, r.core.Keys.Retention, r.core.Metrics.Keys = r.MaxKeys, r.KeyRetention, r.core.Keys.Usage
-	r.core.Metrics.OnHolds, r.core.OnSkip, r.histories.OnSkips = r.histories.Observe, r.histories.ObserveSkip, r.core.Metrics.SetRunsSkipped
-	if err := r.core.Metrics.Watch(ctx, mgr); err != nil {
-		return err
-	}
+	r.core = reconciler.New(o)
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("distlock").
-		Watches(&v1alpha1.DistLock{}, r.core.OnLocks()). //nolint:contextcheck // it reads the cache
-		Watches(&v1alpha1.LockClaim{}, r.core.OnClaims()).
-		Watches(&batchv1.Job{}, r.core.OnJobs()).
-		Watches(&corev1.Pod{}, r.core.OnPods()).
-		WatchesRawSource(source.Channel(r.core.Pods.Events, &handler.EnqueueRequestForObject{})).
-		WatchesRawSource(source.Channel(r.core.Hubs.Events, &handler.EnqueueRequestForObject{})).
+		Watches(&v1alpha1.DistLock{}, r.watches.OnLocks()). //nolint:contextcheck // it reads the cache
+		Watches(&v1alpha1.LockClaim{}, r.watches.OnClaims()).
+		Watches(&batchv1.Job{}, r.watches.OnJobs()).
+		Watches(&corev1.Pod{}, r.watches.OnPods()).
+		WatchesRawSource(source.Channel(o.Pods.Events, &handler.EnqueueRequestForObject{})).
+		WatchesRawSource(source.Channel(o.Hubs.Events, &handler.EnqueueRequestForObject{})).
 		WatchesRawSource(source.Func(r.onElection)).
 		WithOptions(controller.Options{
 			MaxConcurrentReconciles: reconciler.Workers,
@@ -133,6 +119,33 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager) err
 			ReconciliationTimeout:   time.Minute, // a hung request must not block a worker
 		}).
 		Complete(r)
+}
+
+// addComponents adds the hubs, the cache indexes, the histories and the metrics to a manager, and returns the
+// reconciler's dependencies.
+func (r *Reconciler) addComponents(ctx context.Context, mgr ctrl.Manager, api kubernetes.Interface) (o reconciler.Options, err error) {
+	hubs := reconciler.NewHubs(ctx, r.Cluster, r.HubsDir)
+	if err := mgr.Add(hubs); err != nil {
+		return o, err
+	}
+	server, err := serverclock.New(r.Clock, mgr.GetConfig(), mgr.GetHTTPClient())
+	if err != nil {
+		return o, err
+	}
+	if err := addIndexes(ctx, mgr.GetFieldIndexer()); err != nil {
+		return o, fmt.Errorf("indexing the cache: %w", err)
+	}
+	if r.histories, err = history.AddTo(mgr, r.Clock, r.Leads); err != nil {
+		return o, err
+	}
+	r.memory.Keys.Max, r.memory.Keys.Retention = r.MaxKeys, r.KeyRetention
+	r.metrics.Keys, r.metrics.OnHolds, r.histories.OnSkips = r.memory.Keys.Usage, r.histories.Observe, r.metrics.SetRunsSkipped
+	r.metrics.Hubs = func() map[string]bool { return hubs.Reachable(ctx, mgr.GetCache()) }
+	return reconciler.Options{
+		Cluster: r.Cluster, Memory: r.memory, Metrics: r.metrics, Scope: r.scope, Server: server, Hubs: hubs,
+		Pods: reconciler.NewHolderPodWatcher(ctx, api), OnSkip: r.histories.ObserveSkip, Wake: r.wake,
+		Sleep: func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
+	}, r.metrics.Watch(ctx, mgr)
 }
 
 // onEveryReplica is a manager.Runnable that runs once, after the caches have synced.
@@ -171,9 +184,10 @@ func (r *Reconciler) WatchPolicies(ctx context.Context, mgr ctrl.Manager, about 
 	if self, ok := about.(*corev1.ObjectReference); ok {
 		namespace = self.Namespace
 	}
+	patcher := &reconciler.JobPatcher{Cluster: r.Cluster, Metrics: r.metrics, Reported: r.memory.Reported}
 	s, err := adoption.New(ctx, mgr, adoption.Options{
-		Cluster: r.Cluster, Index: r.core.Index, Scope: r.scope, PatchJob: r.core.PatchJob,
-		Watch: policies.Options{Namespace: namespace, Events: r.Cluster.Events, Subject: about, Count: r.core.Metrics.SetMissingPolicies},
+		Cluster: r.Cluster, Index: r.memory.Index, Scope: r.scope, PatchJob: patcher.Patch,
+		Watch: policies.Options{Namespace: namespace, Events: r.Cluster.Events, Subject: about, Count: r.metrics.SetMissingPolicies},
 	})
 	if err != nil {
 		return nil, err

@@ -139,7 +139,7 @@ func TestNamespace_Deleted(t *testing.T) {
 	fixture.Must(t, admin.Delete(t.Context(), space))
 	pod = untilPod(t, pod, "told to end", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	if pods := podsOf(t, b); len(pods) > 0 {
-		t.Errorf("b has %d pods beside a's", len(pods))
+		t.Errorf("b has %d pods while a's pod is running", len(pods))
 	}
 	setPhase(t, pod, corev1.PodFailed) // as the kubelet does; then it deletes the pod
 	fixture.Must(t, client.IgnoreNotFound(admin.Delete(t.Context(), pod, client.GracePeriodSeconds(0))))

@@ -50,8 +50,8 @@ func TestStalledWatch_TimersStillExpire_Slow(t *testing.T) {
 		spec v1alpha1.DistLockSpec
 		dead bool // the first that waits is dead
 	}{
-		"a pause":              {spec: v1alpha1.DistLockSpec{MinHoldSeconds: 3}},
-		"a dead waiter's turn": {dead: true},
+		"a pause":                {spec: v1alpha1.DistLockSpec{MinHoldSeconds: 3}},
+		"grant to a dead waiter": {dead: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

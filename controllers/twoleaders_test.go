@@ -28,7 +28,7 @@ func TestTwoLeaders_ExpireSameHold(t *testing.T) {
 	next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
 	codes := sendConcurrently(t, leaders, writes(http.MethodPut, "/distlocks/service/status"), clk.unfreeze)
 	if !slices.Equal(codes, []int{http.StatusOK, http.StatusConflict}) {
-		t.Errorf("the expiries were answered %v", codes)
+		t.Errorf("the expiries got status %v", codes)
 	}
 	token := untilClaim(t, next, v1alpha1.ReasonGranted).Status.FencingToken
 	fixture.Must(t, admin.Delete(t.Context(), next))
@@ -46,7 +46,7 @@ func TestTwoLeaders_ResumeSameJob(t *testing.T) {
 	var a *batchv1.Job
 	codes := sendConcurrently(t, leaders, writes(http.MethodPatch, "/jobs/a"), func() { a = jobOn(t, ns, "a", "nightly") })
 	if !slices.Equal(codes, []int{http.StatusOK, http.StatusUnprocessableEntity}) {
-		t.Errorf("the resumes were answered %v", codes)
+		t.Errorf("the resumes got status %v", codes)
 	}
 	setPhase(t, running(t, a), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")
@@ -178,8 +178,8 @@ func onEach[T client.Object](t *testing.T, ns string, list client.ObjectList, do
 	t.Cleanup(func() { w.Stop(); <-done })
 }
 
-// The Job was adopted while it was running, so its pod template has no annotations. Both leaders see it run without
-// the lock. One suspends it and later resumes it with the lock. Only then does the other's suspension arrive.
+// Two leaders see an adopted Job running without the lock. One suspends it and later resumes it with the lock. The
+// other's delayed suspension must then be rejected.
 func TestTwoLeaders_LateSuspend(t *testing.T) {
 	t.Parallel()
 	ns := uncheckedNamespace(t)
@@ -205,7 +205,7 @@ func TestTwoLeaders_LateSuspend(t *testing.T) {
 	onResponse := late.responseCodes(writes(http.MethodPatch, "/jobs/a"))
 	unblock()
 	if code := await(t, onResponse, "the answer to the late suspend"); code != http.StatusUnprocessableEntity {
-		t.Errorf("the late suspend was answered %d", code)
+		t.Errorf("the late suspend got status %d", code)
 	}
 	setPhase(t, podOf(t, a), corev1.PodSucceeded)
 	untilFree(t, ns, "nightly")

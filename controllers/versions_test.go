@@ -75,5 +75,5 @@ func eventsSince(t *testing.T, o client.Object, list client.ObjectList, last fun
 			return
 		}
 	}
-	t.Fatalf("%T since version %s of %s: the last one wanted never came", list, o.GetResourceVersion(), o.GetName())
+	t.Fatalf("%T since version %s of %s: the expected version was never stored", list, o.GetResourceVersion(), o.GetName())
 }

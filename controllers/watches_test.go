@@ -79,7 +79,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		unblock()
 		awaitEvent(t, again, "LockNotFound")
 	})
-	t.Run("a lock is made meanwhile", func(t *testing.T) {
+	t.Run("a lock is created meanwhile", func(t *testing.T) {
 		t.Parallel()
 		ns := namespace(t)
 		c := startController(t, ns)
@@ -106,7 +106,7 @@ func TestWatch_Expired_Slow(t *testing.T) {
 		expiry := writes(http.MethodPut, "/distlocks/service/status")
 		unblock := c.expireWatches(t, "distlocks")
 		if code := await(t, c.responseCodes(expiry), "an expiry of the hold as it was seen last"); code != http.StatusConflict {
-			t.Errorf("the expiry was answered %d", code)
+			t.Errorf("the expiry got status %d", code)
 		}
 		conflicted := time.Now()
 		untilLock(t, ns, "service", "renewed after the conflict", func(l *v1alpha1.DistLock) bool {
@@ -188,7 +188,7 @@ func (n *network) expireWatches(t *testing.T, resource string) (unblock func()) 
 	}
 	await(t, reached, "a new list of "+resource)
 	if !onResponse.Load() {
-		t.Errorf("the watch on %s was never answered 410", resource)
+		t.Errorf("the watch on %s never got status 410", resource)
 	}
 	return unblock
 }

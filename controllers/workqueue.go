@@ -52,9 +52,13 @@ func newLockQueue(name string, limiter rateLimiter, leads func() bool, classify 
 }
 
 func (r *Reconciler) newQueue(name string, limiter rateLimiter) requestQueue {
-	q := newLockQueue(name, limiter, r.Leads, r.core.Classify)
-	r.core.Wake = func(lock types.NamespacedName) { q.deadlines.Add(reconcile.Request{NamespacedName: lock}) }
-	return q
+	r.queue = newLockQueue(name, limiter, r.Leads, r.core.Classify)
+	return r.queue
+}
+
+// wake enqueues a lock without a follower's delay.
+func (r *Reconciler) wake(lock types.NamespacedName) {
+	r.queue.deadlines.Add(reconcile.Request{NamespacedName: lock})
 }
 
 // Add implements workqueue.TypedInterface.
@@ -86,7 +90,7 @@ func (r *Reconciler) onElection(ctx context.Context, q requestQueue) error {
 	go func() {
 		select {
 		case <-r.Elected:
-			r.core.OnElection(q)
+			r.watches.OnElection(q)
 		case <-ctx.Done():
 		}
 	}()

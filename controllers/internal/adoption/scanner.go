@@ -49,7 +49,7 @@ type Options struct {
 	Cluster *reconciler.Cluster
 	Index   *queue.Index
 	Scope   *scope.Scope
-	// PatchJob is reconciler.Reconciler.PatchJob.
+	// PatchJob is reconciler.JobPatcher.Patch.
 	PatchJob func(context.Context, *batchv1.Job, objects.JobPatch) error
 	// Watch configures the watch on the policies. New sets its Changed and Failure.
 	Watch policies.Options
@@ -109,7 +109,7 @@ func (s *Scanner) step(ctx context.Context) time.Duration {
 	}
 	if fingerprint != s.fingerprint {
 		s.due = now
-		// At startup the policies have usually long been in effect, and failover should be quick.
+		// Skip the delay at startup, when the policies are usually already in effect.
 		if s.checked {
 			s.due = now.Add(scanDelays[0])
 		}

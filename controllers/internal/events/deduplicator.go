@@ -17,8 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 )
 
-// supplementaryReasons are reported in addition to the reason for waiting. Each has its own key, so that the two do not
-// replace each other and repeat.
+// supplementaryReasons are reported in addition to the reason for waiting. Each is deduplicated separately, or it would
+// alternate with that reason.
 var supplementaryReasons = map[string]types.UID{
 	UpdateRejected: "/refused",
 	WriteRejected:  "/rejected",

@@ -9,9 +9,9 @@ import (
 // An item's first letter is its namespace, and each exclamation mark raises its priority.
 func TestQueue_Order(t *testing.T) {
 	for name, c := range map[string]struct{ pushed, want string }{
-		"namespaces take turns":       {"a1 a2 a3 b1 c1 b2", "a1 b1 c1 a2 b2 a3"},
-		"priority within a namespace": {"a1 a2! b1 a3!!", "a3!! b1 a2! a1"},
-		"a duplicate keeps its place": {"a1 a2 a1", "a1 a2"},
+		"round robin":                    {"a1 a2 a3 b1 c1 b2", "a1 b1 c1 a2 b2 a3"},
+		"priority within a namespace":    {"a1 a2! b1 a3!!", "a3!! b1 a2! a1"},
+		"a duplicate keeps its position": {"a1 a2 a1", "a1 a2"},
 	} {
 		q := &Queue[string]{Classify: func(item string) Class { return Class{item[:1], strings.Count(item, "!")} }}
 		for item := range strings.FieldsSeq(c.pushed) {

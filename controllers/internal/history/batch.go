@@ -30,7 +30,7 @@ type batch struct {
 	entries []entry
 	uid     types.UID              // of the lock; empty in an empty batch
 	skipped []v1alpha1.SkippedRuns // one run each
-	// These record whether the next write is the first or second after an idle period.
+	// Whether the next write is the first or the second after an idle period.
 	isFirst, isSecond bool
 }
 

@@ -137,7 +137,7 @@ func TestHistory_NoDuplicates(t *testing.T) {
 }
 
 // Merged holds are not recorded twice if another replica has already stored some of them.
-func TestHistory_PartlyStoredMergedHoldsBecomeGap(t *testing.T) {
+func TestHistory_PartialDuplicateBecomesGap(t *testing.T) {
 	w, h, b, other := newLock(t), &v1alpha1.LockHistory{}, &batch{}, &batch{}
 	for i := range 10 * maxPending {
 		w.grant(time.Second, fmt.Sprint(i), b, other)
@@ -148,7 +148,7 @@ func TestHistory_PartlyStoredMergedHoldsBecomeGap(t *testing.T) {
 	}
 	other.addTo(h, start, w.now)
 	if n := turnsIn(h); n > 10*maxPending || !strings.Contains(summarize(h), "Gap") {
-		t.Errorf("%d turns in: %s", n, summarize(h))
+		t.Errorf("%d holds in: %s", n, summarize(h))
 	}
 }
 
@@ -180,7 +180,7 @@ func TestHistory_GapOnlyWhereEntriesMayBeMissing(t *testing.T) {
 	b.addTo(h, start.Add(5*time.Minute), w.now)
 	want(t, h, "a Released 11m")
 
-	w, h = recorded() // a has ended, and b came and went
+	w, h = recorded() // a has ended, and b has acquired and released the lock
 	w.release(time.Minute)
 	w.grant(time.Minute, "b")
 	w.release(time.Minute)
@@ -223,16 +223,16 @@ func TestHistory_HotLockStaysSmall(t *testing.T) {
 			turns++
 		}
 		if len(b.entries) > maxPending {
-			t.Fatalf("%d turns in memory", len(b.entries))
+			t.Fatalf("%d holds in memory", len(b.entries))
 		}
 		w.now = w.now.Add(59 * time.Second)
 		b.addTo(h, start, w.now)
 	}
 	if len(h.Turns) > maxStored || turnsIn(h) != turns {
-		t.Errorf("%d entries with %d of %d turns", len(h.Turns), turnsIn(h), turns)
+		t.Errorf("%d entries with %d of %d holds", len(h.Turns), turnsIn(h), turns)
 	}
 	if !strings.Contains(summarize(h), "slow Released 30m") {
-		t.Errorf("the long turn is gone: %s", summarize(h))
+		t.Errorf("the long hold is missing: %s", summarize(h))
 	}
 }
 
@@ -252,8 +252,8 @@ func TestHistory_BoundedBySizeAndAge(t *testing.T) {
 	if err != nil || len(text) > 12<<10 {
 		t.Errorf("%d bytes, error %v", len(text), err)
 	}
-	t.Logf("%d turns in %d bytes", len(h.Turns), len(text))
+	t.Logf("%d holds in %d bytes", len(h.Turns), len(text))
 	if oldest := w.now.Sub(h.Turns[0].Until.Time); oldest > maxAge || h.RecordedSince.Time.Before(w.now.Add(-maxAge-24*time.Hour)) {
-		t.Errorf("the oldest turn ended %s ago, and turns are recorded since %s", oldest, h.RecordedSince)
+		t.Errorf("the oldest hold ended %s ago, and holds are recorded since %s", oldest, h.RecordedSince)
 	}
 }

@@ -15,7 +15,7 @@ type entry struct {
 	v1alpha1.PastTurn
 	startedAt int64 // zero if unknown
 	ended     int64 // zero if the hold is open
-	// earlier means that the hold started before its batch, so the history may already contain its start.
+	// earlier is true if the hold started before its batch, so the history may already contain its start.
 	earlier bool
 }
 

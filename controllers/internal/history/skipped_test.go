@@ -19,7 +19,7 @@ func skippedAt(hours ...int) *batch {
 	return b
 }
 
-func TestSkipped_ThreeInARowAreAProblem(t *testing.T) {
+func TestSkippedRuns_ReportedAfterThree(t *testing.T) {
 	h, now := &v1alpha1.LockHistory{}, start.Add(9*time.Hour)
 	skippedAt(0, 1).addSkippedTo(h, now)
 	if skippedAt(1).addSkippedTo(h, now) || !skipsAreProblemUntil(h).IsZero() {
@@ -38,7 +38,7 @@ func TestSkipped_ThreeInARowAreAProblem(t *testing.T) {
 }
 
 // Runs that are skipped because the same CronJob's previous run is still active are not a problem.
-func TestSkipped_OwnActiveRunIsNotAProblem(t *testing.T) {
+func TestSkippedRuns_IgnoredIfPreviousRunIsActive(t *testing.T) {
 	h, b := &v1alpha1.LockHistory{}, skippedAt(0, 1, 2, 3)
 	for i := range b.skipped {
 		b.skipped[i].BehindOwnRun = true

@@ -18,8 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// The client has no rate limiter. A limiter would reject this request, because its deadline has passed, although the
-// context is never canceled.
+// overdue is a context whose deadline has passed, but that is never canceled. A rate limiter would reject a request
+// with it.
 type overdue struct{ context.Context }
 
 func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }

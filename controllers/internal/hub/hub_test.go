@@ -82,7 +82,7 @@ func TestHub_UnavailableAfterDelay(t *testing.T) {
 	} {
 		step.do()
 		if h.Unreachable() != step.away {
-			t.Errorf("a hub that is %s: away is %t", step.what, !step.away)
+			t.Errorf("a hub that is %s: unreachable is %t", step.what, !step.away)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// SameAnnotations reports whether two versions of a Job agree in the annotations that the controller reads.
+// SameAnnotations reports whether two versions of a Job have the same DistLock annotations.
 func SameAnnotations(a, b *batchv1.Job) bool {
 	return !slices.ContainsFunc(jobAnnotations, func(key string) bool { return a.Annotations[key] != b.Annotations[key] })
 }

@@ -77,8 +77,8 @@ var longAnnotations = map[string]int{
 	v1alpha1.ReasonAnnotation: utf8.UTFMax * v1alpha1.MaxReason, v1alpha1.LinkAnnotation: utf8.UTFMax * v1alpha1.MaxLink,
 }
 
-// Strip reduces an object to what the controller reads, and bounds its size. It is idempotent. If it has
-// to cut something that the controller reads or writes back, IsTruncated reports that.
+// Strip removes the fields of an object that the controller does not read, and limits its size. It is idempotent. If it
+// has to truncate a field that the controller uses, IsTruncated returns true afterwards.
 func Strip(o any) { (&stripper{}).strip(o) }
 
 // Trim is like Strip, but cuts nothing that the controller reads or writes back.
@@ -179,8 +179,7 @@ func RenewalOf(c *v1alpha1.LockClaim) string {
 	return value
 }
 
-// lock strips a DistLock. It never marks a truncation, because the controller writes only the status of a cached lock,
-// and an overlong UID matches no object.
+// lock strips a DistLock. It never marks the lock as truncated, because the controller writes back only its status.
 func (s *stripper) lock(l *v1alpha1.DistLock) {
 	for _, ref := range protocol.RefsIn(l.Status) {
 		ref.UID = types.UID(s.text(string(ref.UID), maxUID))

@@ -59,7 +59,7 @@ func (c emptyCache) List(ctx context.Context, list client.ObjectList, options ..
 	return c.Reader.List(ctx, list, options...)
 }
 
-// failsOnceMapper is an API server that lacks the gate's policy kinds, and fails its first request.
+// failsOnceMapper is a REST mapper that lacks the gate's policy kinds, and fails its first request.
 type failsOnceMapper struct {
 	meta.RESTMapper
 	answers bool

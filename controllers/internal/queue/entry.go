@@ -16,8 +16,8 @@ type Entry struct {
 	Kind Kind
 	UID  types.UID
 	Name string
-	// Since is the queue time, which is earlier for a request with priority. FirstVersion is the first observed
-	// resourceVersion. Versions increase across the cluster, so it gives every replica the same creation order.
+	// Since is the queue time, adjusted for priority. FirstVersion is the first observed resourceVersion, which gives
+	// every replica the same creation order.
 	Since        time.Time
 	FirstVersion int64
 	Version      int64 // the resourceVersion that the watch last showed
@@ -100,9 +100,8 @@ func (e Entry) needsCheck() bool {
 	return e.Phase > Waiting || e.NeedsReport || e.Finding == PodsWithoutLock || e.Leased && e.Finding == Finished
 }
 
-// currentFinding returns the entry's Finding, unless a suspension has invalidated it. A suspended Job requests the
-// lock again, so its pods must be rechecked. The result is the same whether the suspension or the finding is observed
-// first.
+// currentFinding returns the entry's Finding, unless the Job has been suspended since. A suspended Job requests the
+// lock again, so its pods must be rechecked.
 func (e Entry) currentFinding() Finding {
 	if e.Kind == Job && e.requestsLock() && e.Phase != Running {
 		switch e.Finding {

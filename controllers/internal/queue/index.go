@@ -269,6 +269,14 @@ func (s *Index) AnyFrom(lock types.NamespacedName, wanted func(namespace string)
 	return l != nil && (len(l.multiLock) > 0 || slices.ContainsFunc(l.waiting, func(e *Entry) bool { return wanted(cmp.Or(e.Namespace, lock.Namespace)) }))
 }
 
+// IsRequested reports whether a lock has a waiter, a holder that is a Job or claim, or an entry that needs a check.
+func (s *Index) IsRequested(lock types.NamespacedName) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.locks[lock]
+	return l != nil && (len(l.waiting) > 0 || len(l.needCheck) > 0 || len(l.unstartedMultiLock(1)) > 0)
+}
+
 // RequestingNamespace returns a lock's own namespace, or that of its first waiter if all waiters are in other namespaces.
 func (s *Index) RequestingNamespace(lock types.NamespacedName) string {
 	s.mu.Lock()

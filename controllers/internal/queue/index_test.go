@@ -82,7 +82,7 @@ func TestQueue_FormerWaitersLeave(t *testing.T) {
 }
 
 // Requests that need a check are found regardless of their position.
-func TestQueue_EntriesToCheckAreFoundAtAnyPosition(t *testing.T) {
+func TestIndex_NeedingCheckIgnoresPosition(t *testing.T) {
 	leased := waiter("leased", 1, 1)
 	leased.Kind, leased.Phase, leased.Leased = Claim, Waiting, true
 	running := waiter("running", 3, 3)
@@ -93,7 +93,7 @@ func TestQueue_EntriesToCheckAreFoundAtAnyPosition(t *testing.T) {
 		s.SetReported(nightly, uid, true)
 	}
 	if got := uids(s.NeedingCheck(nightly)); !slices.Equal(got, []types.UID{"running"}) {
-		t.Errorf("multiLock: %v, want the one that runs", got)
+		t.Errorf("multiLock: %v, want the running request", got)
 	}
 	s.SetFinding(nightly, "new", PodsWithoutLock)
 	newest := waiter("newest", 4, 4)
@@ -118,7 +118,7 @@ func TestQueue_UnreferencedLockIsForgotten(t *testing.T) {
 }
 
 // A Job whose hold had ended waits again if it is suspended afterwards.
-func TestQueue_JobSuspendedAfterHoldEndedWaitsAgain(t *testing.T) {
+func TestIndex_RequeuesJobSuspendedAfterRelease(t *testing.T) {
 	s := indexWith(waiter("a", 1, 1), waiter("b", 2, 2))
 	s.SetFinding(nightly, "a", Finished)
 	expectQueue(t, s, "b")
@@ -131,7 +131,7 @@ func TestQueue_JobSuspendedAfterHoldEndedWaitsAgain(t *testing.T) {
 }
 
 // The Finding is based on an older version of the Job.
-func TestQueue_JobSuspendedBeforeHoldEndedWaitsAgain(t *testing.T) {
+func TestIndex_RequeuesJobSuspendedBeforeRelease(t *testing.T) {
 	again := waiter("a", 1, 1)
 	again.Phase = Waiting
 	s := indexWith(again)

@@ -15,6 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -33,15 +34,21 @@ func StuckPodOf(o client.Object) []string {
 // explanationLifetime is how long the events of a Job without a pod are cached.
 const explanationLifetime = time.Minute
 
-// findBlocker diagnoses why a lock is blocked, and returns when to repeat the diagnosis. Without waiters, only a
+// blockerTracker diagnoses what blocks each lock, and tracks how long that has lasted.
+type blockerTracker struct {
+	cluster *Cluster
+	tracker *tracker.Tracker
+}
+
+// update diagnoses why a lock is blocked, and returns when to repeat the diagnosis. Without waiters, only a
 // holder that can't run is a blocker.
-func (r *Reconciler) findBlocker(ctx context.Context, d *decision) (_ report.Blocker, recheck time.Duration) {
-	b := r.diagnose(ctx, d)
-	observed, why, known := r.Tracker.ObserveBlocker(d.Stored.UID, b.Key())
+func (t *blockerTracker) update(ctx context.Context, d *decision) (_ report.Blocker, recheck time.Duration) {
+	b := t.diagnose(ctx, d)
+	observed, why, known := t.tracker.ObserveBlocker(d.Stored.UID, b.Key())
 	if b.Reason == diagnosis.ForStart && d.Jobs[b.Hold.Ref.UID].Status.Active == 0 {
 		if known >= explanationLifetime {
-			why = r.explainNoPod(ctx, d.Jobs[b.Hold.Ref.UID])
-			r.Tracker.ExplainBlocker(d.Stored.UID, why)
+			why = t.explainNoPod(ctx, d.Jobs[b.Hold.Ref.UID])
+			t.tracker.ExplainBlocker(d.Stored.UID, why)
 		}
 		b.Detail += why
 	}
@@ -57,14 +64,14 @@ func (r *Reconciler) findBlocker(ctx context.Context, d *decision) (_ report.Blo
 	return report.Blocker{Blocker: b, Persistent: b.Detail != "" && left <= 0}, recheck
 }
 
-func (r *Reconciler) diagnose(ctx context.Context, d *decision) diagnosis.Blocker {
+func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Blocker {
 	e := d.Effects
 	contended := len(e.Waiting)+len(e.Deferred) > 0
 	switch {
 	case len(e.Waiting) == 0, errors.Is(e.BlockedBy, protocol.ErrHeld):
 	case errors.Is(e.BlockedBy, protocol.ErrCooldown):
 		return diagnosis.Blocker{Reason: diagnosis.ForCooldown}
-	case errors.Is(e.BlockedBy, protocol.ErrTokenBehind), errors.Is(e.BlockedBy, protocol.ErrAtHub) && d.Hub.needsAttention(d.Key, e.Waiting[0], r.Cluster.Clock.Now()):
+	case errors.Is(e.BlockedBy, protocol.ErrTokenBehind), errors.Is(e.BlockedBy, protocol.ErrAtHub) && d.Hub.needsAttention(d.Key, e.Waiting[0], t.cluster.Clock.Now()):
 		return diagnosis.Blocker{Reason: diagnosis.ForHub, Detail: e.BlockedBy.Error()}
 	case errors.Is(e.BlockedBy, protocol.ErrAtHub):
 		return diagnosis.Blocker{Reason: diagnosis.ForHub}
@@ -72,7 +79,7 @@ func (r *Reconciler) diagnose(ctx context.Context, d *decision) diagnosis.Blocke
 		return diagnosis.Blocker{Reason: diagnosis.ForRepair}
 	}
 	for _, h := range d.Stored.Status.Holders {
-		b := r.observeHolder(ctx, d, h).Blocker(r.Cluster.Clock.Now())
+		b := t.describeHolder(ctx, d, h).Blocker(t.cluster.Clock.Now())
 		if b.Reason == diagnosis.ForStart || contended && (b.Detail != "" || b.Reason != diagnosis.ForHolder) {
 			return b
 		}
@@ -80,8 +87,8 @@ func (r *Reconciler) diagnose(ctx context.Context, d *decision) diagnosis.Blocke
 	return diagnosis.Blocker{Reason: diagnosis.ForHolder}
 }
 
-// observeHolder describes a hold without sending a request.
-func (r *Reconciler) observeHolder(ctx context.Context, d *decision, h v1alpha1.Hold) diagnosis.Holder {
+// describeHolder describes a hold without sending a request.
+func (t *blockerTracker) describeHolder(ctx context.Context, d *decision, h v1alpha1.Hold) diagnosis.Holder {
 	holder := diagnosis.Holder{Hold: h, Held: d.Observed.Holds[h.Owner].Held}
 	if h.Ref == nil {
 		return holder
@@ -92,7 +99,7 @@ func (r *Reconciler) observeHolder(ctx context.Context, d *decision, h v1alpha1.
 		return holder
 	}
 	var stuck corev1.PodList
-	if r.Cluster.Client.List(ctx, &stuck, client.InNamespace(holder.Job.Namespace), client.MatchingFields{StuckIndex: string(uid)}, client.UnsafeDisableDeepCopy) == nil {
+	if t.cluster.Client.List(ctx, &stuck, client.InNamespace(holder.Job.Namespace), client.MatchingFields{StuckIndex: string(uid)}, client.UnsafeDisableDeepCopy) == nil {
 		holder.Pods = stuck.Items
 	}
 	return holder
@@ -100,16 +107,16 @@ func (r *Reconciler) observeHolder(ctx context.Context, d *decision, h v1alpha1.
 
 // explainNoPod returns the latest event about a failure to start a Job or create its pod, for example because of a
 // quota.
-func (r *Reconciler) explainNoPod(ctx context.Context, job *batchv1.Job) string {
-	var said eventsv1.EventList
-	if err := r.Cluster.Live.List(ctx, &said, client.InNamespace(job.Namespace),
+func (t *blockerTracker) explainNoPod(ctx context.Context, job *batchv1.Job) string {
+	var list eventsv1.EventList
+	if err := t.cluster.Live.List(ctx, &list, client.InNamespace(job.Namespace),
 		client.MatchingFields{"regarding.uid": string(job.UID)}); err != nil {
 		log.FromContext(ctx).Error(err, "can't determine why a Job has no pod", "job", job.Name)
 		return ""
 	}
 	var last *eventsv1.Event
-	for i := range said.Items {
-		e := &said.Items[i]
+	for i := range list.Items {
+		e := &list.Items[i]
 		if diagnosis.ExplainsNoPod(e.Reason) && (last == nil || objects.VersionOf(e) > objects.VersionOf(last)) {
 			last = e
 		}

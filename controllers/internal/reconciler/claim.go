@@ -19,6 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // claimsSnapshot holds the LockClaims of a lock.
@@ -43,8 +44,8 @@ func (s claimsSnapshot) attributions() map[string]v1alpha1.Attribution {
 }
 
 // findClaim returns the referenced claim, or nil if it is gone or does not request the lock.
-func (r *Reconciler) findClaim(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
-	claim, err := findOnce(ctx, r, l, l.Claims, ref)
+func (l *loader) findClaim(ctx context.Context, ref *v1alpha1.ObjectRef) (*v1alpha1.LockClaim, error) {
+	claim, err := findOnce(ctx, l, l.Claims, ref)
 	if claim != nil && !slices.Contains(objects.LocksOfClaim(claim), l.Key) {
 		delete(l.Claims, claim.UID)
 		return nil, nil
@@ -53,29 +54,29 @@ func (r *Reconciler) findClaim(ctx context.Context, l *load, ref *v1alpha1.Objec
 }
 
 // liveClaim reads the referenced claim from the API server. It returns nil if the claim is gone.
-func (r *Reconciler) liveClaim(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (*v1alpha1.LockClaim, error) {
+func liveClaim(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef, namespace string) (*v1alpha1.LockClaim, error) {
 	claim := &v1alpha1.LockClaim{}
-	if found, err := r.findLive(ctx, namespace, ref, claim); err != nil || !found {
+	if found, err := findLive(ctx, live, namespace, ref, claim); err != nil || !found {
 		return nil, err
 	}
 	return claim, nil
 }
 
 // loadClaimHold returns the facts about the hold of a claim.
-func (r *Reconciler) loadClaimHold(ctx context.Context, l *load, h v1alpha1.Hold) (protocol.HoldFacts, error) {
-	claim, err := r.findClaim(ctx, l, h.Ref)
+func (l *loader) loadClaimHold(ctx context.Context, h v1alpha1.Hold) (protocol.HoldFacts, error) {
+	claim, err := l.findClaim(ctx, h.Ref)
 	if err != nil {
 		return protocol.HoldFacts{}, err
 	}
 	facts := l.State.EvaluateClaimHold(h, claim, l.Key.Namespace)
 	if facts.Work = l.requestOf(h.Ref).Once; claim == nil {
-		facts.Done = r.Tracker.SucceededWork(h.Ref.UID)
+		facts.Done = l.tracker.SucceededWork(h.Ref.UID)
 	}
 	return facts, nil
 }
 
-func (r *Reconciler) requestOfClaim(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
-	claim, err := r.findClaim(ctx, l, entry.Ref())
+func (l *loader) requestOfClaim(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
+	claim, err := l.findClaim(ctx, entry.Ref())
 	if err != nil || claim == nil || !protocol.ClaimWaits(claim) {
 		return nil, err
 	}
@@ -83,24 +84,32 @@ func (r *Reconciler) requestOfClaim(ctx context.Context, l *load, entry queue.En
 	_, holds := l.State.Hold(request.Owner)
 	// A multi-lock claim can lose a reservation and keep waiting. Its status shows whether it was granted.
 	if claim.Spec.LeaseDurationSeconds != nil && !request.MultiLock && !holds && (entry.Finding == queue.Finished || l.Lock.Status.LastGranted == request.Owner) {
-		r.finishLeasedClaim(l, claim)
+		l.noteFinishedClaim(claim)
 		return nil, nil
 	}
-	if !request.TryLock && r.isFromLostMember(ctx, l, claim) { // a free lock is never skipped
+	if !request.TryLock && l.isFromLostMember(ctx, claim) { // a free lock is never skipped
 		request.Deferred = protocol.MemberLost
 	}
 	return &request, nil
 }
 
-// applyToClaim writes the grant or revocation of a bound hold to its claim.
-func (r *Reconciler) applyToClaim(ctx context.Context, d *decision, h v1alpha1.Hold) error {
+// claimWriter updates the status of LockClaims, and deletes those that have ended.
+type claimWriter struct {
+	cluster  *Cluster
+	server   *serverclock.Clock
+	memory   *Memory
+	reporter *report.Reporter
+}
+
+// applyHold writes the grant or revocation of a bound hold to its claim.
+func (w *claimWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold) error {
 	claim := d.Claims[h.Ref.UID]
 	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && h.RevokeTime == nil {
-		return nil // see startMultiLock
+		return nil // see multiLockWriter.start
 	}
 	if claim != nil && protocol.IsMultiLock(claim.Spec.LockName) && protocol.ClaimWaits(claim) { // a revoked reservation
-		r.reporter.Revoked(d.view(), h)
-		return r.withdrawFromClaim(ctx, claim, h.FencingToken)
+		w.reporter.Revoked(d.view(), h)
+		return w.withdraw(ctx, claim, h.FencingToken)
 	}
 	if claim == nil || h.LeaseDurationSeconds != nil || claim.Spec.LeaseDurationSeconds != nil {
 		return nil
@@ -109,56 +118,64 @@ func (r *Reconciler) applyToClaim(ctx context.Context, d *decision, h v1alpha1.H
 		return nil
 	}
 	if h.RevokeTime != nil {
-		if err := r.setNotGranted(ctx, claim, v1alpha1.ReasonRevoked, "the hold was revoked: stop, then delete this LockClaim"); err != nil {
+		if err := w.setNotGranted(ctx, claim, v1alpha1.ReasonRevoked, "the hold was revoked: stop, then delete this LockClaim"); err != nil {
 			return err
 		}
-		r.reporter.Revoked(d.view(), h)
+		w.reporter.Revoked(d.view(), h)
 		return nil
 	}
 	if objects.ClaimIsGranted(claim, h.FencingToken) {
 		return nil
 	}
-	slots, err := r.confirmHold(ctx, d, h)
+	slots, err := confirmHold(ctx, w.cluster.Live, w.server, d, h)
 	if err != nil {
 		return err
 	}
-	return r.grantClaim(ctx, claim, h, slots)
+	return w.grant(ctx, claim, h, slots)
 }
 
-// grantClaim writes a grant to a bound claim. Call confirmHold first.
-func (r *Reconciler) grantClaim(ctx context.Context, c *v1alpha1.LockClaim, h v1alpha1.Hold, slots string) error {
+// grant writes a grant to a bound claim. Call confirmHold first.
+func (w *claimWriter) grant(ctx context.Context, c *v1alpha1.LockClaim, h v1alpha1.Hold, slots string) error {
 	next := c.DeepCopy()
 	next.Status.FencingToken, next.Status.Slot = h.FencingToken, slots
-	if err := r.setGrantTime(ctx, next); err != nil {
+	if err := w.setGrantTime(ctx, next); err != nil {
 		return err
 	}
 	message := fmt.Sprintf("holds DistLock %s with fencing token %d%s", c.Spec.LockName, h.FencingToken, report.PermitsUnused(h, "spec.permits", c.Spec.Permits))
 	if c.Spec.Once != "" {
 		message += "; when the work has succeeded, annotate this LockClaim with distlock.dev/done=true, and wait for Granted=False before deleting it"
 	}
-	return r.setGrantedCondition(ctx, c, next, metav1.ConditionTrue, v1alpha1.ReasonGranted, message)
+	return w.setGrantedCondition(ctx, c, next, metav1.ConditionTrue, v1alpha1.ReasonGranted, message)
 }
 
-// reportWaitingClaims writes into each waiting claim without a lease why it is waiting.
-func (r *Reconciler) reportWaitingClaims(ctx context.Context, d *decision) error {
+// withdraw prevents a waiting claim from being granted this token or a lower one.
+func (w *claimWriter) withdraw(ctx context.Context, claim *v1alpha1.LockClaim, token int64) error {
+	next := claim.DeepCopy()
+	next.Status.RevokedToken = max(token, next.Status.RevokedToken)
+	return w.writeGrantedCondition(ctx, next, metav1.ConditionFalse, v1alpha1.ReasonWaiting,
+		fmt.Sprintf("waiting for DistLock %s again; fencing token %d was withdrawn before it was used", claim.Spec.LockName, next.Status.RevokedToken))
+}
+
+// reportWaiting writes the reason for waiting to each waiting claim that has no lease.
+func (w *claimWriter) reportWaiting(ctx context.Context, d *decision) error {
 	var errs []error
 	update := func(requests []protocol.Request, reason, message string) {
-		for _, w := range requests {
-			c := d.Claims[w.Ref.UID]
+		for _, req := range requests {
+			c := d.Claims[req.Ref.UID]
 			if c == nil {
 				continue
 			}
-			err := r.reportWaitingClaim(ctx, d, w, reason, claimMessage(d, w, c, message))
-			r.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || w.Ineligible))
+			err := w.reportWaiter(ctx, d, req, reason, claimMessage(d, req, c, message))
+			w.memory.Index.SetReported(d.Key, c.UID, err == nil && (reason == v1alpha1.ReasonWaiting || req.Ineligible))
 			errs = append(errs, err)
 		}
 	}
 	if d.State.Missing {
 		update(d.Effects.Waiting, v1alpha1.ReasonLockNotFound, fmt.Sprintf("DistLock %s does not exist in this namespace. %s", d.Key.Name, d.Remedy))
 	} else {
-		for i, w := range d.Effects.Waiting {
-			if c := d.Claims[w.Ref.UID]; c != nil && c.Spec.LeaseDurationSeconds == nil {
-				update(d.Effects.Waiting[i:i+1], v1alpha1.ReasonWaiting, "waiting for DistLock "+d.Key.Name+": "+report.WhyWaiting(d.view(), d.Effects.WhyWaiting(w)))
+		for i, req := range d.Effects.Waiting {
+			if c := d.Claims[req.Ref.UID]; c != nil && c.Spec.LeaseDurationSeconds == nil {
+				update(d.Effects.Waiting[i:i+1], v1alpha1.ReasonWaiting, "waiting for DistLock "+d.Key.Name+": "+report.WhyWaiting(d.view(), d.Effects.WhyWaiting(req)))
 			}
 		}
 	}
@@ -169,19 +186,19 @@ func (r *Reconciler) reportWaitingClaims(ctx context.Context, d *decision) error
 	return errors.Join(errs...)
 }
 
-// endLostClaims marks each claim whose hold has ended as Lost. It deletes a leased multi-lock claim instead.
-func (r *Reconciler) endLostClaims(ctx context.Context, d *decision) error {
+// endLost marks each claim whose hold has ended as Lost. It deletes a leased multi-lock claim instead.
+func (w *claimWriter) endLost(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, c := range queue.ByUID(d.Claims) {
 		lost := objects.ClaimIsLost(c, d.Stored)
 		if d.State.Missing && c.Status.FencingToken != 0 { // the lock may have been created and granted since it was read
-			err := r.confirmUnchanged(ctx, d)
+			err := confirmUnchanged(ctx, w.cluster.Live, d)
 			lost, errs = err == nil, append(errs, err)
 		}
 		if lost && c.Spec.LeaseDurationSeconds != nil && protocol.IsMultiLock(c.Spec.LockName) {
-			errs = append(errs, r.deleteClaim(ctx, c))
+			errs = append(errs, w.deleteClaim(ctx, c))
 		} else if lost {
-			errs = append(errs, r.setNotGranted(ctx, c, v1alpha1.ReasonLost, "the hold ended: stop, then delete this LockClaim"))
+			errs = append(errs, w.setNotGranted(ctx, c, v1alpha1.ReasonLost, "the hold ended: stop, then delete this LockClaim"))
 		}
 	}
 	return errors.Join(errs...)
@@ -207,25 +224,25 @@ func claimMessage(d *decision, w protocol.Request, c *v1alpha1.LockClaim, messag
 }
 
 // setNotGranted writes why a bound claim does not hold the lock.
-func (r *Reconciler) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, reason, message string) error {
-	return r.setGrantedCondition(ctx, c, c.DeepCopy(), metav1.ConditionFalse, reason, message)
+func (w *claimWriter) setNotGranted(ctx context.Context, c *v1alpha1.LockClaim, reason, message string) error {
+	return w.setGrantedCondition(ctx, c, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 }
 
-// reportWaitingClaim reports why a claim is waiting. A new message alone causes a write only for a pause or
-// a hub's rejection, and only on the leader, because replicas can disagree.
-func (r *Reconciler) reportWaitingClaim(ctx context.Context, d *decision, w protocol.Request, reason, message string) error {
-	c := d.Claims[w.Ref.UID]
+// reportWaiter writes the reason for waiting to a claim. If only the message has changed, the write is skipped, except
+// for a pause or a hub's rejection. Those are written only by the leader, because replicas can disagree.
+func (w *claimWriter) reportWaiter(ctx context.Context, d *decision, req protocol.Request, reason, message string) error {
+	c := d.Claims[req.Ref.UID]
 	shown := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.GrantedCondition)
 	single := !protocol.IsMultiLock(c.Spec.LockName) // several locks would overwrite each other's messages
-	pauseMatters := single && (r.reported.Clear(c.UID, events.Paused) || d.Pause != nil)
+	pauseMatters := single && (w.memory.Reported.Clear(c.UID, events.Paused) || d.Pause != nil)
 	var err error
-	if shown != nil && shown.Message != message && r.Cluster.Leads() && (pauseMatters || w.AtHub.Reason != "" && d.Hub.Rejects(d.Key, w, r.Cluster.Clock.Now())) {
-		err = r.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
+	if shown != nil && shown.Message != message && w.cluster.Leads() && (pauseMatters || req.AtHub.Reason != "" && d.Hub.Rejects(d.Key, req, w.cluster.Clock.Now())) {
+		err = w.writeGrantedCondition(ctx, c.DeepCopy(), metav1.ConditionFalse, reason, message)
 	} else {
-		err = r.setNotGranted(ctx, c, reason, message)
+		err = w.setNotGranted(ctx, c, reason, message)
 	}
 	if pauseMatters && (d.Pause != nil || err != nil) {
-		r.reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
+		w.memory.Reported.MarkIfNew(c.UID, events.Paused) // update the message again after the pause
 	}
 	return err
 }
@@ -233,7 +250,7 @@ func (r *Reconciler) reportWaitingClaim(ctx context.Context, d *decision, w prot
 // setGrantedCondition updates a claim's Granted condition if its status, reason or token has changed. A leased claim
 // is updated only for a multi-lock request, because its client watches the lock. The write conflicts if the claim has
 // changed.
-func (r *Reconciler) setGrantedCondition(ctx context.Context, before, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
+func (w *claimWriter) setGrantedCondition(ctx context.Context, before, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
 	watchesItself := before.Spec.LeaseDurationSeconds != nil && (status != metav1.ConditionTrue || !protocol.IsMultiLock(before.Spec.LockName))
 	if watchesItself || before.DeletionTimestamp != nil {
 		return nil
@@ -245,19 +262,19 @@ func (r *Reconciler) setGrantedCondition(ctx context.Context, before, next *v1al
 	if reason == v1alpha1.ReasonTooManyPermits {
 		report.LogRejected(ctx, types.NamespacedName{Namespace: next.Namespace, Name: next.Spec.LockName}, protocol.ClaimOwner(next.UID), protocol.ErrTooManyPermits)
 	}
-	return r.writeGrantedCondition(ctx, next, status, reason, message)
+	return w.writeGrantedCondition(ctx, next, status, reason, message)
 }
 
-func (r *Reconciler) writeGrantedCondition(ctx context.Context, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
+func (w *claimWriter) writeGrantedCondition(ctx context.Context, next *v1alpha1.LockClaim, status metav1.ConditionStatus, reason, message string) error {
 	meta.SetStatusCondition(&next.Status.Conditions, metav1.Condition{
 		Type: v1alpha1.GrantedCondition, Status: status, Reason: reason, Message: message, ObservedGeneration: next.Generation,
 	})
-	return r.writeClaimStatus(ctx, next)
+	return w.writeStatus(ctx, next)
 }
 
-// writeClaimStatus returns ErrStale if the claim has changed since it was read.
-func (r *Reconciler) writeClaimStatus(ctx context.Context, next *v1alpha1.LockClaim) error {
-	err := r.Cluster.Client.Status().Update(ctx, next)
+// writeStatus returns ErrStale if the claim has changed since it was read.
+func (w *claimWriter) writeStatus(ctx context.Context, next *v1alpha1.LockClaim) error {
+	err := w.cluster.Client.Status().Update(ctx, next)
 	if apierrors.IsConflict(err) {
 		return fmt.Errorf("%w: %w", ErrStale, err)
 	}

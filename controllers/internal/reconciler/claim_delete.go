@@ -28,100 +28,100 @@ type expiredClaim struct {
 }
 
 // findExpiredClaims finds the renewable claims that have expired.
-func (r *Reconciler) findExpiredClaims(s *snapshot) {
-	for _, c := range queue.ByUID(s.Claims) {
+func (l *loader) findExpiredClaims() {
+	for _, c := range queue.ByUID(l.Claims) {
 		if protocol.RenewalPeriod(c) == 0 || protocol.IsPause(c) {
 			continue
 		}
-		if left := protocol.UntilClaimExpires(c, r.Tracker.ObserveRenewal(c)); left > 0 {
-			s.recheckAfter(left)
+		l.learned.renewable = append(l.learned.renewable, c)
+		if left := protocol.UntilClaimExpires(c, l.tracker.RenewalAge(c)); left > 0 {
+			l.recheckAfter(left)
 		} else {
-			s.ClaimsExpired = append(s.ClaimsExpired, expiredClaim{c, fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())})
+			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, fmt.Sprintf("was not renewed within %.0f seconds", protocol.RenewalPeriod(c).Seconds())})
 		}
 	}
 }
 
-// finishLeasedClaim records that a leased claim's hold has ended, although its status does not say so. If the client
+// noteFinishedClaim notes that a leased claim's hold has ended, although its status does not say so. If the client
 // does not delete the claim, the controller does after claimDeletionGrace.
-func (r *Reconciler) finishLeasedClaim(l *load, claim *v1alpha1.LockClaim) {
-	r.Index.SetFinding(l.Key, claim.UID, queue.Finished)
-	r.Tracker.MarkEnded(claim.Namespace, claim.UID)
-	if left := claimDeletionGrace - r.Tracker.SinceEnded(claim.Namespace, claim.UID); left > 0 {
+func (l *loader) noteFinishedClaim(claim *v1alpha1.LockClaim) {
+	l.learned.set(claim.UID, queue.Finished)
+	if left := claimDeletionGrace - l.sinceEnded(claim.Namespace, claim.UID); left > 0 {
 		l.recheckAfter(left)
 	} else {
 		l.ClaimsToDelete = append(l.ClaimsToDelete, claim)
 	}
 }
 
-// deleteEndedClaims deletes the claims of ended holds and of dead clients, and expired claims.
-func (r *Reconciler) deleteEndedClaims(ctx context.Context, d *decision) (errs []error) {
+// deleteEnded deletes the claims of ended holds and of dead clients, and expired claims.
+func (w *claimWriter) deleteEnded(ctx context.Context, d *decision) (errs []error) {
 	for _, h := range d.Effects.ClaimsToDelete {
-		errs = append(errs, r.deleteClaimOfEndedHold(ctx, d, h))
+		errs = append(errs, w.deleteAfterHold(ctx, d, h))
 	}
-	for _, w := range d.Effects.Abandoned {
-		r.Index.SetFinding(d.Key, w.Ref.UID, queue.Finished) // the watch may lag
-		errs = append(errs, r.deleteClaim(ctx, d.Claims[w.Ref.UID]))
+	for _, req := range d.Effects.Abandoned {
+		w.memory.Index.SetFinding(d.Key, req.Ref.UID, queue.Finished) // the watch may lag
+		errs = append(errs, w.deleteClaim(ctx, d.Claims[req.Ref.UID]))
 	}
 	for _, c := range d.ClaimsToDelete {
-		errs = append(errs, r.deleteClaim(ctx, c))
+		errs = append(errs, w.deleteClaim(ctx, c))
 	}
 	for _, c := range d.ClaimsExpired {
-		errs = append(errs, r.expireClaim(ctx, d, c))
+		errs = append(errs, w.expire(ctx, d, c))
 	}
 	return errs
 }
 
-// deleteClaimOfEndedHold deletes the claim of a stale or ended hold. The next reconcile ends the hold, once the claim can no
+// deleteAfterHold deletes the claim of a stale or ended hold. The next reconcile ends the hold, once the claim can no
 // longer rejoin the queue.
 //
 // A deletion can't be conditional on the lock's version, so a live read first verifies that the hold was not renewed.
 // If admission rejects the deletion, the claim's status records the end of the hold, which keeps it out of the queue.
-func (r *Reconciler) deleteClaimOfEndedHold(ctx context.Context, d *decision, h v1alpha1.Hold) error {
+func (w *claimWriter) deleteAfterHold(ctx context.Context, d *decision, h v1alpha1.Hold) error {
 	lock := &v1alpha1.DistLock{}
-	if err := r.Cluster.Live.Get(ctx, d.Key, lock); err != nil {
+	if err := w.cluster.Live.Get(ctx, d.Key, lock); err != nil {
 		return fmt.Errorf("reading DistLock %s: %w", d.Key, err) // the claims of a deleted lock wait for its replacement
 	}
-	r.observeLock(lock)
+	w.memory.observeLock(lock)
 	now, holds := protocol.State{Status: lock.Status}.Hold(h.Owner)
 	if !holds || now.FencingToken != h.FencingToken || !now.RenewTime.Equal(&h.RenewTime) {
 		return ErrStale
 	}
 	claim := d.Claims[h.Ref.UID]
-	err := r.deleteClaim(ctx, claim)
+	err := w.deleteClaim(ctx, claim)
 	if err == nil {
 		return nil
 	}
-	r.Tracker.MarkEnded(claim.Namespace, claim.UID)
-	if r.Tracker.SinceEnded(claim.Namespace, claim.UID) < claimDeletionGrace {
+	w.memory.Tracker.MarkEnded(claim.Namespace, claim.UID)
+	if w.memory.Tracker.SinceEnded(claim.Namespace, claim.UID) < claimDeletionGrace {
 		return err
 	}
 	next := claim.DeepCopy()
 	next.Status.FencingToken = h.FencingToken
-	return errors.Join(err, r.writeGrantedCondition(ctx, next, metav1.ConditionFalse, v1alpha1.ReasonLost, "the hold ended, and this LockClaim could not be deleted"))
+	return errors.Join(err, w.writeGrantedCondition(ctx, next, metav1.ConditionFalse, v1alpha1.ReasonLost, "the hold ended, and this LockClaim could not be deleted"))
 }
 
 // deleteClaim deletes a claim from the snapshot. It ignores nil.
-func (r *Reconciler) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) error {
+func (w *claimWriter) deleteClaim(ctx context.Context, c *v1alpha1.LockClaim) error {
 	if c == nil {
 		return nil
 	}
 	// Don't wait for the cache to show this deletion. It may never have had the claim, and every later list would block.
-	err := r.Cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
+	err := w.cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID}, client.DisableReadYourWritesConsistency)
 	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 		return fmt.Errorf("deleting LockClaim %s/%s: %w", c.Namespace, c.Name, err)
 	}
 	return nil
 }
 
-// expireClaim deletes an expired claim. A concurrent renewal or extension makes the deletion conflict.
-func (r *Reconciler) expireClaim(ctx context.Context, d *decision, c expiredClaim) error {
-	err := r.Cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
+// expire deletes an expired claim. A concurrent renewal or extension makes the deletion conflict.
+func (w *claimWriter) expire(ctx context.Context, d *decision, c expiredClaim) error {
+	err := w.cluster.Client.Delete(ctx, c.DeepCopy(), client.Preconditions{UID: &c.UID, ResourceVersion: &c.ResourceVersion}, client.DisableReadYourWritesConsistency)
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return ErrStale
 	}
 	if err != nil {
 		return fmt.Errorf("deleting LockClaim %s/%s, which %s: %w", c.Namespace, c.Name, c.Why, err)
 	}
-	r.Cluster.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "LockClaim %s %s", c.Name, c.Why)
+	w.cluster.Events.Eventf(d.Stored, nil, corev1.EventTypeWarning, events.Expired, "Expire", "LockClaim %s %s", c.Name, c.Why)
 	return nil
 }

@@ -50,8 +50,8 @@ func (c *Cluster) Leads() bool {
 
 // isUninstalled reports whether the DistLock CRD is being deleted. That deletes all locks, which no policy can
 // prevent, but must not stop running Jobs. The CRD gets its deletionTimestamp before any lock is deleted.
-func (r *Reconciler) isUninstalled(ctx context.Context) (bool, error) {
-	crd, err := r.crd(ctx)
+func isUninstalled(ctx context.Context, live client.Reader) (bool, error) {
+	crd, err := readCRD(ctx, live)
 	if apierrors.IsNotFound(err) {
 		return true, nil
 	}
@@ -61,15 +61,15 @@ func (r *Reconciler) isUninstalled(ctx context.Context) (bool, error) {
 	return crd.DeletionTimestamp != nil, nil
 }
 
-func (r *Reconciler) crd(ctx context.Context) (*metav1.PartialObjectMetadata, error) {
+func readCRD(ctx context.Context, live client.Reader) (*metav1.PartialObjectMetadata, error) {
 	crd := &metav1.PartialObjectMetadata{}
 	crd.SetGroupVersionKind(schema.GroupVersionKind{Group: "apiextensions.k8s.io", Version: "v1", Kind: "CustomResourceDefinition"})
-	return crd, r.Cluster.Live.Get(ctx, types.NamespacedName{Name: "distlocks." + v1alpha1.GroupVersion.Group}, crd)
+	return crd, live.Get(ctx, types.NamespacedName{Name: "distlocks." + v1alpha1.GroupVersion.Group}, crd)
 }
 
-// ClusterID returns a unique name for this cluster: the UID of the DistLock CRD.
-func (r *Reconciler) ClusterID(ctx context.Context) (string, error) {
-	crd, err := r.crd(ctx)
+// clusterID returns a unique name for this cluster: the UID of the DistLock CRD.
+func clusterID(ctx context.Context, live client.Reader) (string, error) {
+	crd, err := readCRD(ctx, live)
 	if err != nil {
 		return "", fmt.Errorf("reading the CRD of DistLock: %w", err)
 	}

@@ -14,7 +14,9 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/jobstate"
@@ -24,24 +26,24 @@ import (
 
 // addTimedOut adds the requests whose wait has timed out, regardless of their position. Creation times come from the
 // API server, so they are compared with its clock.
-func (r *Reconciler) addTimedOut(ctx context.Context, l *load) error {
-	now, fresh := r.Server.Now()
-	due, next := r.Index.TimedOut(l.Key, now)
+func (l *loader) addTimedOut(ctx context.Context) error {
+	now, fresh := l.server.Now()
+	due, next := l.index.TimedOut(l.Key, now)
 	if !fresh && (len(due) > 0 || !next.IsZero()) {
 		var err error
-		if now, err = r.Server.Ask(ctx); err != nil {
+		if now, err = l.server.Ask(ctx); err != nil {
 			return err
 		}
-		due, next = r.Index.TimedOut(l.Key, now)
+		due, next = l.index.TimedOut(l.Key, now)
 	}
 	if !next.IsZero() {
 		l.recheckAfter(next.Sub(now) + time.Millisecond)
 	}
 	for _, entry := range due {
-		if r.shouldDefer(l, entry) {
+		if l.shouldDefer(entry) {
 			continue
 		}
-		req, err := r.requestOf(ctx, l, entry)
+		req, err := l.loadRequest(ctx, entry)
 		if err != nil {
 			return err
 		}
@@ -52,37 +54,57 @@ func (r *Reconciler) addTimedOut(ctx context.Context, l *load) error {
 	return nil
 }
 
-// giveUp ends a request that doesn't wait for its lock any longer.
-func (r *Reconciler) giveUp(ctx context.Context, d *decision, req protocol.Request) error {
+// requestWriter ends or withdraws the request of a Job or claim.
+type requestWriter struct {
+	live    client.Reader
+	index   *queue.Index
+	metrics *metrics.Collector
+	jobs    *jobWriter
+	claims  *claimWriter
+	onSkip  func(lock *v1alpha1.DistLock, cronJob string, created time.Time)
+}
+
+// withdraw prevents a Job or claim that has not started from starting with this token or a lower one. Call it before
+// releasing the hold, because another replica may be about to start the requester. If that replica has already read
+// the requester, its write conflicts. Otherwise it sees the revoked token.
+func (w *requestWriter) withdraw(ctx context.Context, requester objects.Requester, token int64) error {
+	if claim, ok := requester.(objects.Claim); ok {
+		return w.claims.withdraw(ctx, claim.LockClaim, token)
+	}
+	return w.jobs.withdraw(ctx, requester.(objects.Job).Job, token)
+}
+
+// giveUp ends a request that has timed out, was skipped, or whose work is already done.
+func (w *requestWriter) giveUp(ctx context.Context, d *decision, req protocol.Request) error {
 	job, claim := d.Jobs[req.Ref.UID], d.Claims[req.Ref.UID]
 	if job == nil && claim == nil {
 		return nil
 	}
-	if err := r.confirmUnchanged(ctx, d); err != nil {
+	if err := confirmUnchanged(ctx, w.live, d); err != nil {
 		return err
 	}
 	reason := protocol.State{Status: d.Stored.Status}.GiveUpReason(req)
 	var err error
 	if claim != nil {
-		err = r.setNotGranted(ctx, claim, reason, claimGiveUpMessage(d, claim, req, reason))
+		err = w.claims.setNotGranted(ctx, claim, reason, claimGiveUpMessage(d, claim, req, reason))
 	} else {
-		err = r.endWaitingJob(ctx, d, job, reason, jobGiveUpMessage(d, job, req, reason))
+		err = w.jobs.endWaiting(ctx, d, job, reason, jobGiveUpMessage(d, job, req, reason))
 	}
 	if err != nil {
 		return err
 	}
-	r.recordGiveUp(d, req, reason)
+	w.recordGiveUp(d, req, reason)
 	if reason == v1alpha1.ReasonLockHeld && job != nil && isUnstartedScheduledRun(job) && !req.Ineligible && !d.State.Missing {
 		if cronJob := diagnosis.CronJobOf(protocol.NameOf(req.Owner, req.Ref)); cronJob != "" {
-			r.OnSkip(d.Stored, cronJob, job.CreationTimestamp.Time)
+			w.onSkip(d.Stored, cronJob, job.CreationTimestamp.Time)
 		}
 	}
 	return nil
 }
 
-func (r *Reconciler) recordGiveUp(d *decision, req protocol.Request, reason string) {
-	r.Index.Deactivate(d.Key, req.Ref.UID) // the watch may lag
-	r.Metrics.CountGivenUp(d.Stored, reason)
+func (w *requestWriter) recordGiveUp(d *decision, req protocol.Request, reason string) {
+	w.index.Deactivate(d.Key, req.Ref.UID) // the watch may lag
+	w.metrics.CountGivenUp(d.Stored, reason)
 }
 
 func claimGiveUpMessage(d *decision, claim *v1alpha1.LockClaim, req protocol.Request, reason string) string {
@@ -105,19 +127,19 @@ func jobGiveUpMessage(d *decision, job *batchv1.Job, req protocol.Request, reaso
 	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], request.LockOf(job), report.WhyNotGranted(d.view(), req))
 }
 
-// endWaitingJob ends a Job that has no pods. A scheduled run is deleted, as if its CronJob had skipped it. Any other
-// Job, or a run whose deletion is rejected, fails, or succeeds if its work is already done.
-func (r *Reconciler) endWaitingJob(ctx context.Context, d *decision, job *batchv1.Job, reason, message string) error {
+// endWaiting ends a Job that has no pods. It deletes a scheduled run, as if the CronJob had skipped it. Otherwise it
+// marks the Job as failed, or as complete if its work is already done.
+func (w *jobWriter) endWaiting(ctx context.Context, d *decision, job *batchv1.Job, reason, message string) error {
 	_, holds := d.State.Hold(objects.JobOwner(job)) // only the Job proves that the hold was never used
 	if reason != v1alpha1.ReasonWaitTimeout && isUnstartedScheduledRun(job) && !holds {
-		if err := r.deleteScheduledRun(ctx, d, job, message); !IsRejection(err) {
+		if err := w.deleteScheduledRun(ctx, d, job, message); !IsRejection(err) {
 			return err
 		}
 	}
 	if reason == v1alpha1.ReasonAlreadyDone {
-		return r.endJob(ctx, job, batchv1.JobSuccessCriteriaMet, reason, message)
+		return w.end(ctx, job, batchv1.JobSuccessCriteriaMet, reason, message)
 	}
-	return r.endJob(ctx, job, batchv1.JobFailureTarget, reason, message)
+	return w.end(ctx, job, batchv1.JobFailureTarget, reason, message)
 }
 
 // isUnstartedScheduledRun reports whether a Job is a CronJob's scheduled run that has never held its lock. A manual
@@ -129,8 +151,8 @@ func isUnstartedScheduledRun(job *batchv1.Job) bool {
 }
 
 // deleteScheduledRun deletes a Job unless it has changed, and records an event on its CronJob.
-func (r *Reconciler) deleteScheduledRun(ctx context.Context, d *decision, job *batchv1.Job, message string) error {
-	err := r.Cluster.Client.Delete(ctx, job.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationBackground),
+func (w *jobWriter) deleteScheduledRun(ctx context.Context, d *decision, job *batchv1.Job, message string) error {
+	err := w.cluster.Client.Delete(ctx, job.DeepCopy(), client.PropagationPolicy(metav1.DeletePropagationBackground),
 		client.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion})
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return ErrStale
@@ -140,15 +162,15 @@ func (r *Reconciler) deleteScheduledRun(ctx context.Context, d *decision, job *b
 	}
 	owner := metav1.GetControllerOfNoCopy(job)
 	cron := &corev1.ObjectReference{APIVersion: owner.APIVersion, Kind: owner.Kind, Namespace: job.Namespace, Name: owner.Name, UID: owner.UID}
-	r.Cluster.Events.Eventf(cron, d.Stored, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
+	w.cluster.Events.Eventf(cron, d.Stored, corev1.EventTypeNormal, events.Skipped, "Skip", "Skipped the run at %s: Job %s was %s",
 		job.Annotations[batchv1.CronJobScheduledTimestampAnnotation], job.Name, message)
 	return nil
 }
 
-// endJob makes the Job controller mark a Job as Failed or Complete, which requires a start time. The Job gets no pod,
+// end makes the Job controller mark a Job as Failed or Complete, which requires a start time. The Job gets no pod,
 // even if it is resumed.
-func (r *Reconciler) endJob(ctx context.Context, job *batchv1.Job, how batchv1.JobConditionType, reason, message string) error {
-	serverTime, err := r.Server.Time(ctx) // a Job that is started after its end would never finish
+func (w *jobWriter) end(ctx context.Context, job *batchv1.Job, how batchv1.JobConditionType, reason, message string) error {
+	serverTime, err := w.server.Time(ctx) // a Job that is started after its end would never finish
 	if err != nil {
 		return err
 	}
@@ -160,5 +182,5 @@ func (r *Reconciler) endJob(ctx context.Context, job *batchv1.Job, how batchv1.J
 	if job.Status.StartTime == nil {
 		patch = append(patch, objects.Set("/status/startTime", now))
 	}
-	return r.patchJobStatus(ctx, job, patch)
+	return w.patcher.patchStatus(ctx, job, patch)
 }

@@ -36,7 +36,7 @@ type podWatch struct {
 	ended bool
 }
 
-// holdKey identifies a hold, which an owner alone does not.
+// holdKey identifies a hold. An owner can hold a lock more than once, so the key includes the token.
 type holdKey struct {
 	owner string
 	token int64
@@ -143,13 +143,13 @@ func podOfHold(s *snapshot, h v1alpha1.Hold) *v1alpha1.ObjectRef {
 	return s.sessionPods[h.Ref.UID]
 }
 
-// watchHolderPods watches the pods of a lock's leased holds while the lock has waiters.
-func (r *Reconciler) watchHolderPods(d *decision) {
+// podsToWatch returns the pod of each leased hold, if the lock has waiters.
+func (d *decision) podsToWatch() map[holdKey]*v1alpha1.ObjectRef {
 	holds := map[holdKey]*v1alpha1.ObjectRef{}
 	for _, h := range d.Stored.Status.Holders {
 		if h.LeaseDurationSeconds != nil && len(d.Effects.Waiting) > 0 {
 			holds[keyOf(h)] = podOfHold(&d.snapshot, h)
 		}
 	}
-	r.Pods.Follow(d.Key, holds)
+	return holds
 }

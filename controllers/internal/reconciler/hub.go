@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -15,7 +16,9 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // hubPollInterval is how often a hub lock with waiters is reconciled, to report a hub that stops responding.
@@ -48,31 +51,34 @@ func (h *hubSnapshot) needsAttention(lock types.NamespacedName, r protocol.Reque
 	return isUnanswered(h.Claims[r.Ref.UID], now) || h.Err != nil && !errors.Is(h.Err, hub.ErrConnecting) || h.Rejects(lock, r, now)
 }
 
-// Rejects reports whether the hub responds, but not with a usable grant or a queue position.
+// Rejects reports whether the hub is available, but has neither granted nor queued a request.
 func (h *hubSnapshot) Rejects(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
 	reason := reasonOf(h.Claims[r.Ref.UID])
 	return h.Available() && (h.BackoffReason(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted)
 }
 
 // readHub returns this cluster's claims for a hub lock, from the hub's cache.
-func (r *Reconciler) readHub(ctx context.Context, s *snapshot) (h hubSnapshot) {
-	if s.Lock.Spec.Hub == nil || s.State.Missing {
+func (l *loader) readHub(ctx context.Context) (h hubSnapshot) {
+	if l.Lock.Spec.Hub == nil {
 		return h
 	}
-	h.confirmed, h.stops = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}
-	if h.Hub, h.Err = r.Hubs.Get(s.Lock.Spec.Hub.Name); h.Hub != nil {
-		h.Claims, h.Err = h.Hub.Claims(ctx, s.Key)
-	}
-	if h.Available() {
-		h.unrenewed = r.Tracker.ObserveHubClaims(s.Lock.UID, h.Claims)
+	if h.Hub, h.Err = l.hubs.Get(l.Lock.Spec.Hub.Name); h.Hub != nil {
+		h.Claims, h.Err = h.Hub.Claims(ctx, l.Key)
 	}
 	return h
 }
 
-// LocksHeldAt returns the locks of a hub that are held in this cluster.
-func (r *Reconciler) LocksHeldAt(ctx context.Context, name string) (held []types.NamespacedName) {
+// NewHubs returns the hubs whose kubeconfigs are in dir, with this cluster as their member.
+func NewHubs(ctx context.Context, c *Cluster, dir string) *hub.Hubs {
+	id := func(ctx context.Context) (string, error) { return clusterID(ctx, c.Live) }
+	heldAt := func(ctx context.Context, name string) []types.NamespacedName { return locksHeldAt(ctx, c.Client, name) }
+	return hub.New(ctx, dir, id, c.Leads, heldAt)
+}
+
+// locksHeldAt returns the locks of a hub that are held in this cluster.
+func locksHeldAt(ctx context.Context, cache client.Reader, name string) (held []types.NamespacedName) {
 	var locks v1alpha1.DistLockList
-	if err := r.Cluster.Client.List(ctx, &locks, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
+	if err := cache.List(ctx, &locks, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 		return nil // the cache has not started, and will enqueue every lock when it does
 	}
 	for i := range locks.Items {
@@ -85,10 +91,10 @@ func (r *Reconciler) LocksHeldAt(ctx context.Context, name string) (held []types
 
 // addHubRequests loads the requests that have a hub claim, regardless of their local position, because the hub may
 // have granted them.
-func (r *Reconciler) addHubRequests(ctx context.Context, l *load) error {
+func (l *loader) addHubRequests(ctx context.Context) error {
 	for uid := range queue.ByUID(l.Hub.Claims) {
-		if entry, known := r.Index.Find(l.Key, uid); known {
-			if _, err := r.requestOf(ctx, l, entry); err != nil {
+		if entry, known := l.index.Find(l.Key, uid); known {
+			if _, err := l.loadRequest(ctx, entry); err != nil {
 				return err
 			}
 		}
@@ -96,29 +102,41 @@ func (r *Reconciler) addHubRequests(ctx context.Context, l *load) error {
 	return nil
 }
 
-// renewHoldsAtHub renews the holders' hub claims, and adds the results to their facts. It runs before the waiters are
-// read, so that a failing read can't make the hub expire a running holder.
-func (r *Reconciler) renewHoldsAtHub(ctx context.Context, l *load) error {
-	if l.Lock == nil || l.Lock.Spec.Hub == nil || l.State.Missing {
-		return nil
-	}
-	for _, h := range l.Lock.Status.Holders {
-		facts := l.Observed.Holds[h.Owner]
-		if err := r.evaluateHoldAtHub(ctx, &l.snapshot, h, &facts); err != nil {
-			return err
-		}
-		l.Observed.Holds[h.Owner] = facts
-	}
-	return nil
+// hubWriter creates, renews and deletes this cluster's claims at a hub.
+type hubWriter struct {
+	cluster  *Cluster
+	server   *serverclock.Clock
+	hubs     *hub.Hubs
+	tracker  *tracker.Tracker
+	requests *requestWriter
 }
 
-// syncWithHub returns a snapshot with the hub's responses to the waiters. It precedes the decision although it writes, because
-// only the renewal of a claim proves that the hub still grants it.
-func (r *Reconciler) syncWithHub(ctx context.Context, s snapshot) (snapshot, error) {
-	if s.Lock.Spec.Hub == nil || s.State.Missing {
+// renewHolds renews the holders' hub claims, and returns a snapshot with the results.
+func (w *hubWriter) renewHolds(ctx context.Context, s snapshot) (snapshot, error) {
+	if s.Lock.Spec.Hub == nil {
 		return s, nil
 	}
-	s.Observed.Requests = slices.Clone(s.Observed.Requests)
+	s.Hub.confirmed, s.Hub.stops, s.Observed.Holds = map[types.UID]*v1alpha1.LockClaim{}, map[string]string{}, maps.Clone(s.Observed.Holds)
+	if s.Hub.Available() {
+		s.Hub.unrenewed = w.tracker.ObserveHubClaims(s.Lock.UID, s.Hub.Claims)
+	}
+	for _, h := range s.Lock.Status.Holders {
+		facts := s.Observed.Holds[h.Owner]
+		if err := w.renewHold(ctx, &s, h, &facts); err != nil {
+			return s, err
+		}
+		s.Observed.Holds[h.Owner] = facts
+	}
+	return s, nil
+}
+
+// syncWaiters returns a snapshot with the hub's responses to the waiters. It writes before the decision, because only
+// the renewal of a claim proves that the hub still grants it.
+func (w *hubWriter) syncWaiters(ctx context.Context, s snapshot) (snapshot, error) {
+	if s.Lock.Spec.Hub == nil {
+		return s, nil
+	}
+	s.Observed.Requests, s.Hub.confirmed = slices.Clone(s.Observed.Requests), maps.Clone(s.Hub.confirmed)
 	for i := range s.Observed.Requests {
 		waiter := &s.Observed.Requests[i]
 		if _, holds := s.State.Hold(waiter.Owner); holds || waiter.Running || waiter.Ineligible || s.requester(waiter.Ref) == nil {
@@ -126,40 +144,42 @@ func (r *Reconciler) syncWithHub(ctx context.Context, s snapshot) (snapshot, err
 		}
 		s.recheckAfter(hubPollInterval)
 		waiter.OnSemaphore = new(s.requester(waiter.Ref).Request(protocol.AnySemaphore()).Waiter)
-		if err := r.addHubResponse(ctx, &s, waiter); err != nil {
+		if err := w.addResponse(ctx, &s, waiter); err != nil {
 			return s, err
 		}
 	}
 	return s, nil
 }
 
-// evaluateHoldAtHub determines whether the hub ends a hold. While the hub is unavailable, the hold continues, unless
-// the lock sets a limit.
-func (r *Reconciler) evaluateHoldAtHub(ctx context.Context, s *snapshot, h v1alpha1.Hold, facts *protocol.HoldFacts) error {
+// renewHold renews a hold's hub claim, and adds to its facts whether the hub ends it. While the hub is unavailable,
+// the hold continues, unless the lock sets a limit.
+func (w *hubWriter) renewHold(ctx context.Context, s *snapshot, h v1alpha1.Hold, facts *protocol.HoldFacts) error {
 	if queue.KindOf(h.Ref) == queue.Other {
 		return nil
 	}
 	c := s.Hub.Claims[h.Ref.UID]
 	if facts.Ended {
-		r.recordWorkAtHub(ctx, s, h.Ref, facts)
+		w.recordWork(ctx, s, h.Ref, facts)
 		return nil
 	}
 	if h.RevokeTime != nil { // its pods may still run
-		r.renewIfDue(ctx, s, c)
+		w.renewIfDue(ctx, s, c)
 		return nil
 	}
-	now, err := r.Server.Time(ctx)
+	now, err := w.server.Time(ctx)
 	if err != nil {
 		return err
 	}
 	lease := s.State.HubLeaseOf(h, facts.Unchanged, now)
 	if s.Hub.Err == nil && (!protocol.BacksHold(c, h.FencingToken, s.requestOf(h.Ref).RevokedToken) || lease.RenewalIsDue()) {
-		switch held, err := r.renewHubClaim(ctx, s, h.Ref, h.FencingToken, now); {
+		renewed, err := renewHubClaim(ctx, s, h.Ref, h.FencingToken, now)
+		s.Hub.confirmed[h.Ref.UID] = renewed
+		switch {
 		case err != nil:
 			s.Hub.Err = err
-		case held && lease.RenewalIsDue(): // storing every confirmation would wake this lock in a loop
+		case renewed != nil && lease.RenewalIsDue(): // storing every confirmation would wake this lock in a loop
 			facts.RenewedAtHub, lease.Age = now, 0
-		case !held:
+		case renewed == nil:
 			facts.MustStop = true
 			s.Hub.stops[h.Owner] = fmt.Sprintf("hub %s no longer confirms the hold", s.Hub.Name)
 		}
@@ -174,18 +194,17 @@ func (r *Reconciler) evaluateHoldAtHub(ctx context.Context, s *snapshot, h v1alp
 	return nil
 }
 
-// renewHubClaim renews a hub claim, and reports whether it still holds the lock with this token.
-func (r *Reconciler) renewHubClaim(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, token int64, now time.Time) (held bool, err error) {
-	live, err := s.Hub.Renew(ctx, protocol.NameAtHub(ref), now)
-	if err != nil || !protocol.BacksHold(live, token, s.requestOf(ref).RevokedToken) {
-		return false, err
+// renewHubClaim renews a hub claim. It returns the claim if that still holds the lock with this token, and otherwise nil.
+func renewHubClaim(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, token int64, now time.Time) (*v1alpha1.LockClaim, error) {
+	renewed, err := s.Hub.Renew(ctx, protocol.NameAtHub(ref), now)
+	if err != nil || !protocol.BacksHold(renewed, token, s.requestOf(ref).RevokedToken) {
+		return nil, err
 	}
-	s.Hub.confirmed[ref.UID] = live
-	return true, nil
+	return renewed, nil
 }
 
-// recordWorkAtHub records successful work at the hub. The local hold is kept until that succeeds.
-func (r *Reconciler) recordWorkAtHub(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, facts *protocol.HoldFacts) {
+// recordWork records successful work at the hub. The local hold is kept until that succeeds.
+func (w *hubWriter) recordWork(ctx context.Context, s *snapshot, ref *v1alpha1.ObjectRef, facts *protocol.HoldFacts) {
 	if c := s.Hub.Claims[ref.UID]; facts.Done == "" || c != nil && protocol.ClaimIsDone(c) {
 		return
 	}
@@ -199,12 +218,12 @@ func (r *Reconciler) recordWorkAtHub(ctx context.Context, s *snapshot, ref *v1al
 	}
 }
 
-// addHubResponse adds the hub's response to a request. A try-lock waits for the response, unless the hub is
+// addResponse adds the hub's response to a request. A try-lock waits for the response, unless the hub is
 // unreachable.
-func (r *Reconciler) addHubResponse(ctx context.Context, s *snapshot, request *protocol.Request) error {
+func (w *hubWriter) addResponse(ctx context.Context, s *snapshot, request *protocol.Request) error {
 	c, response := s.Hub.Claims[request.Ref.UID], &request.AtHub
 	reason := reasonOf(c)
-	r.renewIfDue(ctx, s, c)
+	w.renewIfDue(ctx, s, c)
 	switch {
 	case s.Hub.Err != nil:
 		response.Reason = s.Hub.Err.Error()
@@ -213,20 +232,20 @@ func (r *Reconciler) addHubResponse(ctx context.Context, s *snapshot, request *p
 	case protocol.HoldsAtHub(c) && s.State.CheckHubToken(c.Status.FencingToken) != nil:
 		response.Token = c.Status.FencingToken // never granted, and a renewal would make the claim's deletion conflict
 	case protocol.HoldsAtHub(c) && s.State.CanServe(c, *request):
-		now, err := r.Server.Time(ctx)
+		now, err := w.server.Time(ctx)
 		if err != nil {
 			return err
 		}
-		held, err := r.renewHubClaim(ctx, s, request.Ref, c.Status.FencingToken, now)
+		renewed, err := renewHubClaim(ctx, s, request.Ref, c.Status.FencingToken, now)
 		if err != nil {
 			response.Reason = err.Error()
 		}
-		if held {
-			status := s.Hub.confirmed[request.Ref.UID].Status
-			response.Token, response.HasSlots, response.ConfirmedAt = status.FencingToken, status.Slot != "", now
+		if renewed != nil {
+			s.Hub.confirmed[request.Ref.UID] = renewed
+			response.Token, response.HasSlots, response.ConfirmedAt = renewed.Status.FencingToken, renewed.Status.Slot != "", now
 		}
 	default:
-		response.Reason = s.Hub.whyWaiting(s.Key, c, r.Cluster.Clock.Now())
+		response.Reason = s.Hub.whyWaiting(s.Key, c, w.cluster.Clock.Now())
 	}
 	request.TimedOut = request.TimedOutAtHub(c, s.Hub.Hub != nil && s.Hub.Unreachable())
 	return nil
@@ -249,7 +268,7 @@ func (h *hubSnapshot) whyWaiting(lock types.NamespacedName, c *v1alpha1.LockClai
 }
 
 // renewIfDue renews the hub claim of a waiter, or of a revoked hold that has not ended.
-func (r *Reconciler) renewIfDue(ctx context.Context, s *snapshot, c *v1alpha1.LockClaim) {
+func (w *hubWriter) renewIfDue(ctx context.Context, s *snapshot, c *v1alpha1.LockClaim) {
 	if c == nil || c.Spec.RenewSeconds == nil || !s.Hub.Available() {
 		return
 	}
@@ -257,7 +276,7 @@ func (r *Reconciler) renewIfDue(ctx context.Context, s *snapshot, c *v1alpha1.Lo
 	if !protocol.ClaimRenewalIsDue(c, s.Hub.unrenewed[c.UID]) {
 		return
 	}
-	if now, err := r.Server.Time(ctx); err == nil {
+	if now, err := w.server.Time(ctx); err == nil {
 		_, _ = s.Hub.Renew(ctx, c.Name, now) // it is tried again soon
 	}
 }
@@ -276,22 +295,23 @@ func messageOf(c *v1alpha1.LockClaim) string {
 
 // confirmHoldAtHub returns the slots of a hold, separated by commas. For a hub lock, it verifies that the hub
 // confirmed the hold after the Job or claim was read.
-func (r *Reconciler) confirmHoldAtHub(ctx context.Context, d *decision, h v1alpha1.Hold) (slots string, err error) {
-	s := &d.snapshot
-	if s.Lock.Spec.Hub == nil {
+func confirmHoldAtHub(ctx context.Context, server *serverclock.Clock, d *decision, h v1alpha1.Hold) (slots string, err error) {
+	if d.Lock.Spec.Hub == nil {
 		return protocol.SlotsOf(d.Stored.Status, h.Owner), nil
 	}
-	if s.Hub.Err != nil {
+	if d.Hub.Err != nil {
 		return "", ErrStale
 	}
-	if s.Hub.confirmed[h.Ref.UID] == nil {
-		now, err := r.Server.Time(ctx)
-		if err != nil {
-			return "", err
-		}
-		if held, err := r.renewHubClaim(ctx, s, h.Ref, h.FencingToken, now); err != nil || !held {
-			return "", errors.Join(ErrStale, err)
-		}
+	if confirmed := d.Hub.confirmed[h.Ref.UID]; confirmed != nil {
+		return confirmed.Status.Slot, nil
 	}
-	return s.Hub.confirmed[h.Ref.UID].Status.Slot, nil
+	now, err := server.Time(ctx)
+	if err != nil {
+		return "", err
+	}
+	renewed, err := renewHubClaim(ctx, &d.snapshot, h.Ref, h.FencingToken, now)
+	if renewed == nil {
+		return "", errors.Join(ErrStale, err)
+	}
+	return renewed.Status.Slot, nil
 }

@@ -25,63 +25,63 @@ import (
 // meanwhile.
 const hubBackoff = 20 * time.Second
 
-// applyToHub creates a hub claim for each local waiter, and deletes the obsolete ones. Rejections are reported to the
+// apply creates a hub claim for each local waiter, and deletes the obsolete ones. Rejections are reported to the
 // waiters.
-func (r *Reconciler) applyToHub(ctx context.Context, d *decision, e protocol.Effects) error {
+func (w *hubWriter) apply(ctx context.Context, d *decision) error {
 	if !d.Hub.Available() {
 		return nil
 	}
-	again, err := splitStale(r.writeToHub(ctx, d, e))
-	if again == 0 && err == nil {
+	retryAfter, err := splitStale(w.syncClaims(ctx, d))
+	if retryAfter == 0 && err == nil {
 		return nil
 	}
 	if err != nil && d.Hub.Hub.Err() == nil {
-		d.Hub.BackOff(d.Key, r.Cluster.Clock.Now().Add(PollInterval), err)
+		d.Hub.BackOff(d.Key, w.cluster.Clock.Now().Add(PollInterval), err)
 	}
 	return errors.Join(ErrStale, err)
 }
 
-func (r *Reconciler) writeToHub(ctx context.Context, d *decision, e protocol.Effects) []error {
+func (w *hubWriter) syncClaims(ctx context.Context, d *decision) []error {
 	var errs []error
-	waiting := make(map[types.UID]protocol.Request, len(e.Waiting))
-	for _, w := range e.Waiting {
-		waiting[w.Ref.UID] = w
-		if !w.Running && d.Hub.Claims[w.Ref.UID] == nil && d.Hub.BackoffReason(d.Key, r.Cluster.Clock.Now()) == nil {
-			errs = append(errs, r.claimAtHub(ctx, d, w))
+	waiting := make(map[types.UID]protocol.Request, len(d.Effects.Waiting))
+	for _, req := range d.Effects.Waiting {
+		waiting[req.Ref.UID] = req
+		if !req.Running && d.Hub.Claims[req.Ref.UID] == nil && d.Hub.BackoffReason(d.Key, w.cluster.Clock.Now()) == nil {
+			errs = append(errs, w.createClaim(ctx, d, req))
 		}
 	}
 	for uid, c := range queue.ByUID(d.Hub.Claims) {
-		w, waits := waiting[uid]
-		tooLow := d.checkHubToken(w)
+		req, waits := waiting[uid]
+		tooLow := d.checkHubToken(req)
 		if tooLow != nil && !d.hubHasReachedLocalToken() { // the hub needs a raise
-			d.Hub.BackOff(d.Key, r.Cluster.Clock.Now().Add(hubBackoff), tooLow)
+			d.Hub.BackOff(d.Key, w.cluster.Clock.Now().Add(hubBackoff), tooLow)
 		}
-		if !waits || tooLow != nil || !d.State.CanServe(c, w) {
-			errs = append(errs, r.releaseAtHub(ctx, d, uid, c))
+		if !waits || tooLow != nil || !d.State.CanServe(c, req) {
+			errs = append(errs, w.release(ctx, d, uid, c))
 		}
 	}
 	return errs
 }
 
-// claimAtHub creates the hub claim of a local waiter.
-func (r *Reconciler) claimAtHub(ctx context.Context, d *decision, w protocol.Request) error {
+// createClaim creates the hub claim of a local waiter.
+func (w *hubWriter) createClaim(ctx context.Context, d *decision, req protocol.Request) error {
 	// Another replica may have withdrawn a token that was too low before this one saw it.
-	if w.RevokedToken != 0 && w.RevokedToken < d.State.Status.FencingToken && !d.hubHasReachedLocalToken() && !r.Tracker.TakeRetry(w.Ref.UID, hubBackoff) {
+	if req.RevokedToken != 0 && req.RevokedToken < d.State.Status.FencingToken && !d.hubHasReachedLocalToken() && !w.tracker.TakeRetry(req.Ref.UID, hubBackoff) {
 		return nil
 	}
-	now, err := r.Server.Time(ctx)
+	now, err := w.server.Time(ctx)
 	if err != nil {
 		return err
 	}
 	var grace time.Duration
-	if protocol.LostAfter(d.Stored.Spec, w.Ref) > 0 {
-		job, err := r.liveJob(ctx, w.Ref, d.Key.Namespace) // the cache doesn't have this field
+	if protocol.LostAfter(d.Stored.Spec, req.Ref) > 0 {
+		job, err := liveJob(ctx, w.cluster.Live, req.Ref, d.Key.Namespace) // the cache doesn't have this field
 		if err != nil || job == nil {
 			return err
 		}
 		grace = time.Duration(ptr.Deref(job.Spec.Template.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)) * time.Second
 	}
-	return d.Hub.Create(ctx, protocol.ClaimAtHub(d.Key, d.Stored.Spec, w, now.Sub(w.Since), grace, w.TryLock))
+	return d.Hub.Create(ctx, protocol.ClaimAtHub(d.Key, d.Stored.Spec, req, now.Sub(req.Since), grace, req.TryLock))
 }
 
 // checkHubToken returns an error if the hub has granted a request a token that is too low to use here.
@@ -92,7 +92,7 @@ func (s *snapshot) checkHubToken(w protocol.Request) error {
 	return s.State.CheckHubToken(w.AtHub.Token)
 }
 
-// hubHasReachedLocalToken reports whether a claim proves that the hub's next token is usable here.
+// hubHasReachedLocalToken reports whether the hub has issued a token at least as high as the local one.
 func (s *snapshot) hubHasReachedLocalToken() bool {
 	for _, c := range s.Hub.Claims {
 		if c.Status.FencingToken >= s.State.Status.FencingToken {
@@ -102,50 +102,50 @@ func (s *snapshot) hubHasReachedLocalToken() bool {
 	return false
 }
 
-// releaseAtHub deletes a hub claim, unless a local hold uses it.
+// release deletes a hub claim, unless a local hold uses it.
 //
 // Another replica may be about to start a requester under the claim. Deleting it is safe only if the requester can no
 // longer start, or the claim was never granted. Otherwise the requester is updated first, so that the start conflicts.
-func (r *Reconciler) releaseAtHub(ctx context.Context, d *decision, uid types.UID, c *v1alpha1.LockClaim) error {
+func (w *hubWriter) release(ctx context.Context, d *decision, uid types.UID, c *v1alpha1.LockClaim) error {
 	holds := slices.ContainsFunc(d.Stored.Status.Holders, func(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.UID == uid })
 	if holds || c.DeletionTimestamp != nil || protocol.AwaitsRecordAtHub(c) {
 		return nil
 	}
-	requester, user, err := r.hubClaimRequester(ctx, d.Key, c)
+	requester, state, err := w.readRequester(ctx, d.Key, c)
 	if err != nil {
 		return err
 	}
-	switch protocol.DisposalOf(c, user) {
+	switch protocol.DisposalOf(c, state) {
 	case protocol.KeepClaim:
 		return nil
 	case protocol.WithdrawFirst:
-		if err := r.withdraw(ctx, requester, c.Status.FencingToken); err != nil {
+		if err := w.requests.withdraw(ctx, requester, c.Status.FencingToken); err != nil {
 			return errors.Join(ErrStale, err) // retried without making other waiters back off
 		}
 	case protocol.DeleteClaim:
 	}
-	if err := r.confirmUnchanged(ctx, d); err != nil {
+	if err := confirmUnchanged(ctx, w.cluster.Live, d); err != nil {
 		return err
 	}
 	// A concurrent renewal makes the deletion fail without triggering a reconcile, so check again.
 	return cmp.Or(deleteAtHub(ctx, d, d.Hub.Hub, c), ErrStale)
 }
 
-// hubClaimRequester reads the Job or claim that a hub claim represents from the API server.
-func (r *Reconciler) hubClaimRequester(ctx context.Context, lock types.NamespacedName, c *v1alpha1.LockClaim) (objects.Requester, protocol.HubClaimRequester, error) {
+// readRequester reads the Job or claim that a hub claim represents from the API server.
+func (w *hubWriter) readRequester(ctx context.Context, lock types.NamespacedName, c *v1alpha1.LockClaim) (objects.Requester, protocol.HubClaimRequester, error) {
 	ref, namespace := protocol.RepresentedBy(c)
-	requester, err := r.liveRequester(ctx, ref, namespace)
+	requester, err := liveRequester(ctx, w.cluster.Live, ref, namespace)
 	if requester == nil {
 		return nil, protocol.HubClaimRequester{}, err
 	}
-	user := protocol.HubClaimRequester{Waiting: requester.AwaitsStart(), RevokedToken: requester.Request(v1alpha1.DistLockSpec{}).RevokedToken}
+	state := protocol.HubClaimRequester{Waiting: requester.AwaitsStart(), RevokedToken: requester.Request(v1alpha1.DistLockSpec{}).RevokedToken}
 	if job, ok := requester.(objects.Job); ok {
 		f := jobstate.Of(job.Job)
 		canStart, suspended := f.CanStart(), f.Suspended
-		user.Waiting = canStart && suspended
-		user.Running = canStart && !suspended && slices.Contains(job.Locks(), lock)
+		state.Waiting = canStart && suspended
+		state.Running = canStart && !suspended && slices.Contains(job.Locks(), lock)
 	}
-	return requester, user, nil
+	return requester, state, nil
 }
 
 // deleteAtHub deletes a hub claim. If its run-once work has succeeded, it first marks the claim as done, and deletes
@@ -162,8 +162,8 @@ func deleteAtHub(ctx context.Context, d *decision, h *hub.Hub, c *v1alpha1.LockC
 
 // cleanUpFormerHubs calls releaseAtFormerHubs, and returns the delay until the next call. A failure does not affect
 // the lock.
-func (r *Reconciler) cleanUpFormerHubs(ctx context.Context, d *decision) time.Duration {
-	after, err := r.releaseAtFormerHubs(ctx, d)
+func (w *hubWriter) cleanUpFormerHubs(ctx context.Context, d *decision) time.Duration {
+	after, err := w.releaseAtFormerHubs(ctx, d)
 	if err != nil {
 		log.FromContext(ctx).Error(err, "can't delete this cluster's claims at a hub; retrying soon")
 		return PollInterval
@@ -173,44 +173,44 @@ func (r *Reconciler) cleanUpFormerHubs(ctx context.Context, d *decision) time.Du
 
 // releaseAtFormerHubs deletes a lock's claims at hubs that it no longer uses, because it has moved or was deleted. It
 // skips the current hub under an alias. It returns when to check again.
-func (r *Reconciler) releaseAtFormerHubs(ctx context.Context, d *decision) (time.Duration, error) {
-	lives := ""
+func (w *hubWriter) releaseAtFormerHubs(ctx context.Context, d *decision) (time.Duration, error) {
+	current := ""
 	if d.Stored != nil && d.Stored.Spec.Hub != nil {
-		lives = d.Stored.Spec.Hub.Name
+		current = d.Stored.Spec.Hub.Name
 	}
-	var again time.Duration
+	var retryAfter time.Duration
 	var errs []error
-	for _, other := range r.Hubs.Except(lives) {
+	for _, other := range w.hubs.Except(current) {
 		claims, err := other.Claims(ctx, d.Key)
 		if err != nil || len(claims) == 0 {
 			continue // the lock is enqueued when the hub recovers
 		}
 		live := &v1alpha1.DistLock{} // the cached lock may predate its move to this hub
-		if err := r.Cluster.Live.Get(ctx, d.Key, live); client.IgnoreNotFound(err) != nil || live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name {
-			again, errs = PollInterval, append(errs, client.IgnoreNotFound(err))
+		if err := w.cluster.Live.Get(ctx, d.Key, live); client.IgnoreNotFound(err) != nil || live.Spec.Hub != nil && live.Spec.Hub.Name == other.Name {
+			retryAfter, errs = PollInterval, append(errs, client.IgnoreNotFound(err))
 			continue
 		}
 		for _, c := range queue.ByUID(claims) {
 			if live.Spec.Hub != nil && live.Spec.Hub.Name == c.Annotations[v1alpha1.HubAnnotation] {
 				continue
 			}
-			works, err := r.mayBeActive(ctx, c)
-			if again = PollInterval; !works && err == nil {
+			active, err := w.mayBeActive(ctx, c)
+			if retryAfter = PollInterval; !active && err == nil {
 				err = deleteAtHub(ctx, d, other, c)
 			}
 			errs = append(errs, err)
 		}
 	}
-	return again, errors.Join(errs...)
+	return retryAfter, errors.Join(errs...)
 }
 
 // mayBeActive reports whether the local Job of a hub claim may have running pods, or its local LockClaim has been
 // granted.
-func (r *Reconciler) mayBeActive(ctx context.Context, c *v1alpha1.LockClaim) (bool, error) {
+func (w *hubWriter) mayBeActive(ctx context.Context, c *v1alpha1.LockClaim) (bool, error) {
 	ref, namespace := protocol.RepresentedBy(c)
 	if queue.KindOf(ref) == queue.Job {
-		return r.hasRunningPods(ctx, namespace, ref.UID)
+		return hasRunningPods(ctx, w.cluster.Live, namespace, ref.UID)
 	}
-	claim, err := r.liveClaim(ctx, ref, namespace)
+	claim, err := liveClaim(ctx, w.cluster.Live, ref, namespace)
 	return claim != nil && claim.Status.FencingToken != 0, err
 }

@@ -17,28 +17,45 @@ import (
 
 // isFromLostMember reports whether a claim comes from a member whose Lease has expired. Only
 // progress depends on the result, so a Lease that can't be read counts as valid.
-func (r *Reconciler) isFromLostMember(ctx context.Context, l *load, c *v1alpha1.LockClaim) bool {
+func (l *loader) isFromLostMember(ctx context.Context, c *v1alpha1.LockClaim) bool {
 	if !protocol.IsFromMember(c) || !protocol.Allows(l.Lock.Spec, l.Key.Namespace, c.Namespace) {
 		return false
 	}
-	lost, validFor := r.Tracker.MemberStatus(c.Namespace)
-	if validFor <= 0 {
-		left, known := r.memberLeaseLeft(ctx, c.Namespace)
-		if lost, validFor = known && left <= 0, min(left, time.Minute); validFor <= 0 {
-			validFor = PollInterval
-		}
-		r.Tracker.SetMemberStatus(c.Namespace, lost, validFor)
+	status, checked := l.learned.members[c.Namespace]
+	if !checked {
+		status.lost, status.validFor = l.tracker.MemberStatus(c.Namespace)
 	}
-	l.recheckAfter(validFor)
-	return lost
+	if status.validFor <= 0 {
+		status = l.checkMember(ctx, c.Namespace)
+		if l.learned.members == nil {
+			l.learned.members = map[string]memberStatus{}
+		}
+		l.learned.members[c.Namespace] = status
+	}
+	l.recheckAfter(status.validFor)
+	return status.lost
+}
+
+// memberStatus is the result of checking a member's Lease, and how long the result can be reused.
+type memberStatus struct {
+	lost     bool
+	validFor time.Duration
+}
+
+func (l *loader) checkMember(ctx context.Context, namespace string) memberStatus {
+	left, known := l.memberLeaseLeft(ctx, namespace)
+	if left <= 0 {
+		return memberStatus{lost: known, validFor: PollInterval}
+	}
+	return memberStatus{validFor: min(left, time.Minute)}
 }
 
 // memberLeaseLeft returns the time until a member's Lease expires, by this cluster's clock.
-func (r *Reconciler) memberLeaseLeft(ctx context.Context, namespace string) (left time.Duration, known bool) {
-	now, err := r.Server.Time(ctx)
+func (l *loader) memberLeaseLeft(ctx context.Context, namespace string) (left time.Duration, known bool) {
+	now, err := l.server.Time(ctx)
 	lease := &coordinationv1.Lease{}
 	if err == nil {
-		err = r.Cluster.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
+		err = l.live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: v1alpha1.MemberLease}, lease)
 	}
 	if client.IgnoreNotFound(err) != nil {
 		log.FromContext(ctx).Error(err, "can't check whether a member cluster is lost", "member", namespace)
@@ -56,12 +73,12 @@ func (r *Reconciler) memberLeaseLeft(ctx context.Context, namespace string) (lef
 }
 
 // findUnusedGrants marks for deletion each granted claim that a lost member never acknowledged.
-func (r *Reconciler) findUnusedGrants(ctx context.Context, l *load) {
+func (l *loader) findUnusedGrants(ctx context.Context) {
 	for _, h := range l.Lock.Status.Holders {
 		if h.Ref == nil {
 			continue
 		}
-		if c := l.Claims[h.Ref.UID]; c != nil && protocol.IsUnusedGrant(c) && r.isFromLostMember(ctx, l, c) {
+		if c := l.Claims[h.Ref.UID]; c != nil && protocol.IsUnusedGrant(c) && l.isFromLostMember(ctx, c) {
 			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, "was granted but never used, and " + protocol.MemberLost})
 		}
 	}

@@ -10,15 +10,18 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/request/jobspec"
+	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
 // jobsSnapshot has the Jobs of a lock, by UID.
@@ -51,76 +54,77 @@ func (s *snapshot) namespaceOf(job types.UID) string {
 }
 
 // findJob returns the referenced Job, or nil if it is gone.
-func (r *Reconciler) findJob(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (*batchv1.Job, error) {
-	return findOnce(ctx, r, l, l.Jobs, ref)
+func (l *loader) findJob(ctx context.Context, ref *v1alpha1.ObjectRef) (*batchv1.Job, error) {
+	return findOnce(ctx, l, l.Jobs, ref)
 }
 
 // liveJob reads the referenced Job from the API server. It returns nil if the Job is gone.
-func (r *Reconciler) liveJob(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (*batchv1.Job, error) {
+func liveJob(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef, namespace string) (*batchv1.Job, error) {
 	job := &batchv1.Job{}
-	if found, err := r.findLive(ctx, namespace, ref, job); err != nil || !found {
+	if found, err := findLive(ctx, live, namespace, ref, job); err != nil || !found {
 		return nil, err
 	}
 	return jobspec.WithInheritedRequest(job), nil
 }
 
 // loadJobHold returns the facts about the hold of a Job, including the check of its pods.
-func (r *Reconciler) loadJobHold(ctx context.Context, l *load, h v1alpha1.Hold) (protocol.HoldFacts, error) {
-	job, err := r.jobOfHold(ctx, l, h)
+func (l *loader) loadJobHold(ctx context.Context, h v1alpha1.Hold) (protocol.HoldFacts, error) {
+	job, err := l.jobOfHold(ctx, h)
 	if err != nil {
 		return protocol.HoldFacts{}, err
 	}
 	if !isValidRef(h.Ref, l.Key.Namespace) || job != nil && isUnrelated(job, l.Key) {
 		return protocol.HoldFacts{Ended: true, Idle: true}, nil
 	}
-	state, allowed := r.stateOfHolder(l, h, job)
-	pin, store := r.pinnedRequest(l, h, state)
+	state, allowed := l.stateOfHolder(h, job)
+	pin, store := l.pinnedRequest(h, state)
 	state.Once = pin.Once
 	facts, check := l.State.EvaluateJobHold(h, state, allowed)
 	if facts.Work = pin.Once; store {
 		facts.Pin = pin
 	}
-	facts.Ended, err = r.checkPods(ctx, l, h, check, facts.Ended)
+	facts.Ended, err = l.checkPods(ctx, h, check, facts.Ended)
 	return facts, err
 }
 
-// requestsLock reports whether a Job requests a lock. Its pod template still shows that if the annotation was
+// requestsLock reports whether a Job requests a lock. It also checks the pod template, in case the Job's annotation was
 // removed while the policies were missing.
 func requestsLock(job *batchv1.Job, lock types.NamespacedName) bool {
 	return slices.Contains(objects.LocksOf(job), lock) || slices.Contains(objects.LocksIn(job.Namespace, request.LockOf(&job.Spec.Template)), lock)
 }
 
-// isUnrelated reports whether a Job can't have run under a lock, so that its hold was written manually.
+// isUnrelated reports whether a Job cannot have run under a lock. A hold that refers to such a Job was written
+// manually.
 func isUnrelated(job *batchv1.Job, lock types.NamespacedName) bool {
 	return !requestsLock(job, lock) && (job.Namespace != lock.Namespace || job.Labels[v1alpha1.GatedLabel] == "")
 }
 
-// pinnedRequest returns what a hold's Job requested when it was granted, and whether the lock must store that. Without
-// a stored request, it uses the Job's current one. An empty request of a started Job is not restored, because an older
-// client would drop it again with each renewal.
-func (r *Reconciler) pinnedRequest(l *load, h v1alpha1.Hold, holder protocol.JobState) (pin v1alpha1.PinnedRequest, store bool) {
+// pinnedRequest returns the request that a hold was granted for, and whether to store it in the lock. It falls back to
+// the Job's current request. For a started Job, an empty request is not stored, because older clients would remove it
+// on each renewal.
+func (l *loader) pinnedRequest(h v1alpha1.Hold, holder protocol.JobState) (pin v1alpha1.PinnedRequest, store bool) {
 	if h.Ref.APIVersion == v1alpha1.SeveralLocks { // it has neither work nor a group
 		return pin, false
 	}
 	if stored := protocol.PinnedIn(l.Lock.Status, h.Owner); stored.Owner != "" {
 		return stored, true
 	}
-	if pin = r.Tracker.Pinned(l.Lock.UID, h.Owner); pin.Owner == "" {
+	if pin = l.tracker.Pinned(l.Lock.UID, h.Owner); pin.Owner == "" {
 		pin = l.requestOf(h.Ref).Pin()
 	}
-	if pin.Owner == "" && r.Tracker.SucceededWork(h.Ref.UID) != "" { // the Job is gone
-		pin = v1alpha1.PinnedRequest{Owner: h.Owner, Once: r.Tracker.SucceededWork(h.Ref.UID)}
+	if pin.Owner == "" && l.tracker.SucceededWork(h.Ref.UID) != "" { // the Job is gone
+		pin = v1alpha1.PinnedRequest{Owner: h.Owner, Once: l.tracker.SucceededWork(h.Ref.UID)}
 	}
 	return pin, pin.Once != "" || pin.Supersede != "" || holder.Pods == protocol.StoppedUntilResumed
 }
 
 // stateOfHolder returns the state of a hold's Job, which may be nil, and whether the lock allows its request.
-func (r *Reconciler) stateOfHolder(l *load, h v1alpha1.Hold, job *batchv1.Job) (state protocol.JobState, allowed bool) {
+func (l *loader) stateOfHolder(h v1alpha1.Hold, job *batchv1.Job) (state protocol.JobState, allowed bool) {
 	if job == nil || job.DeletionTimestamp != nil {
-		return r.stateOfDeletedHolder(h, job), false
+		return l.stateOfDeletedHolder(h, job), false
 	}
 	if state = jobstate.Of(job); !state.Decided { // otherwise the time since the decision is being measured
-		r.Tracker.MarkExists(job.UID)
+		l.learned.existingJobs = append(l.learned.existingJobs, job.UID)
 	}
 	if !slices.Contains(objects.LocksOf(job), l.Key) { // its changes no longer enqueue this lock
 		l.recheckAfter(PollInterval)
@@ -129,15 +133,15 @@ func (r *Reconciler) stateOfHolder(l *load, h v1alpha1.Hold, job *batchv1.Job) (
 }
 
 // stateOfDeletedHolder completes a deleted Job's state with what the watch delivered before the deletion.
-func (r *Reconciler) stateOfDeletedHolder(h v1alpha1.Hold, job *batchv1.Job) protocol.JobState {
+func (l *loader) stateOfDeletedHolder(h v1alpha1.Hold, job *batchv1.Job) protocol.JobState {
 	state := protocol.DeletedJob()
 	if job != nil {
 		state = jobstate.Of(job)
 	}
-	if r.Tracker.Job(h.Ref.UID).Pods == protocol.NoMorePods {
+	if l.tracker.Job(h.Ref.UID).Pods == protocol.NoMorePods {
 		state.Pods = protocol.NoMorePods
 	}
-	if r.Tracker.SucceededWork(h.Ref.UID) != "" {
+	if l.tracker.SucceededWork(h.Ref.UID) != "" {
 		state.Succeeded, state.WasGranted = true, true
 	}
 	return state
@@ -145,30 +149,30 @@ func (r *Reconciler) stateOfDeletedHolder(h v1alpha1.Hold, job *batchv1.Job) pro
 
 // jobOfHold returns the Job of a hold, or nil if it is gone. A cached Job that contradicts the hold may date from an
 // earlier hold, and is read again from the API server.
-func (r *Reconciler) jobOfHold(ctx context.Context, l *load, h v1alpha1.Hold) (*batchv1.Job, error) {
-	job, err := r.findJob(ctx, l, h.Ref)
+func (l *loader) jobOfHold(ctx context.Context, h v1alpha1.Hold) (*batchv1.Job, error) {
+	job, err := l.findJob(ctx, h.Ref)
 	if err != nil || job == nil || h.RevokeTime != nil || !jobstate.Of(job).OutOfSync(h) {
 		return job, err
 	}
 	delete(l.Jobs, job.UID)
 	l.recheckAfter(PollInterval) // the watch may be stalled
-	if job, err = r.liveJob(ctx, h.Ref, l.Key.Namespace); job != nil {
+	if job, err = liveJob(ctx, l.live, h.Ref, l.Key.Namespace); job != nil {
 		l.Jobs[job.UID] = job
 	}
 	return job, err
 }
 
-func (r *Reconciler) requestOfJob(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
-	job, err := r.findJob(ctx, l, entry.Ref())
+func (l *loader) requestOfJob(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
+	job, err := l.findJob(ctx, entry.Ref())
 	if err != nil {
 		return nil, err
 	}
 	if job == nil || job.DeletionTimestamp != nil {
-		return r.requestOfDeletedJob(ctx, l, entry)
+		return l.requestOfDeletedJob(ctx, entry)
 	}
 	f := jobstate.Of(job)
 	if f.Finished {
-		r.Index.Deactivate(l.Key, entry.UID)
+		l.learned.finishedJobs = append(l.learned.finishedJobs, entry.UID)
 	}
 	if !f.IsActive() || !slices.Contains(objects.LocksOf(job), l.Key) {
 		return nil, nil
@@ -180,17 +184,17 @@ func (r *Reconciler) requestOfJob(ctx context.Context, l *load, entry queue.Entr
 	}
 	running := false
 	if !holds && mayRun {
-		if job, running, err = r.confirmRunsWithoutLock(ctx, l, job); err != nil || job == nil {
+		if job, running, err = l.confirmRunsWithoutLock(ctx, job); err != nil || job == nil {
 			return nil, err
 		}
 		l.Jobs[entry.UID] = job
 	}
-	return r.annotatedRequest(l, job, running), nil
+	return l.annotatedRequest(job, running), nil
 }
 
 // annotatedRequest returns the request in a Job's annotations, and records whether it is invalid. An invalid request
 // still blocks the lock while the Job may have pods.
-func (r *Reconciler) annotatedRequest(l *load, job *batchv1.Job, running bool) *protocol.Request {
+func (l *loader) annotatedRequest(job *batchv1.Job, running bool) *protocol.Request {
 	req := objects.Job{Job: job}.Request(l.Lock.Spec)
 	req.Running = running
 	err := req.Invalid
@@ -201,14 +205,24 @@ func (r *Reconciler) annotatedRequest(l *load, job *batchv1.Job, running bool) *
 		l.BadRequests = append(l.BadRequests, report.BadRequest{Job: job, Err: err})
 	}
 	if err != nil && running {
-		return r.blockingRequest(l, req.Owner, req.Ref)
+		return l.blockingRequest(req.Owner, req.Ref)
 	}
 	return &req
 }
 
-// applyToJob resumes the Job of a hold or, if the hold was revoked, puts the Job back into
+// jobWriter starts, suspends and ends Jobs.
+type jobWriter struct {
+	cluster  *Cluster
+	server   *serverclock.Clock
+	index    *queue.Index
+	tracker  *tracker.Tracker
+	patcher  *JobPatcher
+	reporter *report.Reporter
+}
+
+// applyHold resumes the Job of a hold or, if the hold was revoked, puts the Job back into
 // the queue.
-func (r *Reconciler) applyToJob(ctx context.Context, d *decision, e protocol.Effects, h v1alpha1.Hold) error {
+func (w *jobWriter) applyHold(ctx context.Context, d *decision, h v1alpha1.Hold) error {
 	job := d.Jobs[h.Ref.UID]
 	if job == nil {
 		return nil
@@ -218,36 +232,36 @@ func (r *Reconciler) applyToJob(ctx context.Context, d *decision, e protocol.Eff
 	case !f.CanStart():
 		return nil // it is ending; see also restoreStartTimes
 	case f.CanResume(h) && protocol.IsMultiLock(f.Lock):
-		return nil // see startMultiLock
+		return nil // see multiLockWriter.start
 	case f.CanResume(h):
-		slots, err := r.confirmHold(ctx, d, h)
+		slots, err := confirmHold(ctx, w.cluster.Live, w.server, d, h)
 		if err != nil {
 			return err
 		}
-		if err := r.resume(ctx, job, h, slots); err != nil {
+		if err := w.resume(ctx, job, h, slots); err != nil {
 			return err
 		}
-		r.reporter.Granted(d.view(), h)
+		w.reporter.Granted(d.view(), h)
 		return nil
 	case (protocol.State{Status: d.Stored.Status}).FailReason(h) != "":
-		return r.failRevokedJob(ctx, d, job, h, e.SuccessorOf(h.Owner))
+		return w.failRevoked(ctx, d, job, h, d.Effects.SuccessorOf(h.Owner))
 	case h.RevokeTime != nil && (!f.Suspended || !f.WasRequeuedAfter(h)):
-		return r.requeueRevokedJob(ctx, d, job, f, h)
+		return w.requeueRevoked(ctx, d, job, f, h)
 	}
 	return nil
 }
 
 // resume starts a Job with its fencing token and slots. The patch fails if the Job has changed since it was read. A
-// revocation annotates the Job before it ends the hold, so a delayed resume is rejected.
+// revocation annotates the Job first, so a delayed resume is rejected.
 //
-// Before Kubernetes 1.36, a Job with a start time has an immutable pod template. The start time is removed only now,
-// under the new hold. Any earlier, a Job that may still have pods would appear never to have started.
-func (r *Reconciler) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hold, slots string) error {
+// Before Kubernetes 1.36, the pod template is immutable while the Job has a start time, so resume removes it. Removing
+// it earlier would make a Job that still has pods look as if it had never started.
+func (w *jobWriter) resume(ctx context.Context, job *batchv1.Job, h v1alpha1.Hold, slots string) error {
 	if job.Status.StartTime != nil {
-		if err := r.patchJobStatus(ctx, job, append(objects.TestUnchanged(job, true), objects.Remove("/status/startTime"))); err != nil {
+		if err := w.patcher.patchStatus(ctx, job, append(objects.TestUnchanged(job, true), objects.Remove("/status/startTime"))); err != nil {
 			return err
 		}
 	}
-	return r.PatchJob(ctx, job, slices.Concat(objects.TestUnchanged(job, true), objects.SetPodHold(job, protocol.TokenText(h), slots),
+	return w.patcher.Patch(ctx, job, slices.Concat(objects.TestUnchanged(job, true), objects.SetPodHold(job, protocol.TokenText(h), slots),
 		objects.JobPatch{objects.MarkPodsGated(job), objects.Set("/spec/suspend", false)}))
 }

@@ -15,19 +15,27 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// PatchJob patches a Job. It returns ErrStale if the Job is gone, has changed, or can't be changed yet. It records an
-// event if admission rejects the patch.
-func (r *Reconciler) PatchJob(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
-	return r.handlePatchError(ctx, job, r.Cluster.Client.Patch(ctx, job.DeepCopy(), ops, patchOptions(job)))
+// JobPatcher patches Jobs, and reports the patches that admission rejects.
+type JobPatcher struct {
+	Cluster  *Cluster
+	Metrics  *metrics.Collector
+	Reported *events.Deduplicator
 }
 
-// patchJobStatus is like PatchJob for the status subresource.
-func (r *Reconciler) patchJobStatus(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
-	return r.handlePatchError(ctx, job, r.Cluster.Client.Status().Patch(ctx, job.DeepCopy(), ops, &client.SubResourcePatchOptions{PatchOptions: *patchOptions(job)}))
+// Patch patches a Job. It returns ErrStale if the Job is gone, has changed, or can't be changed yet. It records an
+// event if admission rejects the patch.
+func (p *JobPatcher) Patch(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
+	return p.handleError(ctx, job, p.Cluster.Client.Patch(ctx, job.DeepCopy(), ops, patchOptions(job)))
+}
+
+// patchStatus is like Patch for the status subresource.
+func (p *JobPatcher) patchStatus(ctx context.Context, job *batchv1.Job, ops objects.JobPatch) error {
+	return p.handleError(ctx, job, p.Cluster.Client.Status().Patch(ctx, job.DeepCopy(), ops, &client.SubResourcePatchOptions{PatchOptions: *patchOptions(job)}))
 }
 
 // patchOptions returns the options for a patch. An ungated Job is never cached, so the client must not wait for it.
@@ -38,11 +46,11 @@ func patchOptions(job *batchv1.Job) *client.PatchOptions {
 // errJobUpdate marks a failed patch of a Job, whose rejection is reported on the Job instead of the lock.
 var errJobUpdate = errors.New("changing Job")
 
-// handlePatchError classifies the error of a patch.
-func (r *Reconciler) handlePatchError(ctx context.Context, job *batchv1.Job, err error) error {
+// handleError classifies the error of a patch.
+func (p *JobPatcher) handleError(ctx context.Context, job *batchv1.Job, err error) error {
 	if apierrors.IsInvalid(err) {
 		// The API server reports a failed test and an admission rejection in the same way.
-		live, readErr := r.liveJob(ctx, protocol.JobRef(job.Name, job.UID), job.Namespace)
+		live, readErr := liveJob(ctx, p.Cluster.Live, protocol.JobRef(job.Name, job.UID), job.Namespace)
 		if readErr != nil || live == nil || !objects.SameForPatch(live, job) || isTemplateStillImmutable(job, err) {
 			return fmt.Errorf("%w: %w", ErrStale, err)
 		}
@@ -51,7 +59,7 @@ func (r *Reconciler) handlePatchError(ctx context.Context, job *batchv1.Job, err
 		return fmt.Errorf("%w: %w", ErrStale, err)
 	}
 	if err != nil {
-		r.reportRejection(job, err)
+		p.reportRejection(job, err)
 		return fmt.Errorf("%w %s/%s: %w", errJobUpdate, job.Namespace, job.Name, err)
 	}
 	return nil
@@ -69,13 +77,13 @@ func isTemplateStillImmutable(job *batchv1.Job, err error) bool {
 }
 
 // reportRejection counts an admission rejection of a Job update, and records an event.
-func (r *Reconciler) reportRejection(job *batchv1.Job, err error) {
+func (p *JobPatcher) reportRejection(job *batchv1.Job, err error) {
 	if !IsRejection(err) {
 		return
 	}
-	r.Metrics.CountRejection()
-	if r.reported.MarkIfNew(job.UID, events.UpdateRejected) {
-		r.Cluster.Events.Eventf(job, nil, corev1.EventTypeWarning, events.UpdateRejected, "Update", "Cannot be started or suspended: %s", err.Error())
+	p.Metrics.CountRejection()
+	if p.Reported.MarkIfNew(job.UID, events.UpdateRejected) {
+		p.Cluster.Events.Eventf(job, nil, corev1.EventTypeWarning, events.UpdateRejected, "Update", "Cannot be started or suspended: %s", err.Error())
 	}
 }
 

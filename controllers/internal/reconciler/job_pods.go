@@ -25,31 +25,30 @@ import (
 // countingInterval is how often a Job with an uncounted pod is rechecked.
 const countingInterval = time.Second
 
-// checkPods performs the pod check that a hold needs, and reports whether the hold has ended. If it needs none, the
-// result is ended.
-func (r *Reconciler) checkPods(ctx context.Context, l *load, h v1alpha1.Hold, check protocol.PodCheck, ended bool) (bool, error) {
+// checkPods performs a pod check and reports whether the hold has ended. For NoPodCheck, it returns the ended argument.
+func (l *loader) checkPods(ctx context.Context, h v1alpha1.Hold, check protocol.PodCheck, ended bool) (bool, error) {
 	job := l.Jobs[h.Ref.UID]
 	switch check {
 	case protocol.EndsWithPods:
-		return r.podsEnded(ctx, l, h.Ref.UID)
+		return l.podsEnded(ctx, h.Ref.UID)
 	case protocol.EndsWithCountedPods:
-		return r.podsEndedAndCounted(ctx, l, job)
+		return l.podsEndedAndCounted(ctx, job)
 	case protocol.EndsWithLatePods:
 		if job != nil && job.DeletionTimestamp == nil {
-			return r.podsOfDecidedJobEnded(ctx, l, h, job)
+			return l.podsOfDecidedJobEnded(ctx, h, job)
 		}
-		return r.podsOfDeletedJobEnded(ctx, l, h.Ref.UID, r.Tracker.SawAllPods(l.Key.Namespace, h))
+		return l.podsOfDeletedJobEnded(ctx, h.Ref.UID, l.tracker.SawAllPods(l.Key.Namespace, h))
 	case protocol.NoPodCheck:
 	}
 	return ended, nil
 }
 
 // podsEndedAndCounted reports whether a suspended Job has no pod that may run or may still complete it.
-func (r *Reconciler) podsEndedAndCounted(ctx context.Context, l *load, job *batchv1.Job) (bool, error) {
-	if ended, err := r.podsEnded(ctx, l, job.UID); !ended {
+func (l *loader) podsEndedAndCounted(ctx context.Context, job *batchv1.Job) (bool, error) {
+	if ended, err := l.podsEnded(ctx, job.UID); !ended {
 		return false, err
 	}
-	live, err := r.liveJobState(ctx, job)
+	live, err := liveJobState(ctx, l.live, job)
 	if live.Counting || live.Decided {
 		l.recheckAfter(countingInterval)
 		return false, err
@@ -57,12 +56,11 @@ func (r *Reconciler) podsEndedAndCounted(ctx context.Context, l *load, job *batc
 	return err == nil, err
 }
 
-// podsOfDecidedJobEnded ends the hold of a Job that is decided but doesn't finish, for example because a
-// policy keeps the Job controller from updating its pods. The grace period is that of a deleted Job. A
-// revocation shortens it if the Job controller decided the outcome, because no pod was being created then.
-func (r *Reconciler) podsOfDecidedJobEnded(ctx context.Context, l *load, h v1alpha1.Hold, job *batchv1.Job) (bool, error) {
-	r.Tracker.MarkEnded(l.Key.Namespace, job.UID)
-	grace, waited := tracker.PodCreationGrace, r.Tracker.SinceEnded(l.Key.Namespace, job.UID)
+// podsOfDecidedJobEnded reports whether the pods of a Job have ended, when its outcome is decided but it does not
+// finish. That happens if a policy blocks the Job controller's updates. The grace period is the same as for a deleted
+// Job, but shorter after a revocation if Kubernetes decided the outcome.
+func (l *loader) podsOfDecidedJobEnded(ctx context.Context, h v1alpha1.Hold, job *batchv1.Job) (bool, error) {
+	grace, waited := tracker.PodCreationGrace, l.sinceEnded(l.Key.Namespace, job.UID)
 	if h.RevokeTime != nil && jobstate.Of(job).DecidedByKubernetes {
 		grace = tracker.ShortPodCreationGrace
 	}
@@ -72,17 +70,16 @@ func (r *Reconciler) podsOfDecidedJobEnded(ctx context.Context, l *load, h v1alp
 	if waited < tracker.ShortPodCreationGrace { // most Jobs finish within milliseconds
 		return false, nil
 	}
-	ended, err := r.podsEnded(ctx, l, job.UID) // before the grace period is over, only for the diagnosis
+	ended, err := l.podsEnded(ctx, job.UID) // before the grace period is over, only for the diagnosis
 	return ended && waited >= grace, err
 }
 
 // podsOfDeletedJobEnded reports whether a deleted or terminating Job has no running pods, and can get no more.
-func (r *Reconciler) podsOfDeletedJobEnded(ctx context.Context, l *load, job types.UID, allPodsSeen bool) (bool, error) {
-	r.Tracker.MarkEnded(l.Key.Namespace, job)
-	gone := r.Tracker.SinceEnded(l.Key.Namespace, job)
+func (l *loader) podsOfDeletedJobEnded(ctx context.Context, job types.UID, allPodsSeen bool) (bool, error) {
+	gone := l.sinceEnded(l.Key.Namespace, job)
 	if !allPodsSeen && gone >= tracker.ShortPodCreationGrace && gone < tracker.PodCreationGrace {
 		var err error
-		if allPodsSeen, err = r.deletedJobHasAllPods(ctx, l, job); err != nil {
+		if allPodsSeen, err = l.deletedJobHasAllPods(ctx, job); err != nil {
 			return false, err
 		}
 	}
@@ -97,24 +94,24 @@ func (r *Reconciler) podsOfDeletedJobEnded(ctx context.Context, l *load, job typ
 		l.RecheckAfter, l.LatePods[job] = protocol.Soonest(l.RecheckAfter, left), left
 		return false, nil
 	}
-	ended, err := r.podsEnded(ctx, l, job)
+	ended, err := l.podsEnded(ctx, job)
 	if ended {
-		r.Index.SetFinding(l.Key, job, queue.Finished)
+		l.learned.set(job, queue.Finished)
 	}
 	return ended, err
 }
 
 // liveJobState returns a Job's state, including its uncounted pods, from live reads.
-func (r *Reconciler) liveJobState(ctx context.Context, job *batchv1.Job) (protocol.JobState, error) {
-	pods, err := r.podsOf(ctx, job.Namespace, job.UID, fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed)), 0)
+func liveJobState(ctx context.Context, live client.Reader, job *batchv1.Job) (protocol.JobState, error) {
+	pods, err := listPods(ctx, live, job.Namespace, job.UID, fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed)), 0)
 	if err != nil {
 		return protocol.JobState{}, err
 	}
-	live, err := r.liveJob(ctx, protocol.JobRef(job.Name, job.UID), job.Namespace)
-	if live == nil {
+	current, err := liveJob(ctx, live, protocol.JobRef(job.Name, job.UID), job.Namespace)
+	if current == nil {
 		return protocol.DeletedJob(), err
 	}
-	return jobstate.Of(live, pods...), nil
+	return jobstate.Of(current, pods...), nil
 }
 
 // mayRunSelector selects the pods that may still run.
@@ -124,13 +121,13 @@ var mayRunSelector = fields.AndSelectors(
 
 // podsEnded reports whether all of a Job's pods have ended, according to a live list. A terminating pod counts as
 // running until its phase is terminal. If a remaining pod is not watched, the lock is polled.
-func (r *Reconciler) podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {
-	pods, err := r.podsOf(ctx, l.namespaceOf(job), job, mayRunSelector, 1)
+func (l *loader) podsEnded(ctx context.Context, job types.UID) (bool, error) {
+	pods, err := listPods(ctx, l.live, l.namespaceOf(job), job, mayRunSelector, 1)
 	if err != nil || len(pods) == 0 {
 		return err == nil, err
 	}
 	l.PodsLeft[job] = pods
-	err = r.Cluster.Client.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
+	err = l.cache.Get(ctx, client.ObjectKeyFromObject(&pods[0]), &corev1.Pod{})
 	if apierrors.IsNotFound(err) || err == nil && !slices.Contains(objects.LocksOf(&pods[0]), l.Key) {
 		l.RecheckAfter, err = protocol.Soonest(l.RecheckAfter, PollInterval), nil
 	}
@@ -138,18 +135,18 @@ func (r *Reconciler) podsEnded(ctx context.Context, l *load, job types.UID) (boo
 }
 
 // hasRunningPods reports whether any of a Job's pods may still run, according to a live list.
-func (r *Reconciler) hasRunningPods(ctx context.Context, namespace string, job types.UID) (bool, error) {
-	pods, err := r.podsOf(ctx, namespace, job, mayRunSelector, 1)
+func hasRunningPods(ctx context.Context, live client.Reader, namespace string, job types.UID) (bool, error) {
+	pods, err := listPods(ctx, live, namespace, job, mayRunSelector, 1)
 	return len(pods) > 0, err
 }
 
-// podsOf lists a Job's pods that match a selector from the API server, up to limit, or all for zero. It continues past
+// listPods lists a Job's pods that match a selector from the API server, up to limit, or all for zero. It continues past
 // empty pages, because more may follow.
-func (r *Reconciler) podsOf(ctx context.Context, namespace string, job types.UID, which fields.Selector, limit int64) ([]corev1.Pod, error) {
+func listPods(ctx context.Context, live client.Reader, namespace string, job types.UID, which fields.Selector, limit int64) ([]corev1.Pod, error) {
 	var found []corev1.Pod
 	for next := ""; ; {
 		var page corev1.PodList
-		err := r.Cluster.Live.List(ctx, &page, client.InNamespace(namespace), client.Limit(limit), client.Continue(next),
+		err := live.List(ctx, &page, client.InNamespace(namespace), client.Limit(limit), client.Continue(next),
 			client.MatchingLabels{batchv1.ControllerUidLabel: string(job)}, client.MatchingFieldsSelector{Selector: which})
 		if err != nil {
 			return nil, fmt.Errorf("listing the pods of the Job with uid %s: %w", job, err)
@@ -161,15 +158,14 @@ func (r *Reconciler) podsOf(ctx context.Context, namespace string, job types.UID
 	}
 }
 
-// deletedJobHasAllPods reports whether a deleted Job has its maximum number of concurrent pods, according to a live
-// list. The Job controller replaces a pod only after it has ended, and by now knows of the deletion, so no further pod
-// can be created.
-func (r *Reconciler) deletedJobHasAllPods(ctx context.Context, l *load, job types.UID) (bool, error) {
-	most := r.Tracker.Job(job).MaxPods
+// deletedJobHasAllPods reports whether a deleted Job already has its maximum number of concurrent pods, according to a
+// live list. If so, no pod creation can be in flight.
+func (l *loader) deletedJobHasAllPods(ctx context.Context, job types.UID) (bool, error) {
+	most := l.tracker.Job(job).MaxPods
 	if most == 0 {
 		return false, nil
 	}
-	pods, err := r.podsOf(ctx, l.namespaceOf(job), job, mayRunSelector, int64(most))
+	pods, err := listPods(ctx, l.live, l.namespaceOf(job), job, mayRunSelector, int64(most))
 	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool {
 		owner := metav1.GetControllerOfNoCopy(&p)
 		return owner == nil || owner.UID != job // it only has the label
@@ -177,6 +173,6 @@ func (r *Reconciler) deletedJobHasAllPods(ctx context.Context, l *load, job type
 	if err != nil || len(pods) < int(most) {
 		return false, err
 	}
-	r.Tracker.MarkAllPodsCreated(l.Key.Namespace, job)
+	l.learned.allPodsSeen = append(l.learned.allPodsSeen, job)
 	return true, nil
 }

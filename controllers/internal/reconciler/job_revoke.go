@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -15,34 +16,35 @@ import (
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
 	"github.com/distlock-dev/distlock/internal/jobstate"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// requeueRevokedJob suspends the Job of a revoked hold, and moves it to the end of the queue. It waits for a resumed
+// requeueRevoked suspends the Job of a revoked hold, and moves it to the end of the queue. It waits for a resumed
 // Job to start, because only then will the Suspended condition prove that no pod creation is in flight.
-func (r *Reconciler) requeueRevokedJob(ctx context.Context, d *decision, job *batchv1.Job, f protocol.JobState, h v1alpha1.Hold) error {
+func (w *jobWriter) requeueRevoked(ctx context.Context, d *decision, job *batchv1.Job, f protocol.JobState, h v1alpha1.Hold) error {
 	if !f.Suspended && !f.Started {
 		return nil // the Job's start triggers another reconcile
 	}
-	if err := r.awaitCounting(ctx, d, job, h); err != nil {
+	if err := w.awaitCounting(ctx, d, job, h); err != nil {
 		return err
 	}
-	err := r.PatchJob(ctx, job, append(objects.TestUnchanged(job, f.Suspended),
-		objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, r.endOfQueue(d.Key).UTC().Format(metav1.RFC3339Micro)),
+	err := w.patcher.Patch(ctx, job, append(objects.TestUnchanged(job, f.Suspended),
+		objects.SetAnnotation(v1alpha1.QueuedAtAnnotation, w.endOfQueue(d.Key).UTC().Format(metav1.RFC3339Micro)),
 		objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, protocol.TokenText(h)),
 		objects.Set("/spec/suspend", true)))
 	if err == nil {
-		r.reporter.Revoked(d.view(), h)
+		w.reporter.Revoked(d.view(), h)
 	}
 	return err
 }
 
 // awaitCounting returns ErrStale if stopping a revoked Job now could discard work that has already succeeded.
-func (r *Reconciler) awaitCounting(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold) error {
+func (w *jobWriter) awaitCounting(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold) error {
 	if jobstate.Of(job).Token == "" && jobstate.Of(job).Stopped {
 		return nil // it has never had a pod
 	}
-	live, err := r.liveJobState(ctx, job)
-	if err == nil && live.DefersStop(r.Tracker.RevokedFor(d.Stored.UID, h.Owner)) {
+	live, err := liveJobState(ctx, w.cluster.Live, job)
+	if err == nil && live.DefersStop(w.tracker.RevokedFor(d.Stored.UID, h.Owner)) {
 		return ErrStale
 	}
 	return err
@@ -50,12 +52,12 @@ func (r *Reconciler) awaitCounting(ctx context.Context, d *decision, job *batchv
 
 // restoreStartTimes sets the start time of the Jobs whose outcome was decided while they were suspended. Since
 // Kubernetes 1.36, a suspension clears that time, and a Job can't finish without it.
-func (r *Reconciler) restoreStartTimes(ctx context.Context, d *decision) (errs []error) {
+func (w *jobWriter) restoreStartTimes(ctx context.Context, d *decision) (errs []error) {
 	for _, uid := range slices.Sorted(maps.Keys(d.Jobs)) {
 		if job := d.Jobs[uid]; job != nil && jobstate.Of(job).NeedsStartTime {
 			decided := jobstate.Decision(job).LastTransitionTime
 			patch := append(objects.TestUnchanged(job, true), objects.TestConditions(job), objects.Set("/status/startTime", decided))
-			errs = append(errs, r.patchJobStatus(ctx, job, patch))
+			errs = append(errs, w.patcher.patchStatus(ctx, job, patch))
 		}
 	}
 	return errs
@@ -63,17 +65,17 @@ func (r *Reconciler) restoreStartTimes(ctx context.Context, d *decision) (errs [
 
 // endOfQueue returns a queue time later than that of every waiter. Their times come from the API server's clock, which
 // may be ahead.
-func (r *Reconciler) endOfQueue(lock types.NamespacedName) time.Time {
-	now, last := r.Cluster.Clock.Now(), r.Index.LatestSince(lock)
+func (w *jobWriter) endOfQueue(lock types.NamespacedName) time.Time {
+	now, last := w.cluster.Clock.Now(), w.index.LatestSince(lock)
 	if now.Unix() <= last.Unix() {
 		return last.Add(time.Second) // the queue is ordered by the second
 	}
 	return now
 }
 
-// failRevokedJob makes the Job controller terminate a Job's pods and mark it Failed. The hold ends
+// failRevoked makes the Job controller terminate a Job's pods and mark it Failed. The hold ends
 // after that, like the hold of any finished Job.
-func (r *Reconciler) failRevokedJob(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold, successor string) error {
+func (w *jobWriter) failRevoked(ctx context.Context, d *decision, job *batchv1.Job, h v1alpha1.Hold, successor string) error {
 	reason := protocol.State{Status: d.Stored.Status}.FailReason(h)
 	message := "An administrator revoked the hold on DistLock " + d.Key.Name
 	switch reason {
@@ -82,15 +84,21 @@ func (r *Reconciler) failRevokedJob(ctx context.Context, d *decision, job *batch
 	case v1alpha1.ReasonMaxHoldExceeded:
 		message = "The Job held DistLock " + d.Key.Name + " for longer than spec.maxHoldSeconds"
 	}
-	if err := r.confirmUnchanged(ctx, d); err != nil {
+	if err := confirmUnchanged(ctx, w.cluster.Live, d); err != nil {
 		return err
 	}
-	if err := r.awaitCounting(ctx, d, job, h); err != nil {
+	if err := w.awaitCounting(ctx, d, job, h); err != nil {
 		return err
 	}
-	err := r.endJob(ctx, job, batchv1.JobFailureTarget, reason, message)
+	err := w.end(ctx, job, batchv1.JobFailureTarget, reason, message)
 	if err == nil {
-		r.reporter.Revoked(d.view(), h)
+		w.reporter.Revoked(d.view(), h)
 	}
 	return err
+}
+
+// withdraw prevents a suspended Job from starting with this token or a lower one.
+func (w *jobWriter) withdraw(ctx context.Context, job *batchv1.Job, token int64) error {
+	token = max(token, request.FromJob(job).RevokedToken)
+	return w.patcher.Patch(ctx, job, append(objects.TestUnchanged(job, true), objects.SetAnnotation(v1alpha1.RevokedTokenAnnotation, strconv.FormatInt(token, 10))))
 }

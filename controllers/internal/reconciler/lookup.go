@@ -20,41 +20,41 @@ import (
 
 // ErrStale means that a Job or lock has changed since it was read, or can't be changed yet. The caller must read and
 // decide again.
-var ErrStale = errors.New("it changed meanwhile")
+var ErrStale = errors.New("the object has changed since it was read")
 
 // maxCacheLag is how long a read waits for the cache to reflect this process's writes before it uses the API server.
 const maxCacheLag = 3 * time.Second
 
 // read reads an object from the cache. If the cache lags by more than maxCacheLag, the rest of the reconcile uses live
 // reads. A truncated object is also read live.
-func (r *Reconciler) read(ctx context.Context, l *load, key types.NamespacedName, o client.Object) error {
+func (l *loader) read(ctx context.Context, key types.NamespacedName, o client.Object) error {
 	if !l.lagging {
 		cached, cancel := context.WithTimeout(ctx, maxCacheLag)
 		defer cancel()
-		err := r.Cluster.Client.Get(cached, key, o)
+		err := l.cache.Get(cached, key, o)
 		if err == nil && objects.IsTruncated(o) {
 			reflect.ValueOf(o).Elem().SetZero() // decoding merges maps
 			defer objects.Trim(o)               // a snapshot can hold hundreds
-			return r.Cluster.Live.Get(ctx, key, o)
+			return l.live.Get(ctx, key, o)
 		}
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
 		l.lagging = true
 	}
-	return r.Cluster.Live.Get(ctx, key, o)
+	return l.live.Get(ctx, key, o)
 }
 
 // find reads a referenced object, and reports whether it exists. After a cache miss it uses a live read. If that finds
 // the object, the lock is polled, because the object may not be watched.
-func (r *Reconciler) find(ctx context.Context, l *load, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
+func (l *loader) find(ctx context.Context, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	key := types.NamespacedName{Namespace: protocol.NamespaceOf(ref, l.Key.Namespace), Name: ref.Name}
 	if !isValidRef(ref, l.Key.Namespace) {
 		return false, nil
 	}
-	err := r.read(ctx, l, key, o)
+	err := l.read(ctx, key, o)
 	if apierrors.IsNotFound(err) || (err == nil && o.GetUID() != ref.UID) {
-		found, err := r.findLive(ctx, l.Key.Namespace, ref, o)
+		found, err := findLive(ctx, l.live, l.Key.Namespace, ref, o)
 		if found {
 			l.recheckAfter(PollInterval)
 		}
@@ -73,9 +73,9 @@ func isValidRef(ref *v1alpha1.ObjectRef, lockNamespace string) bool {
 }
 
 // findLive reads the referenced object from the API server, and reports whether it exists.
-func (r *Reconciler) findLive(ctx context.Context, namespace string, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
+func findLive(ctx context.Context, live client.Reader, namespace string, ref *v1alpha1.ObjectRef, o client.Object) (bool, error) {
 	namespace = protocol.NamespaceOf(ref, namespace)
-	err := r.Cluster.Live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, o)
+	err := live.Get(ctx, types.NamespacedName{Namespace: namespace, Name: ref.Name}, o)
 	if apierrors.IsNotFound(err) || (err == nil && o.GetUID() != ref.UID) {
 		return false, nil
 	}
@@ -89,22 +89,22 @@ func (r *Reconciler) findLive(ctx context.Context, namespace string, ref *v1alph
 func findOnce[T any, O interface {
 	*T
 	client.Object
-}](ctx context.Context, r *Reconciler, l *load, before map[types.UID]O, ref *v1alpha1.ObjectRef) (O, error) {
-	if o := before[ref.UID]; o != nil {
+}](ctx context.Context, l *loader, loaded map[types.UID]O, ref *v1alpha1.ObjectRef) (O, error) {
+	if o := loaded[ref.UID]; o != nil {
 		return o, nil
 	}
 	o := O(new(T))
-	if found, err := r.find(ctx, l, ref, o); err != nil || !found {
+	if found, err := l.find(ctx, ref, o); err != nil || !found {
 		return nil, err
 	}
-	before[ref.UID] = o
+	loaded[ref.UID] = o
 	return o, nil
 }
 
 // liveRequester reads a Job or claim from the API server. It returns nil if the object is gone.
-func (r *Reconciler) liveRequester(ctx context.Context, ref *v1alpha1.ObjectRef, namespace string) (objects.Requester, error) {
+func liveRequester(ctx context.Context, live client.Reader, ref *v1alpha1.ObjectRef, namespace string) (objects.Requester, error) {
 	requester, object := objects.NewRequester(queue.KindOf(ref))
-	if found, err := r.findLive(ctx, namespace, ref, object); !found {
+	if found, err := findLive(ctx, live, namespace, ref, object); !found {
 		return nil, err
 	}
 	return requester, nil

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -21,19 +20,19 @@ type missingLockSnapshot struct {
 
 // loadMissingLock loads the requests for a lock that does not exist. They wait, and a Job that is running is
 // suspended.
-func (r *Reconciler) loadMissingLock(ctx context.Context, l *load) error {
-	if !r.IsRequested(l.Key) {
+func (l *loader) loadMissingLock(ctx context.Context) error {
+	if !l.index.IsRequested(l.Key) {
 		return nil
 	}
 	l.Lock = &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: l.Key.Namespace, Name: l.Key.Name}}
 	l.State.Missing = true
 	l.Remedy = diagnosis.MissingLockRemedy(l.Key.Name, nil)
-	if r.Index.AnyFrom(l.Key, func(string) bool { return true }) {
-		if err := r.findParent(ctx, l); err != nil || l.KeyToCreate != nil { // creating a key fails during an uninstall
+	if l.index.AnyFrom(l.Key, func(string) bool { return true }) {
+		if err := l.findParent(ctx); err != nil || l.KeyToCreate != nil { // creating a key fails during an uninstall
 			return err
 		}
 	}
-	uninstalled, err := r.isUninstalled(ctx)
+	uninstalled, err := isUninstalled(ctx, l.live)
 	if uninstalled {
 		l.Lock, l.State.Missing = nil, false
 	}
@@ -48,16 +47,10 @@ func (s *snapshot) missingLockWaiters(e protocol.Effects) int {
 	return len(e.Waiting) + len(e.MultiLockBlocked) + s.Observed.MoreWaiting
 }
 
-// IsRequested reports whether a Job or claim names a lock, and still matters to it.
-func (r *Reconciler) IsRequested(lock types.NamespacedName) bool {
-	_, waiting := r.Index.Position(lock, "")
-	return waiting > 0 || len(r.Index.MultiLockWaiters(lock, 1)) > 0 || len(r.Index.NeedingCheck(lock)) > 0
-}
-
 // ordinaryLocks is the only value of OrdinaryIndex.
 const ordinaryLocks = "true"
 
-// OrdinaryIndex indexes the cached locks that are not per-key locks, of which there can be many more.
+// OrdinaryIndex indexes the cached locks that are not per-key locks, so that they can be listed quickly.
 const OrdinaryIndex = "distlock-ordinary"
 
 // IsOrdinary computes the keys of OrdinaryIndex.
@@ -69,9 +62,9 @@ func IsOrdinary(o client.Object) []string {
 }
 
 // suggestLock suggests a similar lock name. The suggestion is shown only in the lock's own namespace.
-func (r *Reconciler) suggestLock(ctx context.Context, l *load) error {
+func (l *loader) suggestLock(ctx context.Context) error {
 	var list v1alpha1.DistLockList
-	if err := r.Cluster.Client.List(ctx, &list, client.InNamespace(l.Key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},
+	if err := l.cache.List(ctx, &list, client.InNamespace(l.Key.Namespace), client.MatchingFields{OrdinaryIndex: ordinaryLocks},
 		client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err != nil {
 		return fmt.Errorf("listing the DistLocks in namespace %s: %w", l.Key.Namespace, err)
 	}

@@ -50,39 +50,40 @@ type MultiLock struct {
 
 // loadMultiLocks reads the multi-lock requests that can advance: those that hold this lock, and the first waiter whose
 // locks are all free. One waiter is enough, because granting it triggers another reconcile.
-func (r *Reconciler) loadMultiLocks(ctx context.Context, l *load) error {
+func (l *loader) loadMultiLocks(ctx context.Context) error {
 	holders, waiters := l.State.MultiLockCandidates(l.Observed.Requests)
 	for _, ref := range holders {
-		if _, err := r.loadMultiLock(ctx, l, ref); err != nil {
+		if _, err := l.loadMultiLock(ctx, ref); err != nil {
 			return err
 		}
 	}
 	for _, ref := range waiters {
-		if found, err := r.loadMultiLock(ctx, l, ref); found || err != nil {
+		if found, err := l.loadMultiLock(ctx, ref); found || err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// loadMultiLock adds a request to the snapshot, and reports whether it can advance. It uses live reads only if the
-// cache indicates progress. The request is read before its locks, because a started one may have released some.
-func (r *Reconciler) loadMultiLock(ctx context.Context, l *load, ref *v1alpha1.ObjectRef) (found bool, err error) {
+// loadMultiLock adds a request to the snapshot, and reports whether it can advance. It checks the cache first, and
+// confirms with live reads. The request is read before its locks, because it may have started and released some of
+// them.
+func (l *loader) loadMultiLock(ctx context.Context, ref *v1alpha1.ObjectRef) (found bool, err error) {
 	m := MultiLock{Requester: l.requester(ref)}
 	facts := func() protocol.MultiLockFacts {
 		return protocol.MultiLockFacts{Locks: m.States, Request: m.Request, Reserves: l.reserver == ref.UID}
 	}
 	// If the request is not cached yet, earlier waiters may be missing too.
-	if _, watched := r.Index.Find(l.Key, ref.UID); !watched || m.Requester == nil || !m.AwaitsStart() {
+	if _, watched := l.index.Find(l.Key, ref.UID); !watched || m.Requester == nil || !m.AwaitsStart() {
 		return false, nil
 	}
-	if m.lockSet, err = r.readLocksFor(ctx, r.Cluster.Client, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
+	if m.lockSet, err = l.readLocksFor(ctx, l.cache, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
 	}
-	if m.Requester, err = r.liveRequester(ctx, ref, l.Key.Namespace); err != nil || m.Requester == nil || !m.AwaitsStart() {
+	if m.Requester, err = liveRequester(ctx, l.live, ref, l.Key.Namespace); err != nil || m.Requester == nil || !m.AwaitsStart() {
 		return false, err
 	}
-	if m.lockSet, err = r.readLocksFor(ctx, r.Cluster.Live, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
+	if m.lockSet, err = l.readLocksFor(ctx, l.live, m.Locks(), ref.UID); err != nil || !facts().CanAdvance() {
 		return false, err
 	}
 	l.MultiLocks[ref.UID], l.Observed.MultiLocks = m, append(l.Observed.MultiLocks, facts())
@@ -90,24 +91,24 @@ func (r *Reconciler) loadMultiLock(ctx context.Context, l *load, ref *v1alpha1.O
 }
 
 // readLocksFor reads the locks of a multi-lock request, and marks those that an earlier request is waiting for.
-func (r *Reconciler) readLocksFor(ctx context.Context, from client.Reader, names []types.NamespacedName, req types.UID) (lockSet, error) {
+func (l *loader) readLocksFor(ctx context.Context, from client.Reader, names []types.NamespacedName, req types.UID) (lockSet, error) {
 	set, err := readLocks(ctx, from, names)
 	for i, s := range set.States {
-		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && r.hasEarlierWaiter(ctx, names[i], s, req)
+		set.States[i].UnstoredWaiter = len(s.Status.Queue) == 0 && l.hasEarlierWaiter(ctx, names[i], s, req)
 	}
 	return set, err
 }
 
 // hasEarlierWaiter reports whether the watch shows a waiter that precedes a multi-lock request. If that
 // waiter leaves, the event wakes its lock, whose reconcile advances the multi-lock request.
-func (r *Reconciler) hasEarlierWaiter(ctx context.Context, lock types.NamespacedName, s protocol.State, req types.UID) bool {
-	for entry := range r.Index.WaitingBefore(lock, req) {
+func (l *loader) hasEarlierWaiter(ctx context.Context, lock types.NamespacedName, s protocol.State, req types.UID) bool {
+	for entry := range l.index.WaitingBefore(lock, req) {
 		if entry.Phase != queue.Waiting {
 			continue
 		}
 		key := types.NamespacedName{Namespace: cmp.Or(entry.Namespace, lock.Namespace), Name: entry.Name}
 		waiter, object := objects.NewRequester(entry.Kind)
-		if r.Cluster.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
+		if l.cache.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
 			return true // its event is still being processed
 		}
 		if waiter.AwaitsStart() && s.PrecedesMultiLock(waiter.Request(s.Spec), lock.Namespace) {
@@ -131,25 +132,25 @@ func readLocks(ctx context.Context, from client.Reader, names []types.Namespaced
 	return set, nil
 }
 
-// addMultiLock adds the multi-lock requests. Only the one that is reserving blocks other waiters.
-func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
-	multiLock := r.Index.MultiLockWaiters(l.Key, protocol.Limits.MultiLock)
+// addMultiLockRequests adds the multi-lock requests. Only the one that is reserving blocks other waiters.
+func (l *loader) addMultiLockRequests(ctx context.Context) (err error) {
+	multiLock := l.index.MultiLockWaiters(l.Key, protocol.Limits.MultiLock)
 	if len(multiLock) == 0 {
 		return nil
 	}
-	if l.reserver, err = r.findReserver(ctx, l); err != nil {
+	if l.reserver, err = l.findReserver(ctx); err != nil {
 		return err
 	}
 	if len(multiLock) == protocol.Limits.MultiLock {
-		multiLock = append(multiLock, r.multiLockBeyondLimit(ctx, l)...)
+		multiLock = append(multiLock, l.multiLockBeyondLimit(ctx)...)
 	}
 	for _, entry := range multiLock {
-		req, err := r.requestOf(ctx, l, entry)
+		req, err := l.loadRequest(ctx, entry)
 		if err != nil {
 			return err
 		}
 		names := objects.LocksIn(l.Key.Namespace, entry.Locks)
-		set, err := readLocks(ctx, r.Cluster.Client, names) // with a stale cache, the request at worst joins another queue
+		set, err := readLocks(ctx, l.cache, names) // with a stale cache, the request at worst joins another queue
 		if err != nil {
 			return err
 		}
@@ -168,18 +169,18 @@ func (r *Reconciler) addMultiLock(ctx context.Context, l *load) (err error) {
 
 // multiLockBeyondLimit returns up to two multi-lock requests from beyond the first waiters: the one that may reserve
 // locks, and the first whose locks are all free. It reads only caches.
-func (r *Reconciler) multiLockBeyondLimit(ctx context.Context, l *load) (found []queue.Entry) {
-	if entry, known := r.Index.Find(l.Key, l.reserver); known {
+func (l *loader) multiLockBeyondLimit(ctx context.Context) (found []queue.Entry) {
+	if entry, known := l.index.Find(l.Key, l.reserver); known {
 		found = append(found, entry)
 	}
 	if !l.State.HasRoom() { // its release triggers the next reconcile
 		return found
 	}
 	blocked := sets.New[string]()
-	for _, entry := range r.Index.MultiLockWaiters(l.Key, math.MaxInt) {
+	for _, entry := range l.index.MultiLockWaiters(l.Key, math.MaxInt) {
 		waiter, object := objects.NewRequester(entry.Kind)
 		key := types.NamespacedName{Namespace: l.Key.Namespace, Name: entry.Name}
-		if r.Cluster.Client.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
+		if l.cache.Get(ctx, key, object, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) != nil {
 			continue // its event is still being processed
 		}
 		req := waiter.Request(protocol.AnySemaphore())
@@ -187,7 +188,7 @@ func (r *Reconciler) multiLockBeyondLimit(ctx context.Context, l *load) (found [
 		if _, holds := l.State.Hold(req.Owner); holds || req.Invalid != nil || !waiter.AwaitsStart() || blocked.Has(kind) {
 			continue
 		}
-		set, err := r.readLocksFor(ctx, r.Cluster.Client, waiter.Locks(), entry.UID)
+		set, err := l.readLocksFor(ctx, l.cache, waiter.Locks(), entry.UID)
 		if err == nil && (protocol.MultiLockFacts{Locks: set.States, Request: waiter.Request}).CanAcquire() {
 			return append(found, entry)
 		}
@@ -197,45 +198,54 @@ func (r *Reconciler) multiLockBeyondLimit(ctx context.Context, l *load) (found [
 }
 
 // findReserver returns the Job or claim of the lock's namespace that may reserve locks now, or "".
-func (r *Reconciler) findReserver(ctx context.Context, l *load) (types.UID, error) {
-	now, err := r.Server.Time(ctx)
+func (l *loader) findReserver(ctx context.Context) (types.UID, error) {
+	now, err := l.server.Time(ctx)
 	if err != nil {
 		return "", err
 	}
-	for _, oldest := range r.Index.MultiLockWaitersIn(l.Key.Namespace) {
+	for _, oldest := range l.index.MultiLockWaitersIn(l.Key.Namespace) {
 		if left := protocol.UntilReservation(oldest.Since, now); left > 0 {
 			l.recheckAfter(left)
 			return "", nil
 		}
 		// Another request can become the reserver without any event for this lock, so poll.
 		l.recheckAfter(PollInterval)
-		if set, err := readLocks(ctx, r.Cluster.Client, objects.LocksIn(l.Key.Namespace, oldest.Locks)); err != nil || protocol.CanReserve(set.States) {
+		if set, err := readLocks(ctx, l.cache, objects.LocksIn(l.Key.Namespace, oldest.Locks)); err != nil || protocol.CanReserve(set.States) {
 			return oldest.UID, err
 		}
 	}
 	return "", nil
 }
 
-// commitMultiLocks carries out a decision's multi-lock plans. It returns when to retry.
-func (r *Reconciler) commitMultiLocks(ctx context.Context, d *decision, plans []protocol.MultiLockPlan) (time.Duration, error) {
-	errs := make([]error, len(plans))
-	for i, plan := range plans {
-		errs[i] = r.commitMultiLock(ctx, d, plan)
+// multiLockWriter acquires several locks for one request.
+type multiLockWriter struct {
+	cluster  *Cluster
+	reported *events.Deduplicator
+	jobs     *jobWriter
+	claims   *claimWriter
+	requests *requestWriter
+}
+
+// commit carries out a decision's multi-lock plans. It returns when to retry.
+func (w *multiLockWriter) commit(ctx context.Context, d *decision) (time.Duration, error) {
+	errs := make([]error, len(d.Effects.MultiLocks))
+	for i, plan := range d.Effects.MultiLocks {
+		errs[i] = w.commitPlan(ctx, d, plan)
 	}
 	return splitStale(errs)
 }
 
-// commitMultiLock writes the locks one after another. After an interruption, the next decision
+// commitPlan writes the locks one after another. After an interruption, the next decision
 // completes the acquisition or rolls it back.
-func (r *Reconciler) commitMultiLock(ctx context.Context, d *decision, plan protocol.MultiLockPlan) error {
+func (w *multiLockWriter) commitPlan(ctx context.Context, d *decision, plan protocol.MultiLockPlan) error {
 	m := d.MultiLocks[plan.Ref.UID]
 	if plan.Withdraw != 0 {
-		if err := r.withdraw(ctx, m.Requester, plan.Withdraw); err != nil {
+		if err := w.requests.withdraw(ctx, m.Requester, plan.Withdraw); err != nil {
 			return err
 		}
 	}
 	for i, next := range plan.Next {
-		if _, err := r.store(ctx, m.Objects[i], next); apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
+		if _, err := storeStatus(ctx, w.cluster.Client, m.Objects[i], next); apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
 			return fmt.Errorf("%w: %w", ErrStale, err)
 		} else if err != nil {
 			return err
@@ -244,12 +254,12 @@ func (r *Reconciler) commitMultiLock(ctx context.Context, d *decision, plan prot
 	if !plan.Start {
 		return nil
 	}
-	return r.startMultiLock(ctx, d, m.Requester, plan.Next)
+	return w.start(ctx, d, m.Requester, plan.Next)
 }
 
-// startMultiLock starts a Job, or grants a claim, that holds all its locks. The locks must have been
-// read or written after the requester was read, which proves the holds.
-func (r *Reconciler) startMultiLock(ctx context.Context, d *decision, requester objects.Requester, locks []protocol.State) error {
+// start resumes a Job or grants a claim that holds all its locks. The locks must have been read or written after the
+// Job or claim was read.
+func (w *multiLockWriter) start(ctx context.Context, d *decision, requester objects.Requester, locks []protocol.State) error {
 	h, _ := locks[0].Hold(requester.Request(locks[0].Spec).Owner)
 	var slots []string
 	for _, s := range locks {
@@ -258,15 +268,15 @@ func (r *Reconciler) startMultiLock(ctx context.Context, d *decision, requester 
 		}
 	}
 	if claim, ok := requester.(objects.Claim); ok {
-		return r.grantClaim(ctx, claim.LockClaim, h, strings.Join(slots, ","))
+		return w.claims.grant(ctx, claim.LockClaim, h, strings.Join(slots, ","))
 	}
 	job := requester.(objects.Job).Job
 	if !jobstate.Of(job).CanResume(h) {
 		return nil
 	}
-	err := r.resume(ctx, job, h, strings.Join(slots, ","))
-	if err == nil && r.reported.MarkIfNew(job.UID, events.Granted) {
-		r.Cluster.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Granted, "Grant",
+	err := w.jobs.resume(ctx, job, h, strings.Join(slots, ","))
+	if err == nil && w.reported.MarkIfNew(job.UID, events.Granted) {
+		w.cluster.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Granted, "Grant",
 			"Holds DistLocks %s with fencing token %s", request.LockOf(job), diagnosis.EventHold{Token: h.FencingToken})
 	}
 	return err
@@ -281,8 +291,8 @@ func isRegranted(lock *v1alpha1.DistLock, uid types.UID) bool {
 
 // enqueueMultiLockPeers enqueues the locks that are requested together with this one, because their multi-lock
 // requests may now advance.
-func (r *Reconciler) enqueueMultiLockPeers(q workQueue, lock *v1alpha1.DistLock) {
-	for _, entry := range r.Index.MultiLockWaiters(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
+func (w *Watches) enqueueMultiLockPeers(q workQueue, lock *v1alpha1.DistLock) {
+	for _, entry := range w.Memory.Index.MultiLockWaiters(client.ObjectKeyFromObject(lock), protocol.Limits.MultiLock) {
 		for _, name := range protocol.LockNames(entry.Locks) {
 			enqueue(q, types.NamespacedName{Namespace: lock.Namespace, Name: name})
 		}

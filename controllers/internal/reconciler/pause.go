@@ -9,7 +9,7 @@ import (
 )
 
 // loadPause finds the claim that pauses the lock, and those whose duration has passed.
-func (r *Reconciler) loadPause(ctx context.Context, l *load) error {
+func (l *loader) loadPause(ctx context.Context) error {
 	for _, c := range queue.ByUID(l.Claims) {
 		if !protocol.IsPause(c) {
 			continue
@@ -17,16 +17,11 @@ func (r *Reconciler) loadPause(ctx context.Context, l *load) error {
 		if diagnosis.Pauses(c, l.Lock) {
 			l.Pause = c
 		}
-		end := protocol.PauseEnd(c)
-		if end.IsZero() {
-			continue
-		}
-		now, err := r.Server.Time(ctx)
+		passed, err := l.hasPassed(ctx, protocol.PauseEnd(c))
 		if err != nil {
 			return err
 		}
-		l.recheckAfter(end.Sub(now))
-		if !end.After(now) {
+		if passed {
 			l.ClaimsToDelete = append(l.ClaimsToDelete, c)
 		}
 	}

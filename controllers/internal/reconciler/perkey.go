@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -15,23 +16,23 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/keys"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-const cannotCreate = "The controller can't create it: "
-
 // findParent determines whether a missing lock is a key that must be created. It uses a live read, as
 // protocol.LockForKey requires.
-func (r *Reconciler) findParent(ctx context.Context, l *load) error {
+func (l *loader) findParent(ctx context.Context) error {
 	name := protocol.ParentOf(l.Key.Name)
 	if name == "" {
-		return r.suggestLock(ctx, l)
+		return l.suggestLock(ctx)
 	}
 	parent := &v1alpha1.DistLock{}
-	err := r.Cluster.Live.Get(ctx, types.NamespacedName{Namespace: l.Key.Namespace, Name: name}, parent)
+	err := l.live.Get(ctx, types.NamespacedName{Namespace: l.Key.Namespace, Name: name}, parent)
 	if apierrors.IsNotFound(err) {
-		err := r.suggestLock(ctx, l)
+		err := l.suggestLock(ctx)
 		if protocol.ParentOf(name) != "" {
 			l.Remedy += ". If this is a per-key lock, its key can't contain a dot"
 		}
@@ -41,7 +42,7 @@ func (r *Reconciler) findParent(ctx context.Context, l *load) error {
 		return fmt.Errorf("reading DistLock %s/%s: %w", l.Key.Namespace, name, err)
 	}
 	allowed := func(namespace string) bool { return protocol.Allows(parent.Spec, l.Key.Namespace, namespace) }
-	if !r.Index.AnyFrom(l.Key, allowed) {
+	if !l.index.AnyFrom(l.Key, allowed) {
 		return nil
 	}
 	if l.KeyToCreate = protocol.LockForKey(parent, l.Key.Name); l.KeyToCreate == nil {
@@ -50,76 +51,78 @@ func (r *Reconciler) findParent(ctx context.Context, l *load) error {
 	return nil
 }
 
-// createKey creates a requested per-key lock and returns its snapshot. If the key limit or the API server rejects it,
-// the lock stays missing and is retried soon.
+// keyWriter creates, updates and deletes per-key locks.
+type keyWriter struct {
+	cluster *Cluster
+	keys    *keys.Index
+	index   *queue.Index
+	tracker *tracker.Tracker
+}
+
+// createKey creates a requested per-key lock and returns its snapshot. It returns ErrStale if the new lock is already
+// gone.
 func (r *Reconciler) createKey(ctx context.Context, s snapshot) (snapshot, error) {
-	if full := r.Keys.Admit(s.Key); full != nil {
-		s.Remedy = cannotCreate + full.Error()
-		if err := r.rejectClients(ctx, s); err != nil {
+	created, err := r.keys.create(ctx, s.KeyToCreate)
+	if rejection, ok := errors.AsType[keyRejectedError](err); ok {
+		return r.keys.handleRejection(ctx, s, rejection)
+	}
+	if err != nil {
+		return s, err
+	}
+	if s, err = r.read(ctx, s.Key, fromResponse(created)); err == nil && s.KeyToCreate != nil {
+		return s, ErrStale
+	}
+	return s, err
+}
+
+// keyRejectedError is why a per-key lock can't be created now.
+type keyRejectedError struct {
+	error
+	atLimit bool // the controller's key limit was reached; otherwise the API server rejected the lock
+}
+
+// create creates a per-key lock and returns it. The error is a keyRejectedError if a limit or a policy prevents that.
+func (w *keyWriter) create(ctx context.Context, lock *v1alpha1.DistLock) (*v1alpha1.DistLock, error) {
+	key, created := client.ObjectKeyFromObject(lock), lock.DeepCopy()
+	if err := w.keys.Admit(key); err != nil {
+		return nil, keyRejectedError{err, true}
+	}
+	err := w.cluster.Client.Create(ctx, created)
+	if err == nil {
+		log.FromContext(ctx).V(1).Info("created a per-key lock", "lock", key.String())
+		return created, nil
+	}
+	w.keys.Cancel(key)
+	switch {
+	case apierrors.IsAlreadyExists(err):
+		return nil, ErrStale
+	case IsRejection(err):
+		log.FromContext(ctx).Error(err, "can't create a per-key lock; retrying soon", "lock", key.String())
+		return nil, keyRejectedError{err, false}
+	}
+	return nil, fmt.Errorf("creating DistLock %s: %w", key, err)
+}
+
+// handleRejection returns the snapshot of a key that could not be created, and schedules a retry. During an uninstall
+// it clears the snapshot's lock, so that no running Job is stopped.
+func (w *keyWriter) handleRejection(ctx context.Context, s snapshot, rejection keyRejectedError) (snapshot, error) {
+	s.Remedy = "The controller can't create it: " + rejection.Error()
+	if rejection.atLimit {
+		if err := w.rejectClients(ctx, s); err != nil {
 			return s, err
 		}
-		return r.retryMissingLock(ctx, s)
 	}
-	err := r.Cluster.Client.Create(ctx, s.KeyToCreate)
-	if err != nil {
-		r.Keys.Cancel(s.Key)
-	}
-	switch {
-	case err == nil:
-		log.FromContext(ctx).V(1).Info("created a per-key lock", "lock", s.Key.String())
-		return r.readNewKey(ctx, s.KeyToCreate)
-	case apierrors.IsAlreadyExists(err):
-		return s, ErrStale
-	case IsRejection(err):
-		log.FromContext(ctx).Error(err, "can't create a per-key lock; retrying soon", "lock", s.Key.String())
-		s.Remedy = cannotCreate + err.Error()
-		return r.retryMissingLock(ctx, s)
-	default:
-		return s, fmt.Errorf("creating DistLock %s: %w", s.Key, err)
-	}
-}
-
-// readNewKey returns the snapshot of a key that was just created. It returns ErrStale if the key is already gone or held.
-func (r *Reconciler) readNewKey(ctx context.Context, key *v1alpha1.DistLock) (snapshot, error) {
-	l, err := r.readHolders(ctx, justCreated{r.Cluster.Live, key}, client.ObjectKeyFromObject(key))
-	if err != nil {
-		return snapshot{}, err
-	}
-	if l.KeyToCreate != nil || l.Lock != nil && l.Lock.Spec.Hub != nil && len(l.Lock.Status.Holders) > 0 { // its holds need a renewal
-		return snapshot{}, ErrStale
-	}
-	return r.readWaiters(ctx, l)
-}
-
-// retryMissingLock schedules a retry. During an uninstall it clears the snapshot's lock, so that no running Job is
-// stopped.
-func (r *Reconciler) retryMissingLock(ctx context.Context, s snapshot) (snapshot, error) {
 	s.recheckAfter(PollInterval)
-	uninstalled, err := r.isUninstalled(ctx)
+	uninstalled, err := isUninstalled(ctx, w.cluster.Live)
 	if uninstalled {
 		s.Lock = nil
 	}
 	return s, err
 }
 
-// justCreated serves a lock from the response to its creation, which saves a read.
-type justCreated struct {
-	client.Reader
-	lock *v1alpha1.DistLock
-}
-
-// Get implements client.Reader.
-func (c justCreated) Get(ctx context.Context, key client.ObjectKey, into client.Object, opts ...client.GetOption) error {
-	if lock, ok := into.(*v1alpha1.DistLock); ok && key == client.ObjectKeyFromObject(c.lock) {
-		c.lock.DeepCopyInto(lock)
-		return nil
-	}
-	return c.Reader.Get(ctx, key, into, opts...)
-}
-
 // rejectClients reports the key limit to leased claims, so that applications fail quickly. Jobs and
 // other claims wait for the lock.
-func (r *Reconciler) rejectClients(ctx context.Context, s snapshot) error {
+func (w *keyWriter) rejectClients(ctx context.Context, s snapshot) error {
 	for _, claim := range queue.ByUID(s.Claims) {
 		next := claim.DeepCopy()
 		rejected := metav1.Condition{
@@ -129,24 +132,24 @@ func (r *Reconciler) rejectClients(ctx context.Context, s snapshot) error {
 			continue
 		}
 		meta.SetStatusCondition(&next.Status.Conditions, rejected)
-		if err := r.Cluster.Client.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
+		if err := w.cluster.Client.Status().Update(ctx, next); client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("writing the status of LockClaim %s/%s: %w", claim.Namespace, claim.Name, err)
 		}
 	}
 	return nil
 }
 
-// followParent applies changes of a parent to its per-key lock, and then fails with ErrStale. It
-// reports whether the lock is outdated but can't be updated yet.
-func (r *Reconciler) followParent(ctx context.Context, s snapshot, planned protocol.Effects) (snapshot, error) {
+// followParent copies a parent's changes to its per-key lock, and returns ErrStale if it did. If the lock can't be
+// updated yet, the returned snapshot is marked as outdated.
+func (w *keyWriter) followParent(ctx context.Context, s snapshot, planned protocol.Effects) (snapshot, error) {
 	if protocol.ParentRef(s.Lock) == nil {
 		return s, nil
 	}
-	next, err := inherit(ctx, r.Cluster.Client, s.Lock)
-	// A write to the key doesn't conflict with an edit of the parent. A grant to a Job or bound claim, or an update of the
-	// key, therefore needs a live read of the parent.
+	next, err := inherit(ctx, w.cluster.Client, s.Lock)
+	// Editing the parent does not make a write to the key conflict, so read the parent live before a grant to a Job or
+	// bound claim, and before updating the key.
 	if err != nil || next != nil || slices.ContainsFunc(planned.Granted, func(h v1alpha1.Hold) bool { return h.LeaseDurationSeconds == nil }) {
-		next, err = inherit(ctx, r.Cluster.Live, s.Lock)
+		next, err = inherit(ctx, w.cluster.Live, s.Lock)
 	}
 	if err != nil || next == nil {
 		return s, err
@@ -155,7 +158,7 @@ func (r *Reconciler) followParent(ctx context.Context, s snapshot, planned proto
 		s.State.Outdated = true
 		return s, nil
 	}
-	switch err := r.updateKey(ctx, next); {
+	switch err := w.update(ctx, next); {
 	case IsRejection(err):
 		log.FromContext(ctx).Error(err, "can't update a per-key lock from its parent; retrying soon", "lock", s.Key.String())
 		s.recheckAfter(PollInterval)
@@ -167,10 +170,10 @@ func (r *Reconciler) followParent(ctx context.Context, s snapshot, planned proto
 	return s, ErrStale
 }
 
-// updateKey stores what a key inherits. next comes from the cache, which lacks most of its metadata.
-func (r *Reconciler) updateKey(ctx context.Context, next *v1alpha1.DistLock) error {
+// update stores what a key inherits. next comes from the cache, which lacks most of its metadata.
+func (w *keyWriter) update(ctx context.Context, next *v1alpha1.DistLock) error {
 	stored := &v1alpha1.DistLock{}
-	if err := r.Cluster.Live.Get(ctx, client.ObjectKeyFromObject(next), stored); err != nil {
+	if err := w.cluster.Live.Get(ctx, client.ObjectKeyFromObject(next), stored); err != nil {
 		return err
 	}
 	stored.ResourceVersion, stored.Spec = next.ResourceVersion, next.Spec
@@ -178,7 +181,7 @@ func (r *Reconciler) updateKey(ctx context.Context, next *v1alpha1.DistLock) err
 	if hub := next.Annotations[v1alpha1.InheritedHubAnnotation]; hub != "" {
 		metav1.SetMetaDataAnnotation(&stored.ObjectMeta, v1alpha1.InheritedHubAnnotation, hub)
 	}
-	return r.Cluster.Client.Update(ctx, stored)
+	return w.cluster.Client.Update(ctx, stored)
 }
 
 // inherit reads the parent of a per-key lock, and returns the result of protocol.FollowParent.
@@ -190,9 +193,9 @@ func inherit(ctx context.Context, from client.Reader, key *v1alpha1.DistLock) (*
 	return protocol.FollowParent(key, parent), nil
 }
 
-// deleteIdleKey deletes an idle per-key lock when it is due, and otherwise returns the time until then. A
+// deleteIfIdle deletes an idle per-key lock when it is due, and otherwise returns the time until then. A
 // concurrent use changes the lock, which makes the deletion conflict.
-func (r *Reconciler) deleteIdleKey(ctx context.Context, d *decision) (time.Duration, error) {
+func (w *keyWriter) deleteIfIdle(ctx context.Context, d *decision) (time.Duration, error) {
 	parent := protocol.ParentRef(d.Stored)
 	if parent == nil || d.State.Missing {
 		return 0, nil
@@ -201,19 +204,19 @@ func (r *Reconciler) deleteIdleKey(ctx context.Context, d *decision) (time.Durat
 	if err != nil {
 		return 0, err
 	}
-	if !state.IsIdle() || r.IsRequested(d.Key) {
-		r.Tracker.MarkUsed(d.Stored.UID)
+	if !state.IsIdle() || w.index.IsRequested(d.Key) {
+		w.tracker.MarkUsed(d.Stored.UID)
 	}
 	if !state.IsIdle() {
 		return 0, nil // the watch reports when it is
 	}
-	if left := r.Keys.RetentionOf(d.Key) - r.Tracker.IdleFor(d.Stored.UID); left > 0 {
+	if left := w.keys.RetentionOf(d.Key) - w.tracker.IdleFor(d.Stored.UID); left > 0 {
 		return left, nil
 	}
-	if err := r.saveTokenInParent(ctx, types.NamespacedName{Namespace: d.Key.Namespace, Name: parent.Name}, state.TokenToKeep()); err != nil {
+	if err := w.saveTokenInParent(ctx, types.NamespacedName{Namespace: d.Key.Namespace, Name: parent.Name}, state.TokenToKeep()); err != nil {
 		return 0, err
 	}
-	err = r.Cluster.Client.Delete(ctx, d.Stored.DeepCopy(), client.Preconditions{UID: &d.Stored.UID, ResourceVersion: &d.Stored.ResourceVersion})
+	err = w.cluster.Client.Delete(ctx, d.Stored.DeepCopy(), client.Preconditions{UID: &d.Stored.UID, ResourceVersion: &d.Stored.ResourceVersion})
 	switch {
 	case apierrors.IsNotFound(err) || apierrors.IsConflict(err):
 		return 0, nil // the watch reports the change
@@ -226,34 +229,34 @@ func (r *Reconciler) deleteIdleKey(ctx context.Context, d *decision) (time.Durat
 
 // saveTokenInParent saves a raised token in the parent before a key is deleted, so that the next lock with that
 // name starts above it (see protocol.LockForKey).
-func (r *Reconciler) saveTokenInParent(ctx context.Context, parent types.NamespacedName, token int64) error {
+func (w *keyWriter) saveTokenInParent(ctx context.Context, parent types.NamespacedName, token int64) error {
 	if token == 0 {
 		return nil
 	}
 	lock := &v1alpha1.DistLock{}
-	if err := r.Cluster.Live.Get(ctx, parent, lock); err != nil {
+	if err := w.cluster.Live.Get(ctx, parent, lock); err != nil {
 		return client.IgnoreNotFound(err) // without its parent the lock is removed anyway
 	}
 	before, err := protocol.StateOf(lock)
 	if err != nil {
 		return err
 	}
-	_, err = r.store(ctx, lock, before.Raise(token))
+	_, err = storeStatus(ctx, w.cluster.Client, lock, before.Raise(token))
 	return err
 }
 
 // enqueueRequestedKeys enqueues the requested keys of a parent, which can now be created.
-func (r *Reconciler) enqueueRequestedKeys(q workQueue, parent *v1alpha1.DistLock) {
+func (w *Watches) enqueueRequestedKeys(q workQueue, parent *v1alpha1.DistLock) {
 	isForKey := func(name string) bool { return protocol.ParentOf(name) == parent.Name }
-	for _, lock := range r.Index.Locks(parent.Namespace, isForKey) {
+	for _, lock := range w.Memory.Index.Locks(parent.Namespace, isForKey) {
 		enqueue(q, lock)
 	}
 }
 
 // enqueueExistingKeys enqueues the existing keys of a parent, so that they inherit its changes.
-func (r *Reconciler) enqueueExistingKeys(q workQueue, parent *v1alpha1.DistLock) {
+func (w *Watches) enqueueExistingKeys(q workQueue, parent *v1alpha1.DistLock) {
 	var locks v1alpha1.DistLockList
-	err := r.Cluster.Client.List(context.Background(), &locks, client.InNamespace(parent.Namespace), client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
+	err := w.Cluster.Client.List(context.Background(), &locks, client.InNamespace(parent.Namespace), client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency)
 	if err != nil { // the cache has not started, and will enqueue every lock when it does
 		return
 	}

@@ -1,12 +1,14 @@
 // Package reconciler reconciles one lock at a time: it reads a snapshot, lets package protocol decide, stores the
-// decision, applies it to Jobs and claims, and reports it. Each subject has a file with its reads and its writes.
-// The package needs no manager, so the simulator can run it too.
+// decision, applies it to Jobs and claims, and reports it.
+//
+// Each subject has a file with its reads and its writes. The reads are methods of loader, which has no means to change
+// the cluster or the replica's Memory. The writes are methods of the subject's writer, such as jobWriter. The package
+// needs no manager, so the simulator can run it too.
 package reconciler
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -16,53 +18,83 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/controllers/internal/events"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
-	"github.com/distlock-dev/distlock/controllers/internal/keys"
 	"github.com/distlock-dev/distlock/controllers/internal/metrics"
-	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/controllers/internal/report"
-	"github.com/distlock-dev/distlock/controllers/internal/tracker"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// Reconciler reconciles locks for one replica. It is safe for concurrent use for different locks.
-type Reconciler struct {
+// Scope reports which namespaces the controller serves.
+type Scope interface {
+	// Contains reports whether a namespace is in scope.
+	Contains(namespace string) bool
+	// IsEntering reports whether a namespace is in scope but can't be served yet.
+	IsEntering(namespace string) bool
+}
+
+// Options holds the dependencies of a Reconciler. All fields are required.
+type Options struct {
 	Cluster *Cluster
-	Index   *queue.Index
-	Tracker *tracker.Tracker
-	Keys    *keys.Index
+	Memory  *Memory
 	Metrics *metrics.Collector
+	Scope   Scope
 	Pods    *HolderPodWatcher
 	Server  *serverclock.Clock
 	Hubs    *hub.Hubs
-	// InScope reports whether the controller serves a namespace.
-	InScope func(namespace string) bool
-	// IsEntering reports whether a namespace is in scope but can't be served yet.
-	IsEntering func(namespace string) bool
-	// Backoff blocks for at least d before a conflicting write is retried. By default it adds jitter.
-	Backoff func(d time.Duration)
+	// Sleep blocks for at least d before a conflicting write is retried.
+	Sleep func(d time.Duration)
 	// OnSkip is called when a CronJob's run was skipped because its lock was held. It must not block.
 	OnSkip func(lock *v1alpha1.DistLock, cronJob string, created time.Time)
 	// Wake enqueues a lock without delay. It must not block.
 	Wake func(lock types.NamespacedName)
-
-	reported   *events.Deduplicator
-	reporter   *report.Reporter
-	hubWorkers *hubWorkers
 }
 
-// New returns a Reconciler that has observed nothing yet. Set Pods, Server, Hubs and Wake before using it.
-func New(c *Cluster) *Reconciler {
-	index, reported := queue.NewIndex(), events.NewDeduplicator(c.Leads)
+// Reconciler reconciles locks for one replica. It is safe for concurrent use for different locks.
+type Reconciler struct {
+	cluster    *Cluster
+	memory     *Memory
+	metrics    *metrics.Collector
+	scope      Scope
+	pods       *HolderPodWatcher
+	sleep      func(time.Duration)
+	wake       func(types.NamespacedName)
+	newLoader  func(types.NamespacedName) *loader
+	hubWorkers *hubWorkers
+
+	jobs       *jobWriter
+	claims     *claimWriter
+	requests   *requestWriter
+	groups     *groupWriter
+	multiLocks *multiLockWriter
+	keys       *keyWriter
+	hubs       *hubWriter
+	blockers   *blockerTracker
+	reporter   *report.Reporter
+}
+
+// New returns a Reconciler.
+func New(o Options) *Reconciler {
+	c, m := o.Cluster, o.Memory
+	reporter := &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: m.Index, Reported: m.Reported}
+	patcher := &JobPatcher{Cluster: c, Metrics: o.Metrics, Reported: m.Reported}
+	jobs := &jobWriter{cluster: c, server: o.Server, index: m.Index, tracker: m.Tracker, patcher: patcher, reporter: reporter}
+	claims := &claimWriter{cluster: c, server: o.Server, memory: m, reporter: reporter}
+	requests := &requestWriter{live: c.Live, index: m.Index, metrics: o.Metrics, jobs: jobs, claims: claims, onSkip: o.OnSkip}
 	return &Reconciler{
-		Cluster: c, Index: index, Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(), Metrics: metrics.New(c.Clock, c.Leads),
-		InScope: func(string) bool { return true }, IsEntering: func(string) bool { return false },
-		OnSkip:   func(*v1alpha1.DistLock, string, time.Time) {},
-		Backoff:  func(d time.Duration) { <-time.After(wait.Jitter(d, 0.5)) },
-		reported: reported, hubWorkers: newHubWorkers(),
-		reporter: &report.Reporter{Events: c.Events, Live: c.Live, Clock: c.Clock, Index: index, Reported: reported},
+		cluster: c, memory: m, metrics: o.Metrics, scope: o.Scope, pods: o.Pods, sleep: o.Sleep, wake: o.Wake,
+		newLoader: func(key types.NamespacedName) *loader {
+			return &loader{
+				cache: c.Client, live: c.Live, server: o.Server, index: m.Index, tracker: m.Tracker, scope: o.Scope,
+				hubs: o.Hubs, podEnded: o.Pods.hasEnded, snapshot: newSnapshot(key), requestSet: newRequestSet(),
+			}
+		},
+		hubWorkers: newHubWorkers(), jobs: jobs, claims: claims, requests: requests, reporter: reporter,
+		groups:     &groupWriter{events: c.Events, patcher: patcher, jobs: jobs, requests: requests},
+		multiLocks: &multiLockWriter{cluster: c, reported: m.Reported, jobs: jobs, claims: claims, requests: requests},
+		keys:       &keyWriter{cluster: c, keys: m.Keys, index: m.Index, tracker: m.Tracker},
+		hubs:       &hubWriter{cluster: c, server: o.Server, hubs: o.Hubs, tracker: m.Tracker, requests: requests},
+		blockers:   &blockerTracker{cluster: c, tracker: m.Tracker},
 	}
 }
 
@@ -71,113 +103,114 @@ const enteringPollInterval = 500 * time.Millisecond
 
 // Reconcile serves one lock. It returns the time until the next deadline, or zero if there is none.
 func (r *Reconciler) Reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
-	inScope := r.InScope(key.Namespace)
-	entering := inScope && r.IsEntering(key.Namespace)
-	if inScope && !entering && r.needsHub(ctx, key) && !r.hubWorkers.admit(key) {
+	inScope := r.scope.Contains(key.Namespace)
+	entering := inScope && r.scope.IsEntering(key.Namespace)
+	if inScope && !entering && r.hubs.isNeeded(ctx, key) && !r.hubWorkers.admit(key) {
 		return 0, nil
 	}
-	defer r.hubWorkers.release(key, r.Wake)
+	defer r.hubWorkers.release(key, r.wake)
 	if entering {
 		return enteringPollInterval, nil
 	}
 	if !inScope {
-		r.Metrics.SetMissingLock(key, 0)
-		r.Pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
+		r.metrics.SetMissingLock(key, 0)
+		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
 		return 0, nil
 	}
 	after, err := r.reconcile(ctx, key)
-	r.Metrics.SetProblem(key, metrics.ReconcileFailing, err != nil)
-	if lock := (&v1alpha1.DistLock{}); IsRejection(err) && !errors.Is(err, errJobUpdate) && r.Cluster.Client.Get(ctx, key, lock, client.DisableReadYourWritesConsistency) == nil {
+	r.metrics.SetProblem(key, metrics.ReconcileFailing, err != nil)
+	if lock := (&v1alpha1.DistLock{}); IsRejection(err) && !errors.Is(err, errJobUpdate) && r.cluster.Client.Get(ctx, key, lock, client.DisableReadYourWritesConsistency) == nil {
 		r.reporter.WriteRejected(lock, err)
 	}
 	return after, err
 }
 
 func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (time.Duration, error) {
-	d, err := r.decide(ctx, r.Cluster.Client, key)
+	d, err := r.decide(ctx, key, fromCache)
 	for retries := conflictBackoff; isStale(err) && retries.Steps > 0; {
-		r.Backoff(retries.Step())
-		d, err = r.decide(ctx, r.Cluster.Live, key) // after a conflict the cache may lag
+		r.sleep(retries.Step())
+		d, err = r.decide(ctx, key, fromServer) // after a conflict the cache may lag
 	}
-	// If no hub worker is free, the lock has only just moved to its hub, so there is nothing to apply yet.
+	// A lock that has just moved to its hub must wait for a hub worker.
 	if err != nil || d.Hub.Hub != nil && !r.hubWorkers.admit(key) {
 		return 0, err
 	}
-	r.Metrics.SetMissingLock(key, d.missingLockWaiters(d.Effects))
-	r.Metrics.SetProblem(key, metrics.UnknownHub, errors.Is(d.Hub.Err, hub.ErrUnknown))
-	afterMove := r.cleanUpFormerHubs(ctx, d)
+	r.metrics.SetMissingLock(key, d.missingLockWaiters(d.Effects))
+	r.metrics.SetProblem(key, metrics.UnknownHub, errors.Is(d.Hub.Err, hub.ErrUnknown))
+	afterMove := r.hubs.cleanUpFormerHubs(ctx, d)
 	if d.Stored == nil {
-		r.Pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
+		r.pods.Follow(key, nil) //nolint:contextcheck // it starts nothing
 		return afterMove, nil
 	}
 	afterApply, err := r.applyAndReport(ctx, d)
 	if err != nil {
 		return 0, err
 	}
-	untilIdle, err := r.deleteIdleKey(ctx, d)
+	untilIdle, err := r.keys.deleteIfIdle(ctx, d)
 	return protocol.Soonest(d.Effects.RequeueAfter, d.RecheckAfter, afterMove, afterApply, untilIdle), err
 }
 
-// decision is a snapshot and what was decided from it.
-type decision struct {
-	snapshot
-	Effects protocol.Effects
-	// Stored is the lock after the decision, or nil if there was nothing to decide.
-	Stored *v1alpha1.DistLock
-	// Written reports whether this reconcile wrote Stored. Its holds are then newer than the snapshot's Jobs and claims.
-	Written bool
-	// Blocker is known only on the leader.
-	Blocker report.Blocker
+// read loads a snapshot in stages. It records what each stage has learned before the next one starts, even after an
+// error. Hub claims are renewed before the waiters are read, so that a failing read can't make the hub expire a holder.
+func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source lockSource) (snapshot, error) {
+	l := r.newLoader(key)
+	loadLock := func(ctx context.Context) error { return l.loadLock(ctx, source) }
+	renewHolds := func(ctx context.Context) (err error) {
+		l.snapshot, err = r.hubs.renewHolds(ctx, l.snapshot)
+		return err
+	}
+	for _, stage := range []func(context.Context) error{loadLock, l.loadHolds, renewHolds, l.loadWaiters, l.loadMultiLocks} {
+		l.learned = findings{}
+		err := stage(ctx)
+		r.memory.record(key, l.learned)
+		if err != nil || l.Lock == nil {
+			return l.snapshot, err
+		}
+	}
+	return l.snapshot, nil
 }
 
-// decide reads a snapshot, with the lock from the given reader, decides, and stores the decision.
-func (r *Reconciler) decide(ctx context.Context, locks client.Reader, key types.NamespacedName) (*decision, error) {
-	l, err := r.readHolders(ctx, locks, key)
-	if err == nil {
-		err = r.renewHoldsAtHub(ctx, l)
-	}
-	if err != nil {
-		return nil, err
-	}
-	s, err := r.readWaiters(ctx, l)
+// decide reads a snapshot, decides, and stores the decision.
+func (r *Reconciler) decide(ctx context.Context, key types.NamespacedName, source lockSource) (*decision, error) {
+	s, err := r.read(ctx, key, source)
 	if err == nil && s.KeyToCreate != nil {
 		s, err = r.createKey(ctx, s)
 	}
 	if err == nil && s.Lock != nil {
-		s, err = r.syncWithHub(ctx, s)
+		s, err = r.hubs.syncWaiters(ctx, s)
 	}
 	if err != nil || s.Lock == nil {
 		return &decision{snapshot: s}, err
 	}
-	next, effects := protocol.Decide(s.State, s.Observed, r.Cluster.Clock.Now())
-	if s, err = r.followParent(ctx, s, effects); err != nil {
+	next, effects := protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
+	if s, err = r.keys.followParent(ctx, s, effects); err != nil {
 		return nil, err
 	}
 	if s.State.Outdated {
-		next, effects = protocol.Decide(s.State, s.Observed, r.Cluster.Clock.Now())
+		next, effects = protocol.Decide(s.State, s.Observed, r.cluster.Clock.Now())
 	}
-	r.Metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
-	stored, err := r.store(ctx, s.Lock, next.Attribute(s.attributions()))
-	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.Metrics.CountConflict(err)
+	r.metrics.RecordRevocations(s.Lock, effects.Revoked, s.Observed.Holds)
+	stored, err := storeStatus(ctx, r.cluster.Client, s.Lock, next.Attribute(s.attributions()))
+	return &decision{snapshot: s, Effects: effects, Stored: stored, Written: stored != s.Lock}, r.metrics.CountConflict(err)
 }
 
 // applyAndReport applies a decision and reports it. It returns the delay until the next retry or report.
 func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Duration, error) {
-	afterMultiLocks, multiLockErr := r.commitMultiLocks(ctx, d, d.Effects.MultiLocks)
+	afterMultiLocks, multiLockErr := r.multiLocks.commit(ctx, d)
 	report.LogDecisions(ctx, d.Key, d.Effects)
 	var afterDiagnosis, afterHubReport, afterReport time.Duration
-	if r.Cluster.Leads() {
-		d.Blocker, afterDiagnosis = r.findBlocker(ctx, d)
+	if r.cluster.Leads() {
+		d.Blocker, afterDiagnosis = r.blockers.update(ctx, d)
 		afterHubReport = r.reporter.HubState(d.view())
 	}
 	if r.reporter.ReportPauseChange(d.view()) {
-		r.Wake(d.Key) // to report it to all waiters
+		r.wake(d.Key) // to report it to all waiters
 	}
-	r.Metrics.RecordDecision(metrics.Decision{
+	r.metrics.RecordDecision(metrics.Decision{
 		Lock: d.Stored, Effects: d.Effects, MoreWaiting: d.Observed.MoreWaiting, WaitingFor: string(d.Blocker.Reason),
 		JobExists: func(uid types.UID) bool { return d.Jobs[uid] != nil },
 	})
-	r.watchHolderPods(d) //nolint:contextcheck // the watches outlive this reconcile
+	r.pods.Follow(d.Key, d.podsToWatch()) //nolint:contextcheck // the watches outlive this reconcile
 	afterApply, err := r.apply(ctx, d)
 	if err := r.reporter.Report(ctx, d.view(), d.Effects); err != nil { // this must not delay a deadline
 		log.FromContext(ctx).Error(err, "can't report to the waiting Jobs; retrying soon")
@@ -186,36 +219,10 @@ func (r *Reconciler) applyAndReport(ctx context.Context, d *decision) (time.Dura
 	return protocol.Soonest(afterMultiLocks, afterDiagnosis, afterHubReport, afterApply, afterReport), errors.Join(err, multiLockErr)
 }
 
-func (d *decision) view() report.View {
-	return report.View{
-		Key: d.Key, Lock: d.Stored, State: d.State, Jobs: d.Jobs, Claims: d.Claims, Pause: d.Pause, Blocker: d.Blocker,
-		Remedy: d.Remedy, BadRequests: d.BadRequests, HubErr: d.Hub.Err, HubStops: d.Hub.stops,
-	}
-}
-
-// conflictBackoff spaces the retries after a conflict. A busy lock changes every few milliseconds, so most writes
-// conflict. One must succeed before the stored queue is empty, because only the controller refills it.
+// conflictBackoff spaces the retries after a conflict. Most writes to a busy lock conflict, but one must succeed before
+// the stored queue runs empty, because only the controller refills it.
 var conflictBackoff = wait.Backoff{Steps: 9, Duration: 2 * time.Millisecond, Factor: 1.5}
 
 func isStale(err error) bool {
 	return apierrors.IsConflict(err) || errors.Is(err, ErrStale)
-}
-
-// store is the controller's only writer of a lock's status. It fails if the lock has changed since it
-// was read (rule: one way to write). It returns the stored lock, or read itself if nothing was written.
-// It also rewrites a malformed status, which older replicas and clients can't decode.
-func (r *Reconciler) store(ctx context.Context, read *v1alpha1.DistLock, next protocol.State) (*v1alpha1.DistLock, error) {
-	if !next.Differs(protocol.State{Status: read.Status}) && read.Status.Malformed == "" {
-		return read, nil
-	}
-	lock := read.DeepCopy()
-	lock.Status = next.Status
-	err := r.Cluster.Client.Status().Update(ctx, lock)
-	if apierrors.IsInvalid(err) {
-		err = protocol.ExplainInvalid(next.Status, err)
-	}
-	if err != nil {
-		return read, fmt.Errorf("writing the status of DistLock %s/%s: %w", read.Namespace, read.Name, err)
-	}
-	return lock, nil
 }

@@ -23,28 +23,32 @@ type requestSet struct {
 	reserver   types.UID                       // the multi-lock request that may reserve locks, if any
 }
 
+func newRequestSet() requestSet {
+	return requestSet{requests: map[types.UID]*protocol.Request{}, contested: map[types.UID]bool{}}
+}
+
 // notYetWatched is the FirstVersion of a request that is not cached yet.
 const notYetWatched = math.MaxInt64
 
 // loadRequests loads the requests that can affect this decision: the holders, the stored queue, the first waiters, and
 // those that always need a check. The others are only counted.
-func (r *Reconciler) loadRequests(ctx context.Context, l *load) error {
-	if err := r.addHoldersAndQueue(ctx, l); err != nil {
+func (l *loader) loadRequests(ctx context.Context) error {
+	if err := l.addHoldersAndQueue(ctx); err != nil {
 		return err
 	}
-	if err := r.confirmStoredOrder(ctx, l); err != nil {
+	if err := l.confirmStoredOrder(ctx); err != nil {
 		return err
 	}
-	for _, entry := range r.Index.NeedingCheck(l.Key) {
-		if r.shouldDefer(l, entry) {
+	for _, entry := range l.index.NeedingCheck(l.Key) {
+		if l.shouldDefer(entry) {
 			continue
 		}
-		if _, err := r.requestOf(ctx, l, entry); err != nil {
+		if _, err := l.loadRequest(ctx, entry); err != nil {
 			return err
 		}
 	}
-	for _, add := range []func(context.Context, *load) error{r.addMultiLock, r.addHubRequests, r.addTimedOut, r.addQueueHead} {
-		if err := add(ctx, l); err != nil {
+	for _, add := range []func(context.Context) error{l.addMultiLockRequests, l.addHubRequests, l.addTimedOut, l.addQueueHead} {
+		if err := add(ctx); err != nil {
 			return err
 		}
 	}
@@ -53,40 +57,39 @@ func (r *Reconciler) loadRequests(ctx context.Context, l *load) error {
 			l.Observed.Requests = append(l.Observed.Requests, *req)
 		}
 	}
-	_, all := r.Index.Position(l.Key, "")
+	_, all := l.index.Position(l.Key, "")
 	l.Observed.MoreWaiting = max(all-l.counted, 0)
 	return nil
 }
 
 // addHoldersAndQueue loads the requests of the holders and of the stored queue. A holder whose hold ends may request
 // the lock again.
-func (r *Reconciler) addHoldersAndQueue(ctx context.Context, l *load) error {
+func (l *loader) addHoldersAndQueue(ctx context.Context) error {
 	for _, ref := range protocol.RefsIn(l.Lock.Status) {
 		kind := queue.KindOf(ref)
 		if kind == queue.Other {
 			continue
 		}
-		entry, known := r.Index.Find(l.Key, ref.UID)
+		entry, known := l.index.Find(l.Key, ref.UID)
 		if !known {
 			entry = queue.Entry{Kind: kind, UID: ref.UID, Name: ref.Name, FirstVersion: notYetWatched, Namespace: protocol.NamespaceOf(ref, "")}
 		}
-		if _, err := r.requestOf(ctx, l, entry); err != nil {
+		if _, err := l.loadRequest(ctx, entry); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// addQueueHead adds the waiters that no other request may overtake (rule: order), so it must
-// be the last step that adds requests. Watch events arrive during a reconcile. Only a pass
-// that adds nothing is certain to have seen every waiter that arrived before the others.
-func (r *Reconciler) addQueueHead(ctx context.Context, l *load) error {
+// addQueueHead adds the waiters that no other request may overtake (rule: order). It must be the last step that adds
+// requests. Watch events can arrive meanwhile, so it repeats until a pass adds nothing.
+func (l *loader) addQueueHead(ctx context.Context) error {
 	for {
 		before := len(l.requests)
-		if err := r.addGroups(ctx, l); err != nil {
+		if err := l.addGroups(ctx); err != nil {
 			return err
 		}
-		if err := r.addFirstWaiters(ctx, l); err != nil || len(l.requests) == before {
+		if err := l.addFirstWaiters(ctx); err != nil || len(l.requests) == before {
 			return err
 		}
 	}
@@ -94,19 +97,19 @@ func (r *Reconciler) addQueueHead(ctx context.Context, l *load) error {
 
 // addFirstWaiters loads waiters in order, until no later one could be granted the lock or fit into the stored queue.
 // An Exclusive request blocks all later grants.
-func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
+func (l *loader) addFirstWaiters(ctx context.Context) error {
 	var last queue.Entry
 	blocks := l.State.BlocksLaterRequests(l.Observed.Holds)
 	for wanted, blocked := 0, 0; blocked <= protocol.Limits.StoredQueue && wanted < protocol.Limits.StoredQueue+protocol.Limits.Holders; {
-		next := r.Index.WaitingAfter(l.Key, last, protocol.Limits.StoredQueue)
+		next := l.index.WaitingAfter(l.Key, last, protocol.Limits.StoredQueue)
 		if len(next) == 0 {
 			return nil
 		}
 		for _, last = range next {
-			if !r.allows(l, last) {
+			if !l.allows(last) {
 				continue // it is loaded only for reports and timeouts
 			}
-			req, err := r.requestOf(ctx, l, last)
+			req, err := l.loadRequest(ctx, last)
 			if err != nil {
 				return err
 			}
@@ -127,8 +130,8 @@ func (r *Reconciler) addFirstWaiters(ctx context.Context, l *load) error {
 const maxDisallowedReports = 2
 
 // shouldDefer reports whether to leave a waiter to a later reconcile, which it schedules.
-func (r *Reconciler) shouldDefer(l *load, entry queue.Entry) bool {
-	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Finding != queue.NoFinding || r.allows(l, entry) {
+func (l *loader) shouldDefer(entry queue.Entry) bool {
+	if _, requests := l.requests[entry.UID]; requests || entry.Phase != queue.Waiting || entry.Finding != queue.NoFinding || l.allows(entry) {
 		return false
 	}
 	l.disallowed++
@@ -140,12 +143,12 @@ func (r *Reconciler) shouldDefer(l *load, entry queue.Entry) bool {
 }
 
 // allows reports whether the lock allows the namespace of a Job or claim.
-func (r *Reconciler) allows(l *load, entry queue.Entry) bool {
+func (l *loader) allows(entry queue.Entry) bool {
 	return entry.Namespace == "" || l.State.Missing || protocol.Allows(l.Lock.Spec, l.Key.Namespace, entry.Namespace)
 }
 
-// requestOf returns the current request of a Job or claim, or nil if it has none.
-func (r *Reconciler) requestOf(ctx context.Context, l *load, entry queue.Entry) (*protocol.Request, error) {
+// loadRequest returns the current request of a Job or claim, or nil if it has none.
+func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.Request, error) {
 	if req, done := l.requests[entry.UID]; done {
 		return req, nil
 	}
@@ -154,19 +157,19 @@ func (r *Reconciler) requestOf(ctx context.Context, l *load, entry queue.Entry) 
 	var err error
 	switch entry.Kind {
 	case queue.Job:
-		req, err = r.requestOfJob(ctx, l, entry)
+		req, err = l.requestOfJob(ctx, entry)
 	case queue.Claim:
-		req, err = r.requestOfClaim(ctx, l, entry)
+		req, err = l.requestOfClaim(ctx, entry)
 	case queue.Other:
 	}
 	if err == nil && req == nil && l.Jobs[entry.UID] == nil && l.Claims[entry.UID] == nil {
-		r.Index.MarkDeleted(l.Key, entry.UID) // confirmed by a live read
+		l.learned.deleted = append(l.learned.deleted, entry.UID)
 	}
 	switch namespace := cmp.Or(entry.Namespace, l.Key.Namespace); {
 	case req == nil || req.Running:
-	case !r.InScope(namespace):
+	case !l.scope.Contains(namespace):
 		req = nil // it leaves the stored queue
-	case r.IsEntering(namespace):
+	case l.scope.IsEntering(namespace):
 		req = nil
 		l.recheckAfter(enteringPollInterval)
 	}
@@ -182,7 +185,7 @@ func (r *Reconciler) requestOf(ctx context.Context, l *load, entry queue.Entry) 
 
 // confirmStoredOrder rereads the positions of Jobs that contradict the stored queue. A lagging cache can
 // still show a Job's position from before its revocation, and must not reorder the queue (rule: order).
-func (r *Reconciler) confirmStoredOrder(ctx context.Context, l *load) error {
+func (l *loader) confirmStoredOrder(ctx context.Context) error {
 	var previous *protocol.Request
 	for _, w := range l.Lock.Status.Queue {
 		if w.Ref == nil || l.requests[w.Ref.UID] == nil || l.requests[w.Ref.UID].Running {
@@ -190,7 +193,7 @@ func (r *Reconciler) confirmStoredOrder(ctx context.Context, l *load) error {
 		}
 		requests := l.requests[w.Ref.UID]
 		if previous != nil && requests.JoinedBefore(*previous) {
-			if err := r.rereadPositions(ctx, l, previous, requests); err != nil {
+			if err := l.rereadPositions(ctx, previous, requests); err != nil {
 				return err
 			}
 		}
@@ -199,12 +202,12 @@ func (r *Reconciler) confirmStoredOrder(ctx context.Context, l *load) error {
 	return nil
 }
 
-func (r *Reconciler) rereadPositions(ctx context.Context, l *load, requests ...*protocol.Request) error {
+func (l *loader) rereadPositions(ctx context.Context, requests ...*protocol.Request) error {
 	for _, req := range requests {
 		if l.Jobs[req.Ref.UID] == nil { // a claim's position is immutable
 			continue
 		}
-		job, err := r.liveJob(ctx, req.Ref, l.Key.Namespace)
+		job, err := liveJob(ctx, l.live, req.Ref, l.Key.Namespace)
 		if err != nil {
 			return err
 		}

@@ -17,19 +17,19 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/scope"
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/serverclock"
-	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // arrivals is a fake client for one lock and its Jobs. A test can deliver watch events between two reads of a
 // reconcile.
 type arrivals struct {
 	client.Client
-	reader *Reconciler
-	now    time.Time
-	lock   *v1alpha1.DistLock
-	jobs   map[string]*batchv1.Job
+	reconciler *Reconciler
+	now        time.Time
+	lock       *v1alpha1.DistLock
+	jobs       map[string]*batchv1.Job
 	// during maps a Job's name, or serverTime, to a function that runs when it is read.
 	during map[string]func()
 }
@@ -43,8 +43,9 @@ func newArrivals(spec v1alpha1.DistLockSpec) *arrivals {
 		jobs: map[string]*batchv1.Job{}, during: map[string]func(){},
 	}
 	clock := testingclock.NewFakeClock(a.now)
-	a.reader = New(&Cluster{Client: a, Live: a, Clock: clock})
-	a.reader.Server, _ = serverclock.New(clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: a})
+	cluster := &Cluster{Client: a, Live: a, Clock: clock}
+	server, _ := serverclock.New(clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: a})
+	a.reconciler = New(Options{Cluster: cluster, Memory: NewMemory(cluster), Scope: &scope.Scope{}, Server: server})
 	return a
 }
 
@@ -82,19 +83,17 @@ func (a *arrivals) arrive(name string, age time.Duration, annotations ...string)
 		job.Annotations[annotations[i]] = annotations[i+1]
 	}
 	a.jobs[name] = job
-	a.reader.Index.Update(client.ObjectKeyFromObject(a.lock), objects.EntryOfJob(job))
+	a.reconciler.memory.Index.Update(client.ObjectKeyFromObject(a.lock), objects.EntryOfJob(job))
 }
 
 // wantGranted reconciles once and checks which Jobs acquire the lock.
 func (a *arrivals) wantGranted(t *testing.T, want ...string) {
 	t.Helper()
-	l, err := a.reader.readHolders(t.Context(), a, client.ObjectKeyFromObject(a.lock))
-	fixture.Must(t, err)
-	g, err := a.reader.readWaiters(t.Context(), l)
+	s, err := a.reconciler.read(t.Context(), client.ObjectKeyFromObject(a.lock), fromCache)
 	if err != nil || len(a.during) > 0 {
 		t.Fatalf("error %v, undelivered events %v", err, a.during)
 	}
-	_, effects := protocol.Decide(g.State, g.Observed, a.now)
+	_, effects := protocol.Decide(s.State, s.Observed, a.now)
 	var got []string
 	for _, h := range effects.Granted {
 		got = append(got, h.Ref.Name)
@@ -146,7 +145,7 @@ func TestQueue_DepartingWaitersDoNotBlockNext(t *testing.T) {
 				a.arrive(fmt.Sprint("leaves-", i), time.Minute, append(leaves, exclusive...)...)
 			}
 			a.arrive("exclusive", 2*time.Second, exclusive...)
-			a.reader.Index.SetReported(client.ObjectKeyFromObject(a.lock), "exclusive", true)
+			a.reconciler.memory.Index.SetReported(client.ObjectKeyFromObject(a.lock), "exclusive", true)
 			a.arrive("last", time.Second)
 			a.wantGranted(t, "first")
 		})

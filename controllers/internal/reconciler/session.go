@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// idleLockInterval spaces the cleanup of the locks without waiters that an ended session has held.
+// idleLockInterval is the delay between the cleanups of two locks without waiters, after their session has ended.
 const idleLockInterval = 10 * time.Millisecond
 
 // SessionIndex indexes the cached locks by the UIDs of their holders' sessions.
@@ -38,28 +38,28 @@ func SessionsOf(o client.Object) (uids []string) {
 //
 // A session is a lock that is acquired once, and ends when it has no holder. Its end must be confirmed by a live read:
 // once the expiry is stored, no renewal can succeed.
-func (r *Reconciler) loadSessionHold(ctx context.Context, l *load, h v1alpha1.Hold) (facts protocol.HoldFacts, err error) {
+func (l *loader) loadSessionHold(ctx context.Context, h v1alpha1.Hold) (facts protocol.HoldFacts, err error) {
 	session := &v1alpha1.DistLock{}
-	found, err := r.find(ctx, l, h.Ref, session)
+	found, err := l.find(ctx, h.Ref, session)
 	if err == nil && found && len(session.Status.Holders) == 0 { // the cache may lag
-		found, err = r.findLive(ctx, l.Key.Namespace, h.Ref, session)
+		found, err = findLive(ctx, l.live, l.Key.Namespace, h.Ref, session)
 	}
 	if err != nil || !found || len(session.Status.Holders) == 0 {
 		facts.SessionEnded = err == nil
 		return facts, err
 	}
 	heartbeat := session.Status.Holders[0]
-	facts.SessionLease, facts.Revoked = protocol.Lease(heartbeat), r.Tracker.RevokedFor(l.Lock.UID, h.Owner)
-	return facts, r.loadSessionPod(ctx, l, h.Ref.UID, heartbeat)
+	facts.SessionLease, facts.Revoked = protocol.Lease(heartbeat), l.tracker.RevokedFor(l.Lock.UID, h.Owner)
+	return facts, l.loadSessionPod(ctx, h.Ref.UID, heartbeat)
 }
 
 // loadSessionPod records the pod that owns a session, which it finds through the session's LockClaim.
-func (r *Reconciler) loadSessionPod(ctx context.Context, l *load, session types.UID, heartbeat v1alpha1.Hold) error {
+func (l *loader) loadSessionPod(ctx context.Context, session types.UID, heartbeat v1alpha1.Hold) error {
 	if queue.KindOf(heartbeat.Ref) != queue.Claim {
 		return nil
 	}
 	claim := &v1alpha1.LockClaim{}
-	found, err := r.find(ctx, l, heartbeat.Ref, claim)
+	found, err := l.find(ctx, heartbeat.Ref, claim)
 	if found {
 		l.sessionPods[session] = objects.PodOfClaim(claim)
 	}
@@ -68,16 +68,16 @@ func (r *Reconciler) loadSessionPod(ctx context.Context, l *load, session types.
 
 // enqueueSessionLocks enqueues the locks that were held by an ended session. There may be thousands, so those without
 // waiters are rate limited.
-func (r *Reconciler) enqueueSessionLocks(q workQueue, session *v1alpha1.DistLock) {
+func (w *Watches) enqueueSessionLocks(q workQueue, session *v1alpha1.DistLock) {
 	var bound v1alpha1.DistLockList
-	err := r.Cluster.Client.List(context.Background(), &bound, client.InNamespace(session.Namespace), client.UnsafeDisableDeepCopy,
+	err := w.Cluster.Client.List(context.Background(), &bound, client.InNamespace(session.Namespace), client.UnsafeDisableDeepCopy,
 		client.MatchingFields{SessionIndex: string(session.UID)}, client.DisableReadYourWritesConsistency)
 	if err != nil { // the cache has not started, and will enqueue every lock when it does
 		return
 	}
 	for i := range bound.Items {
 		lock := client.ObjectKeyFromObject(&bound.Items[i])
-		if r.IsRequested(lock) {
+		if w.Memory.Index.IsRequested(lock) {
 			enqueue(q, lock)
 		} else {
 			q.AddAfter(reconcile.Request{NamespacedName: lock}, time.Duration(i)*idleLockInterval)

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+	clientevents "k8s.io/client-go/tools/events"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/events"
@@ -16,12 +17,12 @@ import (
 )
 
 // addGroups adds the Jobs that may supersede each other, whatever their position.
-func (r *Reconciler) addGroups(ctx context.Context, l *load) error {
+func (l *loader) addGroups(ctx context.Context) error {
 	l.Observed.Groups = nil
-	for _, contenders := range r.Index.ContestedGroups(l.Key) {
+	for _, contenders := range l.index.ContestedGroups(l.Key) {
 		var group []protocol.GroupMember
 		for _, entry := range contenders {
-			if _, err := r.requestOf(ctx, l, entry); err != nil {
+			if _, err := l.loadRequest(ctx, entry); err != nil {
 				return err
 			}
 			if job := l.Jobs[entry.UID]; job != nil && protocol.JobGroup(job) == entry.Group {
@@ -47,40 +48,48 @@ func (s *snapshot) ownersInUnknownGroups() (owners []string) {
 	return owners
 }
 
-// applyGroups carries out the supersessions. It returns the hold owner names of the Jobs that must not start now.
-func (r *Reconciler) applyGroups(ctx context.Context, d *decision, e protocol.Effects) (withheld sets.Set[string], errs []error) {
-	if len(e.Supersessions) > 0 {
-		d.Jobs = maps.Clone(d.Jobs) // the decision's Jobs get the annotations that are stored below
+// groupWriter carries out supersessions.
+type groupWriter struct {
+	events   clientevents.EventRecorder
+	patcher  *JobPatcher
+	jobs     *jobWriter
+	requests *requestWriter
+}
+
+// apply carries out a decision's supersessions. It returns the decision with the Jobs as they were annotated, and the
+// owners of the Jobs that must not start now.
+func (w *groupWriter) apply(ctx context.Context, d decision) (_ *decision, withheld sets.Set[string], errs []error) {
+	if len(d.Effects.Supersessions) > 0 {
+		d.Jobs = maps.Clone(d.Jobs)
 	}
-	withheld = sets.New(d.ownersInUnknownGroups()...).Insert(e.AwaitingPredecessor...)
-	for _, p := range e.Supersessions {
+	withheld = sets.New(d.ownersInUnknownGroups()...).Insert(d.Effects.AwaitingPredecessor...)
+	for _, p := range d.Effects.Supersessions {
 		withheld.Insert(p.Older...)
-		if err := r.supersede(ctx, d, p); err != nil || p.Blocked {
+		if err := w.supersede(ctx, &d, p); err != nil || p.Blocked {
 			withheld.Insert(protocol.JobOwner(p.Newest.GetName(), p.Newest.GetUID()))
 			errs = append(errs, err)
 		}
 	}
-	return withheld, errs
+	return &d, withheld, errs
 }
 
-func (r *Reconciler) supersede(ctx context.Context, d *decision, p protocol.Supersession) error {
+func (w *groupWriter) supersede(ctx context.Context, d *decision, p protocol.Supersession) error {
 	for _, annotation := range p.Annotations {
 		job := d.Jobs[annotation.Job.GetUID()].DeepCopy()
 		patch := append(objects.TestUnchanged(job, jobstate.Of(job).Suspended), objects.SetAnnotation(annotation.Key, annotation.Value))
-		if err := r.PatchJob(ctx, job, patch); err != nil {
+		if err := w.patcher.Patch(ctx, job, patch); err != nil {
 			return err
 		}
-		// Update the snapshot's Job, so that later patches test for this change.
-		job.Annotations[annotation.Key], d.Jobs[job.UID] = annotation.Value, job
+		job.Annotations[annotation.Key], d.Jobs[job.UID] = annotation.Value, job // later patches test for this change
 	}
 	for _, req := range p.Waiters {
 		job := d.Jobs[req.Ref.UID]
 		by := "by Job " + p.Newest.GetName() + " while waiting for DistLock " + request.LockOf(job)
-		if err := r.endWaitingJob(ctx, d, job, v1alpha1.ReasonSuperseded, "superseded "+by); err != nil {
+		if err := w.jobs.endWaiting(ctx, d, job, v1alpha1.ReasonSuperseded, "superseded "+by); err != nil {
 			return err
 		}
-		r.recordGiveUp(d, req, v1alpha1.ReasonSuperseded)
-		r.Cluster.Events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Superseded, "Supersede", "Superseded %s", by)
+		w.requests.recordGiveUp(d, req, v1alpha1.ReasonSuperseded)
+		w.events.Eventf(job, d.Stored, corev1.EventTypeNormal, events.Superseded, "Supersede", "Superseded %s", by)
 	}
 	return nil
 }

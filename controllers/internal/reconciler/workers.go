@@ -23,18 +23,18 @@ const (
 	maxHubWorkers = 4
 )
 
-// Classify places a lock in the work queue. A lock with a hub permit goes first, because other namespaces
-// wait for that permit. Requested locks are next. So are evicted keys, because a steady stream of new keys
-// would otherwise starve their deletion.
+// Classify returns a lock's class in the work queue. Locks with a hub permit have the highest priority, because other
+// namespaces are waiting for that permit. Requested locks and evicted keys come next, so that new keys can't starve
+// evictions.
 func (r *Reconciler) Classify(lock types.NamespacedName) fair.Class {
-	class := fair.Class{Namespace: r.Index.RequestingNamespace(lock)}
-	if class.Namespace != lock.Namespace && r.Cluster.Client.Get(context.Background(), lock, &v1alpha1.DistLock{}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) == nil {
+	class := fair.Class{Namespace: r.memory.Index.RequestingNamespace(lock)}
+	if class.Namespace != lock.Namespace && r.cluster.Client.Get(context.Background(), lock, &v1alpha1.DistLock{}, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency) == nil {
 		class.Namespace = lock.Namespace // only a missing lock counts against the requester's namespace
 	}
 	switch {
 	case r.hubWorkers.isAdmitted(lock):
 		class.Priority = 2
-	case r.IsRequested(lock) || r.Keys.Evicting(lock):
+	case r.memory.Index.IsRequested(lock) || r.memory.Keys.Evicting(lock):
 		class.Priority = 1
 	}
 	return class
@@ -83,14 +83,14 @@ func (h *hubWorkers) release(lock types.NamespacedName, wake func(types.Namespac
 	}
 }
 
-// needsHub reports, from caches alone, whether a lock lives in a hub or still has claims at one.
-func (r *Reconciler) needsHub(ctx context.Context, key types.NamespacedName) bool {
-	hubs := r.Hubs.Except("")
+// isNeeded reports, from caches alone, whether a lock lives in a hub or still has claims at one.
+func (w *hubWriter) isNeeded(ctx context.Context, key types.NamespacedName) bool {
+	hubs := w.hubs.Except("")
 	if len(hubs) == 0 {
 		return false
 	}
 	lock := &v1alpha1.DistLock{}
-	if err := r.Cluster.Client.Get(ctx, key, lock, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err == nil && lock.Spec.Hub != nil {
+	if err := w.cluster.Client.Get(ctx, key, lock, client.UnsafeDisableDeepCopy, client.DisableReadYourWritesConsistency); err == nil && lock.Spec.Hub != nil {
 		return true
 	}
 	return slices.ContainsFunc(hubs, func(h *hub.Hub) bool {

@@ -81,8 +81,8 @@ func (r *Reporter) reportPause(v View, e protocol.Effects) {
 	}
 }
 
-// pauseKey identifies a pause for deduplication. A multi-lock Job has one key for all pauses, because its paused locks
-// would otherwise report alternately.
+// pauseKey identifies a pause for deduplication. A multi-lock Job has one key for all pauses, so that their events do
+// not alternate.
 func pauseKey(v View, w protocol.Request) string {
 	if w.Ref.APIVersion == v1alpha1.SeveralLocks {
 		return ""

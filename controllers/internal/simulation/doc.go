@@ -1,6 +1,6 @@
 // Package simulation tests the controller by deterministic simulation. It contains only tests.
 //
-// Two replicas of the real engine per cluster run against in-memory API servers, in virtual time,
+// Two replicas of the real reconciler per cluster run against in-memory API servers, in virtual time,
 // one coroutine at a time. A seed determines the configuration, the workload, every latency and
 // every fault, so a failure replays exactly:
 //

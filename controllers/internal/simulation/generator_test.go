@@ -23,16 +23,15 @@ var features = append([]string{
 // reordering lists the features under which a waiter can legitimately lose its position.
 var reordering = []string{"delay", "late-write", "rival", "loss", "pause", "crash", "outage", "partition", "revoke", "maxHold", "recreate", "edit-namespaces", "hub-behind"}
 
-// races lists the features that reorder writes. Some schedules use little else, because an unrelated write makes a
-// late one conflict and hides its effect.
+// races lists the features that reorder writes. Some schedules enable few other features, because unrelated writes
+// would hide the races.
 var races = []string{"multi-lock", "raise", "late-write", "rival"}
 
 // jobRequests lists the features that interact with a Job's outcome. Most bugs in that area need three or four
 // features at once, so some schedules use only Jobs and concentrate on a few.
 var jobRequests = []string{"once", "revoke", "fail", "maxHold", "capacity", "supersede", "cancel", "delete-job", "before-1.36"}
 
-// unknownToHistoryCheck lists the features that package invariants, which also checks the real-time
-// tests, does not model.
+// unknownToHistoryCheck lists the features that package invariants does not support.
 var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick", "ahead", "edit-finished", "recreate-pod"}
 
 type generator struct {

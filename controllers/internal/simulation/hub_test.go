@@ -114,7 +114,7 @@ func TestHub_RenewalRecordsEndWithClaim(t *testing.T) {
 			w.failf("the waiter's hub claim expired")
 		}
 		w.settle()
-		observations := reflect.ValueOf(w.local.replicas[0].engine.Tracker).Elem()
+		observations := reflect.ValueOf(w.local.replicas[0].options.Memory.Tracker).Elem()
 		lock := observations.FieldByName("locks").MapIndex(reflect.ValueOf(w.local.lock("a").UID))
 		if observations.FieldByName("renewals").Len() > 0 || lock.FieldByName("hubRenewals").Len() > 0 {
 			w.failf("the renewal of a deleted hub claim is still in memory")
@@ -253,13 +253,13 @@ func TestHub_RenewalWhileWaiterIsUnreadable(t *testing.T) {
 		waiter := w.local.submit(request{kind: job, locks: "a"})
 		w.runFor(time.Second)
 		for _, r := range w.local.replicas {
-			r.engine.Cluster.Client = unreadable{r.engine.Cluster.Client, waiter.object.GetName()}
+			r.options.Cluster.Client = unreadable{r.options.Cluster.Client, waiter.object.GetName()}
 		}
 		if w.runUntil(20*time.Minute, remote.started) {
 			w.failf("the hub has granted the lock while the holder is running")
 		}
 		for _, r := range w.local.replicas {
-			r.engine.Cluster.Client = r.engine.Cluster.Client.(unreadable).Client
+			r.options.Cluster.Client = r.options.Cluster.Client.(unreadable).Client
 		}
 	})
 }

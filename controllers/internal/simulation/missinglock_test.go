@@ -16,7 +16,7 @@ func TestMissingLock_WaitersCounted(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "ledger")
 		registry := prometheus.NewRegistry()
-		registry.MustRegister(w.local.replicas[0].engine.Metrics)
+		registry.MustRegister(w.local.replicas[0].options.Metrics)
 		w.local.submit(request{kind: kind, locks: "ledgr", timeout: 30})
 		for _, want := range []float64{1, 0} {
 			w.runFor(20 * time.Second)

@@ -147,7 +147,7 @@ func TestMultiLock_OppositeOrders(t *testing.T) {
 }
 
 // Blocked multi-lock waiters, however many, don't hide a later one whose locks are all free.
-func TestMultiLock_BlockedWaitersDoNotHideLaterOne(t *testing.T) {
+func TestMultiLock_SkipsBlockedWaiters(t *testing.T) {
 	forKinds(t, boundKinds, func(w *world, kind requestKind) {
 		w.withLocks(spec{}, "pool", "busy", "idle")
 		w.local.start(request{kind: claim, locks: "busy", duration: 2 * time.Minute})

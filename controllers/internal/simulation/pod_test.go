@@ -22,7 +22,7 @@ type pod struct {
 	// released reports whether the kubelet has confirmed the deletion.
 	released bool
 
-	interrupted bool          // its work was told to stop before it ended
+	interrupted bool          // its work was interrupted
 	reportedAt  time.Duration // when the kubelet reported that uninterrupted work had succeeded
 	counted     bool          // as a success, by the Job controller
 	discarded   bool          // removed as excess by the Job controller, so it is never counted

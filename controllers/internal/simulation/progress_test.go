@@ -11,8 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// monitorProgress fails the simulation if a stall that would eventually resolve itself persists for
-// longer than any pause or outage of a random schedule.
+// monitorProgress fails the simulation if a lock stalls for longer than any injected pause or outage.
 func (w *world) monitorProgress() {
 	const limit = 4 * time.Minute
 	for _, findStall := range []func() string{w.missingReservation, w.unusedHubGrant, w.decidedHolder} {

@@ -21,18 +21,22 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/finish"
 	"github.com/distlock-dev/distlock/controllers/internal/hub"
+	"github.com/distlock-dev/distlock/controllers/internal/metrics"
 	"github.com/distlock-dev/distlock/controllers/internal/reconciler"
+	"github.com/distlock-dev/distlock/controllers/internal/scope"
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// replica is one controller process: the real engine, with a model of the manager and its work queue.
+// replica is one controller process: the real reconciler, with a model of the manager and its work queue.
 type replica struct {
 	workqueue.TypedRateLimitingInterface[reconcile.Request] // nil: handlers call only Add and AddAfter
 	*process
-	world     *world
-	engine    *reconciler.Reconciler
-	elected   chan struct{}
-	informers map[string]*informer
+	world      *world
+	reconciler *reconciler.Reconciler
+	options    reconciler.Options
+	watches    *reconciler.Watches
+	elected    chan struct{}
+	informers  map[string]*informer
 
 	due      map[types.NamespacedName]time.Duration
 	ready    []types.NamespacedName
@@ -50,18 +54,22 @@ func (c *cluster) startReplica() *replica {
 	c.replicas = append(c.replicas, r)
 	w.logf("%s starts", r.name)
 	live := &connection{cluster: c, process: r.process}
-	e := reconciler.New(&reconciler.Cluster{
+	clients := &reconciler.Cluster{
 		Client: &connection{cluster: c, process: r.process, informers: r.informers}, Live: live,
 		Clock: clock.RealClock{}, Events: &clientevents.FakeRecorder{}, Elected: r.elected,
-	})
-	r.engine, e.Backoff, e.Pods = e, w.sleep, reconciler.NewHolderPodWatcher(w.ctx, nil)
-	e.Server = must(serverclock.New(e.Cluster.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live}))
-	e.Wake = func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) }
-	e.Hubs = hub.New(w.ctx, "", e.ClusterID, e.Cluster.Leads, e.LocksHeldAt)
-	r.watch(c, "DistLock", e.OnLocks())
-	r.watch(c, "LockClaim", e.OnClaims())
-	r.watch(c, "Job", e.OnJobs())
-	r.watch(c, "Pod", e.OnPods())
+	}
+	r.options = reconciler.Options{
+		Cluster: clients, Memory: reconciler.NewMemory(clients), Metrics: metrics.New(clients.Clock, clients.Leads), Scope: &scope.Scope{},
+		Pods: reconciler.NewHolderPodWatcher(w.ctx, nil), Hubs: reconciler.NewHubs(w.ctx, clients, ""), Sleep: w.sleep,
+		Server: must(serverclock.New(clients.Clock, &rest.Config{Host: "simulated.invalid"}, &http.Client{Transport: live})),
+		OnSkip: func(*v1alpha1.DistLock, string, time.Time) {},
+		Wake:   func(key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) },
+	}
+	r.reconciler, r.watches = reconciler.New(r.options), &reconciler.Watches{Cluster: clients, Memory: r.options.Memory, Scope: r.options.Scope}
+	r.watch(c, "DistLock", r.watches.OnLocks())
+	r.watch(c, "LockClaim", r.watches.OnClaims())
+	r.watch(c, "Job", r.watches.OnJobs())
+	r.watch(c, "Pod", r.watches.OnPods())
 	if w.hub != nil && c != w.hub {
 		r.join(w.hub)
 	}
@@ -75,7 +83,7 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 	ctx := r.world.ctx
 	r.informers[kind] = c.watch(&informer{
 		process: r.process, kind: kind,
-		transform: func(o client.Object) { must(r.engine.Transform(o)) },
+		transform: func(o client.Object) { must(r.options.Memory.Transform(o)) },
 		handle: func(before client.Object, c change) {
 			if job, ok := c.object.(*batchv1.Job); ok && !c.deleted && finish.EndedSuspended(job) {
 				r.world.spawn(r.process, func() { r.finishJob(job) })
@@ -94,7 +102,7 @@ func (r *replica) watch(c *cluster, kind string, h handler.EventHandler) {
 
 // finishJob runs the controller in package finish for one event. A conflict is followed by another event.
 func (r *replica) finishJob(job *batchv1.Job) {
-	finisher := finish.Reconciler{Client: r.engine.Cluster.Client, Events: r.engine.Cluster.Events}
+	finisher := finish.Reconciler{Client: r.options.Cluster.Client, Events: r.options.Cluster.Events}
 	for range 20 {
 		if _, err := finisher.Reconcile(r.world.ctx, clone(job)); err == nil {
 			return
@@ -118,7 +126,7 @@ func (r *replica) join(c *cluster) {
 		return &connection{informers: map[string]*informer{"LockClaim": claims}}, func() bool { return true }, nil
 	}
 	transport := hub.Connection{Namespace: memberNamespace, Client: &connection{cluster: c, process: r.process, remote: true}, Watch: watch}
-	h := must(r.engine.Hubs.Attach(c.name, transport, func(_ context.Context, key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) }))
+	h := must(r.options.Hubs.Attach(c.name, transport, func(_ context.Context, key types.NamespacedName) { r.Add(reconcile.Request{NamespacedName: key}) }))
 	r.world.spawn(r.process, func() {
 		for {
 			r.world.sleep(h.Probe(r.world.ctx))
@@ -131,7 +139,7 @@ func (r *replica) Add(lock reconcile.Request) { r.AddAfter(lock, 0) }
 // AddAfter keeps only the earliest deadline of a lock, like controller-runtime's priority queue.
 func (r *replica) AddAfter(lock reconcile.Request, d time.Duration) {
 	w, key := r.world, lock.NamespacedName
-	if !r.engine.Cluster.Leads() {
+	if !r.options.Cluster.Leads() {
 		d += w.followerDelay
 	}
 	at := w.now + d
@@ -155,7 +163,7 @@ func (r *replica) runWorker() {
 		key := r.ready[i]
 		r.ready, r.active[key] = slices.Delete(r.ready, i, i+1), true
 		delete(r.due, key)
-		after, err := r.engine.Reconcile(r.world.ctx, key)
+		after, err := r.reconciler.Reconcile(r.world.ctx, key)
 		r.active[key] = false
 		if err != nil {
 			after = min(5*time.Millisecond<<min(r.failures[key], 20), reconciler.MaxBackoff)
@@ -175,9 +183,9 @@ func (c *cluster) liveReplicas() []*replica {
 
 // elect makes the oldest live replica the leader.
 func (c *cluster) elect() {
-	if live := c.liveReplicas(); len(live) > 0 && !live[0].engine.Cluster.Leads() {
+	if live := c.liveReplicas(); len(live) > 0 && !live[0].options.Cluster.Leads() {
 		close(live[0].elected)
-		live[0].engine.OnElection(live[0])
+		live[0].watches.OnElection(live[0])
 	}
 }
 

@@ -126,7 +126,7 @@ func TestRevoke_EvictedPodFailsJob(t *testing.T) {
 	}
 }
 
-// A revoked Job is stopped even if its pods succeed so often that one is always uncounted.
+// A revoked Job is stopped even if its pods keep succeeding faster than the Job controller counts them.
 func TestRevoke_PodsKeepSucceeding(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")

@@ -65,8 +65,8 @@ func (w *world) checkSuperseded(r *request) {
 	}
 }
 
-// checkGroupStart checks that a Job starts neither after its successor nor next to a Job that it cancels.
-// A deleted or edited Job no longer supersedes others.
+// checkGroupStart checks that a Job does not start after its successor, or concurrently with a Job that it cancels. A
+// deleted or edited Job no longer supersedes others.
 func (w *world) checkGroupStart(r *request) {
 	for _, other := range w.peers(r) {
 		switch {
@@ -215,7 +215,7 @@ func TestSupersede_ReplicasSeeOppositeOrders(t *testing.T) {
 }
 
 // A Job that started before a restart is not mistaken for the newest.
-func TestSupersede_RunningJobIsNotNewestAfterRestart(t *testing.T) {
+func TestSupersede_OrderSurvivesRestart(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{}, "a")
 		old := w.local.start(deploy())

@@ -16,11 +16,21 @@ type renewal struct {
 	first time.Time
 }
 
-// ObserveRenewal records a version of a renewable claim, and returns the time since its last observed renewal.
-func (t *Tracker) ObserveRenewal(c *v1alpha1.LockClaim) time.Duration {
+// ObserveRenewal records a version of a renewable claim.
+func (t *Tracker) ObserveRenewal(c *v1alpha1.LockClaim) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.observeRenewal(t.renewals, c)
+	t.observeRenewal(t.renewals, c)
+}
+
+// RenewalAge returns the time since a claim's renewal was observed, or zero if it has not been observed yet.
+func (t *Tracker) RenewalAge(c *v1alpha1.LockClaim) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if seen := t.renewals[c.UID]; seen.value == objects.RenewalOf(c) {
+		return t.since(seen.first)
+	}
+	return 0
 }
 
 // ObserveHubClaims records a lock's hub claims, and returns the time since each one's last observed renewal, by its

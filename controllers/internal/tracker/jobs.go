@@ -18,8 +18,8 @@ const (
 	PodCreationGrace      = time.Minute
 )
 
-// endings records when a Job or claim ended, separately for each lock namespace. A user can write a hold that makes
-// any Job appear deleted, so only what the watch has observed applies to all namespaces.
+// endings records when a Job or claim ended, by lock namespace. A forged hold can make any Job appear deleted, so only
+// observations from the watch apply to all namespaces.
 type endings map[string]ending
 
 // byWatch is the key of the watch's observation in endings.
@@ -30,9 +30,8 @@ type ending struct {
 	hasAllPods bool
 }
 
-// SawAllPods reports whether this process has observed every pod that a Job can have under a hold in the given lock
-// namespace. If the Job was not resumed for that hold, it ran without the lock. It is then enough that the Job has
-// started, because a new replica can't see the earlier hold that most such Jobs had.
+// SawAllPods reports whether this process has observed every pod that a hold's Job can have. For a Job that ran without
+// being resumed for this hold, it is sufficient that the Job has started.
 func (t *Tracker) SawAllPods(namespace string, h v1alpha1.Hold) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,9 +121,11 @@ func (t *Tracker) MarkAllPodsCreated(namespace string, job types.UID) {
 
 func (t *Tracker) isHolder(uid types.UID) bool { return t.holdCounts[uid] > 0 }
 
-// JobDeleted records a Job's deletion. last is its final state, or the zero value if unknown. podsLeft means that it
-// may have pods without a hold. Observations are kept while they affect a hold or those pods. An unfinished Job is
-// remembered for PodCreationGrace, because a stale replica may still grant it the lock, and the lock's watch may lag.
+// JobDeleted records a Job's deletion. last is its final state, or the zero value if unknown. podsLeft is true if it
+// may still have pods without a hold.
+//
+// An unfinished Job is remembered for PodCreationGrace, because a replica with a stale cache may still grant it the
+// lock.
 func (t *Tracker) JobDeleted(uid types.UID, last protocol.JobState, podsLeft bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -21,8 +21,8 @@ func TestTracker_ForgetsJobWhenHoldEnds(t *testing.T) {
 	free := held.DeepCopy()
 	free.Status.Holders = nil
 	for name, end := range map[string]func(*Tracker){
-		"its hold is taken away": func(o *Tracker) { o.ObserveLock(free) },
-		"its lock is deleted":    func(o *Tracker) { o.ForgetLock(held.UID) },
+		"its hold is removed": func(o *Tracker) { o.ObserveLock(free) },
+		"its lock is deleted": func(o *Tracker) { o.ForgetLock(held.UID) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := New(clock.RealClock{})
@@ -59,7 +59,7 @@ func TestTracker_DeletionCountsFromWatchEvent(t *testing.T) {
 			}
 			o.MarkExists("job")
 			if d := o.SinceEnded("billing", "job"); d != 0 {
-				t.Errorf("it was there, and is gone for %v", d)
+				t.Errorf("the Job exists, but counts as deleted for %v", d)
 			}
 		})
 	}
@@ -77,7 +77,7 @@ func TestTracker_DeletedWaiterIsRemembered(t *testing.T) {
 	c.SetTime(c.Now().Add(PodCreationGrace))
 	o.JobDeleted("next", protocol.JobState{Stopped: true}, false)
 	if len(o.endings) != 1 || len(o.jobs) != 1 || len(o.recentlyDeleted) != 1 {
-		t.Errorf("after a while %v are remembered, want the next alone", o.recentlyDeleted)
+		t.Errorf("%v Jobs are still remembered, want only the next one", o.recentlyDeleted)
 	}
 }
 

@@ -6,14 +6,14 @@ type guard struct {
 	name    string
 	classes []string // the classes of faults that it is for
 	off     []patch
-	// progress means that disabling the guard causes only unfinished requests. For other guards, unfinished requests prove
-	// nothing, because the machine may be busy.
+	// progress is true if disabling the guard only leaves requests unfinished. For other guards, unfinished requests
+	// are ignored, because a busy machine can cause them too.
 	progress bool
 }
 
 var guards = []guard{
 	{
-		"the register refuses stale tokens",
+		"the register rejects stale tokens",
 		[]string{"workers frozen"},
 		[]patch{{"fence/sql.go", "case mark > token:", "case mark > token && false:"}},
 		false,
@@ -33,7 +33,7 @@ var guards = []guard{
 		false,
 	},
 	{
-		"one who releases again after a lost answer recognises its own release",
+		"a retried release recognizes its own write",
 		[]string{"answers lost", "connections reset"},
 		[]patch{{"lock/internal/lease/release.go", "l.unconfirmedReleases.Load() > 0 &&", "false &&"}},
 		false,
@@ -49,7 +49,7 @@ var guards = []guard{
 		false,
 	},
 	{
-		"an answer that does not say whether the grant was stored is none",
+		"an ambiguous response does not count as a grant",
 		[]string{"requests fail"},
 		[]patch{{
 			"lock/internal/acquire/target.go", "case t.outcomeUnknown:",
@@ -58,7 +58,7 @@ var guards = []guard{
 		false,
 	},
 	{
-		"who waits counts another's lease on its monotonic clock",
+		"a waiter measures a lease on its monotonic clock",
 		[]string{"workers' clocks set"},
 		[]patch{{"lock/internal/clock/clock.go", "return i.Mono - earlier.Mono", "return i.Wall.Sub(earlier.Wall)"}},
 		false,
@@ -72,11 +72,11 @@ var guards = []guard{
 	{
 		"a controller decides again when another has written",
 		[]string{"two leaders", "controller frozen"},
-		[]patch{{"controllers/internal/reconciler/reconciler.go", "if apierrors.IsInvalid(err) {", "if apierrors.IsConflict(err) {\n\t\treturn lock, nil\n\t}\n\tif apierrors.IsInvalid(err) {"}},
+		[]patch{{"controllers/internal/reconciler/decision.go", "if apierrors.IsInvalid(err) {", "if apierrors.IsConflict(err) {\n\t\treturn lock, nil\n\t}\n\tif apierrors.IsInvalid(err) {"}},
 		false,
 	},
 	{
-		"another controller leads when the one that did is gone",
+		"another controller takes over from a dead leader",
 		[]string{"controller killed", "upgrade"},
 		[]patch{{"main.go", "LeaderElectionReleaseOnCancel: true,", "LeaseDuration: new(time.Hour),"}},
 		true,
@@ -102,7 +102,7 @@ var guards = []guard{
 		false,
 	},
 	{
-		"a holder keeps its slots when others come",
+		"a holder keeps its slots when others join",
 		[]string{"worker killed"},
 		[]patch{{
 			"internal/protocol/slots.go", "s.Status.LastSlot = name",
@@ -117,7 +117,7 @@ var guards = []guard{
 		false,
 	},
 	{
-		"a local turn begins when the one before it is over",
+		"a local turn starts after its predecessor has ended",
 		[]string{"workers frozen"},
 		[]patch{{"lock/internal/handoff/queue.go", "case <-t.finished:", "case <-time.After(20 * time.Millisecond):"}},
 		false,
@@ -143,4 +143,4 @@ var guards = []guard{
 }
 
 // ignorePodsPatch makes the controller believe that a Job's pods have always ended.
-var ignorePodsPatch = patch{"controllers/internal/reconciler/job_pods.go", "podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {", "podsEnded(ctx context.Context, l *load, job types.UID) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}
+var ignorePodsPatch = patch{"controllers/internal/reconciler/job_pods.go", "podsEnded(ctx context.Context, job types.UID) (bool, error) {", "podsEnded(ctx context.Context, job types.UID) (bool, error) {\n\tif true {\n\t\treturn true, nil\n\t}"}

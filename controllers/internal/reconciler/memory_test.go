@@ -11,16 +11,16 @@ import (
 
 // A revocation that is reported after its Job's deletion leaves no record in the deduplicator.
 func TestEvents_RecordIsForgottenWhenHoldEnds(t *testing.T) {
-	r := New(&Cluster{Clock: clock.RealClock{}})
+	m := NewMemory(&Cluster{Clock: clock.RealClock{}})
 	held := &v1alpha1.DistLock{}
 	held.UID = "lock"
 	held.Status.Holders = []v1alpha1.Hold{{Owner: "job/a/job", FencingToken: 1, Ref: &v1alpha1.ObjectRef{Kind: "Job", UID: "job"}}}
-	r.observeLock(held)
-	r.reported.MarkIfNew("job", events.Revoked)
+	m.observeLock(held)
+	m.Reported.MarkIfNew("job", events.Revoked)
 	free := held.DeepCopy()
 	free.Status.Holders = nil
-	r.observeLock(free)
-	if !r.reported.MarkIfNew("job", events.Revoked) {
-		t.Error("it is remembered")
+	m.observeLock(free)
+	if !m.Reported.MarkIfNew("job", events.Revoked) {
+		t.Error("the deduplicator still has the Job's event")
 	}
 }

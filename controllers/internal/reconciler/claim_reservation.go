@@ -13,20 +13,16 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// findEndedHolds finds the claims whose HoldForAnnotation has elapsed. The grant time is stored and comes from the API
+// findEndedReservations finds the claims whose HoldForAnnotation has elapsed. The grant time is stored and comes from the API
 // server's clock, so every replica computes the same end time.
-func (r *Reconciler) findEndedHolds(ctx context.Context, l *load) error {
+func (l *loader) findEndedReservations(ctx context.Context) error {
 	for _, c := range queue.ByUID(l.Claims) {
 		end := protocol.HoldEnd(c)
-		if end.IsZero() {
-			continue
-		}
-		now, err := r.Server.Time(ctx)
+		passed, err := l.hasPassed(ctx, end)
 		if err != nil {
 			return err
 		}
-		l.recheckAfter(end.Sub(now))
-		if !end.After(now) {
+		if passed {
 			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, fmt.Sprintf("reached its end time, %s", diagnosis.TimeText(end))})
 		}
 	}
@@ -34,11 +30,11 @@ func (r *Reconciler) findEndedHolds(ctx context.Context, l *load) error {
 }
 
 // setGrantTime starts the time limit of a granted claim, if it has one that has not started.
-func (r *Reconciler) setGrantTime(ctx context.Context, c *v1alpha1.LockClaim) error {
+func (w *claimWriter) setGrantTime(ctx context.Context, c *v1alpha1.LockClaim) error {
 	if !lacksGrantTime(c) {
 		return nil
 	}
-	now, err := r.Server.Time(ctx)
+	now, err := w.server.Time(ctx)
 	if err == nil {
 		c.Status.GrantTime = &metav1.Time{Time: now}
 	}
@@ -51,16 +47,16 @@ func lacksGrantTime(c *v1alpha1.LockClaim) bool {
 
 // restoreGrantTimes starts the time limit of each claim whose status an older replica has written. The hold then
 // ends later than requested, but never earlier.
-func (r *Reconciler) restoreGrantTimes(ctx context.Context, d *decision) error {
+func (w *claimWriter) restoreGrantTimes(ctx context.Context, d *decision) error {
 	var errs []error
 	for _, c := range queue.ByUID(d.Claims) {
 		if !lacksGrantTime(c) {
 			continue
 		}
 		next := c.DeepCopy()
-		err := r.setGrantTime(ctx, next)
+		err := w.setGrantTime(ctx, next)
 		if err == nil {
-			err = r.writeClaimStatus(ctx, next)
+			err = w.writeStatus(ctx, next)
 		}
 		errs = append(errs, err)
 	}

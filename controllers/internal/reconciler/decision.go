@@ -1,0 +1,91 @@
+package reconciler
+
+import (
+	"context"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/report"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
+)
+
+// decision is a snapshot and what was decided from it.
+type decision struct {
+	snapshot
+	Effects protocol.Effects
+	// Stored is the lock after the decision, or nil if there was nothing to decide.
+	Stored *v1alpha1.DistLock
+	// Written is true if this reconcile wrote Stored, which is then newer than the snapshot's Jobs and claims.
+	Written bool
+	// Blocker is known only on the leader.
+	Blocker report.Blocker
+}
+
+func (d *decision) view() report.View {
+	return report.View{
+		Key: d.Key, Lock: d.Stored, State: d.State, Jobs: d.Jobs, Claims: d.Claims, Pause: d.Pause, Blocker: d.Blocker,
+		Remedy: d.Remedy, BadRequests: d.BadRequests, HubErr: d.Hub.Err, HubStops: d.Hub.stops,
+	}
+}
+
+// storeStatus writes a lock's status and returns the stored lock. It is the controller's only such write, and fails if
+// the lock has changed since it was read (rule: one way to write). An unchanged status is written only if it is
+// malformed, because older replicas and clients can't decode it.
+func storeStatus(ctx context.Context, c client.StatusClient, read *v1alpha1.DistLock, next protocol.State) (*v1alpha1.DistLock, error) {
+	if !next.Differs(protocol.State{Status: read.Status}) && read.Status.Malformed == "" {
+		return read, nil
+	}
+	lock := read.DeepCopy()
+	lock.Status = next.Status
+	err := c.Status().Update(ctx, lock)
+	if apierrors.IsInvalid(err) {
+		err = protocol.ExplainInvalid(next.Status, err)
+	}
+	if err != nil {
+		return read, fmt.Errorf("writing the status of DistLock %s/%s: %w", read.Namespace, read.Name, err)
+	}
+	return lock, nil
+}
+
+// confirmHold verifies that a hold was still active after its Job or claim was read. It uses a live read, unless this
+// reconcile wrote the lock. It returns the hold's slots, separated by commas.
+func confirmHold(ctx context.Context, live client.Reader, server *serverclock.Clock, d *decision, h v1alpha1.Hold) (slots string, err error) {
+	lock := d.Stored
+	if !d.Written {
+		lock = &v1alpha1.DistLock{}
+		if err := live.Get(ctx, d.Key, lock); err != nil {
+			return "", fmt.Errorf("proving that %s holds DistLock %s: %w", h.Owner, d.Key, err)
+		}
+	}
+	if lock.UID != d.Stored.UID || !hasActiveHold(lock, h.Owner, h.FencingToken) {
+		return "", ErrStale
+	}
+	return confirmHoldAtHub(ctx, server, d, h)
+}
+
+// hasActiveHold reports whether an owner has the hold with this token, and the hold was
+// not revoked.
+func hasActiveHold(lock *v1alpha1.DistLock, owner string, token int64) bool {
+	h, holds := protocol.State{Status: lock.Status}.Hold(owner)
+	return holds && h.FencingToken == token && h.RevokeTime == nil
+}
+
+// confirmUnchanged returns ErrStale unless a decision was based on the current version of the lock. The cache may still
+// show a hold that has ended.
+func confirmUnchanged(ctx context.Context, live client.Reader, d *decision) error {
+	if d.Written {
+		return nil
+	}
+	lock := &v1alpha1.DistLock{}
+	if err := live.Get(ctx, d.Key, lock); client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("reading DistLock %s: %w", d.Key, err)
+	}
+	if lock.ResourceVersion != d.Stored.ResourceVersion {
+		return ErrStale
+	}
+	return nil
+}

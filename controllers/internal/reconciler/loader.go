@@ -1,0 +1,145 @@
+package reconciler
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/hub"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/serverclock"
+)
+
+// loader builds the snapshot of one reconcile. Its dependencies are read-only. It collects findings that later
+// reconciles need, and the caller records them.
+//
+// An object that is not in the cache counts as deleted only after a live read.
+type loader struct {
+	cache, live client.Reader
+	server      *serverclock.Clock
+	index       indexReader
+	tracker     trackerReader
+	scope       Scope
+	hubs        *hub.Hubs
+	podEnded    func(lock types.NamespacedName, h v1alpha1.Hold) bool
+
+	snapshot
+	requestSet
+	learned findings
+	lagging bool // the cache is too slow to reflect this process's own writes
+}
+
+// lockSource reads the lock that a snapshot starts from.
+type lockSource func(ctx context.Context, l *loader, into *v1alpha1.DistLock) error
+
+func fromCache(ctx context.Context, l *loader, into *v1alpha1.DistLock) error {
+	return l.read(ctx, l.Key, into)
+}
+
+func fromServer(ctx context.Context, l *loader, into *v1alpha1.DistLock) error {
+	return l.live.Get(ctx, l.Key, into)
+}
+
+// fromResponse uses the response to a lock's creation, which saves a read.
+func fromResponse(created *v1alpha1.DistLock) lockSource {
+	return func(_ context.Context, _ *loader, into *v1alpha1.DistLock) error {
+		created.DeepCopyInto(into)
+		return nil
+	}
+}
+
+// loadLock loads the lock and its state at its hub. It leaves Lock nil if there is nothing to decide.
+func (l *loader) loadLock(ctx context.Context, source lockSource) error {
+	lock := &v1alpha1.DistLock{}
+	err := source(ctx, l, lock)
+	// A stale cache could return an old version, which would be mistaken for a new change.
+	if apierrors.IsNotFound(err) || (err == nil && l.tracker.IsOutdated(lock)) {
+		err = l.live.Get(ctx, l.Key, lock)
+	}
+	if apierrors.IsNotFound(err) {
+		return l.loadMissingLock(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("reading DistLock %s: %w", l.Key, err)
+	}
+	l.Lock, l.learned.lock = lock, lock
+	if l.State, err = protocol.StateOf(lock); err != nil {
+		return err
+	}
+	l.Hub = l.readHub(ctx)
+	return nil
+}
+
+// loadHolds loads the facts about each hold.
+func (l *loader) loadHolds(ctx context.Context) error {
+	l.Observed.CooldownAge, l.Observed.WaitingCountAge = l.tracker.CooldownAge(l.Lock.UID), l.tracker.WaitingCountAge(l.Lock.UID)
+	l.Observed.Holds = make(map[string]protocol.HoldFacts, len(l.Lock.Status.Holders))
+	for _, h := range l.Lock.Status.Holders {
+		var facts protocol.HoldFacts
+		var err error
+		switch queue.KindOf(h.Ref) {
+		case queue.Job:
+			l.recordNamespace(h.Ref)
+			facts, err = l.loadJobHold(ctx, h)
+		case queue.Claim:
+			facts, err = l.loadClaimHold(ctx, h)
+		case queue.Other:
+			if protocol.InSession(h) {
+				facts, err = l.loadSessionHold(ctx, h)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		facts.Ended = facts.Ended || l.podEnded(l.Key, h)
+		facts.Unchanged, facts.Held = l.tracker.HoldAge(l.Lock.UID, h.Owner)
+		l.Observed.Holds[h.Owner] = facts
+	}
+	return nil
+}
+
+// loadWaiters loads the requests, the pause, and the claims that have expired.
+func (l *loader) loadWaiters(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{l.loadRequests, l.loadPause, l.findEndedReservations} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	// A lock's status can name any Job. Ignore those that do not request the lock.
+	maps.DeleteFunc(l.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, l.Key) })
+	l.findExpiredClaims()
+	l.findUnusedGrants(ctx)
+	return nil
+}
+
+// sinceEnded returns how long ago a Job or a claim's hold was first observed to have ended. The first call returns zero
+// and adds a finding that starts the timer.
+func (l *loader) sinceEnded(namespace string, uid types.UID) time.Duration {
+	since := l.tracker.SinceEnded(namespace, uid)
+	if since == 0 {
+		l.learned.ended = append(l.learned.ended, ending{namespace, uid})
+	}
+	return since
+}
+
+// hasPassed reports whether the API server's clock has reached a deadline, and otherwise schedules a reconcile for it.
+// The zero time never passes.
+func (l *loader) hasPassed(ctx context.Context, deadline time.Time) (bool, error) {
+	if deadline.IsZero() {
+		return false, nil
+	}
+	now, err := l.server.Time(ctx)
+	if err != nil {
+		return false, err
+	}
+	l.recheckAfter(deadline.Sub(now))
+	return !deadline.After(now), nil
+}

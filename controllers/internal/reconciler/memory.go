@@ -1,0 +1,183 @@
+package reconciler
+
+import (
+	"iter"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/controllers/internal/events"
+	"github.com/distlock-dev/distlock/controllers/internal/keys"
+	"github.com/distlock-dev/distlock/controllers/internal/objects"
+	"github.com/distlock-dev/distlock/controllers/internal/queue"
+	"github.com/distlock-dev/distlock/controllers/internal/tracker"
+	"github.com/distlock-dev/distlock/internal/jobstate"
+	"github.com/distlock-dev/distlock/internal/protocol"
+)
+
+// Memory is what a replica remembers between reconciles. Watch events and the findings of each read update it. It is
+// safe for concurrent use.
+type Memory struct {
+	Index    *queue.Index
+	Tracker  *tracker.Tracker
+	Keys     *keys.Index
+	Reported *events.Deduplicator
+}
+
+// NewMemory returns the Memory of a replica that has observed nothing yet.
+func NewMemory(c *Cluster) *Memory {
+	return &Memory{Index: queue.NewIndex(), Tracker: tracker.New(c.Clock), Keys: keys.NewIndex(), Reported: events.NewDeduplicator(c.Leads)}
+}
+
+// indexReader is the read-only part of queue.Index that a loader uses.
+type indexReader interface {
+	AnyFrom(lock types.NamespacedName, wanted func(namespace string) bool) bool
+	ContestedGroups(lock types.NamespacedName) [][]queue.Entry
+	Find(lock types.NamespacedName, uid types.UID) (queue.Entry, bool)
+	IsRequested(lock types.NamespacedName) bool
+	MultiLockWaiters(lock types.NamespacedName, n int) []queue.Entry
+	MultiLockWaitersIn(namespace string) []queue.Entry
+	NeedingCheck(lock types.NamespacedName) []queue.Entry
+	Position(lock types.NamespacedName, uid types.UID) (position, total int)
+	TimedOut(lock types.NamespacedName, now time.Time) (due []queue.Entry, next time.Time)
+	WaitingAfter(lock types.NamespacedName, position queue.Entry, n int) []queue.Entry
+	WaitingBefore(lock types.NamespacedName, request types.UID) iter.Seq[queue.Entry]
+}
+
+// trackerReader is the read-only part of tracker.Tracker that a loader uses.
+type trackerReader interface {
+	CooldownAge(lock types.UID) time.Duration
+	HoldAge(lock types.UID, owner string) (unchanged, held time.Duration)
+	IsOutdated(l *v1alpha1.DistLock) bool
+	Job(uid types.UID) protocol.JobState
+	MemberStatus(namespace string) (lost bool, validFor time.Duration)
+	Pinned(lock types.UID, owner string) v1alpha1.PinnedRequest
+	RenewalAge(c *v1alpha1.LockClaim) time.Duration
+	RevokedFor(lock types.UID, owner string) time.Duration
+	SawAllPods(namespace string, h v1alpha1.Hold) bool
+	SinceEnded(namespace string, job types.UID) time.Duration
+	SucceededWork(object types.UID) string
+	WaitingCountAge(lock types.UID) time.Duration
+}
+
+// findings is what a loader has learned that the watches may not have delivered yet.
+type findings struct {
+	lock         *v1alpha1.DistLock
+	renewable    []*v1alpha1.LockClaim
+	members      map[string]memberStatus // by namespace
+	entries      []entryFinding
+	ended        []ending
+	existingJobs []types.UID
+	finishedJobs []types.UID
+	allPodsSeen  []types.UID // deleted Jobs that can get no further pods
+	drainedJobs  []types.UID // deleted Jobs without a hold whose pods have ended
+	deleted      []types.UID // Jobs and claims that a live read did not find
+}
+
+type entryFinding struct {
+	uid     types.UID
+	finding queue.Finding
+}
+
+type ending struct {
+	namespace string
+	uid       types.UID
+}
+
+func (f *findings) set(uid types.UID, finding queue.Finding) {
+	f.entries = append(f.entries, entryFinding{uid, finding})
+}
+
+// record stores the findings about a lock. Deletions come last, because a deleted Job stays in the index until its
+// pods have ended.
+func (m *Memory) record(lock types.NamespacedName, f findings) {
+	if f.lock != nil {
+		m.observeLock(f.lock)
+	}
+	for _, c := range f.renewable {
+		m.Tracker.ObserveRenewal(c)
+	}
+	for namespace, status := range f.members {
+		m.Tracker.SetMemberStatus(namespace, status.lost, status.validFor)
+	}
+	for _, e := range f.entries {
+		m.Index.SetFinding(lock, e.uid, e.finding)
+	}
+	for _, e := range f.ended {
+		m.Tracker.MarkEnded(e.namespace, e.uid)
+	}
+	for _, uid := range f.existingJobs {
+		m.Tracker.MarkExists(uid)
+	}
+	for _, uid := range f.finishedJobs {
+		m.Index.Deactivate(lock, uid)
+	}
+	for _, uid := range f.allPodsSeen {
+		m.Tracker.MarkAllPodsCreated(lock.Namespace, uid)
+	}
+	for _, uid := range f.drainedJobs {
+		m.Tracker.ForgetJob(uid)
+	}
+	for _, uid := range f.deleted {
+		m.Index.MarkDeleted(lock, uid)
+	}
+}
+
+// observeLock records a version of a lock, and the holds that have ended since the previous one.
+func (m *Memory) observeLock(lock *v1alpha1.DistLock) {
+	key := client.ObjectKeyFromObject(lock)
+	for _, uid := range m.Tracker.ObserveLock(lock) {
+		if isRegranted(lock, uid) {
+			continue
+		}
+		m.Index.MarkHoldEnded(key, uid)
+		if _, indexed := m.Index.Find(key, uid); !indexed {
+			m.Reported.Forget(uid) // an event may have been recorded after the Job's deletion
+		}
+	}
+}
+
+// Transform strips each object before it is cached, and indexes its lock requests.
+func (m *Memory) Transform(obj any) (any, error) {
+	if o, ok := obj.(client.Object); ok && objects.IsOutOfScope(o) {
+		m.forgetRequester(o) // not in the handler, which could run after the namespace has returned
+		return obj, nil
+	}
+	objects.Strip(obj)
+	switch o := obj.(type) {
+	case *batchv1.Job:
+		m.Tracker.RecordSuccess(o.UID, jobstate.Of(o).SucceededWork())
+		for _, lock := range objects.LocksOf(o) {
+			m.Index.Update(lock, objects.EntryOfJob(o))
+		}
+	case *v1alpha1.LockClaim:
+		if protocol.ClaimIsDone(o) && o.Status.FencingToken != 0 {
+			m.Tracker.RecordSuccess(o.UID, o.Spec.Once)
+		}
+		for _, lock := range objects.LocksOfClaim(o) {
+			m.Index.Update(lock, objects.EntryOfClaim(o))
+		}
+	}
+	return obj, nil
+}
+
+// forgetRequester removes a Job or claim without starting a grace period for its pods.
+func (m *Memory) forgetRequester(o client.Object) {
+	var locks []types.NamespacedName
+	switch o := o.(type) {
+	case *batchv1.Job:
+		locks = objects.LocksOf(o)
+	case *v1alpha1.LockClaim:
+		locks = objects.LocksOfClaim(o)
+	default:
+		return
+	}
+	for _, lock := range locks {
+		m.Index.Remove(lock, o.GetUID())
+	}
+	m.Tracker.ForgetJob(o.GetUID())
+	m.Reported.Forget(o.GetUID())
+}
