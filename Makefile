@@ -42,7 +42,7 @@ run_deploy = $(DEPLOY) -image '$(call argument,IMAGE)' -version '$(VERSION)' -ar
 .DEFAULT_GOAL := help
 
 # Trade memory for CPU time in the compiler and the control planes.
-demo deploy assets test test-all compat simulate lint apidiff: export GOGC ?= 300
+demo deploy assets test test-integration test-all compat simulate lint apidiff: export GOGC ?= 300
 
 .PHONY: help
 help: ## List the targets.
@@ -124,12 +124,16 @@ fmt: $(GOLANGCI_LINT) ## Format the code.
 ## Check
 
 .PHONY: test
-test: $(GOTESTSUM) ## Run the unit and integration tests. TEST_ARGS are flags for go test.
+test: $(GOTESTSUM) ## Test the controller, the plugin and the Go packages on a real API server. TEST_ARGS are flags for go test.
 	@$(call run_tests,fast)
+
+.PHONY: test-integration
+test-integration: $(GOTESTSUM) ## Test the CRDs, the policies, the monitoring and the documented commands.
+	@$(call run_tests,integration)
 
 .PHONY: test-all
 test-all: KUBERNETES ?= newest
-test-all: $(GOTESTSUM) $(DEPLOY) test-tools ## Also run the slow, chaos, upgrade, chart, browser and database tests. RACE=1 detects data races.
+test-all: $(GOTESTSUM) $(DEPLOY) test-tools ## Run both, and the slow, chaos, upgrade, chart, browser and database tests. RACE=1 detects data races.
 	@$(call run_tests,all)
 
 .PHONY: test-ecosystem

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test.sh fast|all|compat [FLAG...]: runs go test -json on the packages of a tier, across modules.
+# test.sh fast|integration|all|compat [FLAG...]: runs go test -json on the packages of a tier, across modules.
 # The Makefile provides the control plane and formats the output with gotestsum.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -18,7 +18,10 @@ go build -ldflags='-s -w' -o "$DISTLOCK_TEST_CONTROLLER" .
 case $tier in
 fast)
   flags=(-skip='_Slow$' "${flags[@]}")
-  run . ./...
+  run . ./controllers ./cmd/kubectl-distlock ./internal/doctor ./lock ./... # the slowest packages first
+  ;;
+integration)
+  flags=(-skip='_Slow$' "${flags[@]}")
   run test ./integration/...
   ;;
 compat)
@@ -45,7 +48,7 @@ all)
   run hack/deploy ./...
   ;;
 *)
-  echo "test.sh: unknown tier \"$tier\": use fast, all or compat" >&2
+  echo "test.sh: unknown tier \"$tier\": use fast, integration, all or compat" >&2
   exit 2
   ;;
 esac
