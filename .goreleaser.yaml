@@ -57,10 +57,10 @@ krews:
 - name: distlock
   ids: [plugin]
   homepage: https://github.com/distlock-dev/distlock
-  short_description: Show, take and repair distributed locks
+  short_description: Inspect and manage distributed locks
   description: |
-    CronJobs, Jobs and programs that name the same DistLock take turns. This plugin shows who holds a lock and who
-    waits, runs a command under a lock, and repairs locks. The cluster needs DistLock: see the homepage.
+    DistLock provides distributed mutexes and semaphores for Jobs, CronJobs and applications. This plugin shows holders
+    and waiters, runs a command under a lock, and revokes holds. It requires DistLock in the cluster: see the homepage.
   skip_upload: true # krew's index takes it as a pull request: see CONTRIBUTING.md
 
 release:

@@ -16,7 +16,7 @@ import (
 // A claim waits, acquires the lock, and hands it over when it is deleted.
 func TestClaim_Lifecycle(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	second := untilClaim(t, claimOn(t, ns, "second", "nightly", nil), v1alpha1.ReasonWaiting)
 	third := untilClaim(t, claimOn(t, ns, "third", "nightly", nil), v1alpha1.ReasonWaiting)
@@ -34,7 +34,7 @@ func TestClaim_Lifecycle(t *testing.T) {
 // A revoked claim reports the revocation and keeps the lock until it is deleted.
 func TestRevoke_ClaimHoldsUntilDeleted(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	second := untilClaim(t, claimOn(t, ns, "second", "nightly", nil), v1alpha1.ReasonWaiting)
 	revoke(t, ns, "nightly", "claim/"+string(first.UID))
@@ -50,7 +50,7 @@ func TestRevoke_ClaimHoldsUntilDeleted(t *testing.T) {
 // A claim whose hold is gone reports the loss.
 func TestClaim_HoldLost(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	claim := untilClaim(t, claimOn(t, ns, "claim", "nightly", nil), v1alpha1.ReasonGranted)
 	h := &holder{ns: ns, lock: "nightly", lease: 3600}
 	h.removeHold(t) // an administrator removes the hold
@@ -78,7 +78,7 @@ func TestClaim_DeletedWhenLeaseExpires(t *testing.T) {
 // A released leased claim is not queued again before its holder deletes it.
 func TestClaim_NotRequeuedAfterRelease(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	releasedClaim(t, ns)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonGranted)
 	fixture.Must(t, admin.Delete(t.Context(), next))

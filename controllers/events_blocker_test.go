@@ -73,7 +73,7 @@ func TestEvents_HolderDeleted_Slow(t *testing.T) {
 // A failed pod has been replaced, so the Job again has its maximum number of pods.
 func TestJobRelease_PromptIfDeletedAfterPodReplacement_Slow(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	setPhase(t, podOf(t, a), corev1.PodFailed)
 	pod := podOf(t, a)

@@ -30,15 +30,15 @@ func TestFailover_LeaderKilledAtEachWrite_Slow(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			var sent []string
-			t.Run("killed nowhere", func(t *testing.T) { sent = s.run(t, 0, false, startsLater) })
+			t.Run("killed nowhere", func(t *testing.T) { sent = s.run(t, 0, false, startedAfterKill) })
 			var runs sync.WaitGroup
 			defer runs.Wait()
 			limit := make(chan struct{}, concurrentFailovers)
 			for i, write := range sent {
 				for _, stored := range []bool{false, true} {
-					n, when, other := i+1, "before", others[i%len(others)]
+					n, when, other := i+1, "before", otherReplicaModes[i%len(otherReplicaModes)]
 					if stored {
-						when, other = "after", others[(i+1)%len(others)]
+						when, other = "after", otherReplicaModes[(i+1)%len(otherReplicaModes)]
 					}
 					name := fmt.Sprintf("%s write %d, %s, the other one %s", when, n, write, other)
 					runs.Go(func() {
@@ -60,12 +60,12 @@ func TestFailover_LeaderKilledAtEachWrite_Slow(t *testing.T) {
 type otherReplica string
 
 const (
-	startsLater otherReplica = "starts only then, and leads"
-	leads       otherReplica = "leads then"
-	neverLeads  otherReplica = "never leads"
+	startedAfterKill otherReplica = "starts only then, and leads"
+	leads            otherReplica = "leads then"
+	neverLeads       otherReplica = "never leads"
 )
 
-var others = []otherReplica{startsLater, leads, neverLeads}
+var otherReplicaModes = []otherReplica{startedAfterKill, leads, neverLeads}
 
 // run plays a scenario in a new namespace, and kills the leader at its nth write. It returns the writes that the
 // leader attempted.
@@ -73,14 +73,14 @@ func (s scenario) run(t *testing.T, n int, stored bool, other otherReplica) []st
 	ns := s.namespace(t)
 	bystander := newHolder(t, ns, "service", 3600)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	if s.arrange != nil {
-		s.arrange(t, ns)
+	if s.setUp != nil {
+		s.setUp(t, ns)
 	}
 	leader := newController(t, ns)
 	writes := leader.killAt(n, stored)
 	standby, election := newStandby(t, ns)
-	if other != startsLater {
-		standby.blockWritesUntil(writes.dead)
+	if other != startedAfterKill {
+		standby.blockWritesUntil(writes.killed)
 		standby.start(t)
 	}
 	leader.start(t)
@@ -90,19 +90,19 @@ func (s scenario) run(t *testing.T, n int, stored bool, other otherReplica) []st
 	go func() {
 		defer close(takenOver)
 		select {
-		case <-writes.dead:
+		case <-writes.killed:
 		case <-ended.Done():
 			return
 		}
 		election.won.Store(other != neverLeads)
-		if other == startsLater {
+		if other == startedAfterKill {
 			standby.start(t)
 		}
 		leader.kill()
 	}()
 	defer func() { end(); <-takenOver }()
 
-	s.play(t, ns)
+	s.steps(t, ns)
 	s.expectSettled(t, ns, bystander)
 	return writes.names()
 }
@@ -130,7 +130,7 @@ func (s scenario) expectSettled(t *testing.T, ns string, bystander *holder) {
 
 // writeLog records the write requests of a controller.
 type writeLog struct {
-	dead chan struct{}
+	killed chan struct{}
 
 	mu   sync.Mutex
 	sent []string
@@ -163,8 +163,8 @@ func (d *writeLog) add(req *http.Request) int {
 // killAt cuts the network permanently at the nth write: before it is sent or, if stored is true, before its response.
 // 0 disables it.
 func (n *network) killAt(nth int, stored bool) *writeLog {
-	d := &writeLog{dead: make(chan struct{})}
-	die := sync.OnceFunc(func() { n.cut(); close(d.dead) })
+	d := &writeLog{killed: make(chan struct{})}
+	die := sync.OnceFunc(func() { n.cut(); close(d.killed) })
 	var last atomic.Pointer[http.Request]
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -200,9 +200,9 @@ func (n *network) blockWritesUntil(happened <-chan struct{}) {
 }
 
 // newStandby returns an instance that is a follower until the test elects it.
-func newStandby(t *testing.T, ns string, change ...func(*settings)) (*instance, *election) {
+func newStandby(t *testing.T, ns string, change ...func(*settings)) (*instance, *manualElection) {
 	t.Helper()
-	e := &election{}
+	e := &manualElection{}
 	return newController(t, ns, append(change, func(s *settings) {
 		s.LeaderElection = true
 		s.LeaderElectionResourceLockInterface = e
@@ -210,11 +210,11 @@ func newStandby(t *testing.T, ns string, change ...func(*settings)) (*instance, 
 	})...), e
 }
 
-// election is a leader election whose winner the test chooses.
-type election struct{ won atomic.Bool }
+// manualElection is a leader election whose winner the test chooses.
+type manualElection struct{ won atomic.Bool }
 
 // Get implements resourcelock.Interface.
-func (e *election) Get(context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
+func (e *manualElection) Get(context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
 	if e.won.Load() {
 		return &resourcelock.LeaderElectionRecord{}, []byte("free"), nil
 	}
@@ -222,18 +222,18 @@ func (e *election) Get(context.Context) (*resourcelock.LeaderElectionRecord, []b
 }
 
 // Create implements resourcelock.Interface.
-func (e *election) Create(context.Context, resourcelock.LeaderElectionRecord) error {
+func (e *manualElection) Create(context.Context, resourcelock.LeaderElectionRecord) error {
 	return errors.New("there is a record")
 }
 
 // Update implements resourcelock.Interface.
-func (e *election) Update(context.Context, resourcelock.LeaderElectionRecord) error { return nil }
+func (e *manualElection) Update(context.Context, resourcelock.LeaderElectionRecord) error { return nil }
 
 // RecordEvent implements resourcelock.Interface.
-func (e *election) RecordEvent(string) {}
+func (e *manualElection) RecordEvent(string) {}
 
 // Identity implements resourcelock.Interface.
-func (e *election) Identity() string { return "standby" }
+func (e *manualElection) Identity() string { return "standby" }
 
 // Describe implements resourcelock.Interface.
-func (e *election) Describe() string { return "decided by the test" }
+func (e *manualElection) Describe() string { return "decided by the test" }

@@ -57,7 +57,7 @@ func TestFailover_ControllerRestarts(t *testing.T) {
 // Deleting a holder and twenty waiters at once leaves no hold or queue entry.
 func TestQueue_HolderAndWaitersDeleted(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	untilStarted(t, ns, jobOn(t, ns, "holder", "nightly").Name)
 	for i := range 20 {
 		jobOn(t, ns, fmt.Sprintf("waiter-%d", i), "nightly")
@@ -91,7 +91,7 @@ func TestOutage_JobsCreatedWithoutController(t *testing.T) {
 // Tokens keep increasing when the lock is deleted and recreated.
 func TestToken_IncreasesAfterRecreation(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	var last int64
 	for i := range 3 {
 		j := jobOn(t, ns, fmt.Sprintf("run-%d", i), "nightly")
@@ -162,7 +162,7 @@ func TestLease_RenewalRacesExpiry(t *testing.T) {
 				go func() { results <- admin.Status().Update(t.Context(), mine) }()
 			}
 			one, other := <-results, <-results
-			if (one == nil) == (other == nil) || !apierrors.IsConflict(fmt.Errorf("%w", errOf(one, other))) {
+			if (one == nil) == (other == nil) || !apierrors.IsConflict(fmt.Errorf("%w", errorOf(one, other))) {
 				t.Fatalf("results %v and %v, want one success and one conflict", one, other)
 			}
 			l = untilLock(t, ns, "service", "there", func(*v1alpha1.DistLock) bool { return true })
@@ -206,7 +206,7 @@ func TestStaleCache_GrantConflicts(t *testing.T) {
 // Reapplying the manifests does not change the lock's status.
 func TestSpecChange_ManifestsReapplied(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	jobOn(t, ns, "a", "nightly")
 	untilStarted(t, ns, "a")
 	jobOn(t, ns, "b", "nightly")
@@ -281,7 +281,7 @@ func sameHoldersQueueAndToken(a, b *v1alpha1.DistLock) bool {
 	return !protocol.State{Status: a.Status}.Differs(protocol.State{Status: b.Status})
 }
 
-func errOf(a, b error) error {
+func errorOf(a, b error) error {
 	if a != nil {
 		return a
 	}

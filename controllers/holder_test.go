@@ -35,10 +35,10 @@ func newHolder(t *testing.T, ns, lock string, leaseSeconds int32) *holder {
 // removeHold ends every hold of the lock, and then acquires it under a fixed owner name.
 func (h *holder) removeHold(t *testing.T) {
 	t.Helper()
-	fixture.Must(t, h.take(t.Context()))
+	fixture.Must(t, h.acquire(t.Context()))
 }
 
-func (h *holder) take(ctx context.Context) error {
+func (h *holder) acquire(ctx context.Context) error {
 	h.owner = "program"
 	return h.write(ctx, func(s protocol.State) (protocol.State, error) {
 		s.Status.Holders = nil

@@ -125,21 +125,21 @@ func (i *instance) kill() {
 type network struct {
 	next http.RoundTripper
 
-	mu       sync.Mutex
-	off      bool
-	hooks    []func(*http.Request)
-	replies  []func(*http.Request, int)
-	watching map[string]*gate        // by resource
-	open     map[string][]*gatedBody // the watches that are open, by resource
-	instead  func(*http.Request) *http.Response
-	hidden   map[string]string
+	mu           sync.Mutex
+	disconnected bool
+	hooks        []func(*http.Request)
+	replies      []func(*http.Request, int)
+	watching     map[string]*gate        // by resource
+	open         map[string][]*gatedBody // the watches that are open, by resource
+	intercept    func(*http.Request) *http.Response
+	hidden       map[string]string
 }
 
 var errCut = errors.New("the network is cut")
 
 func (n *network) RoundTrip(req *http.Request) (*http.Response, error) {
 	n.mu.Lock()
-	hooks, instead := n.hooks, n.instead
+	hooks, instead := n.hooks, n.intercept
 	n.mu.Unlock()
 	for _, f := range hooks {
 		f(req)
@@ -160,7 +160,7 @@ func (n *network) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, errors.Join(errCut, resp.Body.Close()) // the reply is lost
 	}
 	if err == nil && req.URL.Query().Get("watch") != "" {
-		body := &gatedBody{ReadCloser: resp.Body, gate: n.gate(resourceOf(req))}
+		body := &gatedBody{ReadCloser: resp.Body, gate: n.watchMutex(resourceOf(req))}
 		resp.Body = body
 		n.mu.Lock()
 		n.open[resourceOf(req)] = append(n.open[resourceOf(req)], body)
@@ -176,14 +176,14 @@ func resourceOf(req *http.Request) string {
 
 func (n *network) cut() {
 	n.mu.Lock()
-	n.off = true
+	n.disconnected = true
 	n.mu.Unlock()
 }
 
 func (n *network) isCut() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.off
+	return n.disconnected
 }
 
 // block holds back the first matching request and closes the channel reached. The request is sent when unblock is
@@ -206,8 +206,8 @@ func writes(method, part string) func(*http.Request) bool {
 	return func(req *http.Request) bool { return req.Method == method && strings.Contains(req.URL.Path, part) }
 }
 
-// gate returns the lock for a resource's watches. While a test holds it, no event is delivered.
-func (n *network) gate(resource string) *gate {
+// watchMutex returns the lock for a resource's watches. While a test holds it, no event is delivered.
+func (n *network) watchMutex(resource string) *gate {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	g, ok := n.watching[resource]

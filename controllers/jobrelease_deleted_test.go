@@ -17,9 +17,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// promptRelease limits how long a deleted Job that never had a pod may keep its lock. It is well below
+// promptReleaseTimeout limits how long a deleted Job that never had a pod may keep its lock. It is well below
 // PodCreationGrace.
-const promptRelease = 30 * time.Second
+const promptReleaseTimeout = 30 * time.Second
 
 // A Job that is deleted between its grant and its resume does not delay the next waiter.
 func TestJobRelease_DeletedBeforeResume(t *testing.T) {
@@ -46,7 +46,7 @@ func TestJobRelease_DeletedBeforeResume(t *testing.T) {
 // The release is quick if the controller has observed all of the deleted Job's pods.
 func TestJobRelease_DeletedWithTwoPods(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = new(int32(2)), new(int32(2)) })
 	untilJob(t, ns, "a", "running with two pods", func(j *batchv1.Job) bool { return j.Status.Active == 2 })
 	b := jobOn(t, ns, "b", "nightly")
@@ -109,7 +109,7 @@ func TestJobRelease_DeletedBeforeFailover_Slow(t *testing.T) {
 			begun := time.Now()
 			setPhase(t, podOfB, corev1.PodSucceeded)
 			podOf(t, c)
-			if d := time.Since(begun); d > promptRelease {
+			if d := time.Since(begun); d > promptReleaseTimeout {
 				t.Errorf("c got its pod after %v", d)
 			}
 		})
@@ -148,7 +148,7 @@ func deleteJob(t *testing.T, j *batchv1.Job, propagation metav1.DeletionPropagat
 func awaitPromptStart(t *testing.T, j *batchv1.Job, since time.Time) {
 	t.Helper()
 	untilStarted(t, j.Namespace, j.Name)
-	if d := time.Since(since); d > promptRelease {
+	if d := time.Since(since); d > promptReleaseTimeout {
 		t.Errorf("%s was started after %v", j.Name, d)
 	}
 	setPhase(t, podOf(t, j), corev1.PodSucceeded)

@@ -36,7 +36,7 @@ func TestJobRelease_PodCreationInFlight_Slow(t *testing.T) {
 	for name, stop := range stops {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := servedLock(t, "nightly")
+			ns := newServedLock(t, "nightly")
 			reached, unblock := blockPodCreation(t, ns, "a")
 			a := jobOn(t, ns, "a", "nightly")
 			b := jobOn(t, ns, "b", "nightly")
@@ -65,7 +65,7 @@ func TestJobRelease_SecondPodInFlight_Slow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := servedLock(t, "nightly")
+			ns := newServedLock(t, "nightly")
 			a, pod, b := twoJobs(t, ns, func(j *batchv1.Job) {
 				if j.Spec.Parallelism = new(int32(1)); !c.workQueue {
 					j.Spec.Completions = new(int32(2))
@@ -119,7 +119,7 @@ func TestJobRelease_ParallelJobStoppedAfterResume_Slow(t *testing.T) {
 	for name, stop := range stops {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := servedLock(t, "nightly")
+			ns := newServedLock(t, "nightly")
 			a := jobOn(t, ns, "wide", "nightly", wide)
 			b := jobOn(t, ns, "next", "nightly")
 			untilJob(t, ns, "wide", "resumed", func(j *batchv1.Job) bool { return !suspended(j) })

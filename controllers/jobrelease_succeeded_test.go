@@ -26,11 +26,11 @@ func internalError(req *http.Request) *http.Response {
 func errorResponse(req *http.Request, err *apierrors.StatusError) *http.Response {
 	status := err.Status()
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
-	return answer(req, int(status.Code), status)
+	return objectResponse(req, int(status.Code), status)
 }
 
-// answer returns an API server response that contains an object.
-func answer(req *http.Request, code int, o any) *http.Response {
+// objectResponse returns an API server response that contains an object.
+func objectResponse(req *http.Request, code int, o any) *http.Response {
 	body, _ := json.Marshal(o)
 	return &http.Response{
 		Status: http.StatusText(code), StatusCode: code, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
@@ -42,7 +42,7 @@ func answer(req *http.Request, code int, o any) *http.Response {
 // they succeed.
 func TestRevoke_PodSucceedsDuringTermination(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	b := jobOn(t, ns, "b", "nightly")

@@ -55,7 +55,7 @@ func TestJobRelease_WithoutWatchEvent_Slow(t *testing.T) {
 // While the policies are missing, any user can make this change.
 func TestJobRelease_LockAnnotationRemoved_Slow(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { multiPodSpecs["two-at-once"](&j.Spec) })
 	pods := runningPodsOf(t, a, 2)
 	next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)

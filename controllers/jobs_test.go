@@ -21,7 +21,7 @@ import (
 // Jobs run one at a time, each with its own token.
 func TestJobs_MutualExclusion(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	jobs := make([]*batchv1.Job, 5)
 	for i := range jobs {
 		jobs[i] = jobOn(t, ns, "run-"+strconv.Itoa(i), "nightly")
@@ -102,7 +102,7 @@ func TestJobRelease_ForgedCompletion(t *testing.T) {
 // A revoked Job stops and rejoins the end of the queue.
 func TestRevoke_JobRequeuedAtEnd(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	b, c := jobOn(t, ns, "b", "nightly"), jobOn(t, ns, "c", "nightly")
@@ -217,7 +217,7 @@ func TestSemaphore_JobsUpToCapacity(t *testing.T) {
 // The waiter count is shown to users, so it must not stay stale.
 func TestQueue_WaiterCountConverges(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	claims := []*v1alpha1.LockClaim{untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)}
 	for i := range 30 {
 		claims = append(claims, claimOn(t, ns, fmt.Sprintf("waits-%02d", i), "nightly", nil))

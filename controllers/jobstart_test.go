@@ -29,7 +29,7 @@ func pauseJobController(t *testing.T) (unfreeze func()) {
 
 // A Job that is granted before it has the Suspended condition starts with its token.
 func TestJobStart_BeforeSuspendedCondition(t *testing.T) {
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	unfreeze := pauseJobController(t)
 	a := jobOn(t, ns, "a", "nightly")
 	held := untilLock(t, ns, "nightly", "held", heldBy(a))
@@ -89,7 +89,7 @@ func TestJobStart_RejectedResumeIsRetried(t *testing.T) {
 // A Job can't get its next token until the Job controller has acknowledged its suspension, because its pod template is
 // immutable until then.
 func TestRevoke_ResumedOnceTemplateIsMutable(t *testing.T) {
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	untilStarted(t, ns, "a")
@@ -171,7 +171,7 @@ func TestJobRelease_ReplacementPodPending_Slow(t *testing.T) {
 	for _, name := range []string{"indexed", "two-at-once"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := servedLock(t, "nightly")
+			ns := newServedLock(t, "nightly")
 			a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { multiPodSpecs[name](&j.Spec) })
 			pods := runningPodsOf(t, a, 2)
 			jobOn(t, ns, "b", "nightly")
@@ -196,7 +196,7 @@ func TestJobStart_OverridesManifestSuspend(t *testing.T) {
 	for name, value := range map[string]*bool{"true": new(true), "false": new(false)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := servedLock(t, "nightly")
+			ns := newServedLock(t, "nightly")
 			first := jobOn(t, ns, "first", "nightly")
 			pod := podOf(t, first)
 			j := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Suspend = value })

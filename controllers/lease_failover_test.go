@@ -69,7 +69,7 @@ func TestFailover_KeepsLeases_Slow(t *testing.T) {
 // A killed holder's lock is granted again after its lease has expired.
 func TestLease_HolderKilled_Slow(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "service")
+	ns := newServedLock(t, "service")
 	child := startHolder(t, ns)
 	held := untilLock(t, ns, "service", "held by another process", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	token := held.Status.FencingToken
@@ -125,7 +125,7 @@ func holdUntilKilled(ns string) int {
 			return err
 		}
 		h := &holder{ns: ns, lock: "service", lease: killedHolderLease}
-		if err := h.take(ctx); err != nil {
+		if err := h.acquire(ctx); err != nil {
 			return err
 		}
 		return h.renewUntil(ctx)

@@ -39,7 +39,7 @@ func TestLease_EndsWhenPodTerminates(t *testing.T) {
 			claimFor(t, ns, "session", pod)
 			session := untilLock(t, ns, "session", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 			h := &holder{ns: ns, lock: "nightly", lease: 3600}
-			fixture.Must(t, h.take(t.Context()))
+			fixture.Must(t, h.acquire(t.Context()))
 			fixture.Must(t, h.write(t.Context(), func(s protocol.State) (protocol.State, error) {
 				return s.BindToSession(h.owner, h.token, protocol.SessionRef(session), time.Now())
 			}))
@@ -47,7 +47,7 @@ func TestLease_EndsWhenPodTerminates(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns := servedLock(t, "nightly")
+			ns := newServedLock(t, "nightly")
 			pod := runningPod(t, ns)
 			hold(t, ns, pod)
 			held := untilLock(t, ns, "nightly", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })

@@ -47,13 +47,13 @@ func (s scenario) runWithLostResponse(t *testing.T, nth int, late time.Duration)
 	ns := s.namespace(t)
 	bystander := newHolder(t, ns, "service", 3600)
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
-	if s.arrange != nil {
-		s.arrange(t, ns)
+	if s.setUp != nil {
+		s.setUp(t, ns)
 	}
 	c := newController(t, ns)
 	writes := c.dropResponse(nth, late)
 	c.start(t)
-	s.play(t, ns)
+	s.steps(t, ns)
 	s.expectSettled(t, ns, bystander)
 	return writes.names()
 }
@@ -63,7 +63,7 @@ func (n *network) dropResponse(nth int, late time.Duration) *writeLog {
 	d := &writeLog{}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.instead = func(req *http.Request) *http.Response {
+	n.intercept = func(req *http.Request) *http.Response {
 		if d.add(req) != nth || nth == 0 {
 			return nil
 		}

@@ -35,7 +35,7 @@ func allHeldBy(t *testing.T, j *batchv1.Job, locks ...string) int64 {
 // A Job acquires all of its locks or none.
 func TestMultiLock_JobAllOrNone(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "disk")
+	ns := newServedLock(t, "disk")
 	lockIn(t, ns, "network", v1alpha1.DistLockSpec{MinHoldSeconds: 3600})
 	disk := podOf(t, jobOn(t, ns, "disk", "disk"))
 	both := jobOn(t, ns, "both", "disk,network")
@@ -78,7 +78,7 @@ func completeNextJob(t *testing.T, ns, lock string) {
 // A holder that loses one of its locks releases all of them.
 func TestMultiLock_LosingOneReleasesAll(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "a")
+	ns := newServedLock(t, "a")
 	lockIn(t, ns, "b", v1alpha1.DistLockSpec{})
 	job := jobOn(t, ns, "job", "a,b")
 	pod := podOf(t, job)
@@ -104,7 +104,7 @@ func TestMultiLock_LosingOneReleasesAll(t *testing.T) {
 // A claim acquires all of its locks or none.
 func TestMultiLock_ClaimAllOrNone(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "a")
+	ns := newServedLock(t, "a")
 	holder := untilClaim(t, claimOn(t, ns, "holder", "a", nil), v1alpha1.ReasonGranted)
 	both := untilClaim(t, claimOn(t, ns, "both", "a,b", nil), v1alpha1.ReasonWaiting)
 	fixture.Must(t, admin.Delete(t.Context(), holder))
@@ -179,7 +179,7 @@ func TestMultiLock_HubLockRejected(t *testing.T) {
 // A request that cannot acquire all of its locks keeps no reservation.
 func TestMultiLock_UnsatisfiableRequestReservesNothing(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "a")
+	ns := newServedLock(t, "a")
 	lockIn(t, ns, "b", v1alpha1.DistLockSpec{})
 	c := lockIn(t, ns, "c", v1alpha1.DistLockSpec{})
 	a := podOf(t, jobOn(t, ns, "on-a", "a"))

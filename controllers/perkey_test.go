@@ -113,10 +113,10 @@ func TestPerKey_RejectedCreationIsRetried(t *testing.T) {
 // perKeyFixture is a per-key parent lock and a controller whose clock the test sets.
 type perKeyFixture struct {
 	*testing.T
-	ns     string
-	clock  *clocktesting.FakePassiveClock
-	parent *v1alpha1.DistLock
-	turns  int
+	ns       string
+	clock    *clocktesting.FakePassiveClock
+	parent   *v1alpha1.DistLock
+	jobCount int
 }
 
 func newPerKeyFixture(t *testing.T, ns string, spec v1alpha1.DistLockSpec) *perKeyFixture {
@@ -131,8 +131,8 @@ func newPerKeyFixture(t *testing.T, ns string, spec v1alpha1.DistLockSpec) *perK
 // use runs a Job under a lock. It returns the Job and its fencing token.
 func (k *perKeyFixture) use(lock string, change ...func(*batchv1.Job)) (*batchv1.Job, int64) {
 	k.Helper()
-	k.turns++
-	job := jobOn(k.T, k.ns, "turn-"+string(rune('a'+k.turns)), lock, change...)
+	k.jobCount++
+	job := jobOn(k.T, k.ns, "turn-"+string(rune('a'+k.jobCount)), lock, change...)
 	pod := podOf(k.T, job)
 	token := untilLock(k.T, k.ns, lock, "held", heldBy(job)).Status.FencingToken
 	setPhase(k.T, pod, corev1.PodSucceeded)
@@ -141,12 +141,12 @@ func (k *perKeyFixture) use(lock string, change ...func(*batchv1.Job)) (*batchv1
 	return job, token
 }
 
-// pass advances the clock once the controller has observed all locks. It then triggers a reconcile through a finished
+// advanceClock advances the clock once the controller has observed all locks. It then triggers a reconcile through a finished
 // Job, which does not count as a use of the lock.
-func (k *perKeyFixture) pass(d time.Duration, finished *batchv1.Job) {
+func (k *perKeyFixture) advanceClock(d time.Duration, finished *batchv1.Job) {
 	k.Helper()
-	k.turns++
-	name := "marker-" + string(rune('a'+k.turns))
+	k.jobCount++
+	name := "marker-" + string(rune('a'+k.jobCount))
 	waits := untilClaim(k.T, claimOn(k.T, k.ns, name, name, nil), v1alpha1.ReasonLockNotFound)
 	lockIn(k.T, k.ns, name, v1alpha1.DistLockSpec{})
 	untilClaim(k.T, waits, v1alpha1.ReasonGranted) // only the watch on locks has woken it
@@ -161,17 +161,17 @@ func TestPerKey_IdleLockIsDeleted(t *testing.T) {
 	first, before := k.use("orders.4711")
 	used, _ := k.use("orders.4712")
 	made := getLock(t, k.ns, "orders.4711")
-	k.pass(59*time.Minute, first)
+	k.advanceClock(59*time.Minute, first)
 	second, token := k.use("orders.4711")
 	if token <= before {
 		t.Errorf("token %d after %d", token, before)
 	}
-	k.pass(2*time.Minute, used)
+	k.advanceClock(2*time.Minute, used)
 	untilDeleted(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
 	if now := getLock(t, k.ns, "orders.4711"); now.UID != made.UID {
 		t.Error("a lock that was used an hour and two minutes ago, and then two minutes ago, was removed")
 	}
-	k.pass(time.Hour, second)
+	k.advanceClock(time.Hour, second)
 	untilDeleted(t, made)
 	if _, after := k.use("orders.4711"); after <= token {
 		t.Errorf("token %d after %d", after, token)
@@ -192,7 +192,7 @@ func TestPerKey_NewKeyStartsAboveRaisedParent(t *testing.T) {
 		t.Errorf("token %d, and %d after %d", first, token, raised)
 	}
 	job, last := k.use("orders.4712")
-	k.pass(time.Hour, job)
+	k.advanceClock(time.Hour, job)
 	untilDeleted(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
 	if _, again := k.use("orders.4712"); again <= last {
 		t.Errorf("token %d after %d", again, last)
@@ -206,8 +206,8 @@ func TestPerKey_KeptWithRunOnceRecords(t *testing.T) {
 	job, _ := k.use("orders.4711", withRequest(v1alpha1.OnceAnnotation, "invoice"))
 	before := getLock(t, k.ns, "orders.4711")
 	other, _ := k.use("orders.4712")
-	k.pass(time.Hour, job)
-	k.pass(0, other)
+	k.advanceClock(time.Hour, job)
+	k.advanceClock(0, other)
 	untilDeleted(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: k.ns, Name: "orders.4712"}})
 	if now := reconcileAndGet(t, k.ns, "orders.4711"); now.UID != before.UID || len(now.Status.Done) != 1 {
 		t.Errorf("the lock is %+v", now)
@@ -225,7 +225,7 @@ func TestPerKey_UseRacesDeletion(t *testing.T) {
 	reached, unblock := c.block(writes("DELETE", "/distlocks/"))
 	defer unblock()
 	deleted := c.responseCodes(writes("DELETE", "/distlocks/"))
-	k.pass(time.Hour, job)
+	k.advanceClock(time.Hour, job)
 	<-reached
 	user := &holder{ns: ns, lock: "orders.4711", lease: 15}
 	user.removeHold(t)

@@ -23,7 +23,7 @@ import (
 // The next Job waits until the revoked Job's pod has terminated.
 func TestRevoke_NextJobWaitsForPod(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a, pod, b := twoJobs(t, ns)
 
 	revoke(t, ns, "nightly", ownerOf(a))
@@ -45,7 +45,7 @@ func TestRevoke_NextJobWaitsForPod(t *testing.T) {
 // Since Kubernetes 1.36, suspending a Job clears the start time that it needs to finish.
 func TestRevoke_JobFailsWhileSuspended(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) {
 		j.Spec.BackoffLimit, j.Spec.Parallelism, j.Spec.Completions = new(int32(0)), new(int32(2)), new(int32(2))
 	})
@@ -69,7 +69,7 @@ func TestRevoke_JobFailsWhileSuspended(t *testing.T) {
 // A revoked Job that fails while it is requeued finishes without the lock.
 func TestRevoke_JobFailsWhileRequeued(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = new(int32(2)), new(int32(2)) })
 	untilJob(t, ns, "a", "running", func(j *batchv1.Job) bool { return j.Status.Active == 2 })
 	setPhase(t, &podsOf(t, a)[0], corev1.PodFailed)
@@ -85,7 +85,7 @@ func TestRevoke_JobFailsWhileRequeued(t *testing.T) {
 // gone.
 func TestRevoke_ProcessIgnoresSIGTERM(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	dir := t.TempDir()
 	a := jobOn(t, ns, "a", "nightly", runs(
 		`[ -e end ] && exit; trap "" TERM; touch alive; while ! [ -e end ]; do sleep 0.05; done; rm alive; exit 1`, dir))
@@ -117,7 +117,7 @@ func runs(script, dir string) func(*batchv1.Job) {
 // A deleted pod is not replaced before it has terminated.
 func TestPodReplacement_WaitsForTermination(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := podOf(t, a)
 	jobOn(t, ns, "b", "nightly")
@@ -142,7 +142,7 @@ func TestPodReplacement_WaitsForTermination(t *testing.T) {
 // The test marks the node and its pods as lost, and the real pod garbage collector removes them.
 func TestPodReplacement_LostNode_Slow(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	lost := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "lost-" + ns}}
 	fixture.Must(t, admin.Create(t.Context(), lost))
 	t.Cleanup(func() { _ = admin.Delete(context.WithoutCancel(t.Context()), lost) })
@@ -224,13 +224,13 @@ func TestJobRelease_EmptyPodListPage(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	a, pod, b := twoJobs(t, ns)
 	c.mu.Lock()
-	c.instead = func(req *http.Request) *http.Response {
+	c.intercept = func(req *http.Request) *http.Response {
 		query := req.URL.Query()
 		if resourceOf(req) != "pods" || query.Get("limit") != "1" {
 			return nil
 		}
 		if query.Get("continue") == "" {
-			return answer(req, http.StatusOK, corev1.PodList{
+			return objectResponse(req, http.StatusOK, corev1.PodList{
 				TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "PodList"}, ListMeta: metav1.ListMeta{Continue: "there is more"},
 			})
 		}

@@ -14,7 +14,7 @@ import (
 // A revocation with an old timestamp still sends the Job to the end of the queue.
 func TestRevoke_OldTimestampStillRequeuesAtEnd(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a, pod, b := twoJobs(t, ns)
 	revokeAt(t, ns, ownerOf(a), time.Now().Add(-time.Hour))
 	untilJob(t, ns, "a", "suspended", suspended)
@@ -25,7 +25,7 @@ func TestRevoke_OldTimestampStillRequeuesAtEnd(t *testing.T) {
 // A second revocation takes effect even if it has the same timestamp as the first.
 func TestRevoke_SecondRevocationWithSameTimestamp(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	at := time.Now().Add(time.Hour).Truncate(time.Second)
 	a := jobOn(t, ns, "a", "nightly")
 	for range 2 {

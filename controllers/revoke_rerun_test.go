@@ -22,7 +22,7 @@ import (
 // A pod from a Job's earlier hold does not end its next hold.
 func TestJobRelease_IgnoresPodOfEarlierHold(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", canSucceedWhileTerminating)
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	reached, unblock := blockPodCreation(t, ns, "a")
@@ -47,17 +47,17 @@ func TestRevoke_SuspensionObservedLate(t *testing.T) {
 	pod := podOf(t, untilStarted(t, ns, "a"))
 	second := startController(t, ns)
 	reconcileAndGet(t, ns, "nightly")
-	second.gate("jobs").Lock()
+	second.watchMutex("jobs").Lock()
 	var seen atomic.Bool
 	second.mu.Lock()
-	second.instead = func(req *http.Request) *http.Response {
+	second.intercept = func(req *http.Request) *http.Response {
 		if seen.Load() || !writes(http.MethodPatch, "/jobs/a")(req) {
 			return nil
 		}
 		return internalError(req) // so that the first controller suspends a
 	}
 	second.mu.Unlock()
-	see := sync.OnceFunc(func() { seen.Store(true); second.gate("jobs").Unlock() })
+	see := sync.OnceFunc(func() { seen.Store(true); second.watchMutex("jobs").Unlock() })
 	defer see()
 	revoke(t, ns, "nightly", ownerOf(a))
 	until(t, pod, &corev1.PodList{}, "being deleted", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })

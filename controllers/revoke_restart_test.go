@@ -33,7 +33,7 @@ func TestRevoke_JobRestartsDespiteImmutableTemplate_Slow(t *testing.T) {
 		o.APIServerArgs = []string{"--feature-gates=MutableSchedulingDirectivesForSuspendedJobs=false,MutablePodResourcesForSuspendedJobs=false"}
 		o.ControllerManagerArgs = o.APIServerArgs
 	})
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly")
 	pod := running(t, a)
 	b := jobOn(t, ns, "b", "nightly")
@@ -70,7 +70,7 @@ func TestJobStart_RetriedUntilTemplateIsMutable(t *testing.T) {
 	unfreeze := pauseJobController(t)
 	var allowed atomic.Bool
 	c.mu.Lock()
-	c.instead = func(req *http.Request) *http.Response {
+	c.intercept = func(req *http.Request) *http.Response {
 		if allowed.Load() || !writes(http.MethodPatch, "/jobs/a")(req) {
 			return nil
 		}

@@ -65,7 +65,7 @@ func TestRevoke_ResumeInFlight(t *testing.T) {
 
 // Until the resume is acknowledged, the Suspended condition doesn't rule out in-flight pods.
 func TestRevoke_BeforeJobControllerSeesResume(t *testing.T) {
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	unfreeze := pauseJobController(t)
 	a := jobOn(t, ns, "a", "nightly")
 	b := jobOn(t, ns, "b", "nightly")
@@ -164,7 +164,7 @@ func holderOf(l *v1alpha1.DistLock, j *batchv1.Job) *v1alpha1.Hold {
 // A revoked Job is requeued even if it has no retries.
 func TestRevoke_JobWithoutRetries(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a := jobOn(t, ns, "a", "nightly", func(j *batchv1.Job) { j.Spec.BackoffLimit = new(int32(0)) })
 	pod := podOf(t, a)
 	revoke(t, ns, "nightly", ownerOf(a))
@@ -176,7 +176,7 @@ func TestRevoke_JobWithoutRetries(t *testing.T) {
 // The suspension is acknowledged, so no pod is in flight when the Job is deleted.
 func TestJobRelease_DeletedWhileSuspended_Slow(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	a, pod, b := twoJobs(t, ns)
 	revoke(t, ns, "nightly", ownerOf(a))
 	untilJob(t, ns, "a", "known to be suspended", isStopped)

@@ -81,7 +81,7 @@ func TestRunOnce_TwoCronJobsShareScheduledTime(t *testing.T) {
 // A run-once Job is notified if its lock has no remember setting.
 func TestRunOnce_LockWithoutRemember(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	jobOn(t, ns, "job", "ledger", withRequest(v1alpha1.OnceAnnotation, "schema-42"))
 	awaitRecorded(t, ns, "annotation distlock.dev/once: the lock has no spec.remember")
 }

@@ -18,20 +18,20 @@ import (
 type scenario struct {
 	name      string
 	namespace func(*testing.T) string
-	arrange   func(t *testing.T, ns string) // is called before any controller runs
-	play      func(t *testing.T, ns string)
+	setUp     func(t *testing.T, ns string) // is called before any controller runs
+	steps     func(t *testing.T, ns string)
 	revoked   string // the Job whose hold is revoked
 }
 
 var scenarios = []scenario{
-	{name: "a Job after another", namespace: namespace, play: playHandover},
-	{name: "a revocation", namespace: namespace, play: playRevocation, revoked: "a"},
-	{name: "an expiry", namespace: namespace, play: playExpiry},
-	{name: "bound claims", namespace: namespace, play: playBoundClaims},
-	{name: "an intruder", namespace: uncheckedNamespace, arrange: arrangeJobWithoutLock, play: playJobWithoutLock, revoked: "intruder"},
+	{name: "a Job after another", namespace: namespace, steps: runHandover},
+	{name: "a revocation", namespace: namespace, steps: runRevocation, revoked: "a"},
+	{name: "an expiry", namespace: namespace, steps: runExpiry},
+	{name: "bound claims", namespace: namespace, steps: runBoundClaims},
+	{name: "an intruder", namespace: uncheckedNamespace, setUp: setUpJobWithoutLock, steps: runJobWithoutLock, revoked: "intruder"},
 }
 
-func playHandover(t *testing.T, ns string) {
+func runHandover(t *testing.T, ns string) {
 	a := jobOn(t, ns, "a", "nightly")
 	pod := running(t, a)
 	b := jobOn(t, ns, "b", "nightly")
@@ -40,7 +40,7 @@ func playHandover(t *testing.T, ns string) {
 	setPhase(t, running(t, b), corev1.PodSucceeded)
 }
 
-func playRevocation(t *testing.T, ns string) {
+func runRevocation(t *testing.T, ns string) {
 	a := jobOn(t, ns, "a", "nightly")
 	running(t, a)
 	b := jobOn(t, ns, "b", "nightly")
@@ -51,7 +51,7 @@ func playRevocation(t *testing.T, ns string) {
 	setPhase(t, running(t, a), corev1.PodSucceeded) // its second run
 }
 
-func playExpiry(t *testing.T, ns string) {
+func runExpiry(t *testing.T, ns string) {
 	lock := getLock(t, ns, "nightly")
 	dead := claimOn(t, ns, "dead", "nightly", new(int32(4))) // the next claim arrives before the hold expires
 	held := firstLockVersion(t, lock, heldByClaim(dead))
@@ -65,7 +65,7 @@ func playExpiry(t *testing.T, ns string) {
 	fixture.Must(t, admin.Delete(t.Context(), next))
 }
 
-func playBoundClaims(t *testing.T, ns string) {
+func runBoundClaims(t *testing.T, ns string) {
 	first := untilClaim(t, claimOn(t, ns, "first", "nightly", nil), v1alpha1.ReasonGranted)
 	second := claimOn(t, ns, "second", "nightly", nil)
 	untilQueued(t, ns, "nightly", 1)
@@ -75,7 +75,7 @@ func playBoundClaims(t *testing.T, ns string) {
 	fixture.Must(t, admin.Delete(t.Context(), untilClaim(t, second, v1alpha1.ReasonGranted)))
 }
 
-func arrangeJobWithoutLock(t *testing.T, ns string) {
+func setUpJobWithoutLock(t *testing.T, ns string) {
 	j := jobOn(t, ns, "intruder", "nightly")
 	asController, err := client.New(controllerConfig, client.Options{Scheme: admin.Scheme()})
 	fixture.Must(t, err)
@@ -83,7 +83,7 @@ func arrangeJobWithoutLock(t *testing.T, ns string) {
 	podOf(t, j)
 }
 
-func playJobWithoutLock(t *testing.T, ns string) {
+func runJobWithoutLock(t *testing.T, ns string) {
 	later := jobOn(t, ns, "later", "nightly")
 	var intruder batchv1.Job
 	fixture.Must(t, admin.Get(t.Context(), types.NamespacedName{Namespace: ns, Name: "intruder"}, &intruder))

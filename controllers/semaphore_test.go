@@ -16,7 +16,7 @@ import (
 
 // A request for permits of a lock without a capacity gets an Exclusive hold and is notified.
 func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	jobOn(t, ns, "job", "ledger", func(j *batchv1.Job) { j.Annotations[v1alpha1.PermitsAnnotation] = "2" })
 	held := untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	if h := held.Status.Holders[0]; h.Mode != v1alpha1.Exclusive {

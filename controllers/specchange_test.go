@@ -93,7 +93,7 @@ func TestSpecChange_CapacityRemoved(t *testing.T) {
 // Adding a capacity keeps the Exclusive hold, and makes the waiters Shared.
 func TestSpecChange_CapacityAdded(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "licences")
+	ns := newServedLock(t, "licences")
 	one := jobOn(t, ns, "one", "licences")
 	pod := podOf(t, one)
 	two, three := jobOn(t, ns, "two", "licences"), jobOn(t, ns, "three", "licences")

@@ -60,8 +60,8 @@ func TestStaleCache_HolderJobOutdated(t *testing.T) {
 	if !next.mgr.GetCache().WaitForCacheSync(t.Context()) {
 		t.Fatal("the standby never saw the cluster")
 	}
-	next.gate("jobs").Lock()
-	t.Cleanup(next.gate("jobs").Unlock)
+	next.watchMutex("jobs").Lock()
+	t.Cleanup(next.watchMutex("jobs").Unlock)
 	revoke(t, ns, "nightly", ownerOf(a))
 	stop(t, ns, "a")
 	pod := podOf(t, untilStarted(t, ns, "a"))
@@ -125,7 +125,7 @@ func TestStaleCache_HolderClaimMissing(t *testing.T) {
 // The namespace has every kind of hold: a Job and a claim, each with a waiter, and a leased hold.
 func TestNamespace_Deleted(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "nightly")
+	ns := newServedLock(t, "nightly")
 	_, pod, b := twoJobs(t, ns)
 	lockIn(t, ns, "service", v1alpha1.DistLockSpec{})
 	untilClaim(t, claimOn(t, ns, "holder", "service", nil), v1alpha1.ReasonGranted)

@@ -18,8 +18,8 @@ func TestStalledWatch_LockProgresses_Slow(t *testing.T) {
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	holder := untilClaim(t, claimOn(t, ns, "holder", "nightly", nil), v1alpha1.ReasonGranted)
 
-	c.gate("distlocks").Lock()
-	t.Cleanup(c.gate("distlocks").Unlock)
+	c.watchMutex("distlocks").Lock()
+	t.Cleanup(c.watchMutex("distlocks").Unlock)
 	claimOn(t, ns, "one", "nightly", nil)
 	untilQueued(t, ns, "nightly", 1) // from here on, the cache lacks the controller's own writes
 	two := claimOn(t, ns, "two", "nightly", nil)
@@ -36,8 +36,8 @@ func TestStalledWatch_LeaseExpires_Slow(t *testing.T) {
 	c := startController(t, ns, withClock(clk))
 	holder := newHolder(t, ns, "service", 3)
 	c.awaitMetric(t, "distlock_holds", 1)
-	c.gate("distlocks").Lock()
-	t.Cleanup(c.gate("distlocks").Unlock)
+	c.watchMutex("distlocks").Lock()
+	t.Cleanup(c.watchMutex("distlocks").Unlock)
 	holder.renewTimes(t, 2)
 	clk.unfreeze()
 	untilFree(t, ns, "service")
@@ -64,8 +64,8 @@ func TestStalledWatch_TimersStillExpire_Slow(t *testing.T) {
 				untilQueued(t, ns, "nightly", 1)
 			}
 			next := untilClaim(t, claimOn(t, ns, "next", "nightly", nil), v1alpha1.ReasonWaiting)
-			c.gate("distlocks").Lock()
-			t.Cleanup(c.gate("distlocks").Unlock)
+			c.watchMutex("distlocks").Lock()
+			t.Cleanup(c.watchMutex("distlocks").Unlock)
 			fixture.Must(t, admin.Delete(t.Context(), holder))
 			untilClaim(t, next, v1alpha1.ReasonGranted)
 		})
@@ -82,8 +82,8 @@ func TestStalledWatch_LiveClaimIsKept_Slow(t *testing.T) {
 	claim := claimOn(t, ns, "holder", "nightly", new(int32(4)))
 	l := untilLock(t, ns, "nightly", "held", heldByClaim(claim))
 	c.awaitMetric(t, "distlock_holds", 1)
-	c.gate("distlocks").Lock()
-	t.Cleanup(c.gate("distlocks").Unlock)
+	c.watchMutex("distlocks").Lock()
+	t.Cleanup(c.watchMutex("distlocks").Unlock)
 	h := &holder{ns: ns, lock: "nightly", owner: "claim/" + string(claim.UID), lease: 4, token: l.Status.FencingToken}
 	clk.unfreeze()
 	h.renewTimes(t, 10) // for longer than the lease and its margin

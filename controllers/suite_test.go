@@ -239,8 +239,8 @@ func setUp(ctx context.Context, e *env.Env) (err error) {
 	return admin.Create(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}})
 }
 
-// servedLock returns a new namespace with a running controller and one mutex.
-func servedLock(t *testing.T, name string) string {
+// newServedLock returns a new namespace with a running controller and one mutex.
+func newServedLock(t *testing.T, name string) string {
 	t.Helper()
 	ns := namespace(t)
 	startController(t, ns)

@@ -13,7 +13,7 @@ import (
 // A superseded scheduled run is deleted and reported on its CronJob.
 func TestSupersede_ScheduledRunIsDeleted(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
 	of, group := fromCronJob(t, ns, "cron"), withRequest(v1alpha1.SupersedeAnnotation, "index")
 	tick := jobOn(t, ns, "tick", "ledger", of, group, withRequest(batchv1.CronJobScheduledTimestampAnnotation, "2026-01-01T03:00:00Z"))
@@ -28,7 +28,7 @@ func TestSupersede_ScheduledRunIsDeleted(t *testing.T) {
 // The successor's event shows the position that it inherited.
 func TestSupersede_EventShowsInheritedPosition(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	podOf(t, jobOn(t, ns, "holder", "ledger"))
 	group := withRequest(v1alpha1.SupersedeAnnotation, "deploy")
 	jobOn(t, ns, "old", "ledger", group)

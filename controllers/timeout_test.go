@@ -45,7 +45,7 @@ func untilFailed(t *testing.T, j *batchv1.Job, reason, says string) {
 // A Job waits no longer than its timeout.
 func TestTimeout_Job(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	holder := jobOn(t, ns, "holder", "ledger")
 	pod := podOf(t, holder)
 	late := jobOn(t, ns, "late", "ledger", withRequest(v1alpha1.WaitTimeoutAnnotation, "2s"))
@@ -62,7 +62,7 @@ func TestTimeout_Job(t *testing.T) {
 // The timeout also applies to a Job whose request can never be granted.
 func TestTimeout_UnsatisfiableRequest(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	job := jobOn(t, ns, "asks", "ledger", withRequest(v1alpha1.OnceAnnotation, "schema-42"), withRequest(v1alpha1.WaitTimeoutAnnotation, "2s")) // the lock has no spec.remember
 	untilFailed(t, job, "WaitTimeout", "the request is invalid")
 }
@@ -87,7 +87,7 @@ func TestTryLock_JobFails(t *testing.T) {
 // A claim waits no longer than its timeout.
 func TestTimeout_Claim(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	holder := untilClaim(t, claimOn(t, ns, "holder", "ledger", nil), v1alpha1.ReasonGranted)
 	ask := func(name string, spec v1alpha1.LockClaimSpec) *v1alpha1.LockClaim {
 		spec.LockName = "ledger"
@@ -111,7 +111,7 @@ func TestTimeout_Claim(t *testing.T) {
 // A skipped scheduled run is deleted, because concurrencyPolicy Forbid would not have created it either.
 func TestTryLock_ScheduledRunIsDeleted(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
 	of, skips := fromCronJob(t, ns, "cron"), withRequest(v1alpha1.IfHeldAnnotation, "Skip")
 	byHand := jobOn(t, ns, "by-hand", "ledger", of, skips)
@@ -141,7 +141,7 @@ func fromCronJob(t *testing.T, ns, name string) func(*batchv1.Job) {
 // A Job with priority is served as if it had arrived earlier.
 func TestPriority_JobQueuedEarlier(t *testing.T) {
 	t.Parallel()
-	ns := servedLock(t, "ledger")
+	ns := newServedLock(t, "ledger")
 	pod := podOf(t, jobOn(t, ns, "holder", "ledger"))
 	ordinary := jobOn(t, ns, "ordinary", "ledger")
 	untilQueued(t, ns, "ledger", 1)

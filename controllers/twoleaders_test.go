@@ -133,7 +133,7 @@ func TestTwoLeaders_BusyLock_Slow(t *testing.T) {
 // runPods acts as a kubelet on which every pod succeeds immediately.
 func runPods(t *testing.T, ns string) {
 	t.Helper()
-	onEach(t, ns, &corev1.PodList{}, func(ctx context.Context, p *corev1.Pod) error {
+	forEachVersion(t, ns, &corev1.PodList{}, func(ctx context.Context, p *corev1.Pod) error {
 		if p.Spec.NodeName != "" || p.DeletionTimestamp != nil {
 			return nil
 		}
@@ -148,7 +148,7 @@ func runPods(t *testing.T, ns string) {
 // endGrantedClaims deletes each claim as soon as it holds the lock, as its user would.
 func endGrantedClaims(t *testing.T, ns string) {
 	t.Helper()
-	onEach(t, ns, &v1alpha1.LockClaimList{}, func(ctx context.Context, c *v1alpha1.LockClaim) error {
+	forEachVersion(t, ns, &v1alpha1.LockClaimList{}, func(ctx context.Context, c *v1alpha1.LockClaim) error {
 		if len(c.Status.Conditions) == 0 || c.Status.Conditions[0].Status != metav1.ConditionTrue {
 			return nil
 		}
@@ -156,9 +156,9 @@ func endGrantedClaims(t *testing.T, ns string) {
 	})
 }
 
-// onEach calls do for each version of each object in a namespace, except the last one,
+// forEachVersion calls do for each version of each object in a namespace, except the last one,
 // until the test ends.
-func onEach[T client.Object](t *testing.T, ns string, list client.ObjectList, do func(context.Context, T) error) {
+func forEachVersion[T client.Object](t *testing.T, ns string, list client.ObjectList, do func(context.Context, T) error) {
 	t.Helper()
 	w, err := admin.Watch(t.Context(), list, client.InNamespace(ns))
 	fixture.Must(t, err)

@@ -174,11 +174,11 @@ func (n *network) expireWatches(t *testing.T, resource string) (unblock func()) 
 	t.Cleanup(unblock)
 	var onResponse atomic.Bool
 	n.mu.Lock()
-	n.instead = func(req *http.Request) *http.Response {
+	n.intercept = func(req *http.Request) *http.Response {
 		if !resumesWatch(req) || resourceOf(req) != resource || !onResponse.CompareAndSwap(false, true) {
 			return nil
 		}
-		return gone(req)
+		return goneResponse(req)
 	}
 	open := n.open[resource]
 	delete(n.open, resource)
@@ -199,7 +199,7 @@ func resumesWatch(req *http.Request) bool {
 	return q.Get("watch") != "" && q.Get("sendInitialEvents") == "" && q.Get("resourceVersion") != ""
 }
 
-func gone(req *http.Request) *http.Response {
+func goneResponse(req *http.Request) *http.Response {
 	status := apierrors.NewResourceExpired("too old resource version").Status()
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
 	body, _ := json.Marshal(status)

@@ -29,7 +29,7 @@ import (
 
 const (
 	agentSecret = "DISTLOCK_AGENT_SECRET=a secret of the tests"
-	patience    = 2 * time.Minute
+	waitTimeout = 2 * time.Minute
 )
 
 // inEachLanguage runs a test with the example in each language that this machine has.
@@ -46,7 +46,7 @@ func inEachLanguage(t *testing.T, test func(t *testing.T, program []string)) {
 	}
 }
 
-// store is what the examples write to. It refuses a token that is lower than one it has seen.
+// store is the resource that the examples write to. It rejects a token below the highest one that it has seen.
 type store struct {
 	url    string
 	writes chan *write
@@ -100,13 +100,13 @@ func (s *store) next(t *testing.T, entry string) *write {
 			t.Fatalf("%q is written, and not %q", w.entry, entry)
 		}
 		return w
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("%q is never written", entry)
 	}
 	return nil
 }
 
-// ledgerIn makes the lock of the examples.
+// ledgerIn creates the lock that the examples use.
 func ledgerIn(t *testing.T, ns string, leaseSeconds int32) {
 	t.Helper()
 	fixture.Must(t, testEnv.Client().Create(t.Context(), &v1alpha1.DistLock{
@@ -151,7 +151,7 @@ func startExample(t *testing.T, program []string, agent string, s *store, entrie
 	return e
 }
 
-// The lease is an hour, so the lock is not free because that is over.
+// The lease is an hour, so an expiry can't be what frees the lock.
 func TestAgentExamples_ClientKilled(t *testing.T) {
 	inEachLanguage(t, func(t *testing.T, program []string) {
 		ns, s := testEnv.Namespace(t), newStore(t)

@@ -26,7 +26,7 @@ func TestContainer_MutualExclusion(t *testing.T) {
 	text, err := os.ReadFile(log)
 	fixture.Must(t, err)
 	if len(turns(t, string(text))) != 3 {
-		t.Errorf("%q; want three turns", text)
+		t.Errorf("%q; want three holds", text)
 	}
 	if claims := kubectlIn(t, ns, "get", "lockclaims", "-o", "name"); claims != "" {
 		t.Errorf("left behind: %s", claims)

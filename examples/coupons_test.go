@@ -35,7 +35,7 @@ func TestCoupons_NeverOversold(t *testing.T) {
 	t.Cleanup(func() { _ = still.Process.Kill() })
 	lines := bufio.NewScanner(said)
 	if !lines.Scan() || lines.Text() != "paused" {
-		t.Fatalf("it said %q: %v", lines.Text(), lines.Err())
+		t.Fatalf("got %q: %v", lines.Text(), lines.Err())
 	}
 	var sellers sync.WaitGroup
 	for i := range 9 {
@@ -65,7 +65,7 @@ func TestCoupons_NeverOversold(t *testing.T) {
 		late = append(late, lines.Text())
 	}
 	if said := strings.Join(late, "\n"); !strings.HasPrefix(said, "lost the lock:") || !strings.Contains(said, "stale fencing token") {
-		t.Errorf("the one that stood still said %q", said)
+		t.Errorf("the frozen seller printed %q", said)
 	}
 	fixture.Must(t, still.Wait())
 	<-ended

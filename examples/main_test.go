@@ -51,10 +51,10 @@ func build(ctx context.Context, dir, to, what string) error {
 	return cmd.Run()
 }
 
-func addToPath(folders ...string) error {
+func addToPath(dirs ...string) error {
 	path := filepath.SplitList(os.Getenv("PATH"))
-	for _, folder := range folders {
-		absolute, err := filepath.Abs(folder)
+	for _, dir := range dirs {
+		absolute, err := filepath.Abs(dir)
 		if err != nil {
 			return err
 		}
@@ -81,12 +81,12 @@ func startController(ctx context.Context) error {
 // in returns a command that acts in a namespace, as kubectl does there.
 func in(t *testing.T, ns, name string, args ...string) *exec.Cmd {
 	t.Helper()
-	folder, err := assets.Find(t.Context())
+	dir, err := assets.Find(t.Context())
 	fixture.Must(t, err)
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	fixture.Must(t, testEnv.KubeconfigIn(ns, kubeconfig))
 	cmd := exec.CommandContext(t.Context(), name, args...)
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig, "PATH="+folder+string(os.PathListSeparator)+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig, "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	cmd.WaitDelay = 30 * time.Second // its children may outlive it
 	return cmd
 }

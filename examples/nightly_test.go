@@ -33,7 +33,7 @@ func TestNightly_RunsOnOneServer(t *testing.T) {
 		case strings.HasPrefix(s, "reporting with fencing token"):
 			ran++
 		case !strings.HasPrefix(s, "skipped:"):
-			t.Errorf("said %q", s)
+			t.Errorf("got %q", s)
 		}
 	}
 	if ran != 1 || strings.HasPrefix(said[3], "reporting") {

@@ -69,7 +69,7 @@ func (c configMap) read(t *testing.T) *corev1.ConfigMap {
 	return object
 }
 
-// wantToken is the one that the stored object has to have; "" is none.
+// wantToken checks the token of the stored object. An empty string means no token.
 func (c configMap) wantToken(t *testing.T, want string) {
 	t.Helper()
 	if got := c.read(t).Annotations[v1alpha1.FenceAnnotation]; got != want {

@@ -26,7 +26,7 @@ func TestStamp_LowerToken(t *testing.T) {
 	for _, row := range []struct {
 		stored *string
 		token  int64
-		want   string // what the error says; none if empty
+		want   string // part of the error message, or empty for no error
 	}{
 		{nil, 1, ""},
 		{nil, 1<<63 - 1024, ""},
@@ -61,7 +61,7 @@ func TestStamp_LowerToken(t *testing.T) {
 		case row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)):
 			t.Errorf("token %d: %v, want %q", row.token, err, row.want)
 		case row.want != "" && !reflect.DeepEqual(object, before):
-			t.Errorf("token %d was refused, and the object changed", row.token)
+			t.Errorf("token %d was rejected, and the object changed", row.token)
 		}
 		if stale := strings.Contains(row.want, "stale"); errors.Is(err, fence.ErrStaleToken) != stale {
 			t.Errorf("token %d: %v, stale: %t", row.token, err, stale)
@@ -82,7 +82,7 @@ func TestUpdate_LowerToken(t *testing.T) {
 		called := false
 		written, err := fence.Update(t.Context(), c, objectName, row.token, func(cm *corev1.ConfigMap) error {
 			called = true
-			cm.Annotations = nil    // what guards the write is not change's to take away
+			cm.Annotations = nil    // the callback can't remove the write's precondition
 			cm.ResourceVersion = "" // the same
 			cm.Data = map[string]string{"by": strconv.FormatInt(row.token, 10)}
 			return nil
@@ -159,7 +159,7 @@ func TestUpdate_RandomOrder(t *testing.T) {
 			cm.Data = map[string]string{"by": strconv.FormatInt(token, 10)}
 			return nil
 		})
-		if apierrors.IsConflict(err) { // too many at once
+		if apierrors.IsConflict(err) { // too many concurrent writers
 			return nil
 		}
 		return err
@@ -209,9 +209,9 @@ func inAnyOrder(t *testing.T, c configMap, write func(token int64) error, refuse
 		}
 		mark = max(mark, token)
 	}
-	t.Logf("%d versions, %d refused", count, refusals.Load())
+	t.Logf("%d versions, %d rejected", count, refusals.Load())
 	if count < 10 || refusals.Load() == 0 {
-		t.Errorf("%d versions and %d refusals: nothing was tried", count, refusals.Load())
+		t.Errorf("%d versions and %d rejections: the test exercised nothing", count, refusals.Load())
 	}
 }
 
@@ -229,7 +229,7 @@ func nextToken(t *testing.T, versions watch.Interface) int64 {
 		}
 		return token
 	case <-t.Context().Done():
-		t.Fatal("the watch says nothing")
+		t.Fatal("the watch delivered no event")
 	}
 	return 0
 }

@@ -36,15 +36,14 @@ func (c configMap) patch(t *testing.T, token string) error {
 	return err
 }
 
-// expect fails the test unless err is a refusal that says want, or nil where want is
-// empty.
+// expect fails the test unless err contains want, or is nil if want is empty.
 func expect(t *testing.T, err error, want string) {
 	t.Helper()
 	if want == "" && err != nil {
-		t.Errorf("refused: %v", err)
+		t.Errorf("rejected: %v", err)
 	}
 	if want != "" && (!apierrors.IsForbidden(err) || !strings.Contains(err.Error(), want)) {
-		t.Errorf("got %v, want a refusal with %q", err, want)
+		t.Errorf("got %v, want a rejection with %q", err, want)
 	}
 }
 
@@ -126,8 +125,8 @@ func TestPolicy_CreateWithOrWithoutToken(t *testing.T) {
 	}
 }
 
-// What was no token before the policy came: writes that leave it pass, but nobody can
-// say which tokens are stale until it is repaired.
+// An invalid token predates the policy. Writes that leave it unchanged are admitted, but no new token can be compared
+// with it until it is repaired.
 func TestPolicy_InvalidStoredToken(t *testing.T) {
 	const unreadable = "stale tokens cannot be detected"
 	for _, mark := range []string{"seven", "", "08", "9223372036854775808", "17660000000000000001"} {
@@ -208,7 +207,7 @@ func TestPolicy_DocumentedCommands(t *testing.T) {
 		t.Errorf("token 6: %v\n%s", err, out)
 	}
 	if text, err := os.ReadFile(filepath.Join(root, "docs", "tasks", "fencing.md")); err != nil || !strings.Contains(oneLine(string(text)), oneLine(out)) {
-		t.Errorf("the page does not show what is said (%v): %s", err, out)
+		t.Errorf("the page does not show the actual message (%v): %s", err, out)
 	}
 	testEnv.Shell(t, root, ns, "kubectl apply -f config/samples/fenced.yaml") // leaves token and data as they are
 	got := testEnv.Shell(t, root, ns, `kubectl get configmap report -o jsonpath='{.metadata.annotations.fence\.distlock\.dev/token} {.data.total}'`)
@@ -229,7 +228,7 @@ func TestPolicy_CustomResourceStatus(t *testing.T) {
 	expect(t, c.Create(t.Context(), l), "")
 	stale := l.DeepCopy()
 	stale.Annotations[v1alpha1.FenceAnnotation] = "6"
-	expect(t, c.Status().Update(t.Context(), stale), "") // nobody has seen the 6
+	expect(t, c.Status().Update(t.Context(), stale), "") // token 6 was never stored
 	expect(t, c.Get(t.Context(), client.ObjectKeyFromObject(l), l), "")
 	paused := l.DeepCopy()
 	expect(t, fence.Stamp(paused, 7), "")

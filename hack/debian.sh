@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# debian.sh FOLDER FILE PACKAGE...: unpacks Debian's packages, and those that they need, into FOLDER. It does nothing if the
+# debian.sh DIRECTORY FILE PACKAGE...: unpacks Debian's packages, and those that they need, into DIRECTORY. It does nothing if the
 # program FILE is there, or installed. It installs nothing and starts no daemon. It fails if there is no apt, or no such
 # package.
 set -euo pipefail

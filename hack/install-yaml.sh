@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# install-yaml.sh [FOLDER [VERSION]]: writes the files for `kubectl apply -f` into a folder, by default dist. They use the
-# image of this version, by default the latest. They are made with the kubectl of the assets, so they are the same for
-# everybody.
+# install-yaml.sh [DIRECTORY [VERSION]] writes the manifests for `kubectl apply -f`. The defaults are dist and the latest
+# image. It uses the control plane's kubectl, so that the output is reproducible.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -53,7 +53,7 @@ func TestAcquire_ErrorNamesHolder(t *testing.T) {
 		if !errors.As(err, &held) || !errors.Is(err, lock.ErrHeld) {
 			t.Fatalf("got %v", err)
 		}
-		if held.Holder != h.Owner() || held.Token != h.Token() || held.Lock != "ledger" || time.Since(held.Since) > patience {
+		if held.Holder != h.Owner() || held.Token != h.Token() || held.Lock != "ledger" || time.Since(held.Since) > waitTimeout {
 			t.Errorf("got %+v", held)
 		}
 		if got := read(t, l).Status.Holders; len(got) != 1 || got[0].Owner != h.Owner() {
@@ -104,7 +104,7 @@ func TestAcquire_FIFO(t *testing.T) {
 // untilNoClaims returns when all LockClaims of a namespace are gone.
 func untilNoClaims(t *testing.T, ns string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var claims v1alpha1.LockClaimList
 	for {

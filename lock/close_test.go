@@ -44,7 +44,7 @@ func untilNoGoroutines(t *testing.T) {
 	eventually(t, "without goroutines of its own", func() bool { return len(ownGoroutines()) == 0 })
 }
 
-// connections counts those that are open, and has been the most.
+// connections counts the open connections, and their maximum.
 type connections struct {
 	mu         sync.Mutex
 	open, most int
@@ -86,7 +86,7 @@ func (c *countedConn) Close() error {
 // Nothing that a client started outlives Close.
 func TestClose_LeavesNothingRunning(t *testing.T) {
 	ns := namespace(t)
-	spec := v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600} // an answer that is late would cost a connection
+	spec := v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600} // a late response would cost a connection
 	l, m := lockIn(t, ns, "ledger", spec), lockIn(t, ns, "journal", spec)
 	var conns connections
 	p, q := newProgram(t, ns, func(c *rest.Config) { c.Dial = conns.dial }), newProgram(t, ns)
@@ -144,7 +144,7 @@ func TestClose_RejectsLaterAcquisitions(t *testing.T) {
 	fixture.Must(t, h.Release(t.Context()))
 }
 
-// One that waits for its turn, and one that waits for an answer.
+// One call is waiting in the queue, and another for a response.
 func TestClose_ConcurrentAcquisition(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
@@ -203,7 +203,7 @@ func TestClose_ReturnsInTimeDuringOutage(t *testing.T) {
 		}
 		for _, h := range holds {
 			if h.Context().Err() == nil {
-				t.Errorf("%s is still said to be held", h.Name())
+				t.Errorf("%s is still reported as held", h.Name())
 			}
 		}
 		p.behave(nil)

@@ -18,7 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// The API server takes one request of three, and says when to send the others again.
+// The API server accepts one request in three, and responds to the others with Retry-After.
 func TestRenewal_Throttled(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -57,7 +57,7 @@ func TestRenewal_Throttled(t *testing.T) {
 	})
 }
 
-// A proxy or a load balancer answers, because the API server behind it is away.
+// A proxy or load balancer responds, because the API server behind it is unavailable.
 func TestRenewal_ResponseFromProxy(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -76,14 +76,14 @@ func TestRenewal_ResponseFromProxy(t *testing.T) {
 	})
 }
 
-// deaf is a network on which the next connection is opened, and then answers nothing.
-type deaf struct {
+// unresponsiveNetwork is a network whose next connection opens but never responds.
+type unresponsiveNetwork struct {
 	mu    sync.Mutex
 	next  bool
 	conns []net.Conn
 }
 
-func (d *deaf) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (d *unresponsiveNetwork) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.next {
@@ -98,7 +98,7 @@ func (d *deaf) dial(ctx context.Context, network, address string) (net.Conn, err
 }
 
 // cut closes all connections.
-func (d *deaf) cut() {
+func (d *unresponsiveNetwork) cut() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.next = true
@@ -114,7 +114,7 @@ func TestRenewal_NotBlockedBySlowRequest(t *testing.T) {
 	ns := namespace(t)
 	lockIn(t, ns, "long", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600})
 	lockIn(t, ns, "short", v1alpha1.DistLockSpec{LeaseDurationSeconds: 15})
-	var network deaf
+	var network unresponsiveNetwork
 	clock := &lock.Clock{}
 	p := newProgramWith(t, ns, clock, func(c *rest.Config) { c.Dial = network.dial })
 	long, err := p.Acquire(t.Context(), "long")

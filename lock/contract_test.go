@@ -70,7 +70,7 @@ func TestContract_InMemoryAndRealCluster(t *testing.T) {
 
 func holdOn(t *testing.T, c *lock.Client, names string, opts ...lock.Option) *lock.Hold {
 	t.Helper()
-	h, err := c.AcquireAll(t.Context(), strings.Split(names, ","), append(opts, lock.Wait(patience))...)
+	h, err := c.AcquireAll(t.Context(), strings.Split(names, ","), append(opts, lock.Wait(waitTimeout))...)
 	fixture.Must(t, err)
 	return h
 }

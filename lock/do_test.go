@@ -102,8 +102,8 @@ func TestDo_ReportsLostHold(t *testing.T) {
 		lose func(*lock.Hold)
 		want error
 	}{
-		"taken away, and found out by a check": {func(h *lock.Hold) { takeAway(t, l); wantIs(t, h.Check(t.Context()), lock.ErrLost) }, lock.ErrLost},
-		"revoked, and found out by a check":    {func(h *lock.Hold) { revoke(t, l); wantIs(t, h.Check(t.Context()), lock.ErrRevoked) }, lock.ErrRevoked},
+		"removed, and noticed by a check":   {func(h *lock.Hold) { takeAway(t, l); wantIs(t, h.Check(t.Context()), lock.ErrLost) }, lock.ErrLost},
+		"revoked, and found out by a check": {func(h *lock.Hold) { revoke(t, l); wantIs(t, h.Check(t.Context()), lock.ErrRevoked) }, lock.ErrRevoked},
 	} {
 		err := p.Do(t.Context(), "ledger", func(ctx context.Context, h *lock.Hold) error {
 			c.lose(h)
@@ -119,13 +119,13 @@ func TestDo_ReportsLostHold(t *testing.T) {
 		}
 		until(t, l, "free", free)
 	}
-	// Nobody looked at the hold, so the loss is found when it is released.
+	// Nothing checks the hold, so the loss is noticed at the release.
 	err := p.Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error {
 		takeAway(t, l) //nolint:contextcheck // it is the test that does
 		return nil
 	})
 	if !errors.Is(err, lock.ErrLost) || !errors.Is(err, lock.ErrNotHeld) {
-		t.Errorf("taken away unseen: got %v", err)
+		t.Errorf("removed without being noticed: got %v", err)
 	}
 	// f released the lock itself.
 	err = p.Do(t.Context(), "ledger", func(ctx context.Context, h *lock.Hold) error { return h.Release(ctx) })
@@ -147,7 +147,7 @@ func takeAway(t *testing.T, l *v1alpha1.DistLock) {
 	edit(t, l, func(s *v1alpha1.DistLockStatus) { s.Holders = nil })
 }
 
-// revoke asks all holders to stop.
+// revoke revokes all holds.
 func revoke(t *testing.T, l *v1alpha1.DistLock) {
 	t.Helper()
 	edit(t, l, func(s *v1alpha1.DistLockStatus) {
@@ -169,7 +169,7 @@ func TestRevoke_NoticedOnRenewal(t *testing.T) {
 		clock.Jump(5*time.Second, 5*time.Second) // a renewal is due
 		select {
 		case <-h.Lost():
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("it never learned of it")
 		}
 		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)

@@ -30,8 +30,8 @@ func campaign(t *testing.T, p *program, name string, renewDeadline time.Duration
 	return began
 }
 
-// The answer to a renewal comes late, and then none: the elector counts from the answer,
-// and the others from the renewal.
+// One renewal's response is late, and the next ones are lost. The elector counts from the response, but other
+// candidates count from the renewal.
 func TestElectionLock_LateRenewalResponse_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -52,7 +52,7 @@ func TestElectionLock_LateRenewalResponse_Slow(t *testing.T) {
 	}
 }
 
-// An elector whose renewals fail gives the lock up before it tells the leader to stop.
+// If its renewals fail, an elector releases the lock before it stops the leader.
 func TestElectionLock_RenewalFails_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -49,7 +49,7 @@ func (c candidate) awaitElected(t *testing.T) {
 	case <-c.elected:
 	case err := <-c.ended:
 		t.Fatalf("the manager of %s ended: %v", c.Identity(), err)
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("%s was never elected", c.Identity())
 	}
 }
@@ -97,7 +97,7 @@ func TestElectionLock_PartitionedLeaderStopsFirst_Slow(t *testing.T) {
 	select {
 	case err := <-first.ended: // controller-runtime ends the manager that has lost
 		if err == nil {
-			t.Error("the manager that was cut off ended without an error")
+			t.Error("the partitioned manager ended without an error")
 		}
 	default:
 		t.Error("the second leads, and the first has not stopped")
@@ -125,7 +125,7 @@ func TestElectionLock_RestartedCandidateWithSameName(t *testing.T) {
 	}
 }
 
-// Otherwise a leader would go on with another token, and not know that others have led.
+// Otherwise a leader would continue with another token, unaware that others have led.
 func TestElectionLock_LostLockNotRegranted_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

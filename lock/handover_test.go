@@ -14,7 +14,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// The holder still has the watch by which it waited. Its next renewal is 20 seconds away.
+// The holder's watch from its wait is still open, and its next renewal is due in 20 seconds.
 func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -41,7 +41,7 @@ func TestRevoke_FormerWaiterNotifiedImmediately_Slow(t *testing.T) {
 
 // Where there is a controller, it grants the lock in order. If all that wait took the lock
 // themselves, they would get in each other's way, and in the controller's.
-func TestWait_AcquiresDirectlyOnlyIfNoGrantArrives(t *testing.T) {
+func TestWait_FallsBackToDirectAcquisition(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 8})
@@ -82,7 +82,7 @@ func TestWait_AcquiresDirectlyOnlyIfNoGrantArrives(t *testing.T) {
 	})
 }
 
-// No controller is there, and the one that waits takes the lock by its own write.
+// No controller is running, so the waiter acquires the lock with its own write.
 func TestRevoke_AnyHolderNotifiedImmediately(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -94,7 +94,7 @@ func TestRevoke_AnyHolderNotifiedImmediately(t *testing.T) {
 		q.awaitRequests(t, "GET distlocks", 2) // it watches
 		fixture.Must(t, first.Release(t.Context()))
 		h := waiting.hold(t)
-		q.behave(unreachable) // but for the watch, which is there
+		q.behave(unreachable) // except for the open watch
 		revoke(t, l)
 		<-h.Lost()
 		wantIs(t, context.Cause(h.Context()), lock.ErrRevoked)

@@ -23,11 +23,11 @@ func TestCheck_ReadsFromAPIServer(t *testing.T) {
 	p.taken()
 	fixture.Must(t, h.Check(t.Context()))
 	if asked := p.taken(); count(asked, "GET distlocks") != 1 {
-		t.Errorf("asked %q", asked)
+		t.Errorf("unexpected requests %q", asked)
 	}
 	p.behave(refuses)
 	if err := h.Check(t.Context()); err == nil || errors.Is(err, lock.ErrLost) || h.Context().Err() != nil {
-		t.Errorf("without an answer: %v", err) // it is not known
+		t.Errorf("without a response: %v", err) // it is not known
 	}
 	p.behave(nil)
 	takeAway(t, l)
@@ -40,7 +40,7 @@ func TestCheck_ReadsFromAPIServer(t *testing.T) {
 	p.taken()
 	wantIs(t, h.Check(t.Context()), lock.ErrLost)
 	if asked := p.taken(); len(asked) > 0 {
-		t.Errorf("asked %q about a hold that is lost", asked)
+		t.Errorf("sent %q for a lost hold", asked)
 	}
 	fixture.Must(t, successor.Release(t.Context()))
 	wantIs(t, successor.Check(t.Context()), lock.ErrNotHeld)
@@ -118,7 +118,7 @@ func TestRelease_RetriesRejectedWrite(t *testing.T) {
 	until(t, l, "free", free)
 }
 
-// changed is a lock with something in it that matters to nobody.
+// changed returns a lock with an irrelevant change.
 func changed(l *v1alpha1.DistLock) *v1alpha1.DistLock {
 	l.Labels = map[string]string{"changed": time.Now().Format("150405.000000")}
 	return l
@@ -163,8 +163,8 @@ func TestRelease_KeepsOtherHoldOfSameOwner(t *testing.T) {
 		})
 		select {
 		case <-h.Lost(): // it cannot renew it
-		case <-time.After(patience):
-			t.Fatal("it goes on with a token that is not its own")
+		case <-time.After(waitTimeout):
+			t.Fatal("the holder continues with another hold's token")
 		}
 		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 		if left := time.Until(leaseEnd); left <= 0 { // it did not just wait for its end

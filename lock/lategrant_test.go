@@ -39,8 +39,7 @@ func TestLateGrant_RenewedBeforeUse(t *testing.T) {
 	})
 }
 
-// The hold came and was over before its owner saw it: it waits again, and a hold that
-// is not its own any more is not touched.
+// The hold ended before its owner saw it. The owner waits again, and does not modify the next hold.
 func TestLateGrant_ObservedAfterExpiry(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -54,7 +53,7 @@ func TestLateGrant_ObservedAfterExpiry(t *testing.T) {
 		enqueue(t, l)
 		eventually(t, "following", func() bool { return q.settled("GET distlocks") })
 		heldUp, letGo := held()
-		q.behave(heldUp) // what it asks for, when the event has come
+		q.behave(heldUp) // the requests after the event
 		late.Jump(70*time.Second, 70*time.Second)
 		fixture.Must(t, h.Release(t.Context()))
 		granted := read(t, l).Status.Holders[0]
@@ -78,8 +77,8 @@ func TestLateGrant_ObservedAfterExpiry(t *testing.T) {
 	})
 }
 
-// The hold came and was over, as a live read has shown, before the watch shows that it
-// came: that read proves nothing of when the hold began.
+// A live read shows that the hold has ended before the watch shows its grant. That read does not prove when the hold
+// began.
 func TestLateGrant_KnownToHaveEnded(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -115,8 +114,7 @@ func TestLateGrant_KnownToHaveEnded(t *testing.T) {
 	})
 }
 
-// The read that did not show the hold was answered late: the lease counts from its
-// sending.
+// The read that did not show the hold had a late response, so the lease counts from when it was sent.
 func TestLateGrant_LeaseCountsFromLastRead(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {

@@ -93,7 +93,7 @@ func TestLead_RecoversFromPartition(t *testing.T) {
 		p.behave(refuses)
 		select {
 		case <-first.Lost():
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("it leads on without the API server")
 		}
 		p.taken()
@@ -106,7 +106,7 @@ func TestLead_RecoversFromPartition(t *testing.T) {
 			}
 		case err := <-ended:
 			t.Fatalf("it gave up: %v", err)
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("it does not lead again")
 		}
 		cancel()

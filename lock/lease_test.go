@@ -15,15 +15,15 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// wantLost waits for the end of a hold, which must come by a look at the clocks: with
-// a lease of a minute every 3 seconds, with one of 15 several times in a second.
+// wantLost waits for a clock check to end a hold. Clocks are checked every 3 seconds for a one-minute lease, and
+// several times a second for a 15-second lease.
 func wantLost(t *testing.T, h *lock.Hold, within time.Duration) {
 	t.Helper()
 	select {
 	case <-h.Context().Done():
 		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 	case <-time.After(within):
-		t.Errorf("it goes on after %s, with %s left", within, h.Left())
+		t.Errorf("the hold continues after %s, with %s left", within, h.Left())
 	}
 }
 
@@ -34,7 +34,7 @@ func TestClock_UsesGreaterOfWallAndMonotonicTime(t *testing.T) {
 		"the machine was suspended":   {0, 14 * time.Second},
 		"the wall clock was set":      {0, time.Hour},
 		"the wall clock was set back": {14 * time.Second, -time.Hour},
-		"both went on":                {14 * time.Second, 14 * time.Second},
+		"both clocks advance":         {14 * time.Second, 14 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onVirtualTime(t, func(t *testing.T, ns string) {
@@ -59,7 +59,7 @@ func TestClock_UsesGreaterOfWallAndMonotonicTime(t *testing.T) {
 	}
 }
 
-// With the margin of an hour's lease alone the holder would look at its clocks again in three minutes.
+// Based on the margin of a one-hour lease alone, the next clock check would be in three minutes.
 func TestClock_MachineSuspended(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -76,7 +76,7 @@ func TestClock_MachineSuspended(t *testing.T) {
 	})
 }
 
-// It does not ask the API server about a hold that is over by its own clocks.
+// No request is sent for a hold that has expired by the client's clocks.
 func TestClock_CheckReadsClocksFirst(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -85,7 +85,7 @@ func TestClock_CheckReadsClocksFirst(t *testing.T) {
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
 		fixture.Must(t, err)
-		// The answer says that the hold is there, and comes when its lease is over.
+		// The response confirms the hold, but arrives after the lease has expired.
 		p.once("GET distlocks", func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 			answer, err := next.RoundTrip(req)
 			clock.Jump(0, time.Hour)
@@ -100,7 +100,7 @@ func TestClock_CheckReadsClocksFirst(t *testing.T) {
 		p.taken()
 		wantIs(t, h.Check(t.Context()), lock.ErrLost)
 		if asked := p.taken(); len(asked) > 0 {
-			t.Errorf("asked %q", asked)
+			t.Errorf("unexpected requests %q", asked)
 		}
 		wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 		// Do reports the loss although f did not look for it.
@@ -109,7 +109,7 @@ func TestClock_CheckReadsClocksFirst(t *testing.T) {
 	})
 }
 
-// A wall clock that was set back says nothing, and a lease is no longer for it.
+// Setting the wall clock back does not extend a lease.
 func TestClock_SetBackDoesNotExtendLease(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -129,8 +129,7 @@ func TestClock_SetBackDoesNotExtendLease(t *testing.T) {
 	})
 }
 
-// The machine is suspended while a renewal is under way, which the network never
-// answers: nothing but the wall clock tells.
+// The machine is suspended during a renewal that gets no response, so only the wall clock shows the expiry.
 func TestClock_ReadDuringRenewal(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -164,7 +163,7 @@ func TestLease_CountsFromLastSuccessfulSend(t *testing.T) {
 		fixture.Must(t, err)
 		granted := read(t, l).Status.Holders[0].RenewTime
 		p.taken()
-		// The answer to the first renewal comes after ten seconds.
+		// The response to the first renewal arrives after ten seconds.
 		p.behave(func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 			answer, err := next.RoundTrip(req)
 			if req.Method == http.MethodPut {
@@ -178,9 +177,9 @@ func TestLease_CountsFromLastSuccessfulSend(t *testing.T) {
 		p.awaitRequest(t, "PUT distlocks/status")
 		eventually(t, "counted again", func() bool { return h.Left() > 40*time.Second }) // there were 33
 		if left := h.Left(); left > 44*time.Second {
-			t.Errorf("it has %s left, counted from the answer", left)
+			t.Errorf("%s is left, counted from the response", left)
 		}
-		// From here on every renewal is stored, and no answer comes.
+		// From now on, every renewal is stored, but its response is lost.
 		p.behave(lost("PUT distlocks/status", true))
 		clock.Jump(11*time.Second, 11*time.Second)
 		until(t, l, "renewed unknown to its holder", func(l *v1alpha1.DistLock) bool {
@@ -196,8 +195,8 @@ func TestLease_CountsFromLastSuccessfulSend(t *testing.T) {
 	})
 }
 
-// eventually waits for what only this process knows, and tells nobody.
-var eventually = fixture.Poller{Interval: time.Millisecond, Timeout: patience}.Until
+// eventually polls for a condition inside this process.
+var eventually = fixture.Poller{Interval: time.Millisecond, Timeout: waitTimeout}.Until
 
 // renews has a third of a lease of 15 seconds pass for a holder, and waits until it has renewed, or lost the lock.
 func renews(t *testing.T, h *lock.Hold, clock *lock.Clock) {
@@ -206,9 +205,9 @@ func renews(t *testing.T, h *lock.Hold, clock *lock.Clock) {
 	eventually(t, "renewed", func() bool { return h.Context().Err() != nil || h.Left() > 10*time.Second })
 }
 
-// standstill returns what says for how long this process has stood still since, because the machine
-// was busy: so much later may be what comes in time otherwise.
-func standstill(t *testing.T) (soFar func() time.Duration) {
+// stallTimer returns a function that reports how long a busy machine has stalled this process. Add that time to any
+// deadline.
+func stallTimer(t *testing.T) (soFar func() time.Duration) {
 	t.Helper()
 	var mu sync.Mutex
 	last, stood := time.Now(), time.Duration(0)
@@ -246,7 +245,7 @@ func TestLease_ObserverAddsMargin(t *testing.T) {
 		l.Status.FencingToken = 1
 		fixture.Must(t, admin.Status().Update(t.Context(), l))
 		clock := &lock.Clock{}
-		clock.Stop() // it goes on by jumps alone
+		clock.Stop() // it advances only by jumps
 		p := newProgramWith(t, ns, clock)
 		stillHeld := func(when string) {
 			t.Helper()

@@ -17,9 +17,9 @@ func TestLocalTurns_NoTurnAfterLoss_Slow(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3})
 	startController(t, ns)
 	p, q := newProgram(t, ns), newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
-	all := lineUp(t, p, 2, forLong)
+	all := queueLocalWaiters(t, p, 2, longTimeSlice)
 	p.behave(unreachable)
 	next := acquire(t, q, "ledger", lock.Lease(6*time.Second)).hold(t)
 	<-h.Lost()
@@ -48,9 +48,9 @@ func TestLocalTurns_NoTurnAfterRevoke(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	startController(t, ns)
 	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
-	waiting := lineUp(t, p, 1, forLong)[0]
+	waiting := queueLocalWaiters(t, p, 1, longTimeSlice)[0]
 	revoke(t, l)
 	wantIs(t, h.Check(t.Context()), lock.ErrRevoked)
 	<-h.Lost()
@@ -72,9 +72,9 @@ func TestLocalTurns_TurnStartsWithHalfLease(t *testing.T) {
 		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60})
 		clock := &lock.Clock{}
 		p := newProgramWith(t, ns, clock)
-		h, err := p.Acquire(t.Context(), "ledger", forLong)
+		h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 		fixture.Must(t, err)
-		for _, a := range lineUp(t, p, 3, forLong) {
+		for _, a := range queueLocalWaiters(t, p, 3, longTimeSlice) {
 			clock.Jump(30*time.Second, 30*time.Second)
 			fixture.Must(t, h.Release(t.Context()))
 			h = a.hold(t)

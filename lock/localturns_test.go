@@ -16,11 +16,11 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// forLong is an option for turns that do not end in a test by themselves.
-var forLong = lock.LocalTurns(time.Hour)
+// longTimeSlice is an option for a time slice that outlasts the test.
+var longTimeSlice = lock.LocalTurns(time.Hour)
 
-// lineUp has so many goroutines wait for their turn, in this order.
-func lineUp(t *testing.T, p *program, n int, options ...lock.Option) []*acquiring {
+// queueLocalWaiters queues the given number of goroutines for a local turn, in order.
+func queueLocalWaiters(t *testing.T, p *program, n int, options ...lock.Option) []*acquiring {
 	t.Helper()
 	all := make([]*acquiring, n)
 	before := p.WaitForTurns()
@@ -37,9 +37,9 @@ func TestLocalTurns_FIFOWithoutWrites(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 3600}) // no renewal is due meanwhile
 		p := newProgram(t, ns)
-		h, err := p.Acquire(t.Context(), "ledger", forLong)
+		h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 		fixture.Must(t, err)
-		all := lineUp(t, p, 10, forLong)
+		all := queueLocalWaiters(t, p, 10, longTimeSlice)
 		p.taken()
 		for i, a := range all {
 			a.stillWaits(t)
@@ -53,7 +53,7 @@ func TestLocalTurns_FIFOWithoutWrites(t *testing.T) {
 			h = next
 		}
 		if asked := p.taken(); len(asked) > 0 {
-			t.Errorf("the API server was asked: %q", asked)
+			t.Errorf("unexpected requests %q", asked)
 		}
 		fixture.Must(t, h.Check(t.Context()))
 		fixture.Must(t, h.Release(t.Context()))
@@ -62,7 +62,7 @@ func TestLocalTurns_FIFOWithoutWrites(t *testing.T) {
 		}
 		select {
 		case <-h.Lost():
-			t.Error("a turn that was released is said to be lost")
+			t.Error("a released turn is reported as lost")
 		default:
 		}
 	})
@@ -74,9 +74,9 @@ func TestLocalTurns_SecondReleaseKeepsNextTurn(t *testing.T) {
 	ns := namespace(t)
 	lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
-	first, err := p.Acquire(t.Context(), "ledger", forLong)
+	first, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
-	all := lineUp(t, p, 2, forLong)
+	all := queueLocalWaiters(t, p, 2, longTimeSlice)
 	fixture.Must(t, first.Release(t.Context()))
 	second := all[0].hold(t)
 	fixture.Must(t, first.Release(t.Context()))
@@ -88,8 +88,8 @@ func TestLocalTurns_SecondReleaseKeepsNextTurn(t *testing.T) {
 	fixture.Must(t, second.Release(t.Context()))
 }
 
-// The time is over in the middle of a turn, which goes on. After it the other program has the
-// lock, and then those that still wait.
+// The time slice ends during a turn, which continues. The other client gets the lock next, and then the remaining local
+// waiters.
 func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -101,7 +101,7 @@ func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	clock.Stop()
 	h, err := p.Acquire(t.Context(), "ledger", aSecond)
 	fixture.Must(t, err)
-	mine := lineUp(t, p, 3, aSecond)
+	mine := queueLocalWaiters(t, p, 3, aSecond)
 	other := acquire(t, q, "ledger")
 	until(t, l, "queued", queued(1))
 	fixture.Must(t, h.Release(t.Context()))
@@ -113,11 +113,11 @@ func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	asked := p.taken()
 	claimed, released := slices.Index(asked, "POST lockclaims"), slices.Index(asked, "PUT distlocks/status")
 	if claimed < 0 || released < claimed {
-		t.Errorf("it released the lock before it had a place in the queue: %q", asked)
+		t.Errorf("the lock was released before the client had joined the queue: %q", asked)
 	}
 	between := other.hold(t)
 	mine[1].stillWaits(t)
-	until(t, l, "queued", queued(1)) // one place for all
+	until(t, l, "queued", queued(1)) // one queue entry for all
 	fixture.Must(t, between.Release(t.Context()))
 	again := mine[1].hold(t)
 	if again.Token() <= between.Token() || between.Token() <= h.Token() {
@@ -129,20 +129,20 @@ func TestLocalTurns_YieldsAfterTimeSlice(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-// busy has ten goroutines of each program take turns without a pause, until the test stops them.
+// busy makes ten goroutines of each client acquire the lock continuously, until the test stops them.
 func busy(t *testing.T, slice time.Duration, programs ...*program) (turns *atomic.Int64, stop func()) {
 	t.Helper()
 	turns = &atomic.Int64{}
 	var all sync.WaitGroup
 	var stopped atomic.Bool
 	var inside atomic.Int32
-	stood := standstill(t)
+	stood := stallTimer(t)
 	for i := range 10 * len(programs) {
 		all.Go(func() {
 			for !stopped.Load() {
 				err := programs[i/10].Do(t.Context(), "ledger", func(context.Context, *lock.Hold) error {
 					if inside.Add(1) != 1 {
-						t.Error("two have their turn")
+						t.Error("two turns overlap")
 					}
 					turns.Add(1)
 					inside.Add(-1)
@@ -184,7 +184,7 @@ func TestLocalTurns_BusyClientsAlternate_Slow(t *testing.T) {
 	}
 }
 
-// Those that wait are not in the stored queue, so nobody sees them.
+// The waiters are not in the stored queue, so the holder can't see them.
 func TestLocalTurns_YieldsWithoutController_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -228,7 +228,7 @@ func TestLocalTurns_CanceledWaiterDoesNotAffectOthers(t *testing.T) {
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := q.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
-	all := lineUp(t, p, 4, forLong)
+	all := queueLocalWaiters(t, p, 4, longTimeSlice)
 	queue := until(t, l, "queued", queued(1)).Status.Queue
 	for _, i := range []int{0, 2} {
 		all[i].cancel()
@@ -236,11 +236,11 @@ func TestLocalTurns_CanceledWaiterDoesNotAffectOthers(t *testing.T) {
 		wantHeldBy(t, got.err, h)
 		wantIs(t, got.err, context.Canceled)
 	}
-	if _, err := p.Acquire(t.Context(), "ledger", forLong, lock.Wait(time.Millisecond)); !errors.Is(err, lock.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := p.Acquire(t.Context(), "ledger", longTimeSlice, lock.Wait(time.Millisecond)); !errors.Is(err, lock.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
 	if now := read(t, l).Status.Queue; len(now) != 1 || now[0].Owner != queue[0].Owner {
-		t.Errorf("the place in the queue was %+v, and is %+v", queue, now)
+		t.Errorf("the queue entry was %+v, and is %+v", queue, now)
 	}
 	fixture.Must(t, h.Release(t.Context()))
 	h = all[1].hold(t)
@@ -261,15 +261,15 @@ func TestLocalTurns_LastCanceledWaiterLeavesQueue(t *testing.T) {
 	p, q := newProgram(t, ns), newProgram(t, ns)
 	h, err := q.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
-	all := lineUp(t, p, 2, forLong)
+	all := queueLocalWaiters(t, p, 2, longTimeSlice)
 	until(t, l, "queued", queued(1))
 	for _, a := range all {
 		a.cancel()
 		wantHeldBy(t, a.result(t).err, h)
 	}
-	until(t, l, "left", queued(0)) // a controller that has not seen it yet may store the place once more
+	until(t, l, "left", queued(0)) // a lagging controller may store the entry again
 	fixture.Must(t, h.Release(t.Context()))
-	fixture.Must(t, acquire(t, p, "ledger", forLong).hold(t).Release(t.Context()))
+	fixture.Must(t, acquire(t, p, "ledger", longTimeSlice).hold(t).Release(t.Context()))
 	until(t, l, "free", free)
 	untilNoClaims(t, ns)
 }
@@ -281,8 +281,8 @@ func TestLocalTurns_DependsOnLockSpec_Slow(t *testing.T) {
 		spec  v1alpha1.DistLockSpec
 		after time.Duration
 	}{
-		"it stays closed for a while after each grant": {v1alpha1.DistLockSpec{MinHoldSeconds: 1}, 0},
-		"the hold would be revoked soon":               {v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}, 31 * time.Second},
+		"cooldown after each grant":      {v1alpha1.DistLockSpec{MinHoldSeconds: 1}, 0},
+		"the hold would be revoked soon": {v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}, 31 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -291,9 +291,9 @@ func TestLocalTurns_DependsOnLockSpec_Slow(t *testing.T) {
 			startController(t, ns)
 			clock := &lock.Clock{}
 			p := newProgramWith(t, ns, clock)
-			h, err := p.Acquire(t.Context(), "ledger", forLong, lock.Lease(5*time.Minute))
+			h, err := p.Acquire(t.Context(), "ledger", longTimeSlice, lock.Lease(5*time.Minute))
 			fixture.Must(t, err)
-			next := lineUp(t, p, 1, forLong, lock.Lease(5*time.Minute))[0]
+			next := queueLocalWaiters(t, p, 1, longTimeSlice, lock.Lease(5*time.Minute))[0]
 			clock.Jump(c.after, c.after)
 			fixture.Must(t, h.Release(t.Context()))
 			again := next.hold(t)
@@ -311,9 +311,9 @@ func TestLocalTurns_CloseEndsTurn(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})
 	p := newProgram(t, ns)
-	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
-	all := lineUp(t, p, 2, forLong)
+	all := queueLocalWaiters(t, p, 2, longTimeSlice)
 	fixture.Must(t, p.Close(t.Context()))
 	for _, a := range all {
 		if got := a.result(t); got.err == nil {
@@ -335,7 +335,7 @@ func TestLocalTurns_MissingLock(t *testing.T) {
 	p := newProgram(t, ns)
 	heldUp, letGo := held()
 	p.behave(heldUp)
-	all := lineUp(t, p, 3, forLong)
+	all := queueLocalWaiters(t, p, 3, longTimeSlice)
 	letGo()
 	for _, a := range all {
 		wantIs(t, a.result(t).err, lock.ErrNoLock)
@@ -349,16 +349,16 @@ func TestLocalTurns_ExclusiveOnly(t *testing.T) {
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{Capacity: new(int32(2)), Remember: 1})
 	p := newProgram(t, ns)
 	for _, other := range []lock.Option{lock.Shared(), lock.Permits(1), lock.Once("a"), lock.LocalTurns(0)} {
-		for _, options := range [][]lock.Option{{forLong, other}, {other, forLong}} {
+		for _, options := range [][]lock.Option{{longTimeSlice, other}, {other, longTimeSlice}} {
 			if _, err := p.Acquire(t.Context(), "ledger", options...); err == nil || !strings.Contains(err.Error(), "lock.LocalTurns") {
 				t.Errorf("got %v", err)
 			}
 		}
 	}
-	if _, err := p.AcquireAll(t.Context(), []string{"ledger", "stock"}, forLong); err == nil || !strings.Contains(err.Error(), "lock.LocalTurns") {
+	if _, err := p.AcquireAll(t.Context(), []string{"ledger", "stock"}, longTimeSlice); err == nil || !strings.Contains(err.Error(), "lock.LocalTurns") {
 		t.Errorf("several locks: got %v", err)
 	}
-	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
 	if mode := read(t, l).Status.Holders[0].Mode; mode != v1alpha1.Exclusive {
 		t.Errorf("the hold is %s", mode)

@@ -16,7 +16,7 @@ import (
 )
 
 // once has the first request behave so, and the others arrive.
-func (n *network) once(what string, b behaviour) {
+func (n *network) once(what string, b handler) {
 	n.behave(only(what, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 		n.behave(nil)
 		return b(next, req)
@@ -37,12 +37,12 @@ func TestLostResponse_AcquireFindsOwnHold(t *testing.T) {
 		t.Errorf("held by %s with token %d, stored %+v", h.Owner(), h.Token(), s)
 	}
 	if asked := p.taken(); count(asked, "PUT distlocks/status") != 1 {
-		t.Errorf("asked %q", asked)
+		t.Errorf("unexpected requests %q", asked)
 	}
 	fixture.Must(t, h.Release(t.Context()))
 }
 
-// Its lease counts from before the write whose answer was lost.
+// The lease counts from before the write whose response was lost.
 func TestLostResponse_LeaseCountsFromBeforeWrite(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -96,8 +96,7 @@ func TestLostResponse_ReleaseSucceeds(t *testing.T) {
 	until(t, l, "free", free)
 }
 
-// By itself client-go sends a request again that is answered so, and the second one finds
-// that the hold is gone.
+// client-go retries a request that gets this response, and the retry finds the hold gone.
 func TestLostResponse_ReleaseIsResent(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -127,7 +126,7 @@ func TestLostResponse_ReleaseOfLongLeaseIsResent(t *testing.T) {
 	})
 }
 
-// The caller goes on after a while, and the lock is released when that is possible.
+// The call returns after a timeout, and the release continues in the background.
 func TestLostResponse_ReleaseContinuesInBackground(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -162,7 +161,7 @@ func TestLateRequest_AcquireAfterCancellation(t *testing.T) {
 		wantIs(t, waiting.result(t).err, context.Canceled)
 		letGo()
 		if code := <-arrived; code != http.StatusConflict {
-			t.Errorf("it was answered with %d", code)
+			t.Errorf("it got status %d", code)
 		}
 		if now := read(t, l); !free(now) {
 			t.Errorf("got %+v", now.Status)
@@ -186,7 +185,7 @@ func TestLateRequest_ClaimAfterCancellation(t *testing.T) {
 		wantIs(t, waiting.result(t).err, context.Canceled)
 		letGo()
 		if code := <-arrived; code != http.StatusCreated {
-			t.Fatalf("it was answered with %d", code)
+			t.Fatalf("it got status %d", code)
 		}
 		untilNoClaims(t, ns)
 		// Close does not wait for what may still arrive.
@@ -202,7 +201,7 @@ func TestLateRequest_ClaimAfterCancellation(t *testing.T) {
 func TestLateRequest_DuplicateRelease(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
-		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}) // an answer is waited for 1.2 s
+		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}) // the response timeout is 1.2 s
 		p, q := newProgram(t, ns), newProgram(t, ns)
 		h, err := p.Acquire(t.Context(), "ledger")
 		fixture.Must(t, err)
@@ -213,7 +212,7 @@ func TestLateRequest_DuplicateRelease(t *testing.T) {
 		fixture.Must(t, err)
 		letGo()
 		if code := <-arrived; code != http.StatusConflict {
-			t.Errorf("it was answered with %d", code)
+			t.Errorf("it got status %d", code)
 		}
 		fixture.Must(t, next.Check(t.Context()))
 		if now := read(t, l); len(now.Status.Holders) != 1 {
@@ -222,8 +221,8 @@ func TestLateRequest_DuplicateRelease(t *testing.T) {
 	})
 }
 
-// Somebody has ended the hold, and a read fails before the release finds that: nothing was
-// written that it could take for its own.
+// The hold has already ended, and a read fails before the release notices. The release has written nothing that it
+// could mistake for its own.
 func TestLostResponse_NoOpReleaseIsNotCountedAsSuccess(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {

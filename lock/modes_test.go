@@ -55,7 +55,7 @@ func TestQueue_NotOvertaken(t *testing.T) {
 	fixture.Must(t, err)
 	writing := acquire(t, writer, "table")
 	until(t, l, "queued", queued(1))
-	_, err = late.TryAcquire(t.Context(), "table", lock.Shared()) // it would fit beside the first
+	_, err = late.TryAcquire(t.Context(), "table", lock.Shared()) // it would fit with the first
 	var held *lock.HeldError
 	if !errors.As(err, &held) || held.Waiting != 1 {
 		t.Fatalf("got %v", err)

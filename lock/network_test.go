@@ -18,17 +18,17 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// network passes requests on as it is told to, and remembers them.
+// network forwards and records requests, and injects faults.
 type network struct {
 	mu       sync.Mutex
 	requests []string
-	open     map[string]int // requests under way
+	open     map[string]int // requests in flight
 	asked    chan struct{}  // closed and created again with each request
-	behaves  behaviour
+	behaves  handler
 }
 
-// behaviour answers a request instead of the API server.
-type behaviour func(next http.RoundTripper, req *http.Request) (*http.Response, error)
+// handler handles a request in place of the API server.
+type handler func(next http.RoundTripper, req *http.Request) (*http.Response, error)
 
 func newNetwork() *network { return &network{asked: make(chan struct{}), open: map[string]int{}} }
 
@@ -57,8 +57,8 @@ func (n *network) pass(next http.RoundTripper, req *http.Request) (*http.Respons
 	return next.RoundTrip(req)
 }
 
-// behave has requests answered by f from now on; nil: by the API server.
-func (n *network) behave(f behaviour) {
+// behave makes f handle all further requests. With nil, they go to the API server.
+func (n *network) behave(f handler) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.behaves = f
@@ -73,7 +73,7 @@ func (n *network) taken() []string {
 	return taken
 }
 
-// settled reports whether all requests of a kind were answered.
+// settled reports whether all requests of a kind have had a response.
 func (n *network) settled(what string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -83,7 +83,7 @@ func (n *network) settled(what string) bool {
 // awaitRequests waits until there were so many of a kind since the requests were taken.
 func (n *network) awaitRequests(t *testing.T, what string, times int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for {
 		n.mu.Lock()
@@ -137,8 +137,8 @@ func unreachable(_ http.RoundTripper, req *http.Request) (*http.Response, error)
 	return nil, req.Context().Err()
 }
 
-// lost loses the requests of a kind, or the answers to them, and nobody is told.
-func lost(what string, stored bool) behaviour {
+// lost silently drops the requests of a kind, or their responses.
+func lost(what string, stored bool) handler {
 	return only(what, func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 		if stored {
 			_, _ = cut(true)(next, req)
@@ -147,8 +147,8 @@ func lost(what string, stored bool) behaviour {
 	})
 }
 
-// held holds requests up until they are let go on.
-func held() (b behaviour, letGo func()) {
+// held blocks requests until they are released.
+func held() (b handler, letGo func()) {
 	gate := make(chan struct{})
 	return func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 		select {
@@ -160,8 +160,8 @@ func held() (b behaviour, letGo func()) {
 	}, sync.OnceFunc(func() { close(gate) })
 }
 
-// lagging passes requests on, and their answers' bodies only once it may catch up.
-func lagging() (b behaviour, catchUp func()) {
+// lagging forwards requests, but delays their response bodies until it is released.
+func lagging() (b handler, catchUp func()) {
 	gate := make(chan struct{})
 	return func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 		answer, err := next.RoundTrip(req)
@@ -183,7 +183,7 @@ func (b lateBody) Read(to []byte) (int, error) {
 	return b.ReadCloser.Read(to)
 }
 
-// refuses is an API server that fails.
+// refuses responds with a server error.
 func refuses(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 	return answered(req, http.StatusInternalServerError, nil), nil
 }
@@ -195,8 +195,8 @@ func answered(req *http.Request, code int, header http.Header) *http.Response {
 	return &http.Response{StatusCode: code, Header: header, Body: io.NopCloser(strings.NewReader("no")), Request: req}
 }
 
-// cut cuts the connection before the API server has the request, or before the answer.
-func cut(stored bool) behaviour {
+// cut closes the connection before the request arrives, or before its response.
+func cut(stored bool) handler {
 	return func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 		if stored {
 			answer, err := next.RoundTrip(req)
@@ -210,7 +210,7 @@ func cut(stored bool) behaviour {
 }
 
 // only has one kind of requests behave so, and the others arrive.
-func only(what string, b behaviour) behaviour {
+func only(what string, b handler) handler {
 	return func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
 		if described(req) == what {
 			return b(next, req)
@@ -219,9 +219,8 @@ func only(what string, b behaviour) behaviour {
 	}
 }
 
-// late has a request time out for its sender, and arrive when it is let go, whatever became
-// of the sender's connection; arrived has the code of the answer, which nobody gets.
-func late(t *testing.T) (b behaviour, letGo func(), arrived <-chan int) {
+// late makes a request time out for its sender, and delivers it when it is released. arrived receives the status code.
+func late(t *testing.T) (b handler, letGo func(), arrived <-chan int) {
 	t.Helper()
 	network, err := rest.TransportFor(adminConfig())
 	fixture.Must(t, err)
@@ -248,8 +247,8 @@ func late(t *testing.T) (b behaviour, letGo func(), arrived <-chan int) {
 	}, sync.OnceFunc(func() { close(gate) }), answers
 }
 
-// slow is an API server that takes so long before it does anything, and before it answers.
-func slow(before, after time.Duration) behaviour {
+// slow delays each request, and then its response.
+func slow(before, after time.Duration) handler {
 	wait := func(ctx context.Context, d time.Duration) error {
 		timer := time.NewTimer(d)
 		defer timer.Stop()

@@ -10,16 +10,16 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// toldOf is an option that hands on what a request is told while it waits.
-func toldOf() (lock.Option, <-chan lock.Waiting) {
+// forwardReports is an option that forwards each OnWait report.
+func forwardReports() (lock.Option, <-chan lock.Waiting) {
 	told := make(chan lock.Waiting, 100)
 	return lock.OnWait(func(w lock.Waiting) { told <- w }), told
 }
 
-// untilTold returns what a request is told when it has a place.
-func untilTold(t *testing.T, told <-chan lock.Waiting, place int) lock.Waiting {
+// untilPosition returns the OnWait report for a queue position.
+func untilPosition(t *testing.T, told <-chan lock.Waiting, place int) lock.Waiting {
 	t.Helper()
-	limit := time.After(patience)
+	limit := time.After(waitTimeout)
 	for {
 		select {
 		case w := <-told:
@@ -27,7 +27,7 @@ func untilTold(t *testing.T, told <-chan lock.Waiting, place int) lock.Waiting {
 				return w
 			}
 		case <-limit:
-			t.Fatalf("is never told that it has place %d", place)
+			t.Fatalf("position %d was never reported", place)
 		}
 	}
 }
@@ -42,20 +42,20 @@ func TestOnWait_ReportsPositionAndHolder(t *testing.T) {
 	fixture.Must(t, err)
 	stored := read(t, l).Status.Holders[0]
 	first, second := newProgram(t, ns), newProgram(t, ns)
-	tellFirst, toldFirst := toldOf()
+	tellFirst, toldFirst := forwardReports()
 	waitsFirst := acquire(t, first, "ledger", tellFirst)
-	w := untilTold(t, toldFirst, 1)
+	w := untilPosition(t, toldFirst, 1)
 	if w.HeldBy == "" || !strings.HasPrefix(strings.TrimPrefix(h.Owner(), "client/"), w.HeldBy) || w.Holders != 1 || !w.Since.Equal(stored.AcquireTime.Time) {
-		t.Errorf("told %+v, while it is held by %+v", w, stored)
+		t.Errorf("reported %+v, while it is held by %+v", w, stored)
 	}
-	tellSecond, toldSecond := toldOf()
+	tellSecond, toldSecond := forwardReports()
 	waitsSecond := acquire(t, second, "ledger", tellSecond)
-	if w := untilTold(t, toldSecond, 2); w.Waiting != 2 {
-		t.Errorf("told %+v", w)
+	if w := untilPosition(t, toldSecond, 2); w.Waiting != 2 {
+		t.Errorf("reported %+v", w)
 	}
 	fixture.Must(t, h.Release(t.Context()))
 	h = waitsFirst.hold(t)
-	untilTold(t, toldSecond, 1)
+	untilPosition(t, toldSecond, 1)
 	fixture.Must(t, h.Release(t.Context()))
 	fixture.Must(t, waitsSecond.hold(t).Release(t.Context()))
 }
@@ -64,14 +64,14 @@ func TestOnWait_ReportsPositionAndHolder(t *testing.T) {
 func TestOnWait_CostsOneRead(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
-		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60}) // who waits reads after 15 seconds
+		lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: 60}) // a waiter reads after 15 seconds
 		p := newProgram(t, ns)
 		h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
 		fixture.Must(t, err)
-		tell, told := toldOf()
+		tell, told := forwardReports()
 		waits := acquire(t, p, "ledger", tell)
-		if w := untilTold(t, told, 0); w.HeldBy == "" { // there is no controller
-			t.Errorf("told %+v", w)
+		if w := untilPosition(t, told, 0); w.HeldBy == "" { // there is no controller
+			t.Errorf("reported %+v", w)
 		}
 		if n := count(p.taken(), "GET distlocks"); n != 3 {
 			t.Errorf("%d reads, and without OnWait it is 2", n)
@@ -85,7 +85,7 @@ func TestOnWait_CostsOneRead(t *testing.T) {
 func TestOnWait_InvalidCombinations(t *testing.T) {
 	t.Parallel()
 	p := newProgram(t, namespace(t))
-	tell, _ := toldOf()
+	tell, _ := forwardReports()
 	_, none := p.Acquire(t.Context(), "ledger", lock.OnWait(nil))
 	_, turns := p.Acquire(t.Context(), "ledger", tell, lock.LocalTurns(time.Second))
 	_, several := p.AcquireAll(t.Context(), []string{"disk", "ledger"}, tell)

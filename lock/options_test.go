@@ -39,12 +39,12 @@ func TestOptions_Invalid(t *testing.T) {
 			led := p.Lead(t.Context(), "ledger", func(context.Context, *lock.Hold) error { return nil }, c.options...)
 			for _, err := range []error{acquired, tried, done, led} {
 				if !errors.Is(err, lock.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
-					t.Errorf("%s: got %v, want an ErrInvalid that says %q", name, err, c.says)
+					t.Errorf("%s: got %v, want an ErrInvalid that printed %q", name, err, c.says)
 				}
 			}
 		}
 		if asked := p.taken(); len(asked) > 0 {
-			t.Errorf("the API server was asked: %q", asked)
+			t.Errorf("unexpected requests %q", asked)
 		}
 	})
 }
@@ -60,7 +60,7 @@ func TestOptions_InvalidLockNames(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if asked := p.taken(); len(asked) > 0 {
-		t.Errorf("the API server was asked: %q", asked)
+		t.Errorf("unexpected requests %q", asked)
 	}
 }
 
@@ -119,7 +119,8 @@ func TestWait_LockDeleted(t *testing.T) {
 		fixture.Must(t, err)
 		waiting := acquire(t, waiter, "ledger")
 		waiter.awaitRequest(t, "WATCH distlocks")
-		// A held lock cannot be deleted, and a free one would be taken: both at once.
+		// The lock must be released and deleted in one step, because a held lock can't be deleted and a free one would
+		// be acquired.
 		heldUp, letGo := held()
 		waiter.behave(heldUp)
 		fixture.Must(t, h.Release(t.Context()))
@@ -132,7 +133,7 @@ func TestWait_LockDeleted(t *testing.T) {
 	})
 }
 
-// Everybody with permits would get in.
+// Otherwise every request with permits would be granted.
 func TestSemaphore_PermitsWithoutCapacity(t *testing.T) {
 	ns := namespace(t)
 	l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{})

@@ -44,7 +44,7 @@ func TestOutage_APIServerRestarts_Slow(t *testing.T) {
 			before := read(t, l)
 
 			end(controlPlane.APIServer)
-			clock.Jump(41*time.Second, 41*time.Second) // a renewal is due, and meets nobody
+			clock.Jump(41*time.Second, 41*time.Second) // a renewal is due, and gets no response
 			fixture.Must(t, controlPlane.APIServer.Start(t.Context()))
 
 			until(t, l, "renewed", func(l *v1alpha1.DistLock) bool {
@@ -93,13 +93,13 @@ const expired = `{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","st
 // With an hour's lease no safety net catches the waiter: only its watch does.
 func TestWatch_RestartedWhenExpired(t *testing.T) {
 	t.Parallel()
-	for name, answer := range map[string]behaviour{
-		"said in the watch": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+	for name, answer := range map[string]handler{
+		"in the watch": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 			a := answered(req, http.StatusOK, http.Header{"Content-Type": []string{"application/json"}})
 			a.Body = io.NopCloser(strings.NewReader(expired))
 			return a, nil
 		},
-		"said before it": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
+		"before the watch": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 			return answered(req, http.StatusGone, nil), nil
 		},
 	} {
@@ -121,7 +121,7 @@ func TestWatch_RestartedWhenExpired(t *testing.T) {
 	}
 }
 
-// An API server that has just started does not know yet who may do what.
+// An API server that has just started has not loaded its RBAC rules yet.
 func TestOutage_WaiterSurvives(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -138,7 +138,7 @@ func TestOutage_WaiterSurvives(t *testing.T) {
 	})
 }
 
-// forbids is an API server that does not know yet who may do what.
+// forbids responds like an API server that has not loaded its RBAC rules.
 func forbids(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 	return answered(req, http.StatusForbidden, nil), nil
 }
@@ -186,14 +186,14 @@ func TestOutage_LeaderSurvives(t *testing.T) {
 				})
 				wantIs(t, err, errOwn)
 				if !refused.Load() {
-					t.Error("nothing was refused")
+					t.Error("nothing was rejected")
 				}
 			})
 		})
 	}
 }
 
-// depose takes the lock away from a holder, for another program until that is to release it.
+// depose gives a holder's lock to another client, until that client is released.
 func depose(t *testing.T, l *v1alpha1.DistLock, h *lock.Hold, by *program) (release func()) {
 	t.Helper()
 	takeAway(t, l)
@@ -203,9 +203,8 @@ func depose(t *testing.T, l *v1alpha1.DistLock, h *lock.Hold, by *program) (rele
 	return sync.OnceFunc(func() { _ = other.Release(t.Context()) })
 }
 
-// refusesFor answers the requests of these numbers with 403, and the first watch with
-// its end.
-func refusesFor(numbers map[string][]int) behaviour {
+// refusesFor responds to the requests with these numbers with 403, and ends the first watch.
+func refusesFor(numbers map[string][]int) handler {
 	var mu sync.Mutex
 	asked := map[string]int{}
 	return func(next http.RoundTripper, req *http.Request) (*http.Response, error) {
@@ -267,13 +266,13 @@ func TestOutage_EtcdStalls_Slow(t *testing.T) {
 		if at.Sub(paused) > time.Minute {
 			t.Errorf("it stopped after %s, with a lease of a minute", at.Sub(paused))
 		}
-	case <-time.After(patience):
-		t.Fatal("it goes on")
+	case <-time.After(waitTimeout):
+		t.Fatal("the hold continues")
 	}
 	wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 	resume()
 	if err := h.Release(t.Context()); err != nil {
-		wantIs(t, err, lock.ErrNotHeld) // nobody was there to expire it, but its own renewal may have come late
+		wantIs(t, err, lock.ErrNotHeld) // no controller has expired it, but its own renewal may have been late
 	}
 	next, err := p.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)

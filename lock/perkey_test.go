@@ -43,7 +43,7 @@ func TestPerKey_CreatedOnFirstRequest(t *testing.T) {
 	for _, h := range []*lock.Hold{tried, acquired, parent} {
 		fixture.Must(t, h.Release(t.Context()))
 	}
-	// Somebody deletes a lock that this program remembers. That is no reason to fail.
+	// Deleting a lock that the client has cached does not cause an error.
 	fixture.Must(t, admin.Delete(t.Context(), keyed(ns, "orders.1")))
 	again, err := p.TryAcquire(t.Context(), "orders.1")
 	fixture.Must(t, err)
@@ -71,7 +71,7 @@ func TestPerKey_ConcurrentFirstRequests(t *testing.T) {
 			if i%2 == 0 {
 				if err := p.Do(t.Context(), "orders.4711", func(context.Context, *lock.Hold) error {
 					if inside.Add(1) > 1 {
-						t.Error("two at once")
+						t.Error("two holds overlap")
 					}
 					runs.Add(1)
 					inside.Add(-1)
@@ -113,7 +113,8 @@ func TestPerKey_RecreatedForWaiter_Slow(t *testing.T) {
 	fixture.Must(t, err)
 	waiting := acquire(t, waiter, l.Name)
 	waiter.awaitRequest(t, "WATCH distlocks")
-	// A held lock cannot be deleted, and a free one would be taken: both at once.
+	// The lock must be released and deleted in one step, because a held lock can't be deleted and a free one would be
+	// acquired.
 	heldUp, letGo := held()
 	waiter.behave(heldUp)
 	fixture.Must(t, h.Release(t.Context()))
@@ -124,7 +125,7 @@ func TestPerKey_RecreatedForWaiter_Slow(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-// The one who made the lock has not granted it to anybody yet.
+// The lock has been created but not yet granted.
 func TestPerKey_NewLockAcquiredImmediately(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -59,7 +59,7 @@ func TestLease_HolderStoppedPastExpiry_Slow(t *testing.T) {
 	a.tell("write") // the step that it was about to take
 	a.signal(syscall.SIGCONT)
 	if said := a.says("2", "409", "stopped"); said != "stopped" && said != "409" {
-		t.Errorf("beside the next holder it could write: %s", said)
+		t.Errorf("it could write concurrently with the next holder: %s", said)
 	}
 	a.says("ended DistLock ledger: the hold was lost")
 	a.tell("write")
@@ -114,7 +114,7 @@ func TestLostResponse_ProcessGetsOneHold(t *testing.T) {
 	}
 }
 
-// It was killed while it waited, outside of any pod. So nobody can know that it is gone.
+// A waiter outside a pod is killed, so nothing shows that it is gone.
 func TestQueue_KilledWaiterGrantedOnce_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -139,23 +139,22 @@ func TestQueue_KilledWaiterGrantedOnce_Slow(t *testing.T) {
 	}
 }
 
-// eatingProxy stands between a program and the API server, and eats answers to writes
-// of a lock's status: they are stored, and the connection is cut.
-type eatingProxy struct {
+// responseDroppingProxy is a proxy that stores a client's status writes, and closes the connection instead of responding.
+type responseDroppingProxy struct {
 	url    string
 	mu     sync.Mutex
 	hungry bool
 	eaten  chan struct{}
 }
 
-func startProxy(t *testing.T) *eatingProxy {
+func startProxy(t *testing.T) *responseDroppingProxy {
 	t.Helper()
 	config := controlPlane.Config()
 	target, err := url.Parse(config.Host)
 	fixture.Must(t, err)
 	transport, err := rest.TransportFor(config)
 	fixture.Must(t, err)
-	p := &eatingProxy{eaten: make(chan struct{}, 10)}
+	p := &responseDroppingProxy{eaten: make(chan struct{}, 10)}
 	server := httptest.NewServer(&httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) },
 		Transport: roundTripper(func(req *http.Request) (*http.Response, error) {
@@ -177,13 +176,13 @@ func startProxy(t *testing.T) *eatingProxy {
 	return p
 }
 
-func (p *eatingProxy) eatAnAnswer() {
+func (p *responseDroppingProxy) eatAnAnswer() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.hungry = true
 }
 
-func (p *eatingProxy) eats() bool {
+func (p *responseDroppingProxy) eats() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	hungry := p.hungry
@@ -191,7 +190,7 @@ func (p *eatingProxy) eats() bool {
 	return hungry
 }
 
-func (p *eatingProxy) kubeconfig(t *testing.T) string {
+func (p *responseDroppingProxy) kubeconfig(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	k := clientcmdapi.NewConfig()

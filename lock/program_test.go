@@ -33,7 +33,7 @@ import (
 const programVariable = "LOCK_TEST_NAMESPACE"
 
 func runProgram(namespace string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*waitTimeout)
 	defer cancel()
 	locks, err := lock.NewClient(nil, lock.Namespace(namespace))
 	if err != nil {
@@ -131,21 +131,20 @@ func startProgram(t *testing.T, ns, kubeconfig string, resource *register) *real
 	return p
 }
 
-// tell gives the program a line.
+// tell writes a line to the program's input.
 func (p *realProgram) tell(line string) {
 	p.t.Helper()
 	_, err := fmt.Fprintln(p.stdin, line)
 	fixture.Must(p.t, err)
 }
 
-// says returns the first line that the program says of what is wanted; the others
-// may be wanted later.
+// says returns the program's first output line that matches. Other lines are kept for later calls.
 func (p *realProgram) says(prefixes ...string) string {
 	p.t.Helper()
 	wanted := func(line string) bool {
 		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(line, prefix) })
 	}
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		if i := slices.IndexFunc(p.heard, wanted); i >= 0 {
 			line := p.heard[i]
@@ -155,11 +154,11 @@ func (p *realProgram) says(prefixes ...string) string {
 		select {
 		case line, ok := <-p.lines:
 			if !ok {
-				p.t.Fatalf("the program ended, and never said %q, only %q", prefixes, p.heard)
+				p.t.Fatalf("the program ended, and never printed %q, only %q", prefixes, p.heard)
 			}
 			p.heard = append(p.heard, line)
 		case <-deadline:
-			p.t.Fatalf("the program never said %q, only %q", prefixes, p.heard)
+			p.t.Fatalf("the program never printed %q, only %q", prefixes, p.heard)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// inPod makes a pod and has the clients made from now on run in it.
+// inPod creates a pod, in which all later clients appear to run.
 func inPod(t *testing.T, ns, name string) *corev1.Pod {
 	t.Helper()
 	pod := &corev1.Pod{
@@ -133,15 +133,15 @@ func TestContention_OneOfFiftyWins(t *testing.T) {
 	}
 }
 
-// The controller is away, and no releaser knows of the waiter.
+// The controller is down, and the holder does not know about the waiter.
 func TestQueue_WaiterBeyondStoredQueue(t *testing.T) {
 	t.Parallel()
-	for name, watches := range map[string]behaviour{
+	for name, watches := range map[string]handler{
 		"its watch shows nothing": nil, // it is for grants to itself only
 		"its watch is cut": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 			return answered(req, http.StatusOK, http.Header{"Content-Type": []string{"application/json"}}), nil
 		},
-		"its watch is refused for a while": refuses,
+		"its watch is rejected temporarily": refuses,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -203,7 +203,7 @@ func TestClaim_FinishedWhenHoldExpires(t *testing.T) {
 	})
 }
 
-// A waiter that is cut off for ever holds the others up once, for the length of its lease.
+// A permanently partitioned waiter delays the others by one lease.
 func TestClaim_OrphanIsGrantedOnlyOnce_Slow(t *testing.T) {
 	t.Parallel()
 	for name, away := range map[string]bool{"with the controller": false, "without the controller": true} {
@@ -229,7 +229,7 @@ func TestClaim_OrphanIsGrantedOnlyOnce_Slow(t *testing.T) {
 			gone.cancel()
 			fixture.Must(t, h.Release(t.Context()))
 			until(t, l, "granted to it", func(l *v1alpha1.DistLock) bool { return l.Status.LastGranted == "claim/"+string(claims.Items[0].UID) })
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			next, err := q.Acquire(ctx, "ledger")
 			fixture.Must(t, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// clientAt returns a client that asks nobody.
+// clientAt returns a client that sends no requests.
 func clientAt(t *testing.T, host string) *lock.Client {
 	t.Helper()
 	c, err := lock.NewClient(&rest.Config{Host: host}, lock.Namespace("payments"))

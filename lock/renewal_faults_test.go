@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// register is a resource that refuses a lower token than it has seen.
+// register is a resource that rejects a token below the highest one that it has seen.
 type register struct {
 	mu      sync.Mutex
 	highest int64
@@ -35,7 +35,7 @@ func (r *register) write(token int64) error {
 	return nil
 }
 
-// The controller is away, and the waiter has only its own observation.
+// The controller is down, so the waiter relies on its own observation.
 func TestLease_PartitionedHolderStopsFirst(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -53,12 +53,12 @@ func TestLease_PartitionedHolderStopsFirst(t *testing.T) {
 		fixture.Must(t, next.err)
 		select {
 		case at := <-stopped:
-			t.Logf("cut off, it stopped after %s; the next one was in after %s", at.Sub(cut), next.at.Sub(cut))
+			t.Logf("the partitioned holder stopped after %s, and the next one started after %s", at.Sub(cut), next.at.Sub(cut))
 			if at.Sub(cut) > 3*time.Second {
-				t.Errorf("it stopped %s after it was cut off, with a lease of 3s", at.Sub(cut))
+				t.Errorf("it stopped %s after the partition, with a lease of 3s", at.Sub(cut))
 			}
 		default:
-			t.Error("the next one is in, and the holder that was cut off has not stopped")
+			t.Error("the next holder has started, but the partitioned one has not stopped")
 		}
 		wantIs(t, context.Cause(h.Context()), lock.ErrLost)
 		if next.Token() <= h.Token() {
@@ -89,7 +89,7 @@ func TestToken_RejectsCallbackThatIgnoresContext(t *testing.T) {
 			fixture.Must(t, resource.write(next.Token()))
 			p.behave(nil)
 			if ctx.Err() == nil {
-				t.Error("the context goes on beside the next holder")
+				t.Error("the context is still active during the next hold")
 			}
 			return resource.write(h.Token())
 		})
@@ -99,7 +99,7 @@ func TestToken_RejectsCallbackThatIgnoresContext(t *testing.T) {
 	})
 }
 
-// Everything that the process asks for hangs, except for renewals.
+// All of the process's requests hang, except for renewals.
 func TestRenewal_NotDelayedByOtherRequests(t *testing.T) {
 	t.Parallel()
 	for name, ask := range map[string]func(context.Context, *program, *lock.Hold, int){
@@ -168,7 +168,7 @@ func TestRelease_LateDoesNotAffectNextHolder(t *testing.T) {
 	})
 }
 
-// The one whose write comes first wins, and the other one learns of it.
+// The first write wins, and the other side gets a conflict.
 func TestRenewal_RacesExpiry(t *testing.T) {
 	t.Parallel()
 	for _, wins := range []string{"renewal", "expiry"} {
@@ -195,7 +195,7 @@ func TestRenewal_RacesExpiry(t *testing.T) {
 				}
 				if wins == "renewal" {
 					go try()
-					q.awaitRequest(t, "PUT distlocks/status") // and held up
+					q.awaitRequest(t, "PUT distlocks/status") // and blocked
 					first := read(t, l).Status.Holders[0].RenewTime
 					until(t, l, "renewed", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RenewTime.After(first.Time) })
 					letGo()
@@ -204,7 +204,7 @@ func TestRenewal_RacesExpiry(t *testing.T) {
 					fixture.Must(t, h.Check(t.Context()))
 					return
 				}
-				p.awaitRequest(t, "PUT distlocks/status") // and held up
+				p.awaitRequest(t, "PUT distlocks/status") // and blocked
 				go try()
 				got := <-tried
 				fixture.Must(t, got.err)
@@ -227,7 +227,7 @@ func TestRenewal_SingleError(t *testing.T) {
 		p := newProgramWith(t, ns, clock)
 		h, err := p.Acquire(t.Context(), "ledger")
 		fixture.Must(t, err)
-		for name, fails := range map[string]behaviour{
+		for name, fails := range map[string]handler{
 			"429": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 				return answered(req, http.StatusTooManyRequests, http.Header{"Retry-After": []string{"1"}}), nil
 			},
@@ -238,9 +238,9 @@ func TestRenewal_SingleError(t *testing.T) {
 			"503": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 				return answered(req, http.StatusServiceUnavailable, nil), nil
 			},
-			"no answer":        unreachable,
-			"no connection":    cut(false),
-			"no answer, later": cut(true),
+			"no response":        unreachable,
+			"no connection":      cut(false),
+			"no response, later": cut(true),
 			"401": func(_ http.RoundTripper, req *http.Request) (*http.Response, error) {
 				return answered(req, 401, nil), nil
 			},
@@ -273,7 +273,7 @@ func TestRenewal_SingleError(t *testing.T) {
 	})
 }
 
-// Observers see a renewal as a change, whatever the holder's clock says.
+// Every renewal changes the hold, regardless of the holder's clock.
 func TestRenewal_AlwaysChangesHold(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -300,8 +300,8 @@ func TestRenewal_AlwaysChangesHold(t *testing.T) {
 	})
 }
 
-// Each answer takes more than a quarter of the lease. A client that gave up sooner and asked again would
-// never get one. If many asked one after the other, the last one would not get one either.
+// Each response takes more than a quarter of the lease. Renewals must neither time out earlier nor be sent
+// sequentially, or they would never succeed.
 func TestRenewal_SlowAPIServer(t *testing.T) {
 	t.Parallel()
 	for name, when := range map[string]struct{ before, after time.Duration }{
@@ -337,7 +337,7 @@ func TestRenewal_SlowAPIServer(t *testing.T) {
 	}
 }
 
-// One try is never answered, and those that follow fail at once, for a while.
+// One attempt gets no response, and the next ones fail immediately.
 func TestRenewal_ErrorsWhileAwaitingResponse(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {

@@ -11,8 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// A renewal that meets others' writes gives way. If all tried again at once, the API server
-// would be busy with writes that come to nothing until their leases are over.
+// Renewals back off after a conflict. Otherwise failing retries would occupy the API server until the leases expired.
 func TestRenewal_BacksOffOnConflict(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {

@@ -24,7 +24,7 @@ import (
 // Waiting costs one claim, one watch and an occasional read.
 func TestRequestCount_Waiting(t *testing.T) {
 	t.Parallel()
-	const lease = 8 // seconds; a third of it after its last read, who is granted the lock renews it already
+	const lease = 8 // seconds; a grant is renewed immediately if the last read is older than a third of it
 	onVirtualTime(t, func(t *testing.T, ns string) {
 		l := lockIn(t, ns, "ledger", v1alpha1.DistLockSpec{LeaseDurationSeconds: lease})
 		clock := &lock.Clock{}
@@ -37,7 +37,7 @@ func TestRequestCount_Waiting(t *testing.T) {
 		enqueue(t, l)
 		q.awaitRequests(t, "GET distlocks", 6) // one to try, one after the watch began, and then one in a quarter of a lease and more
 		waited := time.Since(began)
-		eventually(t, "read", func() bool { return q.settled("GET distlocks") }) // if this read shows the hold, a renewal is due at once
+		eventually(t, "read", func() bool { return q.settled("GET distlocks") }) // if this read shows the hold, a renewal is due immediately
 		clock.Stop()                                                             // and else none before the requests are counted
 		fixture.Must(t, h.Release(t.Context()))
 		next := waiting.hold(t)
@@ -53,14 +53,14 @@ func TestRequestCount_Waiting(t *testing.T) {
 		fixture.Must(t, next.Release(t.Context()))
 		untilNoClaims(t, ns)
 		released := q.taken()
-		tries := count(released, "PUT distlocks/status") // a try whose answer takes long is repeated, after a read
+		tries := count(released, "PUT distlocks/status") // a slow attempt is repeated after a read
 		if tries < 1 || count(released, "DELETE lockclaims") != 1 || count(released, "GET distlocks") >= tries {
 			t.Errorf("released with %q", released)
 		}
 	})
 }
 
-// Those that wait in one process share a watch, and their reads.
+// The waiters of one process share their watch and their reads.
 func TestRequestCount_WaitersShareWatchAndRead_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -109,7 +109,7 @@ func TestRequestCount_WaitersShareWatchAndRead_Slow(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-// countEvents counts the events of a watch as they come over the wire.
+// countEvents counts the events that a watch receives.
 type countEvents struct {
 	io.ReadCloser
 	mu     *sync.Mutex
@@ -162,7 +162,7 @@ func eventsOfADrain(t *testing.T, programs, each int) [][]string {
 		}))
 	}
 	var all []*acquiring
-	for i := range programs * each { // they come by turns, and the lock goes from program to program
+	for i := range programs * each { // the clients alternate
 		p := waiting[i%programs]
 		all = append(all, acquire(t, p, "ledger"))
 		p.awaitRequests(t, "POST lockclaims", i/programs+1)
@@ -222,7 +222,7 @@ func TestRequestCount_TwoConnectionsForManyLocks_Slow(t *testing.T) {
 	if watches > 49 {
 		t.Errorf("%d watches", watches)
 	}
-	// Each is woken, also those that share a watch.
+	// Every waiter is woken, even if it shares a watch.
 	startController(t, ns)
 	for i := range all {
 		until(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: fmt.Sprintf("theirs-%d", i)}}, "queued", queued(1))

@@ -117,12 +117,12 @@ func TestRunOnce_CompleteFailsIfNotRecorded(t *testing.T) {
 	fixture.Must(t, err)
 	p.once("PUT distlocks/status", func(http.RoundTripper, *http.Request) (*http.Response, error) {
 		now := read(t, l)
-		now.Status.Holders = nil // as whoever expires it does
+		now.Status.Holders = nil // as an expiry does
 		fixture.Must(t, admin.Status().Update(t.Context(), now))
 		return nil, io.ErrUnexpectedEOF
 	})
 	err = h.Complete(t.Context())
 	if done := read(t, l).Status.Done; err == nil && !slices.Contains(done, "x") {
-		t.Errorf("Complete says that the work is noted, and the lock remembers %q", done)
+		t.Errorf("Complete reports that the work is recorded, but the lock has %q", done)
 	}
 }

@@ -26,7 +26,7 @@ import (
 // for three seconds.
 var short = v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}
 
-// withSessions makes a namespace where programs can have sessions, with a controller.
+// withSessions creates a namespace with a session parent and a controller.
 func withSessions(t *testing.T) (ns string) {
 	t.Helper()
 	ns = namespace(t)
@@ -68,7 +68,7 @@ func TestSession_ReleaseRetriedAfterRejection_Slow(t *testing.T) {
 		return next.RoundTrip(req)
 	})
 	if err := h.Release(t.Context()); err == nil {
-		t.Error("the refusal was not reported")
+		t.Error("the rejection was not reported")
 	}
 	until(t, l, "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 }
@@ -160,7 +160,7 @@ func TestSession_HoldsEndWithDeadProcess_Slow(t *testing.T) {
 		h, err := other.Acquire(t.Context(), name)
 		fixture.Must(t, err)
 		if !errors.Is(context.Cause(holds[i].Context()), lock.ErrLost) {
-			t.Errorf("%s: somebody else has it, and the holder is told %v", name, context.Cause(holds[i].Context()))
+			t.Errorf("%s: the lock has another holder, and the cause is %v", name, context.Cause(holds[i].Context()))
 		}
 		fixture.Must(t, h.Release(t.Context()))
 	}
@@ -199,8 +199,8 @@ func TestSession_RevokeReachesHolder_Slow(t *testing.T) {
 	fixture.Must(t, errors.Join(kept.Check(t.Context()), kept.Release(t.Context())))
 }
 
-// A program whose watch is silent goes on with its heartbeats, and can't hear of a revocation. So
-// its heartbeats don't count. The controller ends the revoked hold after that, and no sooner.
+// A client with a stalled watch can't see a revocation, so its heartbeats stop counting. The controller ends the
+// revoked hold only after the holder has stopped.
 func TestSession_StalledWatchStopsHolder_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
@@ -212,7 +212,7 @@ func TestSession_StalledWatchStopsHolder_Slow(t *testing.T) {
 		}
 		answer, err := next.RoundTrip(req)
 		if err == nil {
-			answer.Body = fallsSilent{answer.Body, silent, req.Context()}
+			answer.Body = stallingBody{answer.Body, silent, req.Context()}
 		}
 		return answer, err
 	})
@@ -226,22 +226,22 @@ func TestSession_StalledWatchStopsHolder_Slow(t *testing.T) {
 	taken, err := other.Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	if h.Context().Err() == nil {
-		t.Errorf("somebody else has the lock, and the holder goes on for %s", h.Left())
+		t.Errorf("the lock has another holder, but the hold lasts for %s", h.Left())
 	}
 	fixture.Must(t, taken.Release(t.Context()))
 	p.behave(nil)
 	wantIs(t, h.Release(t.Context()), lock.ErrNotHeld)
 }
 
-// fallsSilent is the body of an answer that shows nothing any more from some time on.
-type fallsSilent struct {
+// stallingBody is a response body that stops delivering data.
+type stallingBody struct {
 	io.ReadCloser
 	silent <-chan struct{}
 	ctx    context.Context //nolint:containedctx // of the request
 }
 
 // Read implements io.Reader.
-func (b fallsSilent) Read(to []byte) (int, error) {
+func (b stallingBody) Read(to []byte) (int, error) {
 	n, err := b.ReadCloser.Read(to)
 	select {
 	case <-b.silent:
@@ -252,17 +252,17 @@ func (b fallsSilent) Read(to []byte) (int, error) {
 	}
 }
 
-// A turn begins with half of the lease at least. If the last heartbeat is older, the hold is renewed
-// first. That must not take it out of its session: it still ends with that.
+// A turn needs at least half of the lease, so an older hold is renewed first. That renewal must keep the hold in its
+// session.
 func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)
 	l, clock := lockIn(t, ns, "ledger", short), &lock.Clock{}
 	p := newProgramOf(t, ns, []lock.ClientOption{lock.Sessions("sessions"), lock.WithClock(clock)})
-	h, err := p.Acquire(t.Context(), "ledger", forLong)
+	h, err := p.Acquire(t.Context(), "ledger", longTimeSlice)
 	fixture.Must(t, err)
 	bound(t, l)
-	waiting := lineUp(t, p, 1, forLong)[0]
+	waiting := queueLocalWaiters(t, p, 1, longTimeSlice)[0]
 	eventually(t, "renewed a moment ago", func() bool { return h.Left() > 5*time.Second })
 	clock.Jump(2500*time.Millisecond, 2500*time.Millisecond)
 	fixture.Must(t, h.Release(t.Context()))
@@ -271,12 +271,12 @@ func TestSession_LocalTurnsStayInSession_Slow(t *testing.T) {
 		t.Errorf("token %d after %d: it was not passed on", next.Token(), h.Token())
 	}
 	if left := next.Left(); left > 6*time.Second {
-		t.Errorf("it would go on for %s without its session", left)
+		t.Errorf("the hold would last for %s without its session", left)
 	}
 	fixture.Must(t, next.Release(t.Context()))
 }
 
-// An API server may refuse to bind a hold, as the policy distlock-guard-holds does.
+// The API server may reject binding a hold, as the policy distlock-guard-holds does.
 func TestSession_IneligibleHoldRenewsItself_Slow(t *testing.T) {
 	t.Parallel()
 	ns := withSessions(t)

@@ -26,8 +26,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// patience is how long anything may take that a test waits for.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait.
+const waitTimeout = 2 * time.Minute
 
 var (
 	controlPlane *env.Env
@@ -50,7 +50,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// namespace makes a namespace in which the law is enforced from its stored versions.
+// namespace creates a namespace in which package invariants checks every stored version.
 func namespace(t *testing.T) string {
 	t.Helper()
 	ns := controlPlane.Namespace(t)
@@ -126,7 +126,7 @@ func newProgramOf(t *testing.T, ns string, options []lock.ClientOption, change .
 	p.Client = c
 	t.Cleanup(func() {
 		p.behave(nil)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), waitTimeout)
 		defer cancel()
 		if err := c.Close(ctx); err != nil {
 			t.Errorf("closing a client: %v", err)
@@ -138,7 +138,7 @@ func newProgramOf(t *testing.T, ns string, options []lock.ClientOption, change .
 // until watches a lock until it is as wanted, and returns it.
 func until(t *testing.T, l *v1alpha1.DistLock, what string, wanted func(*v1alpha1.DistLock) bool) *v1alpha1.DistLock {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := admin.Watch(ctx, &v1alpha1.DistLockList{}, client.InNamespace(l.Namespace), client.MatchingFields{"metadata.name": l.Name})
 	fixture.Must(t, err)
@@ -163,7 +163,7 @@ func read(t *testing.T, l *v1alpha1.DistLock) *v1alpha1.DistLock {
 	return now
 }
 
-// edit changes the status of a lock, also if a renewal comes between.
+// edit changes a lock's status, and retries after a conflict.
 func edit(t *testing.T, l *v1alpha1.DistLock, change func(*v1alpha1.DistLockStatus)) {
 	t.Helper()
 	fixture.Must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error {

@@ -18,7 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// acquiring is an Acquire under way.
+// acquiring is an Acquire call in progress.
 type acquiring struct {
 	cancel context.CancelFunc
 	done   chan acquired
@@ -47,7 +47,7 @@ func (a *acquiring) result(t *testing.T) acquired {
 	select {
 	case got := <-a.done:
 		return got
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("Acquire does not end")
 		return acquired{}
 	}
@@ -62,7 +62,7 @@ func (a *acquiring) hold(t *testing.T) *lock.Hold {
 	return got.Hold
 }
 
-// eachHolds waits until all have held the lock, and released it at once.
+// eachHolds waits until each call has acquired the lock, and releases it immediately.
 func eachHolds(t *testing.T, all []*acquiring) {
 	t.Helper()
 	released := make(chan error)
@@ -139,7 +139,7 @@ func TestWait_CancellationLeavesQueue(t *testing.T) {
 	untilNoClaims(t, ns)
 }
 
-// Whatever is under way when the context ends.
+// The context ends at each step of the acquisition.
 func TestWait_CanceledAtAnyStep(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -264,7 +264,7 @@ func TestWait_PollsClaimLessOftenThanLock(t *testing.T) {
 	}{
 		{"it may wait behind the stored queue", false, false, 1},
 		{"all that wait are stored", true, false, 4},
-		{"its place is in doubt", false, true, 4},
+		{"its position is uncertain", false, true, 4},
 	} {
 		looks := 0
 		for reads := range 16 {
@@ -314,8 +314,7 @@ func TestWait_PollsClaimAfterWatchEnds_Slow(t *testing.T) {
 	}
 }
 
-// The waiters in a program need not see that the lock goes to another program, so their watch
-// pauses during a release. The lock may come back before the release is answered.
+// A client pauses its watch during a release. The lock can return to its waiters before the release gets its response.
 func TestWait_WokenDespiteUnansweredRelease(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)

@@ -18,9 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/lock"
 )
 
-// A request gives up its place in the queue first, and then the hold that it got meanwhile.
-// The other way round the lock could be granted to its claim in between, and nobody would
-// know. With a lease of an hour the test would see that.
+// A withdrawal deletes the claim first, and then releases any hold that it got. In the other order, a grant in between
+// would go unnoticed and last for the one-hour lease.
 func TestWithdrawal_GrantedWhileLeaving(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -35,7 +34,7 @@ func TestWithdrawal_GrantedWhileLeaving(t *testing.T) {
 	q.behave(only("DELETE lockclaims", heldUp))
 	leaving.cancel()
 	q.awaitRequest(t, "DELETE lockclaims")
-	until(t, l, "queued", queued(1)) // also if it was taken out: its claim is there
+	until(t, l, "queued", queued(1)) // even if it was dequeued, because its claim exists
 	fixture.Must(t, h.Release(t.Context()))
 	until(t, l, "granted", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Holders) == 1 && l.Status.Holders[0].Owner != h.Owner()
@@ -92,7 +91,7 @@ func grant(t *testing.T, l *v1alpha1.DistLock, w v1alpha1.Waiter) {
 	fixture.Must(t, admin.Status().Update(t.Context(), now))
 }
 
-// The answer to the creation of its claim was lost, and the lock was granted to that claim.
+// The response to the claim's creation was lost, and the lock was granted to that claim.
 func TestWithdrawal_UnobservedGrant(t *testing.T) {
 	t.Parallel()
 	onVirtualTime(t, func(t *testing.T, ns string) {
@@ -157,7 +156,7 @@ func acquireWithin(t *testing.T, p *program, limit time.Duration) (*lock.Hold, e
 	return p.Acquire(ctx, "ledger")
 }
 
-// A watch does not begin. Those that need it can still leave, and nobody else is held up.
+// A watch fails to start. Its waiters can still leave, and no other call is blocked.
 func TestWatch_StallDoesNotBlockOthers_Slow(t *testing.T) {
 	t.Parallel()
 	ns := namespace(t)
@@ -268,7 +267,7 @@ func TestWatch_FallsBackToOneWatchPerLock_Slow(t *testing.T) {
 		var err error
 		holds[i], err = p.Acquire(t.Context(), locks[i].Name, lock.Lease(time.Hour))
 		fixture.Must(t, err)
-		all[i] = acquire(t, q, locks[i].Name, lock.Lease(time.Hour)) // it will not look again for long
+		all[i] = acquire(t, q, locks[i].Name, lock.Lease(time.Hour)) // its next poll is far off
 	}
 	q.awaitRequests(t, "WATCH distlocks", n+1)
 	q.awaitRequests(t, "GET distlocks", 2*n) // one to try, and one after the watch began

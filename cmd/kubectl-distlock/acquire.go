@@ -150,7 +150,7 @@ func (o *acquireOptions) acquire(ctx context.Context, c *cli.Cluster, names stri
 	}
 }
 
-// waitAndConfirm renews a claim until it is granted or the context inTime ends. It returns the claim even on an error.
+// waitAndConfirm renews a claim until it is granted or the wait times out. It returns the claim even on an error.
 func (o *acquireOptions) waitAndConfirm(ctx, inTime context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	renewing, stop := context.WithCancel(ctx)
 	defer stop()
@@ -196,7 +196,7 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	w := acquisition.NewProgress(inTime, c.Plugin)
 	defer w.Stop()
 	late := time.AfterFunc(acquisition.ResponseWarningDelay, func() {
-		w.Report(acquisition.WaitStatus{What: name, Note: "the controller has not responded yet"})
+		w.Report(acquisition.WaitStatus{Target: name, Note: "the controller has not responded yet"})
 	})
 	defer late.Stop()
 	var refusal error
@@ -232,8 +232,8 @@ func (o *acquireOptions) waitForGrant(ctx, inTime context.Context, c *cli.Cluste
 	return claim, cmp.Or(refusal, err)
 }
 
-// warnIfNested warns about a wait for a hold that encloses this process. That is not an error, because
-// a background process of the script can release an earlier claim.
+// warnIfNested warns if this process is about to wait for a lock that its own script holds. This is not an error,
+// because a background process may release that hold.
 func warnIfNested(ctx context.Context, c *cli.Cluster, names string) {
 	outer := enclosing.FromEnv("")
 	for _, name := range protocol.LockNames(names) {

@@ -28,7 +28,7 @@ func TestAcquire_ShellOutput(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	out := distlock(t, ns, "acquire", "ledger").ok(t).out
+	out := distlock(t, ns, "acquire", "ledger").expectSuccess(t).out
 	script := out + `echo "$DISTLOCK_CLAIM $DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN"; sh -c 'echo "$DISTLOCK_NAME"'`
 	printed, err := exec.CommandContext(t.Context(), "sh", "-euc", script).CombinedOutput()
 	fixture.Must(t, err)
@@ -38,7 +38,7 @@ func TestAcquire_ShellOutput(t *testing.T) {
 	if string(printed) != want {
 		t.Errorf("the shell knows %q, want %q", printed, want)
 	}
-	distlock(t, ns, "release", strings.Fields(string(printed))[0]).ok(t)
+	distlock(t, ns, "release", strings.Fields(string(printed))[0]).expectSuccess(t)
 	untilLock(t, ns, "ledger", "free", isFree)
 }
 
@@ -48,15 +48,15 @@ func TestAcquire_OutputFormats(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "builders", withCapacity(4))
 	claim := &v1alpha1.LockClaim{}
-	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "acquire", "builders", "--permits", "3", "--claim", "mine", "-o", "json").ok(t).out), claim))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "acquire", "builders", "--permits", "3", "--claim", "mine", "-o", "json").expectSuccess(t).out), claim))
 	if claim.Kind != "LockClaim" || claim.Name != "mine" || claim.Status.FencingToken == 0 || *claim.Spec.Permits != 3 || *claim.Spec.Mode != v1alpha1.Shared {
 		t.Errorf("prints %+v", claim)
 	}
-	if out := distlock(t, ns, "acquire", "builders", "--claim", "second", "-o", "name").ok(t).out; out != "lockclaim.distlock.dev/second\n" {
+	if out := distlock(t, ns, "acquire", "builders", "--claim", "second", "-o", "name").expectSuccess(t).out; out != "lockclaim.distlock.dev/second\n" {
 		t.Errorf("prints %q", out)
 	}
-	distlock(t, ns, "acquire", "builders", "--exclusive", "--no-wait", "-o", "name").ends(t, cli.ExitHeld)
-	distlock(t, ns, "acquire", "builders", "--permits", "5").ends(t, cli.ExitUsage, "--permits", "capacity of 4")
+	distlock(t, ns, "acquire", "builders", "--exclusive", "--no-wait", "-o", "name").expectExit(t, cli.ExitHeld)
+	distlock(t, ns, "acquire", "builders", "--permits", "5").expectExit(t, cli.ExitUsage, "--permits", "capacity of 4")
 }
 
 // With --no-wait, acquire fails if the lock is held.
@@ -66,9 +66,9 @@ func TestAcquire_NoWait(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	r := distlock(t, ns, "acquire", "ledger", "--no-wait").ends(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first for `)
+	r := distlock(t, ns, "acquire", "ledger", "--no-wait").expectExit(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first for `)
 	if strings.Contains(r.err, "waits") || strings.Contains(r.err, "claim/") {
-		t.Errorf("says %q", r.err)
+		t.Errorf("got %q", r.err)
 	}
 	evaluated := exec.CommandContext(t.Context(), "sh", "-c", `eval "$1"; exit $?`, "sh", r.out)
 	var exit *exec.ExitError
@@ -87,8 +87,8 @@ func TestAcquire_Timeout(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	first := claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	distlock(t, ns, "acquire", "ledger", "--wait", "-2s").ends(t, cli.ExitUsage, "--wait")
-	distlock(t, ns, "acquire", "ledger", "--wait", "5s").ends(t, cli.ExitTimedOut, "within 5s: held by LockClaim/first for ")
+	distlock(t, ns, "acquire", "ledger", "--wait", "-2s").expectExit(t, cli.ExitUsage, "--wait")
+	distlock(t, ns, "acquire", "ledger", "--wait", "5s").expectExit(t, cli.ExitTimedOut, "within 5s: held by LockClaim/first for ")
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	untilLock(t, ns, "ledger", "free", isFree)
 	expectNoClaims(t, ns)
@@ -122,7 +122,7 @@ func TestAcquire_Interrupted(t *testing.T) {
 				t.Errorf("prints %q, want %q", out.String(), want)
 			}
 			fixture.Must(t, admin.Delete(t.Context(), first))
-			expectNoClaims(t, ns) // at once
+			expectNoClaims(t, ns) // immediately
 			untilLock(t, ns, "ledger", "free", isFree)
 		})
 	}
@@ -163,7 +163,7 @@ func TestAcquire_WaitsForGrant(t *testing.T) {
 	go func() { done <- distlock(t, ns, "acquire", "ledger", "--claim", "second", "-o", "name") }()
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	fixture.Must(t, admin.Delete(t.Context(), first))
-	(<-done).ends(t, 0, "lockclaim.distlock.dev/second")
+	(<-done).expectExit(t, 0, "lockclaim.distlock.dev/second")
 	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
 }
 
@@ -173,7 +173,7 @@ func TestAcquire_ClaimNameInUse(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "taken", "ledger")
-	distlock(t, ns, "acquire", "ledger", "--claim", "taken").ends(t, cli.ExitFailed, "--claim", "already exists")
+	distlock(t, ns, "acquire", "ledger", "--claim", "taken").expectExit(t, cli.ExitFailed, "--claim", "already exists")
 	untilClaim(t, ns, "taken", v1alpha1.ReasonGranted)
 }
 
@@ -227,13 +227,13 @@ func TestAcquire_ClaimDeletedWhileWaiting(t *testing.T) {
 	go func() { done <- distlock(t, ns, "acquire", "ledger", "--claim", "second") }()
 	untilClaim(t, ns, "second", v1alpha1.ReasonWaiting)
 	fixture.Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "second")}))
-	(<-done).ends(t, cli.ExitLost, "deleted while waiting")
+	(<-done).expectExit(t, cli.ExitLost, "deleted while waiting")
 }
 
 // A waiter that was disconnected does not adopt the grant of another caller's claim with the same name.
 func TestAcquire_ClaimReplacedWhileDisconnected(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	first := acquire(t, ns, "ledger", "first")
 	p := newProxy(t, testEnv.Config().Host)
 	done := make(chan result, 1)
@@ -241,19 +241,19 @@ func TestAcquire_ClaimReplacedWhileDisconnected(t *testing.T) {
 	waiter := untilClaim(t, ns, "deploy", v1alpha1.ReasonWaiting)
 	p.close()
 	fixture.Must(t, admin.Delete(t.Context(), waiter))
-	distlock(t, ns, "release", first).ok(t)
+	distlock(t, ns, "release", first).expectSuccess(t)
 	other := acquire(t, ns, "ledger", "deploy")
 	newProxyAt(t, testEnv.Config().Host, p.l.Addr().String())
-	(<-done).ends(t, cli.ExitLost, "deleted while waiting")
+	(<-done).expectExit(t, cli.ExitLost, "deleted while waiting")
 	if now := acquisition.Handle(claimNamed(t, ns, "deploy")); now != other {
 		t.Errorf("the other caller's claim %s was replaced by %s", other, now)
 	}
 }
 
 // A failed acquire prints a failing command. Otherwise a script with eval would continue without the lock.
-func TestAcquire_UsageErrorFailsEval(t *testing.T) {
+func TestAcquire_UsageErrorFailsCallingScript(t *testing.T) {
 	for _, line := range []string{"acquire ledger --permits none", "acquire ledger --no-such-flag", "acquire", "acquire ledger --shared --exclusive"} {
-		if r := distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage); r.out != "(exit "+strconv.Itoa(cli.ExitUsage)+")\n" {
+		if r := distlock(t, "default", strings.Split(line, " ")...).expectExit(t, cli.ExitUsage); r.out != "(exit "+strconv.Itoa(cli.ExitUsage)+")\n" {
 			t.Errorf("%s: eval gets %q", line, r.out)
 		}
 	}

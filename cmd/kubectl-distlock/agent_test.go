@@ -27,7 +27,7 @@ const agentSecret = "a secret of the tests"
 
 // agentProcess is a running kubectl distlock agent.
 type agentProcess struct {
-	*running
+	*runningPlugin
 	address string
 }
 
@@ -35,7 +35,7 @@ func startAgent(t *testing.T, ns string, flags ...string) *agentProcess {
 	t.Helper()
 	cmd := process(t, ns, append([]string{"agent", "--port", "0"}, flags...)...)
 	cmd.Env = append(cmd.Env, agent.SecretEnv+"="+agentSecret)
-	a := &agentProcess{running: start(t, cmd)}
+	a := &agentProcess{runningPlugin: start(t, cmd)}
 	words := strings.Fields(a.until(t, "serving the locks of"))
 	a.address = words[len(words)-1]
 	return a
@@ -81,13 +81,13 @@ func (r *agentResponse) expectLine(t *testing.T, status int, texts ...string) st
 	return r.until(t, texts...)
 }
 
-// heldLine is the first line of the agent's response to a granted request.
-type heldLine struct {
+// grantLine is the first line of the agent's response to a granted request.
+type grantLine struct {
 	ID, Name, Token, Slot string
 	ValidForSeconds       float64
 }
 
-func (r *agentResponse) hold(t *testing.T) (h heldLine) {
+func (r *agentResponse) hold(t *testing.T) (h grantLine) {
 	t.Helper()
 	fixture.Must(t, json.Unmarshal([]byte(r.expectLine(t, http.StatusOK, `"id"`)), &h))
 	return h
@@ -97,14 +97,14 @@ func (r *agentResponse) hold(t *testing.T) (h heldLine) {
 func (a *agentProcess) expectNoLeftovers(t *testing.T, ns string) {
 	t.Helper()
 	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
-	a.exits(t, 0)
+	a.awaitExit(t, 0)
 	awaitFree(t, ns)
 }
 
 // The agent grants a lock to one client at a time.
 func TestAgent_MutualExclusion(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	first := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
 	h := untilHeld(t, ns).Status.Holders[0]
@@ -131,7 +131,7 @@ func TestAgent_MutualExclusion(t *testing.T) {
 // A client that dies while waiting leaves the queue.
 func TestAgent_WaiterDies(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	holder := a.send(t, http.MethodPost, "/v1/locks/ledger", "")
 	holder.hold(t)
@@ -150,7 +150,7 @@ func TestAgent_WaiterDies(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	die()
 	if err := <-gone; err == nil {
-		t.Error("it got an answer")
+		t.Error("the agent responded")
 	}
 	untilLock(t, ns, "ledger", "no more waited for", waiting(0))
 	holder.close()
@@ -168,9 +168,9 @@ func (a *agentProcess) sendTo(t *testing.T, body, more string) *net.TCPConn {
 }
 
 // The agent tolerates a line break after the request, which some clients send.
-func TestAgent_DetectsDeadHolderThatSentExtraBytes(t *testing.T) {
+func TestAgent_HolderDiesAfterTrailingNewline(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	program := a.sendTo(t, `{"leaseSeconds": 3600}`, "\r\n")
 	untilHeld(t, ns)
@@ -182,7 +182,7 @@ func TestAgent_DetectsDeadHolderThatSentExtraBytes(t *testing.T) {
 // A client that half-closes its connection is notified.
 func TestAgent_HalfClosedConnection(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	holder := a.send(t, http.MethodPost, "/v1/locks/ledger", "")
 	holder.hold(t)
@@ -190,7 +190,7 @@ func TestAgent_HalfClosedConnection(t *testing.T) {
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	fixture.Must(t, program.CloseWrite())
 	if said, err := io.ReadAll(program); err != nil || !strings.Contains(string(said), "has closed its side of the connection") {
-		t.Errorf("says %s, error %v", said, err)
+		t.Errorf("got %s, error %v", said, err)
 	}
 	holder.close()
 	a.expectNoLeftovers(t, ns)
@@ -199,11 +199,11 @@ func TestAgent_HalfClosedConnection(t *testing.T) {
 // The agent loses its connection to the API server while a client releases its lock.
 func TestAgent_RepeatedRelease_Slow(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	p := newProxy(t, testEnv.Config().Host)
 	a := startAgent(t, ns, "--server", p.url)
 	id := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t).ID
-	p.cut()
+	p.disconnect()
 	a.send(t, http.MethodDelete, "/v1/holds/"+id, "").expectLine(t, http.StatusBadGateway, "releasing DistLock ledger")
 	p.reconnect()
 	if status := a.send(t, http.MethodDelete, "/v1/holds/"+id, "").status; status != http.StatusNoContent {
@@ -220,7 +220,7 @@ func TestAgent_ReportsLossBeforeExpiry_Slow(t *testing.T) {
 	a := startAgent(t, ns, "--server", p.url)
 	held := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 15}`)
 	held.hold(t)
-	p.cut()
+	p.disconnect()
 	lost := make(chan struct{})
 	go func() {
 		defer close(lost)
@@ -229,25 +229,25 @@ func TestAgent_ReportsLossBeforeExpiry_Slow(t *testing.T) {
 				return
 			}
 		}
-		t.Error("the answer ended without a line that says so")
+		t.Error("the response ended without a line that reports it")
 	}()
-	untilLock(t, ns, "ledger", "no more held", untilUnheld)
+	untilLock(t, ns, "ledger", "no more held", untilNoHolders)
 	select {
 	case <-lost:
 	default:
-		t.Error("the lease is over, and the program does not know")
+		t.Error("the lease has expired, and the client was not notified")
 	}
 	_ = a.Process.Kill() // it could not release anything
 }
 
-// The lock is handed over when the program has stopped, not when it is signaled.
+// After a revocation, the lock is handed over only once the client has stopped.
 func TestAgent_RevokedClientKeepsLockUntilStopped(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	held := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 60}`)
 	id := held.hold(t).ID
-	distlock(t, ns, "revoke", "ledger").ok(t)
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 	a.send(t, http.MethodGet, "/v1/holds/"+id, "").expectLine(t, http.StatusGone, "revoked")
 	held.until(t, `"lost":"DistLock ledger: the hold was revoked"`)
 	if len(untilHeld(t, ns).Status.Holders) != 1 {
@@ -260,7 +260,7 @@ func TestAgent_RevokedClientKeepsLockUntilStopped(t *testing.T) {
 // The agent reports what is wrong with an invalid request.
 func TestAgent_InvalidRequest(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	for _, c := range []struct {
 		lock, body string
@@ -288,7 +288,7 @@ func TestAgent_InvalidRequest(t *testing.T) {
 // The agent has only the permissions of its own account.
 func TestAgent_LimitedByRBAC(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	startAgent(t, ns, "--as", "somebody").send(t, http.MethodPost, "/v1/locks/ledger", "").expectLine(t, http.StatusForbidden, "somebody", "cannot")
 }
 
@@ -305,7 +305,7 @@ func TestAgent_RunOnce(t *testing.T) {
 		}
 	}
 	if status := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"once": "schema-42"}`).status; status != http.StatusNoContent {
-		t.Errorf("the work is done, and it says %d", status)
+		t.Errorf("the work is done, but the status is %d", status)
 	}
 	plain := a.send(t, http.MethodPost, "/v1/locks/ledger", "")
 	a.send(t, http.MethodDelete, "/v1/holds/"+plain.hold(t).ID+"?done=true", "").expectLine(t, http.StatusBadRequest, "done: true: ", "once")
@@ -316,7 +316,7 @@ func TestAgent_RunOnce(t *testing.T) {
 // On shutdown, the agent lets its clients stop before it releases their locks.
 func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "other")
 	a := startAgent(t, ns)
 	held := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`)
@@ -340,7 +340,7 @@ func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 	}
 	held.close()
 	untilLock(t, ns, "ledger", "free", isFree)
-	a.exits(t, 0)
+	a.awaitExit(t, 0)
 	untilLock(t, ns, "other", "free", isFree)
 	expectNoClaims(t, ns)
 }
@@ -348,19 +348,19 @@ func TestAgent_GracefulShutdown_Slow(t *testing.T) {
 // The agent serves locks on a Unix socket.
 func TestAgent_UnixSocket(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	folder, err := os.MkdirTemp("/tmp", "distlock") //nolint:usetesting // the path of t.TempDir may be too long for a socket
+	ns := newLedgerNamespace(t)
+	dir, err := os.MkdirTemp("/tmp", "distlock") //nolint:usetesting // the path of t.TempDir may be too long for a socket
 	fixture.Must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(folder) })
-	socket := filepath.Join(folder, "agent")
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	socket := filepath.Join(dir, "agent")
 	cmd := process(t, ns, "agent", "--socket", socket)
 	a := start(t, cmd)
 	a.until(t, socket)
-	distlock(t, ns, "agent", "--socket", socket, "--check").ok(t)
-	distlock(t, ns, "agent", "--socket", socket).ends(t, cli.ExitFailed, "another agent is listening")
+	distlock(t, ns, "agent", "--socket", socket, "--check").expectSuccess(t)
+	distlock(t, ns, "agent", "--socket", socket).expectExit(t, cli.ExitFailed, "another agent is listening")
 	fixture.Must(t, a.Process.Signal(syscall.SIGTERM))
-	a.exits(t, 0)
-	distlock(t, ns, "agent", "--socket", socket, "--check").ends(t, cli.ExitFailed, "no agent is responding")
+	a.awaitExit(t, 0)
+	distlock(t, ns, "agent", "--socket", socket, "--check").expectExit(t, cli.ExitFailed, "no agent is responding")
 	if _, err := os.Lstat(socket); !os.IsNotExist(err) {
 		t.Errorf("the socket is left: %v", err)
 	}
@@ -370,17 +370,17 @@ func TestAgent_UnixSocket(t *testing.T) {
 func TestAgent_SecretRequiredOutsidePod(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "") // the tests themselves may run in a pod
 	t.Setenv(agent.SecretEnv, "")
-	distlock(t, "default", "agent", "--port", "0").ends(t, cli.ExitUsage, agent.SecretEnv+": missing", "openssl rand", "--socket")
+	distlock(t, "default", "agent", "--port", "0").expectExit(t, cli.ExitUsage, agent.SecretEnv+": missing", "openssl rand", "--socket")
 	t.Setenv(agent.SecretEnv, "short")
-	distlock(t, "default", "agent", "--port", "0").ends(t, cli.ExitUsage, "has 5 characters")
-	distlock(t, "default", "agent", "--port", "70000").ends(t, cli.ExitUsage, "--port", "from 0 to 65535")
-	distlock(t, "default", "agent", "ledger").ends(t, cli.ExitUsage, `"ledger": unexpected argument`)
+	distlock(t, "default", "agent", "--port", "0").expectExit(t, cli.ExitUsage, "has 5 characters")
+	distlock(t, "default", "agent", "--port", "70000").expectExit(t, cli.ExitUsage, "--port", "from 0 to 65535")
+	distlock(t, "default", "agent", "ledger").expectExit(t, cli.ExitUsage, `"ledger": unexpected argument`)
 }
 
 // The documented curl script acquires and releases the lock.
 func TestAgent_DocumentedCurlScript(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	const work = "# … the work, which passes on $token …\n"
 	script := strings.ReplaceAll(env.Commands(t, "docs/tasks/agent.md", "curl"), "127.0.0.1:7717", a.address)
@@ -398,7 +398,7 @@ func TestAgent_DocumentedCurlScript(t *testing.T) {
 // A client releases the lock before the agent has noticed that the hold was lost.
 func TestAgent_ReleaseOfLostHold(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
 	h := a.send(t, http.MethodPost, "/v1/locks/ledger", `{"leaseSeconds": 3600}`).hold(t)
 	l := untilHeld(t, ns)

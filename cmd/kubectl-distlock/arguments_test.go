@@ -26,7 +26,7 @@ func TestArguments_Missing(t *testing.T) {
 		"release a b":       `"b"`,
 		"version now":       `"now"`,
 	} {
-		distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage, want)
+		distlock(t, "default", strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, want)
 	}
 }
 
@@ -42,32 +42,32 @@ func TestArguments_InvalidValue(t *testing.T) {
 		"ui --port abc":                          `"abc" for "--port" flag: must be from 0 to 65535`,
 		"agent --socket ledger.sock --port 7717": "--port and --socket: mutually exclusive",
 	} {
-		distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage, want)
+		distlock(t, "default", strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, want)
 	}
-	distlock(t, "none-such", "describe", "ledger").ends(t, cli.ExitNoLock, `namespace "none-such" does not exist`)
+	distlock(t, "none-such", "describe", "ledger").expectExit(t, cli.ExitNoLock, `namespace "none-such" does not exist`)
 }
 
 // Names are accepted as -o name prints them, and in their short forms.
 func TestArguments_PrintedNamesAccepted(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	printed := strings.TrimSpace(distlock(t, ns, "list", "-o", "name").ok(t).out)
+	ns := newLedgerNamespace(t)
+	printed := strings.TrimSpace(distlock(t, ns, "list", "-o", "name").expectSuccess(t).out)
 	for _, name := range []string{printed, "distlock/ledger", "distlocks/ledger", "DistLock/ledger", "dl/ledger"} {
-		distlock(t, ns, "describe", name).ends(t, 0, "Name: ")
-		distlock(t, ns, "list", name).ends(t, 0, "ledger")
-		distlock(t, ns, "raise", name, "--dry-run").ends(t, 0, "ledger")
-		distlock(t, ns, "run", name, "--", "sh", "-c", `echo "has <$DISTLOCK_NAME>"`).ends(t, 0, "has <ledger>")
-		claim := strings.TrimSpace(distlock(t, ns, "acquire", name, "-o", "name").ok(t).out)
-		distlock(t, ns, "revoke", name, claim).ends(t, 0, "revoked")
-		distlock(t, ns, "release", claim).ends(t, 0)
+		distlock(t, ns, "describe", name).expectExit(t, 0, "Name: ")
+		distlock(t, ns, "list", name).expectExit(t, 0, "ledger")
+		distlock(t, ns, "raise", name, "--dry-run").expectExit(t, 0, "ledger")
+		distlock(t, ns, "run", name, "--", "sh", "-c", `echo "has <$DISTLOCK_NAME>"`).expectExit(t, 0, "has <ledger>")
+		claim := strings.TrimSpace(distlock(t, ns, "acquire", name, "-o", "name").expectSuccess(t).out)
+		distlock(t, ns, "revoke", name, claim).expectExit(t, 0, "revoked")
+		distlock(t, ns, "release", claim).expectExit(t, 0)
 		awaitFree(t, ns)
 	}
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "true", 0)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	distlock(t, ns, "waiting", strings.TrimSpace(distlock(t, ns, "waiting", "-o", "name").ok(t).out)).ends(t, 0, "second")
-	distlock(t, ns, "revoke", "ledger", "job.batch/first", "--dry-run").ends(t, 0, "Job/first")
+	distlock(t, ns, "waiting", strings.TrimSpace(distlock(t, ns, "waiting", "-o", "name").expectSuccess(t).out)).expectExit(t, 0, "second")
+	distlock(t, ns, "revoke", "ledger", "job.batch/first", "--dry-run").expectExit(t, 0, "Job/first")
 	for line, expectLine := range map[string]string{
 		"describe job/first":        "DistLock",
 		"run job.batch/first -- ls": "DistLock",
@@ -78,16 +78,16 @@ func TestArguments_PrintedNamesAccepted(t *testing.T) {
 		"describe ":                 "DistLock",
 		"run  -- ls":                "DistLock",
 	} {
-		distlock(t, ns, strings.Split(line, " ")...).ends(t, cli.ExitUsage, expectLine, strings.Split(line, " ")[1])
+		distlock(t, ns, strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, expectLine, strings.Split(line, " ")[1])
 	}
 }
 
 // A missing lock does not affect the other arguments.
 func TestArguments_OneInvalidName(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	for _, verb := range []string{"describe", "list", "raise"} {
-		r := distlock(t, ns, verb, "none-such", "ledger", "nor-this").ends(t, cli.ExitNoLock, `"none-such"`, `"nor-this"`)
+		r := distlock(t, ns, verb, "none-such", "ledger", "nor-this").expectExit(t, cli.ExitNoLock, `"none-such"`, `"nor-this"`)
 		if !strings.Contains(r.out, "ledger") {
 			t.Errorf("%s prints %q", verb, r.out)
 		}

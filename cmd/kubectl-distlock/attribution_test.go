@@ -17,17 +17,17 @@ import (
 const (
 	hostileReason = "load \x1b[2J$(test)"
 	shownReason   = `reason "load \x1b[2J$(test)"`
-	ticket        = "https://example.com/tickets/42"
+	ticketURL     = "https://example.com/tickets/42"
 )
 
 // expectShownEverywhere checks each place that describes the holder of the lock ledger.
 func expectShownEverywhere(t *testing.T, ns string, texts ...string) {
 	t.Helper()
-	texts = append(texts, "(authenticated)", "(self-declared)", shownReason, ticket)
-	distlock(t, ns, "describe", "ledger").ends(t, 0, texts...)
-	distlock(t, ns, "timeline", "ledger").ends(t, 0, texts...)
-	distlock(t, ns, "list").ends(t, 0, "(authenticated)", shownReason, ticket)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, cli.ExitHeld, texts...)
+	texts = append(texts, "(authenticated)", "(self-declared)", shownReason, ticketURL)
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, texts...)
+	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, texts...)
+	distlock(t, ns, "list").expectExit(t, 0, "(authenticated)", shownReason, ticketURL)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, texts...)
 	locks, err := lock.NewClient(testEnv.Config(), lock.Namespace(ns))
 	fixture.Must(t, err)
 	defer func() { fixture.Must(t, locks.Close(t.Context())) }()
@@ -46,8 +46,8 @@ func expectShownEverywhere(t *testing.T, ns string, texts ...string) {
 
 func TestAttribution_ShownForAcquire(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	distlock(t, ns, "acquire", "ledger", "--for", "2h", "--reason", hostileReason, "--link", ticket).ok(t)
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "2h", "--reason", hostileReason, "--link", ticketURL).expectSuccess(t)
 	l := untilLock(t, ns, "ledger", "shown with its end", func(l *v1alpha1.DistLock) bool {
 		return len(l.Status.Attributions) == 1 && l.Status.Attributions[0].EndTime != nil
 	})
@@ -59,8 +59,8 @@ func TestAttribution_ShownForAcquire(t *testing.T) {
 
 func TestAttribution_ShownForRun(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	startRun(t, ns, "sleep 3600", "--reason", hostileReason, "--link", ticket)
+	ns := newLedgerNamespace(t)
+	startRun(t, ns, "sleep 3600", "--reason", hostileReason, "--link", ticketURL)
 	untilHeld(t, ns)
 	expectShownEverywhere(t, ns)
 }
@@ -68,26 +68,26 @@ func TestAttribution_ShownForRun(t *testing.T) {
 // The timeline shows the reason even after the claim is deleted.
 func TestAttribution_KeptInHistory(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	distlock(t, ns, "acquire", "ledger", "--reason", hostileReason).ok(t)
-	distlock(t, ns, "release", "ledger").ok(t)
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--reason", hostileReason).expectSuccess(t)
+	distlock(t, ns, "release", "ledger").expectSuccess(t)
 	if l := untilLock(t, ns, "ledger", "free", isFree); len(l.Status.Attributions) > 0 {
 		t.Errorf("a free lock has %v", l.Status.Attributions)
 	}
 	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "written", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
-	distlock(t, ns, "timeline", "ledger").ends(t, 0, shownReason)
+	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, shownReason)
 }
 
 func TestAttribution_HiddenFromOtherNamespaces(t *testing.T) {
 	t.Parallel()
 	ns, guest := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{guest} })
-	distlock(t, ns, "acquire", "ledger", "--reason", "secret").ok(t)
+	distlock(t, ns, "acquire", "ledger", "--reason", "secret").expectSuccess(t)
 	claimOn(t, guest, "guest", ns+"/ledger", func(c *v1alpha1.LockClaim) { protocol.Annotate(c, v1alpha1.Attribution{Reason: "secret"}) })
 	said := fmt.Sprint(untilClaim(t, guest, "guest", v1alpha1.ReasonWaiting).Status)
 	jobOn(t, guest, "guest", ns+"/ledger", "true", 0)
 	said += untilEvent(t, guest, "guest", "WaitingForLock", "").Message
-	distlock(t, ns, "release", "ledger").ok(t)
+	distlock(t, ns, "release", "ledger").expectSuccess(t)
 	untilClaim(t, guest, "guest", v1alpha1.ReasonGranted)
 	jobOn(t, ns, "local", "ledger", "true", 0)
 	said += untilEvent(t, ns, "local", "WaitingForLock", "").Message + fmt.Sprint(untilHeld(t, ns).Status)
@@ -98,6 +98,6 @@ func TestAttribution_HiddenFromOtherNamespaces(t *testing.T) {
 
 func TestAttribution_InvalidFlags(t *testing.T) {
 	t.Parallel()
-	distlock(t, "default", "acquire", "ledger", "--reason", strings.Repeat("x", 201)).ends(t, cli.ExitUsage, "--reason", "200 characters")
-	distlock(t, "default", "run", "ledger", "--link", "javascript:alert(1)", "--", "true").ends(t, cli.ExitUsage, "--link", "http or https")
+	distlock(t, "default", "acquire", "ledger", "--reason", strings.Repeat("x", 201)).expectExit(t, cli.ExitUsage, "--reason", "200 characters")
+	distlock(t, "default", "run", "ledger", "--link", "javascript:alert(1)", "--", "true").expectExit(t, cli.ExitUsage, "--link", "http or https")
 }

@@ -30,7 +30,7 @@ func TestCompletion_Names(t *testing.T) {
 		"list --context ":            "distlock-local",
 	} {
 		words := strings.Split(line, " ")
-		out := distlock(t, ns, append([]string{"__complete"}, words...)...).ok(t).out
+		out := distlock(t, ns, append([]string{"__complete"}, words...)...).expectSuccess(t).out
 		out, _, _ = strings.Cut(out, ":")
 		got := strings.Join(strings.Fields(out), " ")
 		if strings.Contains(line, "-o ") || strings.Contains(line, "--") { // the shell itself chooses from these

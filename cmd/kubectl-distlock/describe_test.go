@@ -39,8 +39,8 @@ func TestDescribe_HoldersQueueAndEvents(t *testing.T) {
 
 	var out string
 	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
-		out = distlock(t, ns, "describe", "ledger").ok(t).out //nolint:contextcheck // it has the test's
-		return strings.Contains(out, "WaitingForLock"), nil   // events follow the write that they report
+		out = distlock(t, ns, "describe", "ledger").expectSuccess(t).out //nolint:contextcheck // it has the test's
+		return strings.Contains(out, "WaitingForLock"), nil              // events follow the write that they report
 	})
 	if err != nil {
 		t.Fatalf("the events never showed; prints\n%s", out)
@@ -52,10 +52,10 @@ func TestDescribe_HoldersQueueAndEvents(t *testing.T) {
 		"Normal LockGranted", "Job/first Holds DistLock ledger", "Job/third Waiting for DistLock ledger",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
-			t.Errorf("does not say %q:\n%s", want, out)
+			t.Errorf("does not contain %q:\n%s", want, out)
 		}
 	}
-	if out := distlock(t, ns, "describe", "ledger", "--show-events=false").ok(t).out; strings.Contains(out, "Events:") {
+	if out := distlock(t, ns, "describe", "ledger", "--show-events=false").expectSuccess(t).out; strings.Contains(out, "Events:") {
 		t.Errorf("shows events:\n%s", out)
 	}
 }
@@ -71,13 +71,13 @@ func TestDescribe_RevokedLeasedHold(t *testing.T) {
 		LeaseDurationSeconds: new(int32(3600)), ExpiryTime: new(metav1.NewMicroTime(now.Add(time.Hour))),
 	}}}
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
-	out := distlock(t, ns, "describe", "ledger").ok(t).out
+	out := distlock(t, ns, "describe", "ledger").expectSuccess(t).out
 	for _, want := range []string{"somebody Exclusive 1099511627776", "in 59m", "s ago", "Queue: <none>", "Events: <none>"} {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
-			t.Errorf("does not say %q:\n%s", want, out)
+			t.Errorf("does not contain %q:\n%s", want, out)
 		}
 	}
-	distlock(t, ns, "list").ends(t, 0, "somebody (revoked)", "in 59m")
+	distlock(t, ns, "list").expectExit(t, 0, "somebody (revoked)", "in 59m")
 }
 
 // The description reports that no controller is serving the lock.
@@ -93,7 +93,7 @@ func TestDescribe_NoController(t *testing.T) {
 		out.Reset()
 		fixture.Must(t, (&describeOptions{}).describe(t.Context(), c, &diagnosis.Usage{Key: client.ObjectKeyFromObject(l), Lock: l, Jobs: []*batchv1.Job{waits}}))
 		if strings.Contains(out.String(), "not serving DistLock billing/ledger: Job/nightly-1 has not been queued") != want {
-			t.Errorf("with a Job that waits for %s, it says\n%s", age, &out)
+			t.Errorf("with a Job that is waiting for %s, the output is\n%s", age, &out)
 		}
 	}
 }
@@ -102,31 +102,31 @@ func TestDescribe_NoController(t *testing.T) {
 func TestDescribe_MissingLock(t *testing.T) {
 	t.Parallel()
 	for _, verb := range []string{"describe", "revoke", "acquire", "raise"} {
-		distlock(t, testEnv.Namespace(t), verb, "none-such").ends(t, cli.ExitNoLock, `DistLock "none-such" does not exist`, "namespace")
+		distlock(t, testEnv.Namespace(t), verb, "none-such").expectExit(t, cli.ExitNoLock, `DistLock "none-such" does not exist`, "namespace")
 	}
 }
 
 // The holder role can't read Jobs, pods or events, so describe reports what it has omitted.
 func TestDescribe_MinimalPermissions(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	holder := asHolder(t, ns)
-	r := distlock(t, ns, "describe", "ledger", "--as", holder).ends(t, 0, "Job/first", "1 waiting", "Job/second", "Jobs", "forbidden")
+	holder := holderRoleFlags(t, ns)
+	r := distlock(t, ns, "describe", "ledger", "--as", holder).expectExit(t, 0, "Job/first", "1 waiting", "Job/second", "Jobs", "forbidden")
 	if strings.Contains(r.out, "deleted") {
-		t.Errorf("says more than it knows:\n%s", r.out)
+		t.Errorf("the output claims more than is known:\n%s", r.out)
 	}
-	distlock(t, ns, "waiting", "--as", holder).ends(t, cli.ExitFailed, "forbidden")
-	distlock(t, ns, "revoke", "ledger", "--as", holder).ends(t, 0, "revoked the hold of Job/first", "its pods have terminated")
+	distlock(t, ns, "waiting", "--as", holder).expectExit(t, cli.ExitFailed, "forbidden")
+	distlock(t, ns, "revoke", "ledger", "--as", holder).expectExit(t, 0, "revoked the hold of Job/first", "its pods have terminated")
 	untilLock(t, ns, "ledger", "held by the next", heldBy("second"))
-	distlock(t, ns, "revoke", "ledger", "--all", "--now", "--as", holder).ends(t, cli.ExitFailed, "forbidden")
+	distlock(t, ns, "revoke", "ledger", "--all", "--now", "--as", holder).expectExit(t, cli.ExitFailed, "forbidden")
 }
 
-// asHolder returns the flags to impersonate a user who has only distlock-holder-role in a namespace.
-func asHolder(t *testing.T, ns string) string {
+// holderRoleFlags returns the flags to impersonate a user who has only distlock-holder-role in a namespace.
+func holderRoleFlags(t *testing.T, ns string) string {
 	t.Helper()
 	user := "holder-in-" + ns
 	fixture.Must(t, admin.Create(t.Context(), &rbacv1.RoleBinding{
@@ -149,7 +149,7 @@ func awaitReadAccess(t *testing.T, ns, user string) {
 // Structured output includes the waiters beyond the stored queue.
 func TestDescribe_ObjectOutputHasFullQueue(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	claimOn(t, ns, "first", "ledger")
 	untilLock(t, ns, "ledger", "held", heldBy("first"))
 	const many = v1alpha1.MaxQueue + 2
@@ -158,25 +158,25 @@ func TestDescribe_ObjectOutputHasFullQueue(t *testing.T) {
 	}
 	untilLock(t, ns, "ledger", "waited for by many", waiting(v1alpha1.MaxQueue))
 	l := &v1alpha1.DistLock{}
-	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "describe", "ledger", "-o", "json").ok(t).out), l))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "describe", "ledger", "-o", "json").expectSuccess(t).out), l))
 	if l.Kind != "DistLock" || l.Name != "ledger" || !heldBy("first")(l) || len(l.Status.Queue) != many {
 		t.Errorf("-o json prints %+v", l)
 	}
-	distlock(t, ns, "describe", "ledger", "-o", "yaml").ends(t, 0, "kind: DistLock\n", "name: waits-0")
-	distlock(t, ns, "describe", "ledger", "-o", "nonsense").ends(t, cli.ExitUsage, "-o")
-	distlock(t, ns, "describe", "none-such", "-o", "json").ends(t, cli.ExitNoLock)
+	distlock(t, ns, "describe", "ledger", "-o", "yaml").expectExit(t, 0, "kind: DistLock\n", "name: waits-0")
+	distlock(t, ns, "describe", "ledger", "-o", "nonsense").expectExit(t, cli.ExitUsage, "-o")
+	distlock(t, ns, "describe", "none-such", "-o", "json").expectExit(t, cli.ExitNoLock)
 }
 
 // The description shows what blocks the next grant.
 func TestDescribe_BlockingReason(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	first := jobOn(t, ns, "first", "ledger", runsForever, 3600)
+	first := jobOn(t, ns, "first", "ledger", ignoreSIGTERMScript, 3600)
 	untilRuns(t, ns, "first")
-	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/first to finish; pods: first-")
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "Job/first to finish; pods: first-")
 	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	untilDescribed(t, ns, "Job/first: the Job was deleted, and its pod first-")
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "Job/first was deleted and does not queue again")
+	distlock(t, ns, "revoke", "ledger").expectExit(t, 0, "Job/first was deleted and does not queue again")
 	fixture.Must(t, admin.DeleteAllOf(t.Context(), &corev1.Pod{}, client.InNamespace(ns), client.GracePeriodSeconds(1)))
 	untilLock(t, ns, "ledger", "free", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 
@@ -189,10 +189,10 @@ func TestDescribe_CrossNamespaceJob(t *testing.T) {
 	t.Parallel()
 	ns, team := testEnv.Namespace(t), testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.AllowedNamespaces = []string{team} })
-	jobOn(t, team, "first", ns+"/ledger", runsForever, 3600)
+	jobOn(t, team, "first", ns+"/ledger", ignoreSIGTERMScript, 3600)
 	untilRuns(t, team, "first")
-	distlock(t, ns, "describe", "ledger").ends(t, 0, "Job/"+team+"/first to finish; pods: first-")
-	distlock(t, ns, "revoke", "ledger", "--now").ends(t, 0, "pod/first-")
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "Job/"+team+"/first to finish; pods: first-")
+	distlock(t, ns, "revoke", "ledger", "--now").expectExit(t, 0, "pod/first-")
 }
 
 // Text from the cluster cannot inject terminal control sequences.
@@ -204,7 +204,7 @@ func TestDescribe_EscapesControlCharacters(t *testing.T) {
 	now := metav1.NowMicro()
 	l.Status.Holders = []v1alpha1.Hold{{Owner: "anna\x1b[31m@laptop", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: l.Status.FencingToken, AcquireTime: now, RenewTime: now, LeaseDurationSeconds: new(int32(3600))}}
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
-	if out := distlock(t, ns, "describe", "ledger").ends(t, 0, `anna\u001b[31m@laptop`).out; strings.Contains(out, "\x1b") {
+	if out := distlock(t, ns, "describe", "ledger").expectExit(t, 0, `anna\u001b[31m@laptop`).out; strings.Contains(out, "\x1b") {
 		t.Errorf("prints %q", out)
 	}
 }
@@ -213,10 +213,10 @@ func untilDescribed(t *testing.T, ns, want string) {
 	t.Helper()
 	var out string
 	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
-		out = distlock(t, ns, "describe", "ledger").ok(t).out //nolint:contextcheck // it has the test's
+		out = distlock(t, ns, "describe", "ledger").expectSuccess(t).out //nolint:contextcheck // it has the test's
 		return strings.Contains(out, want), nil
 	})
 	if err != nil {
-		t.Fatalf("never says %q; prints\n%s", want, out)
+		t.Fatalf("never printed %q; prints\n%s", want, out)
 	}
 }

@@ -44,7 +44,7 @@ func cronJobOn(t *testing.T, ns, name, lock string) *batchv1.CronJob {
 // A misspelled lock name gets suggestions only from its own namespace.
 func TestDiagnosis_SuggestionOnlyFromOwnNamespace(t *testing.T) {
 	t.Parallel()
-	ns, other := ledger(t), testEnv.Namespace(t)
+	ns, other := newLedgerNamespace(t), testEnv.Namespace(t)
 	claimOn(t, ns, "holder", "ledger")
 	untilHeld(t, ns) // the controller has seen the lock
 	cron := cronJobOn(t, ns, "nightly", "ledgr")
@@ -54,19 +54,19 @@ func TestDiagnosis_SuggestionOnlyFromOwnNamespace(t *testing.T) {
 	const suggestion = "Did you mean ledger?"
 	untilEvent(t, ns, "nightly-1", "LockNotFound", suggestion)
 	untilEvent(t, ns, "nightly", "LockNotFound", suggestion)
-	distlock(t, ns, "list").ends(t, 0, "CronJob/nightly, Job/nightly-1. "+suggestion)
-	distlock(t, ns, "describe", "ledgr").ends(t, cli.ExitNoLock, suggestion)
-	distlock(t, ns, "doctor", "-o", "json").ends(t, cli.ExitFailed, `"reason": "LockNotFound"`, suggestion)
+	distlock(t, ns, "list").expectExit(t, 0, "CronJob/nightly, Job/nightly-1. "+suggestion)
+	distlock(t, ns, "describe", "ledgr").expectExit(t, cli.ExitNoLock, suggestion)
+	distlock(t, ns, "doctor", "-o", "json").expectExit(t, cli.ExitFailed, `"reason": "LockNotFound"`, suggestion)
 	jobOn(t, other, "guest", ns+"/ledgr", "true", 0)
 	if e := untilEvent(t, other, "guest", "LockNotFound", ""); strings.Contains(e.Message, "ledger") {
-		t.Errorf("another namespace is told %q", e.Message)
+		t.Errorf("another namespace got %q", e.Message)
 	}
 }
 
 // A holder whose pod cannot run is reported even if there are no waiters.
 func TestDiagnosis_StuckPodWithoutWaiters(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	jobOn(t, ns, "stuck", "ledger", "true", 0, func(j *batchv1.Job) {
 		j.Spec.Template.Spec.SchedulingGates = []corev1.PodSchedulingGate{{Name: "example.com/never"}}
 	})
@@ -75,8 +75,8 @@ func TestDiagnosis_StuckPodWithoutWaiters(t *testing.T) {
 	}
 	untilEvent(t, ns, "stuck", "LockHeldUp", "SchedulingGated")
 	untilEvent(t, ns, "ledger", "LockHeldUp", "SchedulingGated")
-	distlock(t, ns, "describe", "ledger", "--show-events=false").ends(t, 0, "Warning", "SchedulingGated")
-	distlock(t, ns, "doctor").ends(t, cli.ExitFailed, "HolderStuck", "SchedulingGated")
+	distlock(t, ns, "describe", "ledger", "--show-events=false").expectExit(t, 0, "Warning", "SchedulingGated")
+	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, "HolderStuck", "SchedulingGated")
 }
 
 // An unavailable hub is reported even if there are no waiters.
@@ -85,7 +85,7 @@ func TestDiagnosis_HubUnavailableWithoutWaiters(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "far", func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} })
 	untilEvent(t, ns, "far", "HubUnavailable", "main")
-	distlock(t, ns, "doctor").ends(t, cli.ExitFailed, "HubUnavailable")
+	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, "HubUnavailable")
 }
 
 // Holders and CronJobs from other namespaces are distinguishable from local ones.
@@ -98,9 +98,9 @@ func TestDiagnosis_CrossNamespaceNames(t *testing.T) {
 		jobOn(t, from, "backup", lock, "sleep 3600", 0)
 		untilRuns(t, from, "backup")
 	}
-	distlock(t, ns, "describe", "ledger").ends(t, 0, "CronJob/nightly", "CronJob/"+other+"/nightly", "0 3 * * * (suspended)", "Job/"+other+"/backup")
-	distlock(t, ns, "revoke", "ledger", "Job/backup").ends(t, cli.ExitUsage, "Job/"+ns+"/backup", "Job/"+other+"/backup")
-	distlock(t, ns, "revoke", "ledger", "Job/"+other+"/backup", "--fail").ok(t)
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "CronJob/nightly", "CronJob/"+other+"/nightly", "0 3 * * * (suspended)", "Job/"+other+"/backup")
+	distlock(t, ns, "revoke", "ledger", "Job/backup").expectExit(t, cli.ExitUsage, "Job/"+ns+"/backup", "Job/"+other+"/backup")
+	distlock(t, ns, "revoke", "ledger", "Job/"+other+"/backup", "--fail").expectSuccess(t)
 	if h := untilHeld(t, ns).Status.Holders[0]; h.RevokeTime != nil || protocol.NamespaceOf(h.Ref, ns) != ns {
 		t.Errorf("the remaining hold is %+v", h)
 	}
@@ -109,22 +109,22 @@ func TestDiagnosis_CrossNamespaceNames(t *testing.T) {
 // A hung Job can be failed instead of requeued.
 func TestRevoke_FailHungJob(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "limited", func(l *v1alpha1.DistLock) {
 		l.Spec.MaxHoldSeconds, l.Spec.MaxHoldPolicy = new(int32(2)), v1alpha1.MaxHoldFail
 	})
 	jobOn(t, ns, "overdue", "limited", "trap 'exit 0' TERM; sleep 3600 & wait", 5)
-	jobOn(t, ns, "hung", "ledger", runsForever, 3600)
+	jobOn(t, ns, "hung", "ledger", ignoreSIGTERMScript, 3600)
 	untilRuns(t, ns, "hung")
 	claimOn(t, ns, "next", "ledger")
-	distlock(t, ns, "revoke", "ledger", "hung", "--fail", "--now").ends(t, 0, "requested that the controller fail Job/hung")
+	distlock(t, ns, "revoke", "ledger", "hung", "--fail", "--now").expectExit(t, 0, "requested that the controller fail Job/hung")
 	for name, reason := range map[string]string{"hung": v1alpha1.ReasonRevoked, "overdue": v1alpha1.ReasonMaxHoldExceeded} {
 		if c := jobstate.Outcome(untilJob(t, ns, name, "finished", jobHasEnded)); c.Type != batchv1.JobFailed || c.Reason != reason {
 			t.Errorf("%s ended with %+v", name, c)
 		}
 	}
 	untilClaim(t, ns, "next", v1alpha1.ReasonGranted)
-	distlock(t, ns, "revoke", "ledger", "--fail").ends(t, cli.ExitUsage, "LockClaim/next is not a Job")
+	distlock(t, ns, "revoke", "ledger", "--fail").expectExit(t, cli.ExitUsage, "LockClaim/next is not a Job")
 }
 
 // Every subcommand escapes text that comes from the cluster.

@@ -23,7 +23,7 @@ import (
 // untilPrinted repeats a command until its output contains the given text, and returns that output.
 func untilPrinted(t *testing.T, ns, text string, args ...string) (r result) {
 	t.Helper()
-	if !(fixture.Poller{Interval: time.Second, Timeout: waitTimeout}).Reaches(t, func() bool {
+	if !(fixture.Poller{Interval: time.Second, Timeout: waitTimeout}).Eventually(t, func() bool {
 		r = distlock(t, ns, args...)
 		return strings.Contains(r.out+r.err, text)
 	}) {
@@ -34,7 +34,7 @@ func untilPrinted(t *testing.T, ns, text string, args ...string) (r result) {
 
 func TestDoctor_SidecarKeepsLock(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	jobOn(t, ns, "reset", "ledger", "true", 0, func(j *batchv1.Job) {
 		pod := &j.Spec.Template.Spec
 		pod.Containers[0].Name = "payload"
@@ -67,22 +67,22 @@ func deny(t *testing.T, ns, operation, resource string, probe func() error) {
 // deletion.
 func TestDoctor_ClaimDeletionRejected(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "a-free-lock")
-	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "mine").ok(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "mine").expectSuccess(t)
 	claim := claimNamed(t, ns, "mine")
 	deny(t, ns, "DELETE", "lockclaims", func() error { return admin.Delete(t.Context(), claim.DeepCopy(), client.DryRunAll) })
 	claim.Status.GrantTime.Time = claim.Status.GrantTime.Add(-2 * time.Hour)
 	fixture.Must(t, admin.Status().Update(t.Context(), claim))
-	untilPrinted(t, ns, "WriteRejected", "doctor").ends(t, cli.ExitFailed, "change freeze", "was not deleted at its end time")
-	if first := splitWords(distlock(t, ns, "list").ok(t).out)[1]; first[0] != "ledger" || first[1] != "Stuck" {
+	untilPrinted(t, ns, "WriteRejected", "doctor").expectExit(t, cli.ExitFailed, "change freeze", "was not deleted at its end time")
+	if first := splitWords(distlock(t, ns, "list").expectSuccess(t).out)[1]; first[0] != "ledger" || first[1] != "Stuck" {
 		t.Errorf("the first row is %q", first)
 	}
 }
 
 func TestDoctor_WaitCycle(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "files")
 	outer := map[string]string{"ledger": "files", "files": "ledger"}
 	for name := range outer {
@@ -94,16 +94,16 @@ func TestDoctor_WaitCycle(t *testing.T) {
 		start(t, cmd)
 	}
 	members := []string{"LockClaim/holds-ledger holds ledger and waits for files", "LockClaim/holds-files holds files and waits for ledger"}
-	if r := untilPrinted(t, ns, "WaitCycle", "doctor").ends(t, cli.ExitFailed, members...); strings.Count(r.out, "WaitCycle") != 1 {
+	if r := untilPrinted(t, ns, "WaitCycle", "doctor").expectExit(t, cli.ExitFailed, members...); strings.Count(r.out, "WaitCycle") != 1 {
 		t.Errorf("it is reported more than once:\n%s", r.out)
 	}
-	distlock(t, ns, "describe", "files").ends(t, 0, members...)
-	distlock(t, ns, "list", "files").ends(t, 0, "Stuck")
+	distlock(t, ns, "describe", "files").expectExit(t, 0, members...)
+	distlock(t, ns, "list", "files").expectExit(t, 0, "Stuck")
 }
 
 func TestDoctor_SkippedRuns(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	acquire(t, ns, "ledger", "forgotten")
 	cron := cronJobOn(t, ns, "backup", "ledger")
 	cron.Spec.Schedule, cron.Spec.Suspend = "0 3 29 2 *", nil
@@ -114,6 +114,6 @@ func TestDoctor_SkippedRuns(t *testing.T) {
 	})
 	untilPrinted(t, ns, "The last run of CronJob/backup was skipped", "doctor")
 	for _, name := range []string{"backup", "cronjob/backup"} {
-		distlock(t, ns, "timeline", "ledger", name).ends(t, 0, "The run of CronJob/backup at", "was skipped, because the lock was held")
+		distlock(t, ns, "timeline", "ledger", name).expectExit(t, 0, "The run of CronJob/backup at", "was skipped, because the lock was held")
 	}
 }

@@ -24,10 +24,10 @@ func claimNamed(t *testing.T, ns, name string) *v1alpha1.LockClaim {
 // The time counts from the grant, however long the wait was.
 func TestAcquire_ForCountsFromGrant(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	distlock(t, ns, "acquire", "ledger", "--for", "5s", "--claim", "first").ok(t)
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "5s", "--claim", "first").expectSuccess(t)
 	first := protocol.HoldEnd(claimNamed(t, ns, "first"))
-	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "second").ok(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "second").expectSuccess(t)
 	second := claimNamed(t, ns, "second")
 	if end := protocol.HoldEnd(second); first.IsZero() || end.Before(first.Add(time.Hour)) || protocol.RenewalPeriod(second) != 0 {
 		t.Errorf("the holds end at %v and %v, and the second has the annotations %v", first, end, second.Annotations)
@@ -37,13 +37,13 @@ func TestAcquire_ForCountsFromGrant(t *testing.T) {
 
 func TestExtend_NeverShortens(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "mine").ok(t)
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "mine").expectSuccess(t)
 	for _, step := range []struct {
 		by   string
 		want time.Duration
 	}{{"1m", time.Hour}, {"3h", 3 * time.Hour}} {
-		distlock(t, ns, "extend", "ledger", "--for", step.by).ends(t, 0, "held until 20")
+		distlock(t, ns, "extend", "ledger", "--for", step.by).expectExit(t, 0, "held until 20")
 		if left := time.Until(protocol.HoldEnd(claimNamed(t, ns, "mine"))); left < step.want-waitTimeout || left > step.want+2*time.Second {
 			t.Errorf("after --for %s, %s are left", step.by, left)
 		}
@@ -52,17 +52,17 @@ func TestExtend_NeverShortens(t *testing.T) {
 
 func TestExtend_Rejections(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	unlimited := acquire(t, ns, "ledger", "unlimited")
-	distlock(t, ns, "extend", unlimited).ends(t, cli.ExitUsage, "--for: missing")
-	distlock(t, ns, "extend", unlimited, "--for", "1s").ends(t, cli.ExitUsage, "from 5s to 30d")
-	distlock(t, ns, "extend", unlimited, "--for", "1h").ends(t, cli.ExitUsage, "has no end time")
-	distlock(t, ns, "release", "ledger").ok(t)
-	distlock(t, ns, "extend", unlimited, "--for", "1h").ends(t, cli.ExitLost, "the hold has ended")
-	distlock(t, ns, "extend", "ledger", "--for", "1h").ends(t, cli.ExitLost, "you do not hold it")
-	distlock(t, ns, "acquire", "ledger", "--for", "1h").ok(t)
-	distlock(t, ns, "revoke", "ledger").ok(t)
-	distlock(t, ns, "extend", "ledger", "--for", "1h").ends(t, cli.ExitLost, "was revoked")
+	distlock(t, ns, "extend", unlimited).expectExit(t, cli.ExitUsage, "--for: missing")
+	distlock(t, ns, "extend", unlimited, "--for", "1s").expectExit(t, cli.ExitUsage, "from 5s to 30d")
+	distlock(t, ns, "extend", unlimited, "--for", "1h").expectExit(t, cli.ExitUsage, "has no end time")
+	distlock(t, ns, "release", "ledger").expectSuccess(t)
+	distlock(t, ns, "extend", unlimited, "--for", "1h").expectExit(t, cli.ExitLost, "the hold has ended")
+	distlock(t, ns, "extend", "ledger", "--for", "1h").expectExit(t, cli.ExitLost, "you do not hold it")
+	distlock(t, ns, "acquire", "ledger", "--for", "1h").expectSuccess(t)
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
+	distlock(t, ns, "extend", "ledger", "--for", "1h").expectExit(t, cli.ExitLost, "was revoked")
 }
 
 // Releasing by lock name selects only the caller's hold, even if others use the same credentials.
@@ -75,75 +75,76 @@ func TestRelease_ByLockName(t *testing.T) {
 	t.Setenv("CI_PIPELINE_URL", "https://gitlab.example.com/p/1")
 	acquire(t, ns, "ledger", "first")
 	t.Setenv("CI_PIPELINE_URL", "https://gitlab.example.com/p/2")
-	distlock(t, ns, "release", "ledger").ends(t, cli.ExitUsage, "lockclaim/first (for ledger)")
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "lockclaim/first (for ledger)")
 	acquire(t, ns, "ledger", "second")
 	third := acquire(t, ns, "ledger", "third")
-	distlock(t, ns, "release", "ledger").ends(t, cli.ExitUsage, "lockclaim/second (for ledger), lockclaim/third")
-	distlock(t, ns, "release", third).ok(t)
-	distlock(t, ns, "release", "distlock/ledger").ok(t)
+	distlock(t, ns, "release", "ledger").expectExit(t, cli.ExitUsage, "lockclaim/second (for ledger), lockclaim/third")
+	distlock(t, ns, "release", third).expectSuccess(t)
+	distlock(t, ns, "release", "distlock/ledger").expectSuccess(t)
 	untilLock(t, ns, "ledger", "held by the first alone", func(l *v1alpha1.DistLock) bool { return heldBy("first")(l) && len(l.Status.Holders) == 1 })
-	distlock(t, ns, "release", "LockClaim/second").ends(t, 0, "nothing to release") // as list prints it
+	distlock(t, ns, "release", "LockClaim/second").expectExit(t, 0, "nothing to release") // as list prints it
 }
 
 // The lock's name must not select another person's reservation, or that of a successor with the same identity.
-func TestRelease_LockNameSelectsNoOtherHold(t *testing.T) {
-	ns := ledger(t)
-	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "ledger").ok(t)
-	distlock(t, ns, "release", "ledger", "--as", "bob", "--as-group", "system:masters").ends(t, cli.ExitUsage, "you do not hold it", "kubectl distlock revoke ledger")
+func TestRelease_ByLockNameKeepsOthersHolds(t *testing.T) {
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "ledger").expectSuccess(t)
+	distlock(t, ns, "release", "ledger", "--as", "bob", "--as-group", "system:masters").expectExit(t, cli.ExitUsage, "you do not hold it", "kubectl distlock revoke ledger")
 	first := acquisition.Handle(claimNamed(t, ns, "ledger"))
-	distlock(t, ns, "release", "ledger").ok(t)
-	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "successor").ok(t)
+	distlock(t, ns, "release", "ledger").expectSuccess(t)
+	distlock(t, ns, "acquire", "ledger", "--for", "1h", "--claim", "successor").expectSuccess(t)
 	t.Setenv(claimEnv, first)
 	t.Setenv(v1alpha1.LockNameEnv, "ledger")
-	distlock(t, ns, "extend", "ledger", "--for", "1h").ends(t, cli.ExitLost)
-	distlock(t, ns, "release", "ledger").ends(t, 0, "nothing to release", "unset DISTLOCK_CLAIM")
+	distlock(t, ns, "extend", "ledger", "--for", "1h").expectExit(t, cli.ExitLost)
+	distlock(t, ns, "release", "ledger").expectExit(t, 0, "nothing to release", "unset DISTLOCK_CLAIM")
 	claimNamed(t, ns, "successor")
 }
 
 // Under run, DISTLOCK_NAME names the inner lock while DISTLOCK_CLAIM still names the outer claim.
 func TestRelease_LockNameIgnoresClaimOfAnotherLock(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "db")
 	t.Setenv(claimEnv, acquire(t, ns, "ledger", "outer"))
 	t.Setenv(v1alpha1.LockNameEnv, "db")
-	distlock(t, ns, "release", "db").ends(t, cli.ExitUsage, "you do not hold it")
+	distlock(t, ns, "release", "db").expectExit(t, cli.ExitUsage, "you do not hold it")
 	claimNamed(t, ns, "outer")
 }
 
-// A claim can have the name of a lock. A reservation is then protected, and releasing an older kind of claim warns.
+// If a claim has the same name as a lock, the name selects only the caller's own reservation. For a claim without an
+// end time, release warns and selects the claim.
 func TestRelease_ClaimNamedLikeLock(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "db")
 	asBob := []string{"release", "ledger", "--as", "bob", "--as-group", "system:masters"}
-	distlock(t, ns, "acquire", "ledger,db", "--for", "1h", "--claim", "ledger").ok(t)
-	distlock(t, ns, asBob...).ends(t, cli.ExitUsage, "you do not hold it")
-	distlock(t, ns, "release", "lockclaim/ledger").ok(t)
+	distlock(t, ns, "acquire", "ledger,db", "--for", "1h", "--claim", "ledger").expectSuccess(t)
+	distlock(t, ns, asBob...).expectExit(t, cli.ExitUsage, "you do not hold it")
+	distlock(t, ns, "release", "lockclaim/ledger").expectSuccess(t)
 	acquire(t, ns, "ledger", "ledger")
-	distlock(t, ns, asBob...).ends(t, 0, "warning:", "not necessarily yours")
+	distlock(t, ns, asBob...).expectExit(t, 0, "warning:", "not necessarily yours")
 }
 
-func TestAcquire_ForExceedsMaxHold(t *testing.T) {
+func TestReservation_WarnsIfLongerThanMaxHold(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.MaxHoldSeconds = new(int32(600)) })
-	distlock(t, ns, "acquire", "ledger", "--for", "1h").ends(t, 0, "revokes a hold after 10m")
-	distlock(t, ns, "extend", "ledger", "--for", "2h").ends(t, 0, "revokes a hold after 10m")
+	distlock(t, ns, "acquire", "ledger", "--for", "1h").expectExit(t, 0, "revokes a hold after 10m")
+	distlock(t, ns, "extend", "ledger", "--for", "2h").expectExit(t, 0, "revokes a hold after 10m")
 }
 
 // If its claim can't be updated, a waiter warns that the claim would outlive it, and still gets the lock.
 func TestAcquire_UpdatesRejected(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	first := acquire(t, ns, "ledger", "first")
 	deny(t, ns, "UPDATE", "lockclaims", func() error {
 		return admin.Update(t.Context(), claimNamed(t, ns, "first"), client.DryRunAll)
 	})
 	waiter := start(t, process(t, ns, "acquire", "ledger"))
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	distlock(t, ns, "run", "ledger", "--wait", "2s", "--", "true").ends(t, cli.ExitTimedOut) // by now it has tried to renew
-	distlock(t, ns, "release", first).ok(t)
-	waiter.exits(t, 0)
+	distlock(t, ns, "run", "ledger", "--wait", "2s", "--", "true").expectExit(t, cli.ExitTimedOut) // by now it has tried to renew
+	distlock(t, ns, "release", first).expectSuccess(t)
+	waiter.awaitExit(t, 0)
 	if out := waiter.errs.String(); !strings.Contains(out, "if this process is killed") {
 		t.Errorf("there is no warning in %q", out)
 	}

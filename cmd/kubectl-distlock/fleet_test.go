@@ -23,13 +23,13 @@ func TestHub_MemberLockPointsToHub(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger", func(l *v1alpha1.DistLock) { l.Spec.Hub = &v1alpha1.Hub{Name: "main"} })
-	distlock(t, ns, "run", "ledger", "--once", "schema-42", "--", "true").ends(t, 125, "is managed by hub main: connect to that cluster")
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "if another cluster holds it, revoke that in hub main")
-	distlock(t, ns, "revoke", "ledger", "Job/first").ends(t, 1, "if another cluster holds it, revoke that in hub main")
+	distlock(t, ns, "run", "ledger", "--once", "schema-42", "--", "true").expectExit(t, 125, "is managed by hub main: connect to that cluster")
+	distlock(t, ns, "revoke", "ledger").expectExit(t, 0, "if another cluster holds it, revoke that in hub main")
+	distlock(t, ns, "revoke", "ledger", "Job/first").expectExit(t, 1, "if another cluster holds it, revoke that in hub main")
 }
 
 // A member's claim is not deleted, because the next holder could then start while the member's pods are running.
-func TestHub_NoAdviceToDeleteMemberClaim(t *testing.T) {
+func TestHub_MemberClaimIsNotSuggestedForDeletion(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
@@ -38,7 +38,7 @@ func TestHub_NoAdviceToDeleteMemberClaim(t *testing.T) {
 		Spec:       v1alpha1.LockClaimSpec{LockName: "ledger"},
 	}))
 	untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "has stopped "+ns+":Job/payments/first")
+	distlock(t, ns, "revoke", "ledger").expectExit(t, 0, "has stopped "+ns+":Job/payments/first")
 }
 
 // A member that joins can access only its own claims.
@@ -49,13 +49,13 @@ func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 	t.Cleanup(func() {
 		_ = admin.Delete(context.WithoutCancel(t.Context()), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "east"}})
 	})
-	distlock(t, ns, "fleet").ends(t, 0, "this cluster has no member clusters")
-	distlock(t, ns, "fleet", "join", "East").ends(t, cli.ExitUsage, `CLUSTER: "East"`)
-	distlock(t, ns, "fleet", "join", ns).ends(t, cli.ExitUsage, "for something else")
-	distlock(t, ns, "fleet", "join", "east", "--address", "10.0.0.1").ends(t, cli.ExitUsage, "--address", "https://10.0.0.1:6443")
+	distlock(t, ns, "fleet").expectExit(t, 0, "this cluster has no member clusters")
+	distlock(t, ns, "fleet", "join", "East").expectExit(t, cli.ExitUsage, `CLUSTER: "East"`)
+	distlock(t, ns, "fleet", "join", ns).expectExit(t, cli.ExitUsage, "for something else")
+	distlock(t, ns, "fleet", "join", "east", "--address", "10.0.0.1").expectExit(t, cli.ExitUsage, "--address", "https://10.0.0.1:6443")
 
-	first := distlock(t, ns, "fleet", "join", "east").ok(t).out
-	if again := distlock(t, ns, "fleet", "join", "east").ok(t).out; again != first {
+	first := distlock(t, ns, "fleet", "join", "east").expectSuccess(t).out
+	if again := distlock(t, ns, "fleet", "join", "east").expectSuccess(t).out; again != first {
 		t.Errorf("the second time it prints another kubeconfig:\n%s\nfirst:\n%s", again, first)
 	}
 	kubeconfig, err := clientcmd.NewClientConfigFromBytes([]byte(first))
@@ -89,13 +89,13 @@ func TestHub_JoinLimitsMemberToOwnClaims(t *testing.T) {
 		}
 	}
 	untilClaim(t, "east", "first", v1alpha1.ReasonGranted)
-	distlock(t, ns, "fleet").ends(t, 0, "east", "never", ns+"/ledger (Job/payments/first)")
+	distlock(t, ns, "fleet").expectExit(t, 0, "east", "never", ns+"/ledger (Job/payments/first)")
 	fixture.Must(t, admin.Create(t.Context(), &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "east", Name: v1alpha1.MemberLease, Labels: map[string]string{v1alpha1.MemberLabel: "true"}},
 		Spec:       coordinationv1.LeaseSpec{RenewTime: &metav1.MicroTime{Time: time.Now().Add(-15*time.Minute - time.Second)}, LeaseDurationSeconds: new(int32(60))},
 	}))
-	distlock(t, ns, "fleet").ends(t, 0, "east", "LOST 15m ago", ns+"/ledger (Job/payments/first)")
-	distlock(t, ns, "revoke", "ledger").ok(t)
+	distlock(t, ns, "fleet").expectExit(t, 0, "east", "LOST 15m ago", ns+"/ledger (Job/payments/first)")
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 	untilClaim(t, "east", "first", v1alpha1.ReasonRevoked)
-	distlock(t, ns, "fleet").ends(t, 0, "east", ns+"/ledger (Job/payments/first, revoked)")
+	distlock(t, ns, "fleet").expectExit(t, 0, "east", ns+"/ledger (Job/payments/first, revoked)")
 }

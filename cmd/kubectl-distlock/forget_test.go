@@ -14,11 +14,11 @@ func TestForget_WorkRunsAgain(t *testing.T) {
 	once := func(work string) result {
 		return distlock(t, ns, "run", "ledger", "--once", work, "--", "echo", "working")
 	}
-	once("schema-1").ends(t, 0, "working")
-	once("schema-2").ends(t, 0, "working")
-	distlock(t, ns, "forget", "ledger", "schema-3").ends(t, cli.ExitFailed, `no record of "schema-3"`)
-	distlock(t, ns, "forget", "ledger", "schema-1", "--dry-run").ends(t, 0, "dry run")
-	distlock(t, ns, "forget", "ledger", "schema-2").ends(t, 0, "removed the record of schema-2")
-	once("schema-1").ends(t, 0, "has already succeeded")
-	once("schema-2").ends(t, 0, "working")
+	once("schema-1").expectExit(t, 0, "working")
+	once("schema-2").expectExit(t, 0, "working")
+	distlock(t, ns, "forget", "ledger", "schema-3").expectExit(t, cli.ExitFailed, `no record of "schema-3"`)
+	distlock(t, ns, "forget", "ledger", "schema-1", "--dry-run").expectExit(t, 0, "dry run")
+	distlock(t, ns, "forget", "ledger", "schema-2").expectExit(t, 0, "removed the record of schema-2")
+	once("schema-1").expectExit(t, 0, "has already succeeded")
+	once("schema-2").expectExit(t, 0, "working")
 }

@@ -19,10 +19,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// spelling is a value as a user types it. Its canonical form is empty if it is invalid.
-type spelling struct{ key, typed, canonical string }
+// inputValue is a value as a user types it. Its canonical form is empty if it is invalid.
+type inputValue struct{ key, typed, canonical string }
 
-var spellings = []spelling{
+var spellings = []inputValue{
 	{"lock", "a, b", "a,b"},
 	{"lock", " a\n", "a"},
 	{"lock", "a b", ""},
@@ -49,7 +49,7 @@ var spellings = []spelling{
 }
 
 // Every interface accepts the same spellings of a value.
-func TestGrammar_SameSpellingsEverywhere(t *testing.T) {
+func TestValues_ParsedAlikeByAllInterfaces(t *testing.T) {
 	t.Parallel()
 	direct, served := testEnv.Namespace(t), testEnv.Namespace(t)
 	for _, ns := range []string{direct, served} {
@@ -67,14 +67,14 @@ func TestGrammar_SameSpellingsEverywhere(t *testing.T) {
 	}
 }
 
-func (s spelling) expect(t *testing.T, where, stored string, err error) {
+func (s inputValue) expect(t *testing.T, where, stored string, err error) {
 	t.Helper()
 	if (err == nil) != (s.canonical != "") || err == nil && stored != s.canonical {
 		t.Errorf("%s: got %q (%v), want %q", where, stored, err, s.canonical)
 	}
 }
 
-func (s spelling) checkAnnotation(t *testing.T, ns string) {
+func (s inputValue) checkAnnotation(t *testing.T, ns string) {
 	key := "distlock.dev/" + s.key
 	if key == v1alpha1.DoneAnnotation {
 		return
@@ -88,7 +88,7 @@ func (s spelling) checkAnnotation(t *testing.T, ns string) {
 	s.expect(t, "Job", job.Annotations[key], err)
 }
 
-func (s spelling) checkClaim(t *testing.T, ns string) {
+func (s inputValue) checkClaim(t *testing.T, ns string) {
 	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "typed"}, Spec: v1alpha1.LockClaimSpec{LockName: "a", Mode: new(v1alpha1.Exclusive)}}
 	done := "false"
 	field := func() *string {
@@ -104,7 +104,7 @@ func (s spelling) checkClaim(t *testing.T, ns string) {
 	s.expect(t, "LockClaim", *field(), err)
 }
 
-func (s spelling) checkCLI(t *testing.T, ns string) {
+func (s inputValue) checkCLI(t *testing.T, ns string) {
 	args := map[string][]string{
 		"lock": {"run", s.typed}, "wait-timeout": {"run", "a", "--wait", s.typed}, "ahead": {"run", "a", "--ahead", s.typed}, "once": {"run", "a", "--once", s.typed},
 	}[s.key]
@@ -113,11 +113,11 @@ func (s spelling) checkCLI(t *testing.T, ns string) {
 		code = cli.ExitUsage
 	}
 	if args != nil {
-		distlock(t, ns, append(args, "--", "true")...).ends(t, code)
+		distlock(t, ns, append(args, "--", "true")...).expectExit(t, code)
 	}
 }
 
-func (s spelling) checkAgent(t *testing.T, a *agentProcess) {
+func (s inputValue) checkAgent(t *testing.T, a *agentProcess) {
 	name, fields := "a", map[string]string{}
 	switch s.key {
 	case "lock":
@@ -140,6 +140,6 @@ func (s spelling) checkAgent(t *testing.T, a *agentProcess) {
 func TestSlots_AddressAsName(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
-	distlock(t, ns, "create", "devices", "--slots", "10.0.0.5:5555, qa+1@example.com, /dev/ttyUSB0").ok(t)
-	distlock(t, ns, "run", "devices", "--exclusive", "--", "sh", "-c", `[ "$DISTLOCK_SLOT" = 10.0.0.5:5555,qa+1@example.com,/dev/ttyUSB0 ]`).ok(t)
+	distlock(t, ns, "create", "devices", "--slots", "10.0.0.5:5555, qa+1@example.com, /dev/ttyUSB0").expectSuccess(t)
+	distlock(t, ns, "run", "devices", "--exclusive", "--", "sh", "-c", `[ "$DISTLOCK_SLOT" = 10.0.0.5:5555,qa+1@example.com,/dev/ttyUSB0 ]`).expectSuccess(t)
 }

@@ -25,17 +25,17 @@ func TestHolderName_Readable(t *testing.T) {
 	one, two := startRun(t, ns, printGroup+"read go"), startRun(t, ns, printGroup+"read go")
 	one.group(t)
 	two.group(t)
-	if rows := splitWords(distlock(t, ns, "list", "ledger").ok(t).out); rows[1][2] != name {
+	if rows := splitWords(distlock(t, ns, "list", "ledger").expectSuccess(t).out); rows[1][2] != name {
 		t.Errorf("the holder is %q, want %q", rows[1][2], name)
 	}
 	l := untilLock(t, ns, "ledger", "held by two", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 2 })
 	for _, arguments := range [][]string{{"revoke", "ledger"}, {"revoke", "ledger", name}} {
-		distlock(t, ns, arguments...).ends(t, cli.ExitUsage, "OWNER", l.Status.Holders[0].Owner, l.Status.Holders[1].Owner)
+		distlock(t, ns, arguments...).expectExit(t, cli.ExitUsage, "OWNER", l.Status.Holders[0].Owner, l.Status.Holders[1].Owner)
 	}
 	fixture.Must(t, one.stdin.Close())
-	one.exits(t, 1)
+	one.awaitExit(t, 1)
 	untilHeld(t, ns)
-	distlock(t, ns, "revoke", "ledger", name).ends(t, 0, "revoked the hold of "+name)
-	two.exits(t, cli.ExitLost)
+	distlock(t, ns, "revoke", "ledger", name).expectExit(t, 0, "revoked the hold of "+name)
+	two.awaitExit(t, cli.ExitLost)
 	awaitFree(t, ns)
 }

@@ -128,9 +128,8 @@ type hubEndpoint struct {
 	keepTLS bool
 }
 
-// cluster returns the member's kubeconfig entry. A user whose kubeconfig does not trust the API
-// server's own CA connects through an access proxy, whose CA and server name don't apply to another
-// address.
+// cluster returns the cluster entry of the member's kubeconfig. If the user connects through an access proxy, the
+// proxy's CA and server name are not copied to another address.
 func (e hubEndpoint) cluster(user *rest.Config, serverCA []byte) *clientcmdapi.Cluster {
 	c := &clientcmdapi.Cluster{
 		Server: cmp.Or(e.address, user.Host), CertificateAuthorityData: user.CAData, TLSServerName: user.ServerName, InsecureSkipTLSVerify: user.Insecure,

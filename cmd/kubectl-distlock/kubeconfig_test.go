@@ -36,7 +36,7 @@ func TestKubeconfig_Missing(t *testing.T) {
 			}
 			for _, want := range c.said {
 				if !strings.Contains(err.Error(), want) {
-					t.Errorf("does not say %q: %v", want, err)
+					t.Errorf("does not contain %q: %v", want, err)
 				}
 			}
 		})

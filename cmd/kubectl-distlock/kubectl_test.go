@@ -29,7 +29,7 @@ func asKubectlPlugin(t *testing.T, ns, script string) string {
 // kubectl runs the plugin and completes its arguments.
 func TestPlugin_RunAndCompletedByKubectl(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	out := asKubectlPlugin(t, ns, `
 kubectl distlock run ledger --wait 1m -- sh -c 'echo "runs with $DISTLOCK_NAME"; exit 3' || echo "code $?"
 `+env.Commands(t, reference, "complete")+`
@@ -45,7 +45,7 @@ kubectl __complete distlock describe l`)
 // The script in the reference acquires and releases the lock.
 func TestAcquire_DocumentedScript(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	out := asKubectlPlugin(t, ns, env.Commands(t, reference, "acquire")+`
 kubectl distlock list
 echo "works with $DISTLOCK_NAME and $DISTLOCK_FENCING_TOKEN"`)

@@ -27,7 +27,7 @@ func TestList_HoldersAndWaiterCount(t *testing.T) {
 	claimOn(t, ns, "second", "ledger")
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 
-	out := distlock(t, ns, "list").ok(t).out
+	out := distlock(t, ns, "list").expectSuccess(t).out
 	rows := splitWords(out)
 	if len(rows) != 3 || strings.Join(rows[0], " ") != "NAME STATE HOLDER TOKEN HELD EXPIRES PERMITS WAITING LONGEST WAIT AGE ACQUIRED BY" {
 		t.Fatalf("prints\n%s", out)
@@ -39,24 +39,24 @@ func TestList_HoldersAndWaiterCount(t *testing.T) {
 		t.Errorf("of the free lock: %q", r)
 	}
 
-	wide := distlock(t, ns, "list", "-o", "wide").ok(t).out
+	wide := distlock(t, ns, "list", "-o", "wide").expectSuccess(t).out
 	if !strings.Contains(wide, held.Status.Holders[0].Owner) {
 		t.Errorf("-o wide does not name the owner:\n%s", wide)
 	}
-	if all := distlock(t, "default", "list", "-A", "--no-headers").ok(t).out; !strings.Contains(all, ns) || strings.Contains(all, "HOLDER") {
+	if all := distlock(t, "default", "list", "-A", "--no-headers").expectSuccess(t).out; !strings.Contains(all, ns) || strings.Contains(all, "HOLDER") {
 		t.Errorf("-A --no-headers prints\n%s", all)
 	}
-	if names := distlock(t, ns, "list", "-o", "name").ok(t).out; names != "distlock.distlock.dev/ledger\ndistlock.distlock.dev/unused\n" {
+	if names := distlock(t, ns, "list", "-o", "name").expectSuccess(t).out; names != "distlock.distlock.dev/ledger\ndistlock.distlock.dev/unused\n" {
 		t.Errorf("-o name prints %q", names)
 	}
 	var list v1alpha1.DistLockList
-	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "-o", "json").ok(t).out), &list))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "-o", "json").expectSuccess(t).out), &list))
 	if len(list.Items) != 2 || list.Kind != "DistLockList" || list.Items[0].Kind != "DistLock" ||
 		list.Items[0].Status.FencingToken != held.Status.FencingToken {
 		t.Errorf("-o json prints %+v", list)
 	}
-	distlock(t, ns, "list", "-o", "yaml").ends(t, 0, "kind: DistLock", "owner: "+held.Status.Holders[0].Owner)
-	distlock(t, ns, "list", "-o", "jsonpath={.items[*].metadata.name}").ends(t, 0, "ledger unused")
+	distlock(t, ns, "list", "-o", "yaml").expectExit(t, 0, "kind: DistLock", "owner: "+held.Status.Holders[0].Owner)
+	distlock(t, ns, "list", "-o", "jsonpath={.items[*].metadata.name}").expectExit(t, 0, "ledger unused")
 }
 
 // A large token is printed without rounding.
@@ -64,14 +64,14 @@ func TestList_LargeToken(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockWithLargeToken(t, ns, "ledger", 1766000000000000001)
 	for _, line := range []string{"list", "list -o json", "list -o yaml", "list -o jsonpath={.items[0].status.fencingToken}", "describe ledger"} {
-		distlock(t, ns, strings.Split(line, " ")...).ends(t, 0, "1766000000000000001")
+		distlock(t, ns, strings.Split(line, " ")...).expectExit(t, 0, "1766000000000000001")
 	}
 }
 
 // An empty list suggests the flag -A.
 func TestList_Empty(t *testing.T) {
 	t.Parallel()
-	if r := distlock(t, testEnv.Namespace(t), "list").ends(t, 0, "-A"); r.out != "" {
+	if r := distlock(t, testEnv.Namespace(t), "list").expectExit(t, 0, "-A"); r.out != "" {
 		t.Errorf("prints %q", r.out)
 	}
 }
@@ -79,17 +79,17 @@ func TestList_Empty(t *testing.T) {
 // A single lock can be listed by name.
 func TestList_ByName(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "reports")
-	if rows := splitWords(distlock(t, ns, "list", "ledger").ok(t).out); len(rows) != 2 || rows[1][0] != "ledger" {
+	if rows := splitWords(distlock(t, ns, "list", "ledger").expectSuccess(t).out); len(rows) != 2 || rows[1][0] != "ledger" {
 		t.Errorf("prints %q", rows)
 	}
-	if rows := splitWords(distlock(t, ns, "list", "reports", "ledger").ok(t).out); len(rows) != 3 || rows[1][0] != "reports" {
+	if rows := splitWords(distlock(t, ns, "list", "reports", "ledger").expectSuccess(t).out); len(rows) != 3 || rows[1][0] != "reports" {
 		t.Errorf("prints %q", rows)
 	}
-	distlock(t, ns, "list", "none-such").ends(t, cli.ExitNoLock, `DistLock "none-such" does not exist`, "create the lock")
+	distlock(t, ns, "list", "none-such").expectExit(t, cli.ExitNoLock, `DistLock "none-such" does not exist`, "create the lock")
 	l := &v1alpha1.DistLock{}
-	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "ledger", "-o", "json").ok(t).out), l))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "list", "ledger", "-o", "json").expectSuccess(t).out), l))
 	if l.Kind != "DistLock" || l.Name != "ledger" { // as kubectl get
 		t.Errorf("-o json prints %+v", l)
 	}
@@ -98,7 +98,7 @@ func TestList_ByName(t *testing.T) {
 // A watch prints each change.
 func TestList_WatchShowsChanges(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	all, one := watchList(t, ns), watchList(t, ns, "ledger")
 	for _, lines := range []*lineReader{all, one} {
 		lines.until(t, "NAME")
@@ -118,7 +118,7 @@ func TestList_WatchShowsChanges(t *testing.T) {
 // The columns of a watch stay aligned.
 func TestList_WatchAlignsColumns(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	lockIn(t, ns, "a-much-longer-name")
 	with, without := watchList(t, ns), watchList(t, ns, "--no-headers")
 	header := with.until(t, "NAME")

@@ -17,18 +17,18 @@ func TestLockFlags_SameErrorsInRunAndAcquire(t *testing.T) {
 	} {
 		flag, value, _ := strings.Cut(given, " ")
 		for _, line := range []string{"run none-such " + given + " -- true", "acquire none-such " + given} {
-			distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage, flag, `"`+value+`"`, rule)
+			distlock(t, "default", strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, flag, `"`+value+`"`, rule)
 		}
 	}
 }
 
 // Permits are rejected on a lock without a capacity, where they would admit every holder.
 func TestLockFlags_PermitsWithoutCapacity(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	for _, line := range []string{"run ledger --permits 2 -- true", "acquire ledger --permits 2"} {
-		distlock(t, ns, strings.Split(line, " ")...).ends(t, cli.ExitUsage, "--permits: 2", "no spec.capacity", "--shared")
+		distlock(t, ns, strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, "--permits: 2", "no spec.capacity", "--shared")
 	}
-	distlock(t, ns, "run", "ledger", "--permits", "2", "--shared", "--", "true").ok(t)
+	distlock(t, ns, "run", "ledger", "--permits", "2", "--shared", "--", "true").expectSuccess(t)
 	awaitFree(t, ns)
 }
 
@@ -37,6 +37,6 @@ func TestLockFlags_PermitsExceedCapacity(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "builders", withCapacity(4))
 	for _, line := range []string{"run builders --permits 5 -- true", "acquire builders --permits 5"} {
-		distlock(t, ns, strings.Split(line, " ")...).ends(t, cli.ExitUsage, "--permits: 5", "capacity of 4")
+		distlock(t, ns, strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, "--permits: 5", "capacity of 4")
 	}
 }

@@ -105,21 +105,21 @@ func distlockUntil(ctx context.Context, ns string, args ...string) result {
 	return result{out.String(), errOut.String(), code}
 }
 
-// ok fails the test unless the command succeeded.
-func (r result) ok(t *testing.T) result {
+// expectSuccess fails the test unless the command succeeded.
+func (r result) expectSuccess(t *testing.T) result {
 	t.Helper()
-	return r.ends(t, 0)
+	return r.expectExit(t, 0)
 }
 
-// ends checks the command's exit code, and that its output contains the given texts.
-func (r result) ends(t *testing.T, code int, said ...string) result {
+// expectExit checks the command's exit code, and that its output contains the given texts.
+func (r result) expectExit(t *testing.T, code int, said ...string) result {
 	t.Helper()
 	if r.code != code {
 		t.Fatalf("exit code %d, want %d; output:\n%s\nerror:\n%s", r.code, code, r.out, r.err)
 	}
 	for _, s := range said {
 		if !strings.Contains(r.out+r.err, s) {
-			t.Fatalf("did not say %q; output:\n%s\nerror:\n%s", s, r.out, r.err)
+			t.Fatalf("did not contain %q; output:\n%s\nerror:\n%s", s, r.out, r.err)
 		}
 	}
 	return r
@@ -172,8 +172,8 @@ func jobOn(t *testing.T, ns, name, lock, script string, grace int64, change ...f
 	return j
 }
 
-// runsForever is a script that ignores SIGTERM and never exits.
-const runsForever = "trap '' TERM; while :; do sleep 0.2; done"
+// ignoreSIGTERMScript is a script that ignores SIGTERM and never exits.
+const ignoreSIGTERMScript = "trap '' TERM; while :; do sleep 0.2; done"
 
 // until watches an object until it matches, and returns it. It reads the object first, because a watch can start at an
 // older version.
@@ -249,9 +249,9 @@ func untilHeld(t *testing.T, ns string) *v1alpha1.DistLock {
 	return untilLock(t, ns, "ledger", "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 }
 
-func untilUnheld(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 }
+func untilNoHolders(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 }
 
-func ledger(t *testing.T) string {
+func newLedgerNamespace(t *testing.T) string {
 	t.Helper()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")

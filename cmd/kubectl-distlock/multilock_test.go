@@ -17,25 +17,25 @@ func TestMultiLock_AllOrNone(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "disk")
 	lockIn(t, ns, "network")
-	r := distlock(t, ns, "run", "disk,network", "--", "sh", "-c", `echo "$DISTLOCK_NAME"`).ok(t)
+	r := distlock(t, ns, "run", "disk,network", "--", "sh", "-c", `echo "$DISTLOCK_NAME"`).expectSuccess(t)
 	if r.out != "disk,network\n" {
 		t.Errorf("the command finds %q", r.out)
 	}
-	name := strings.TrimSpace(distlock(t, ns, "acquire", "network", "-o", "name").ok(t).out)
+	name := strings.TrimSpace(distlock(t, ns, "acquire", "network", "-o", "name").expectSuccess(t).out)
 	const busy = "disk is free; network is held by LockClaim/"
-	distlock(t, ns, "run", "disk,network", "--no-wait", "--", "true").ends(t, cli.ExitHeld, busy)
-	distlock(t, ns, "run", "disk,network", "--wait", "1s", "--", "true").ends(t, cli.ExitTimedOut, busy)
-	distlock(t, ns, "acquire", "disk,network", "--wait", "1s").ends(t, cli.ExitTimedOut)
-	distlock(t, ns, "acquire", "disk,network", "--no-wait").ends(t, cli.ExitHeld, busy)
-	distlock(t, ns, "acquire", "disk,nosuch").ends(t, cli.ExitNoLock, "nosuch")
-	distlock(t, ns, "run", "disk,network", "--permits", "1", "--", "true").ends(t, cli.ExitUsage, "--permits")
-	distlock(t, ns, "run", "disk,network", "--once", "x", "--", "true").ends(t, cli.ExitUsage, "--once")
-	distlock(t, ns, "release", name).ok(t)
-	name = strings.TrimSpace(distlock(t, ns, "acquire", "disk,network", "-o", "name").ok(t).out)
+	distlock(t, ns, "run", "disk,network", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, busy)
+	distlock(t, ns, "run", "disk,network", "--wait", "1s", "--", "true").expectExit(t, cli.ExitTimedOut, busy)
+	distlock(t, ns, "acquire", "disk,network", "--wait", "1s").expectExit(t, cli.ExitTimedOut)
+	distlock(t, ns, "acquire", "disk,network", "--no-wait").expectExit(t, cli.ExitHeld, busy)
+	distlock(t, ns, "acquire", "disk,nosuch").expectExit(t, cli.ExitNoLock, "nosuch")
+	distlock(t, ns, "run", "disk,network", "--permits", "1", "--", "true").expectExit(t, cli.ExitUsage, "--permits")
+	distlock(t, ns, "run", "disk,network", "--once", "x", "--", "true").expectExit(t, cli.ExitUsage, "--once")
+	distlock(t, ns, "release", name).expectSuccess(t)
+	name = strings.TrimSpace(distlock(t, ns, "acquire", "disk,network", "-o", "name").expectSuccess(t).out)
 	for _, lock := range []string{"disk", "network"} {
 		untilLock(t, ns, lock, "held by the claim", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	}
-	distlock(t, ns, "release", name).ok(t)
+	distlock(t, ns, "release", name).expectSuccess(t)
 	untilLock(t, ns, "disk", "free", isFree)
 }
 
@@ -45,7 +45,7 @@ func TestMultiLock_WaitingJobShowsHolder(t *testing.T) {
 	ns, _ := heldLedger(t)
 	lockIn(t, ns, "disk")
 	jobOn(t, ns, "second", "disk,ledger", "true", 0)
-	rows := splitWords(distlock(t, ns, "waiting", "--no-headers").ok(t).out)
+	rows := splitWords(distlock(t, ns, "waiting", "--no-headers").expectSuccess(t).out)
 	if len(rows) != 1 || strings.Join(rows[0][:3], " ") != "second disk,ledger "+cli.None || rows[0][4] != "LockClaim/first" {
 		t.Errorf("prints %q", rows)
 	}

@@ -17,21 +17,21 @@ import (
 func TestPerKey_AcquiredLikeAnyLock(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
-	distlock(t, ns, "create", "orders", "--per-key").ok(t)
-	distlock(t, ns, "create", "builders", "--per-key", "--capacity", "2").ok(t)
-	distlock(t, ns, "run", "orders.1", "--", "true").ok(t)
-	distlock(t, ns, "run", "orders.2", "--no-wait", "--", "true").ok(t)
-	distlock(t, ns, "run", "builders.3", "--permits", "2", "--", "true").ok(t)
-	distlock(t, ns, "run", "builders.4", "--permits", "3", "--", "true").ends(t, cli.ExitUsage, "has a capacity of 2")
+	distlock(t, ns, "create", "orders", "--per-key").expectSuccess(t)
+	distlock(t, ns, "create", "builders", "--per-key", "--capacity", "2").expectSuccess(t)
+	distlock(t, ns, "run", "orders.1", "--", "true").expectSuccess(t)
+	distlock(t, ns, "run", "orders.2", "--no-wait", "--", "true").expectSuccess(t)
+	distlock(t, ns, "run", "builders.3", "--permits", "2", "--", "true").expectSuccess(t)
+	distlock(t, ns, "run", "builders.4", "--permits", "3", "--", "true").expectExit(t, cli.ExitUsage, "has a capacity of 2")
 	for line, waits := range map[string]string{"orders.5": "--wait=1m", "orders.6": "--no-wait"} {
-		if out := distlock(t, ns, "acquire", line, waits).ok(t).out; !strings.Contains(out, "DISTLOCK_NAME="+line+"\n") {
+		if out := distlock(t, ns, "acquire", line, waits).expectSuccess(t).out; !strings.Contains(out, "DISTLOCK_NAME="+line+"\n") {
 			t.Errorf("acquire prints %q", out)
 		}
-		distlock(t, ns, "run", line, "--no-wait", "--", "true").ends(t, cli.ExitHeld, "held by LockClaim/"+line)
+		distlock(t, ns, "run", line, "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, "held by LockClaim/"+line)
 	}
-	distlock(t, ns, "run", "order.7", "--", "true").ends(t, cli.ExitNoLock, `"order.7"`)
-	distlock(t, ns, "acquire", "order.7").ends(t, cli.ExitNoLock, `"order.7"`)
-	distlock(t, ns, "describe", "orders.7").ends(t, cli.ExitNoLock, `"orders.7"`) // describe does not create a key
+	distlock(t, ns, "run", "order.7", "--", "true").expectExit(t, cli.ExitNoLock, `"order.7"`)
+	distlock(t, ns, "acquire", "order.7").expectExit(t, cli.ExitNoLock, `"order.7"`)
+	distlock(t, ns, "describe", "orders.7").expectExit(t, cli.ExitNoLock, `"orders.7"`) // describe does not create a key
 	var locks v1alpha1.DistLockList
 	fixture.Must(t, admin.List(t.Context(), &locks, client.InNamespace(ns)))
 	if len(locks.Items) != 7 {

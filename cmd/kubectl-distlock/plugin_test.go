@@ -27,37 +27,37 @@ func TestPlugin_HelpHasExamples(t *testing.T) {
 			}
 		}
 	}
-	distlock(t, "default", "acquire", "--help").ends(t, 0, "kubectl distlock acquire NAME", "trap", "--no-wait", "--context")
-	distlock(t, "default", "describe", "--help").ends(t, 0, fmt.Sprintf("stores the first %d waiters", v1alpha1.MaxQueue))
+	distlock(t, "default", "acquire", "--help").expectExit(t, 0, "kubectl distlock acquire NAME", "trap", "--no-wait", "--context")
+	distlock(t, "default", "describe", "--help").expectExit(t, 0, fmt.Sprintf("stores the first %d waiters", v1alpha1.MaxQueue))
 }
 
 // Without a subcommand, the plugin prints an introductory example.
 func TestPlugin_NoSubcommand(t *testing.T) {
-	r := distlock(t, "default").ends(t, 0, "kubectl distlock create ledger", "kubectl distlock run ledger -- ")
+	r := distlock(t, "default").expectExit(t, 0, "kubectl distlock create ledger", "kubectl distlock run ledger -- ")
 	if lines := strings.Count(r.out, "\n"); lines > 35 || strings.Contains(r.out, "--certificate-authority") {
 		t.Errorf("%d lines do not fit on a screen:\n%s", lines, r.out)
 	}
-	distlock(t, "default", "list", "--help").ends(t, 0, "--certificate-authority")
+	distlock(t, "default", "list", "--help").expectExit(t, 0, "--certificate-authority")
 }
 
 // The plugin recognizes the subcommand names of other tools.
 func TestPlugin_Aliases(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	claim := strings.TrimSpace(distlock(t, ns, "lock", "ledger", "-o", "name").ok(t).out)
-	distlock(t, ns, "status").ends(t, 0, "NAME", "LockClaim/ledger-")
-	distlock(t, ns, "status", "ledger").ends(t, 0, "NAME", "LockClaim/ledger-")
-	distlock(t, ns, "unlock", claim).ok(t)
+	ns := newLedgerNamespace(t)
+	claim := strings.TrimSpace(distlock(t, ns, "lock", "ledger", "-o", "name").expectSuccess(t).out)
+	distlock(t, ns, "status").expectExit(t, 0, "NAME", "LockClaim/ledger-")
+	distlock(t, ns, "status", "ledger").expectExit(t, 0, "NAME", "LockClaim/ledger-")
+	distlock(t, ns, "unlock", claim).expectSuccess(t)
 	awaitFree(t, ns)
-	if r := distlock(t, ns, "lock", "ledger", "--no-such-flag").ends(t, cli.ExitUsage); r.out != "(exit 64)\n" {
+	if r := distlock(t, ns, "lock", "ledger", "--no-such-flag").expectExit(t, cli.ExitUsage); r.out != "(exit 64)\n" {
 		t.Errorf("eval gets %q", r.out)
 	}
 	for wrong, right := range map[string]string{
 		"new": "create", "exec": "run", "show": "describe", "queue": "waiting", "force-unlock": "revoke", "lsit": "list",
 	} {
-		r := distlock(t, ns, wrong).ends(t, cli.ExitUsage, "Did you mean this?\n\t"+right)
+		r := distlock(t, ns, wrong).expectExit(t, cli.ExitUsage, "Did you mean this?\n\t"+right)
 		if strings.HasSuffix(r.err, "\n\n") || strings.Contains(r.err, "\n;") {
-			t.Errorf("%s: says %q", wrong, r.err)
+			t.Errorf("%s: printed %q", wrong, r.err)
 		}
 	}
 }
@@ -66,14 +66,14 @@ func TestPlugin_Aliases(t *testing.T) {
 func TestPlugin_UsageErrors(t *testing.T) {
 	for _, line := range []string{"no-such-verb", "list --no-such-flag", "list name -A", "list a b --watch", "list a -l b=c", "describe", "acquire", "acquire a b",
 		"acquire a --wait soon", "acquire a --wait 1s --no-wait", "acquire a --shared --exclusive", "list -o nonsense", "release a b", "revoke"} {
-		distlock(t, "default", strings.Split(line, " ")...).ends(t, cli.ExitUsage, "error: ")
+		distlock(t, "default", strings.Split(line, " ")...).expectExit(t, cli.ExitUsage, "error: ")
 	}
 }
 
 // The plugin fails if the cluster is unreachable.
 func TestPlugin_UnreachableCluster(t *testing.T) {
 	server := plainHTTPServer(t)
-	distlock(t, "default", "--server", server, "list").ends(t, cli.ExitFailed, "cannot be reached", server)
+	distlock(t, "default", "--server", server, "list").expectExit(t, cli.ExitFailed, "cannot be reached", server)
 }
 
 // plainHTTPServer returns the URL of a plain HTTP server that is not an API server.

@@ -15,7 +15,7 @@ import (
 // eraseLine is the escape sequence that precedes each update of the progress line.
 const eraseLine = "\x1b[J"
 
-// waitingOnTerminal runs a script on a terminal while the claim first holds the lock ledger.
+// waitingOnTerminal runs a script on a terminal while another claim holds the lock "ledger".
 func waitingOnTerminal(t *testing.T, script string, environment ...string) (first *v1alpha1.LockClaim, keyboard *os.File, screen *lineReader, cmd *exec.Cmd) {
 	t.Helper()
 	ns, first := heldLedger(t)
@@ -73,7 +73,7 @@ func TestProgress_CtrlCClearsLine(t *testing.T) {
 	t.Parallel()
 	_, keyboard, screen, _ := waitingOnTerminal(t, `$plugin run ledger -- echo ran; echo "code $?"`)
 	screen.until(t, "by LockClaim/first")
-	typed(t, keyboard, "\x03")
+	sendKeys(t, keyboard, "\x03")
 	if line := screen.until(t, "error: interrupted"); !strings.HasPrefix(line, eraseLine+"error") {
 		t.Errorf("the error is on the line %q", line)
 	}
@@ -87,7 +87,7 @@ func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 		`$plugin run ledger --lease 10m -- sh -c 'echo ready; read x; echo "read <$x>"'; echo "stopped $?"; fg; echo "stopped again $?"; fg; echo "stopped for the third time $?"; fg; echo "code $?"`)
 	for _, says := range []string{"stopped 148", "stopped again 148"} {
 		screen.until(t, "by LockClaim/first")
-		typed(t, keyboard, "\x1a")
+		sendKeys(t, keyboard, "\x1a")
 		if line := screen.until(t, says); line != eraseLine+says {
 			t.Errorf("the shell writes on the line %q", line)
 		}
@@ -95,9 +95,9 @@ func TestProgress_CtrlZClearsLineAndFgRestoresIt(t *testing.T) {
 	screen.until(t, "by LockClaim/first")
 	fixture.Must(t, admin.Delete(t.Context(), first))
 	screen.until(t, "ready")
-	typed(t, keyboard, "\x1a")
+	sendKeys(t, keyboard, "\x1a")
 	screen.until(t, "stopped for the third time 148")
-	typed(t, keyboard, "hello\n")
+	sendKeys(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
 	screen.until(t, "code 0")
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// heldLedger creates a namespace in which the claim first holds the lock ledger.
+// heldLedger creates a namespace in which a claim named "first" holds the lock "ledger".
 func heldLedger(t *testing.T) (ns string, first *v1alpha1.LockClaim) {
 	t.Helper()
 	ns = testEnv.Namespace(t)
@@ -44,7 +44,7 @@ func runUntilStderr(t *testing.T, ns string, args []string, said ...string) resu
 		}
 		return n, err
 	})})
-	return result{out.String(), errOut.String(), code}.ends(t, code, said...)
+	return result{out.String(), errOut.String(), code}.expectExit(t, code, said...)
 }
 
 // A waiter is shown the current holder.
@@ -99,15 +99,15 @@ func TestProgress_EscapesNames(t *testing.T) {
 	}}}
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	const text = `\u001b[2J\u009b2Jred\u000d\u000a\u202e`
-	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, cli.ExitTimedOut, "by "+text, "held by "+text)
+	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").expectExit(t, cli.ExitTimedOut, "by "+text, "held by "+text)
 	if strings.ContainsAny(r.err, "\x1b\u009b\r\u202e") {
-		t.Errorf("says %q", r.err)
+		t.Errorf("got %q", r.err)
 	}
 }
 
 // A wait of a day produces few log lines.
 func TestProgress_LongWaitPrintsFewLines(t *testing.T) {
-	var log acquisition.Pace
+	var log acquisition.ProgressLimiter
 	var lines []time.Duration
 	for since := time.Duration(0); since < 24*time.Hour; since += time.Second {
 		if log.IsDue(strconv.Itoa(int(since/time.Minute)), time.Unix(0, 0).Add(since)) {
@@ -118,7 +118,7 @@ func TestProgress_LongWaitPrintsFewLines(t *testing.T) {
 		t.Errorf("with news every minute, lines after %s", lines)
 	}
 	if log.IsDue(log.Last, time.Unix(0, 0).Add(48*time.Hour)) {
-		t.Error("tells the same again")
+		t.Error("repeated the same message")
 	}
 }
 
@@ -146,7 +146,7 @@ func TestProgress_RevokeNow(t *testing.T) {
 	case err := <-ended:
 		t.Fatalf("ended with %v: %s", err, &errs)
 	case <-time.After(waitTimeout):
-		t.Fatal("says nothing")
+		t.Fatal("printed nothing")
 	}
 	fixture.Must(t, admin.Delete(t.Context(), job))
 	fixture.Must(t, <-ended)

@@ -16,9 +16,9 @@ type proxy struct {
 	url string
 	l   net.Listener
 
-	mu    sync.Mutex
-	off   bool
-	conns []net.Conn
+	mu           sync.Mutex
+	disconnected bool
+	conns        []net.Conn
 }
 
 func newProxy(t *testing.T, server string) *proxy {
@@ -65,18 +65,18 @@ func (p *proxy) connect(from net.Conn, to string) {
 	p.mu.Lock()
 	p.conns = append(p.conns, from, server)
 	p.mu.Unlock()
-	go p.pass(from, server)
-	go p.pass(server, from)
+	go p.forward(from, server)
+	go p.forward(server, from)
 }
 
-func (p *proxy) pass(from, to net.Conn) {
+func (p *proxy) forward(from, to net.Conn) {
 	buffer := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buffer)
-		if n > 0 && !p.isOff() {
+		if n > 0 && !p.isDisconnected() {
 			_, _ = to.Write(buffer[:n])
 		}
-		if errors.Is(err, io.EOF) && !p.isOff() {
+		if errors.Is(err, io.EOF) && !p.isDisconnected() {
 			_ = to.Close()
 		}
 		if err != nil {
@@ -85,23 +85,23 @@ func (p *proxy) pass(from, to net.Conn) {
 	}
 }
 
-func (p *proxy) isOff() bool {
+func (p *proxy) isDisconnected() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.off
+	return p.disconnected
 }
 
-func (p *proxy) cut() {
+func (p *proxy) disconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.off = true
+	p.disconnected = true
 }
 
 // reconnect restores forwarding, and closes the connections that lost data.
 func (p *proxy) reconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.off = false
+	p.disconnected = false
 	for _, c := range p.conns {
 		_ = c.Close()
 	}

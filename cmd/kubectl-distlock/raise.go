@@ -111,9 +111,9 @@ func raise(ctx context.Context, c *cli.Cluster, name string, token int64) error 
 	return c.Printf("distlock.distlock.dev/%s (namespace %s): fencing token raised from %d to %d%s", name, c.Namespace, before, token, c.DryRunNote())
 }
 
-// newToken returns the token to raise locks to: the value of --to, or else the current time. A restored cluster has no
-// record of the tokens issued since its backup, but time increases faster than tokens do. It uses the coarsest time
-// unit that exceeds every token, because older versions can't exceed protocol.MaxTokenBefore.
+// newToken returns the token to raise locks to: the value of --to, or else the current time. The time exceeds all
+// tokens issued since the backup, because it increases faster than they do. The coarsest sufficient unit is used,
+// because older versions can't exceed protocol.MaxTokenBefore.
 func (o *raiseOptions) newToken(ctx context.Context, c *cli.Cluster) (int64, error) {
 	now := time.Now()
 	switch {

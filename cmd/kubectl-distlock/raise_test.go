@@ -28,12 +28,12 @@ func TestRaise_HolderKeepsToken(t *testing.T) {
 	held := untilLock(t, ns, "ledger", "held", heldBy("first"))
 	token := held.Status.Holders[0].FencingToken
 
-	distlock(t, ns, "raise", "ledger", "--to", "6000000000").ends(t, 0, "to 6000000000")
+	distlock(t, ns, "raise", "ledger", "--to", "6000000000").expectExit(t, 0, "to 6000000000")
 	raised := untilLock(t, ns, "ledger", "raised", func(l *v1alpha1.DistLock) bool { return l.Status.FencingToken == 6_000_000_000 })
 	if got := raised.Status.Holders[0].FencingToken; got != token {
 		t.Errorf("the hold's token is %d, and was %d", got, token)
 	}
-	distlock(t, ns, "release", first).ok(t)
+	distlock(t, ns, "release", first).expectSuccess(t)
 	acquire(t, ns, "ledger", "second")
 	if next := untilLock(t, ns, "ledger", "held", heldBy("second")); next.Status.Holders[0].FencingToken != 6_000_000_001 {
 		t.Errorf("the next token is %d", next.Status.Holders[0].FencingToken)
@@ -44,19 +44,19 @@ func TestRaise_HolderKeepsToken(t *testing.T) {
 func TestRaise_NeverLowersToken(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockWithLargeToken(t, ns, "ledger", 0)
-	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774783").ok(t)
-	distlock(t, ns, "raise", "ledger", "--to", "5000000000").ends(t, cli.ExitFailed, "cannot be lowered")
-	distlock(t, ns, "raise", "ledger").ends(t, cli.ExitFailed, "cannot be lowered") // the time is lower, too
-	distlock(t, ns, "raise", "ledger", "--nanoseconds").ends(t, cli.ExitFailed, "cannot be lowered")
+	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774783").expectSuccess(t)
+	distlock(t, ns, "raise", "ledger", "--to", "5000000000").expectExit(t, cli.ExitFailed, "cannot be lowered")
+	distlock(t, ns, "raise", "ledger").expectExit(t, cli.ExitFailed, "cannot be lowered") // the time is lower, too
+	distlock(t, ns, "raise", "ledger", "--nanoseconds").expectExit(t, cli.ExitFailed, "cannot be lowered")
 	if got := tokenOf(t, ns, "ledger"); got != 9223372036854774783 {
 		t.Errorf("the token is %d", got)
 	}
-	distlock(t, ns, "raise", "ledger", "--to", "-1").ends(t, cli.ExitUsage, "--to")
-	distlock(t, ns, "raise", "ledger", "--to", "-1").ends(t, cli.ExitUsage, "--to", "from 1")
-	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774785").ends(t, cli.ExitUsage, "--to", "9223372036854774784")
-	distlock(t, ns, "raise", "ledger", "--to", "5", "--nanoseconds").ends(t, cli.ExitUsage, "nanoseconds")
-	distlock(t, ns, "raise").ends(t, cli.ExitUsage, "--all")
-	distlock(t, ns, "raise", "ledger", "-A").ends(t, cli.ExitUsage, "--all-namespaces")
+	distlock(t, ns, "raise", "ledger", "--to", "-1").expectExit(t, cli.ExitUsage, "--to")
+	distlock(t, ns, "raise", "ledger", "--to", "-1").expectExit(t, cli.ExitUsage, "--to", "from 1")
+	distlock(t, ns, "raise", "ledger", "--to", "9223372036854774785").expectExit(t, cli.ExitUsage, "--to", "9223372036854774784")
+	distlock(t, ns, "raise", "ledger", "--to", "5", "--nanoseconds").expectExit(t, cli.ExitUsage, "nanoseconds")
+	distlock(t, ns, "raise").expectExit(t, cli.ExitUsage, "--all")
+	distlock(t, ns, "raise", "ledger", "-A").expectExit(t, cli.ExitUsage, "--all-namespaces")
 }
 
 // lockWithLargeToken creates a lock with a large token. It deletes the lock after the test, because that token would affect
@@ -76,7 +76,7 @@ func TestRaise_AllToCurrentTime(t *testing.T) {
 	lockIn(t, ns, "reports")
 	lockIn(t, other, "elsewhere")
 	before := time.Now().UnixMilli()
-	distlock(t, ns, "raise", "--all").ok(t)
+	distlock(t, ns, "raise", "--all").expectSuccess(t)
 	for _, name := range []string{"ledger", "reports"} {
 		if got := tokenOf(t, ns, name); got < before || got > time.Now().UnixMilli() {
 			t.Errorf("the token of %s is %d, and was raised after %d", name, got, before)
@@ -85,7 +85,7 @@ func TestRaise_AllToCurrentTime(t *testing.T) {
 	if got := tokenOf(t, other, "elsewhere"); got != 0 {
 		t.Errorf("a lock of another namespace was raised to %d", got)
 	}
-	distlock(t, ns, "raise", "--all", "-A").ends(t, 0, other)
+	distlock(t, ns, "raise", "--all", "-A").expectExit(t, 0, other)
 	if tokenOf(t, other, "elsewhere") == 0 {
 		t.Error("-A left out a namespace")
 	}
@@ -94,35 +94,34 @@ func TestRaise_AllToCurrentTime(t *testing.T) {
 // Having no lock to raise is an error.
 func TestRaise_NoLocks(t *testing.T) {
 	t.Parallel()
-	distlock(t, testEnv.Namespace(t), "raise", "--all").ends(t, cli.ExitNoLock, "no DistLocks found in namespace", "-A")
-	distlock(t, "none-such", "raise", "--all").ends(t, cli.ExitNoLock, `no DistLocks found in namespace "none-such"`)
+	distlock(t, testEnv.Namespace(t), "raise", "--all").expectExit(t, cli.ExitNoLock, "no DistLocks found in namespace", "-A")
+	distlock(t, "none-such", "raise", "--all").expectExit(t, cli.ExitNoLock, `no DistLocks found in namespace "none-such"`)
 }
 
 // A dry run changes no token.
 func TestRaise_DryRun(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	for _, dryRun := range []string{"--dry-run", "--dry-run=client", "--dry-run=server"} {
-		distlock(t, ns, "raise", "ledger", "--to", "5000000000", dryRun).ends(t, 0, "from 0 to 5000000000", "dry run)")
-		distlock(t, ns, "raise", "--all", dryRun).ends(t, 0, "ledger", "dry run)")
+		distlock(t, ns, "raise", "ledger", "--to", "5000000000", dryRun).expectExit(t, 0, "from 0 to 5000000000", "dry run)")
+		distlock(t, ns, "raise", "--all", dryRun).expectExit(t, 0, "ledger", "dry run)")
 	}
 	if got := tokenOf(t, ns, "ledger"); got != 0 {
 		t.Errorf("the token was raised to %d", got)
 	}
 }
 
-// On some clusters tokens are timestamps with a finer unit. One such lock determines the unit for all, including new
-// ones.
+// If one lock has a token in a finer time unit, that unit is used for all locks.
 func TestRaise_DetectsTimeUnit(t *testing.T) {
 	for name, c := range map[string]struct {
 		greatest int64
 		unit     func(time.Time) int64
 		refused  bool
 	}{
-		"microseconds":              {time.Now().Add(-time.Hour).UnixMicro(), time.Time.UnixMicro, false},
-		"nanoseconds":               {time.Now().Add(-time.Hour).UnixNano(), time.Time.UnixNano, false},
-		"set by hand, below 2^53":   {1<<53 - 1, time.Time.UnixMicro, true}, // it keeps no other from it
-		"set by hand to the utmost": {v1alpha1.MaxToken, time.Time.UnixNano, true},
+		"microseconds":                {time.Now().Add(-time.Hour).UnixMicro(), time.Time.UnixMicro, false},
+		"nanoseconds":                 {time.Now().Add(-time.Hour).UnixNano(), time.Time.UnixNano, false},
+		"set manually, below 2^53":    {1<<53 - 1, time.Time.UnixMicro, true}, // it keeps no other from it
+		"set manually to the maximum": {v1alpha1.MaxToken, time.Time.UnixNano, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ns := testEnv.Namespace(t)
@@ -132,7 +131,7 @@ func TestRaise_DetectsTimeUnit(t *testing.T) {
 			if c.refused {
 				code = cli.ExitFailed
 			}
-			distlock(t, ns, "raise", "--all").ends(t, code)
+			distlock(t, ns, "raise", "--all").expectExit(t, code)
 			if got := tokenOf(t, ns, "ledger"); got < before || got > c.unit(time.Now()) {
 				t.Errorf("the token is %d, and was raised after %d", got, before)
 			}
@@ -148,7 +147,7 @@ func TestRaise_Nanoseconds(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockWithLargeToken(t, ns, "ledger", 0)
 	before := time.Now().UnixNano()
-	distlock(t, ns, "raise", "ledger", "--nanoseconds").ok(t)
+	distlock(t, ns, "raise", "ledger", "--nanoseconds").expectSuccess(t)
 	if got := tokenOf(t, ns, "ledger"); got < before || got > time.Now().UnixNano() {
 		t.Errorf("the token is %d, and was raised after %d", got, before)
 	}

@@ -17,7 +17,7 @@ func metaName(ns, name string) metav1.ObjectMeta { return metav1.ObjectMeta{Name
 // acquire acquires a lock, and returns the argument for release.
 func acquire(t *testing.T, ns, lock, claim string) string {
 	t.Helper()
-	out := distlock(t, ns, "acquire", lock, "--claim", claim).ok(t).out
+	out := distlock(t, ns, "acquire", lock, "--claim", claim).expectSuccess(t).out
 	line, _, _ := strings.Cut(out, "\n")
 	return strings.TrimPrefix(line, "export DISTLOCK_CLAIM=")
 }
@@ -27,15 +27,15 @@ func TestRelease_LaterClaimWithSameName(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
 	first := acquire(t, ns, "ledger", "mine")
-	distlock(t, "default", "release", first).ok(t) // it names its namespace
-	distlock(t, ns, "release", first).ends(t, 0, "nothing to release")
+	distlock(t, "default", "release", first).expectSuccess(t) // it names its namespace
+	distlock(t, ns, "release", first).expectExit(t, 0, "nothing to release")
 	second := acquire(t, ns, "ledger", "mine")
-	distlock(t, ns, "release", first).ends(t, 0, "already released")
+	distlock(t, ns, "release", first).expectExit(t, 0, "already released")
 	if l := untilLock(t, ns, "ledger", "held", heldBy("mine")); !strings.HasSuffix(second, string(l.Status.Holders[0].Ref.UID)) {
 		t.Errorf("held by %s, want %s", l.Status.Holders[0].Owner, second)
 	}
 	t.Setenv(claimEnv, second)
-	distlock(t, ns, "release").ok(t)
+	distlock(t, ns, "release").expectSuccess(t)
 	untilLock(t, ns, "ledger", "free", isFree)
 }
 
@@ -46,7 +46,7 @@ func TestRelease_ForeignClaim(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "by-hand", "ledger")
 	untilClaim(t, ns, "by-hand", v1alpha1.ReasonGranted)
-	distlock(t, ns, "release", "by-hand").ends(t, cli.ExitFailed, "not created by kubectl distlock acquire", "kubectl delete")
+	distlock(t, ns, "release", "by-hand").expectExit(t, cli.ExitFailed, "not created by kubectl distlock acquire", "kubectl delete")
 	untilClaim(t, ns, "by-hand", v1alpha1.ReasonGranted)
 }
 
@@ -60,7 +60,7 @@ func TestRelease_HoldAlreadyLost(t *testing.T) {
 	l.Status.Holders = nil
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
 	untilClaim(t, ns, "mine", v1alpha1.ReasonLost)
-	distlock(t, ns, "release", "mine").ends(t, cli.ExitLost, "had already lost")
+	distlock(t, ns, "release", "mine").expectExit(t, cli.ExitLost, "had already lost")
 	expectNoClaims(t, ns)
 }
 
@@ -84,13 +84,13 @@ func TestRelease_BriefOutage(t *testing.T) {
 	go func() { done <- distlock(t, ns, "release", claim, "--server", "https://"+address) }()
 	<-refused
 	newProxyAt(t, testEnv.Config().Host, address)
-	(<-done).ok(t)
+	(<-done).expectSuccess(t)
 	expectNoClaims(t, ns)
 }
 
 // A release without a claim is rejected.
 func TestRelease_EmptyArgument(t *testing.T) {
 	t.Setenv(claimEnv, "")
-	distlock(t, "default", "release").ends(t, cli.ExitUsage, "CLAIM")
-	distlock(t, "default", "release", "a/b").ends(t, cli.ExitUsage, "CLAIM")
+	distlock(t, "default", "release").expectExit(t, cli.ExitUsage, "CLAIM")
+	distlock(t, "default", "release", "a/b").expectExit(t, cli.ExitUsage, "CLAIM")
 }

@@ -171,9 +171,9 @@ func holderCompletion(p *cli.Plugin) cobra.CompletionFunc {
 const (
 	// suspendTimeout is how long to wait for the controller to suspend a revoked Job.
 	suspendTimeout = time.Minute
-	// shortGrace is the grace period in seconds for --now. With 0, the pod would be removed from the API while it is still
+	// shortGraceSeconds is the grace period in seconds for --now. With 0, the pod would be removed from the API while it is still
 	// running.
-	shortGrace = 1
+	shortGraceSeconds = 1
 )
 
 var errNotSuspended = errors.New("the Job was not suspended")
@@ -217,14 +217,14 @@ func endPods(ctx context.Context, c *cli.Cluster, h v1alpha1.Hold, chosen func(*
 }
 
 func shortenGracePeriod(ctx context.Context, c *cli.Cluster, pod *corev1.Pod) error {
-	if g := pod.DeletionGracePeriodSeconds; g != nil && *g <= shortGrace {
+	if g := pod.DeletionGracePeriodSeconds; g != nil && *g <= shortGraceSeconds {
 		return nil
 	}
-	err := c.Delete(ctx, pod, client.GracePeriodSeconds(shortGrace), client.Preconditions{UID: ptr.To(pod.UID)})
+	err := c.Delete(ctx, pod, client.GracePeriodSeconds(shortGraceSeconds), client.Preconditions{UID: ptr.To(pod.UID)})
 	if client.IgnoreNotFound(err) != nil {
 		return err
 	}
-	return c.Printf("pod/%s: grace period reduced to %d s (node %s)", pod.Name, shortGrace, cli.OrNone(pod.Spec.NodeName))
+	return c.Printf("pod/%s: grace period reduced to %d s (node %s)", pod.Name, shortGraceSeconds, cli.OrNone(pod.Spec.NodeName))
 }
 
 // waitForStop waits until the Job of a revoked hold is suspended, decided or deleted, or has a later hold.

@@ -30,7 +30,7 @@ func TestRevoke_JobHandsOver(t *testing.T) {
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 30)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "revoked the hold of Job/first", "its pods have terminated")
+	distlock(t, ns, "revoke", "ledger").expectExit(t, 0, "revoked the hold of Job/first", "its pods have terminated")
 	untilLock(t, ns, "ledger", "held by the second, with the first behind it", func(l *v1alpha1.DistLock) bool {
 		return heldBy("second")(l) && len(l.Status.Queue) == 1 && l.Status.Queue[0].Ref.Name == "first"
 	})
@@ -41,7 +41,7 @@ func TestRevoke_NowShortensGracePeriod(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	jobOn(t, ns, "first", "ledger", runsForever, 3600)
+	jobOn(t, ns, "first", "ledger", ignoreSIGTERMScript, 3600)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0) // when it ends, the first gets the lock again
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
@@ -49,7 +49,7 @@ func TestRevoke_NowShortensGracePeriod(t *testing.T) {
 	fixture.Must(t, err)
 	defer w.Stop()
 
-	distlock(t, ns, "revoke", "ledger", "job/first", "--now").ends(t, 0, "grace period reduced to 1 s")
+	distlock(t, ns, "revoke", "ledger", "job/first", "--now").expectExit(t, 0, "grace period reduced to 1 s")
 	var ended bool
 	for e := range w.ResultChan() {
 		p := e.Object.(*corev1.Pod)
@@ -74,10 +74,10 @@ func TestRevoke_ClaimIsKept(t *testing.T) {
 	lockIn(t, ns, "ledger")
 	claimOn(t, ns, "mine", "ledger")
 	untilClaim(t, ns, "mine", v1alpha1.ReasonGranted)
-	distlock(t, ns, "revoke", "ledger", "--now").ends(t, 0, "LockClaim/mine", "kubectl delete", "lockclaim mine")
+	distlock(t, ns, "revoke", "ledger", "--now").expectExit(t, 0, "LockClaim/mine", "kubectl delete", "lockclaim mine")
 	untilClaim(t, ns, "mine", v1alpha1.ReasonRevoked)
 	l := untilLock(t, ns, "ledger", "held", heldBy("mine"))
-	distlock(t, ns, "revoke", "ledger").ok(t)
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 	again := untilLock(t, ns, "ledger", "held", heldBy("mine"))
 	if !again.Status.Holders[0].RevokeTime.Equal(l.Status.Holders[0].RevokeTime) {
 		t.Error("the second revocation changed the hold")
@@ -93,28 +93,28 @@ func TestRevoke_OneOfSeveralHolders(t *testing.T) {
 		claimOn(t, ns, name, "builders")
 		untilClaim(t, ns, name, v1alpha1.ReasonGranted)
 	}
-	distlock(t, ns, "revoke", "builders").ends(t, cli.ExitUsage, "OWNER", "LockClaim/a", "LockClaim/b", "--all")
-	distlock(t, ns, "revoke", "builders", "LockClaim/none-such").ends(t, cli.ExitFailed, "OWNER", "LockClaim/a")
-	distlock(t, ns, "revoke", "builders", "LockClaim/b").ok(t)
+	distlock(t, ns, "revoke", "builders").expectExit(t, cli.ExitUsage, "OWNER", "LockClaim/a", "LockClaim/b", "--all")
+	distlock(t, ns, "revoke", "builders", "LockClaim/none-such").expectExit(t, cli.ExitFailed, "OWNER", "LockClaim/a")
+	distlock(t, ns, "revoke", "builders", "LockClaim/b").expectSuccess(t)
 	l := untilLock(t, ns, "builders", "held", heldBy("a"))
 	revoked := func(h v1alpha1.Hold) bool { return h.RevokeTime != nil }
 	if i := slices.IndexFunc(l.Status.Holders, revoked); i < 0 || l.Status.Holders[i].Ref.Name != "b" || l.Status.Holders[1-i].RevokeTime != nil {
 		t.Errorf("revoked are %+v", l.Status.Holders)
 	}
-	distlock(t, ns, "revoke", "builders", l.Status.Holders[0].Owner).ends(t, 0, "LockClaim/a")
-	distlock(t, ns, "revoke", "builders", "--all", "x").ends(t, cli.ExitUsage, "--all")
+	distlock(t, ns, "revoke", "builders", l.Status.Holders[0].Owner).expectExit(t, 0, "LockClaim/a")
+	distlock(t, ns, "revoke", "builders", "--all", "x").expectExit(t, cli.ExitUsage, "--all")
 }
 
 // A dry run revokes nothing.
 func TestRevoke_DryRun(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	for _, flags := range []string{"--dry-run", "--dry-run=client", "--dry-run=server", "--dry-run --now", "--dry-run --all"} {
-		r := distlock(t, ns, append([]string{"revoke", "ledger"}, strings.Fields(flags)...)...).ends(t, 0, "revoked the hold of Job/first", "dry run)")
+		r := distlock(t, ns, append([]string{"revoke", "ledger"}, strings.Fields(flags)...)...).expectExit(t, 0, "revoked the hold of Job/first", "dry run)")
 		if strings.Contains(r.err, "suspended") {
-			t.Errorf("%s says what did not happen: %s", flags, r.err)
+			t.Errorf("%s reports a change that did not happen: %s", flags, r.err)
 		}
 	}
 	if l := untilLock(t, ns, "ledger", "held", heldBy("first")); l.Status.Holders[0].RevokeTime != nil {
@@ -127,7 +127,7 @@ func TestRevoke_FreeLock(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "ledger")
-	if r := distlock(t, ns, "revoke", "ledger").ends(t, 0, "nothing to revoke"); strings.Contains(r.out, "revoked") {
+	if r := distlock(t, ns, "revoke", "ledger").expectExit(t, 0, "nothing to revoke"); strings.Contains(r.out, "revoked") {
 		t.Errorf("prints %q", r.out)
 	}
 }
@@ -151,8 +151,8 @@ func TestRevoke_LaterHoldUnaffected(t *testing.T) {
 // With --now, revoke deletes the orphaned pod of a deleted Job, which nothing else would delete.
 func TestRevoke_NowWithOrphanedPod(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	job := jobOn(t, ns, "first", "ledger", runsForever, 3600)
+	ns := newLedgerNamespace(t)
+	job := jobOn(t, ns, "first", "ledger", ignoreSIGTERMScript, 3600)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
 	fixture.Must(t, admin.Delete(t.Context(), job, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
@@ -161,7 +161,7 @@ func TestRevoke_NowWithOrphanedPod(t *testing.T) {
 		holder, err := inspect.Client{Client: admin}.Observe(ctx, ns, hold)
 		return holder.Job == nil && len(holder.Pods[0].OwnerReferences) == 0, err
 	}))
-	distlock(t, ns, "describe", "ledger").ends(t, 0, "the Job was deleted and left its pod first-")
-	distlock(t, ns, "revoke", "ledger", "--now").ends(t, 0, "grace period reduced to 1 s")
+	distlock(t, ns, "describe", "ledger").expectExit(t, 0, "the Job was deleted and left its pod first-")
+	distlock(t, ns, "revoke", "ledger", "--now").expectExit(t, 0, "grace period reduced to 1 s")
 	untilLock(t, ns, "ledger", "held by the second", heldBy("second"))
 }

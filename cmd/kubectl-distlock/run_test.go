@@ -23,15 +23,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// running is a kubectl distlock run process.
-type running struct {
+// runningPlugin is a kubectl distlock run process.
+type runningPlugin struct {
 	*exec.Cmd
 	*lineReader
 	errs  *bytes.Buffer
 	stdin io.Closer // its standard input, which stays empty
 }
 
-func start(t *testing.T, cmd *exec.Cmd) *running {
+func start(t *testing.T, cmd *exec.Cmd) *runningPlugin {
 	t.Helper()
 	// Use a separate pipe, because Cmd.Wait would close its own while it is being read.
 	r, w, err := os.Pipe()
@@ -40,7 +40,7 @@ func start(t *testing.T, cmd *exec.Cmd) *running {
 	in, err := cmd.StdinPipe()
 	fixture.Must(t, err)
 	errs, _ := cmd.Stderr.(*bytes.Buffer)
-	run := &running{Cmd: cmd, lineReader: newLineReader(r), errs: errs, stdin: in}
+	run := &runningPlugin{Cmd: cmd, lineReader: newLineReader(r), errs: errs, stdin: in}
 	cmd.WaitDelay = waitTimeout
 	fixture.Must(t, cmd.Start())
 	fixture.Must(t, w.Close())
@@ -56,14 +56,14 @@ func start(t *testing.T, cmd *exec.Cmd) *running {
 }
 
 // startRun starts kubectl distlock run of a shell script.
-func startRun(t *testing.T, ns string, script string, flags ...string) *running {
+func startRun(t *testing.T, ns string, script string, flags ...string) *runningPlugin {
 	t.Helper()
 	args := append([]string{"run", "ledger"}, flags...)
 	return start(t, process(t, ns, append(args, "--", "sh", "-c", script)...))
 }
 
-// exits fails the test unless the process exits with the given code. It returns the output.
-func (r *running) exits(t *testing.T, code int) string {
+// awaitExit fails the test unless the process exits with the given code. It returns the output.
+func (r *runningPlugin) awaitExit(t *testing.T, code int) string {
 	t.Helper()
 	err := r.Wait()
 	var exit *exec.ExitError
@@ -80,7 +80,7 @@ func (r *running) exits(t *testing.T, code int) string {
 }
 
 // group returns the process group ID that the script has printed with printGroup.
-func (r *running) group(t *testing.T) int {
+func (r *runningPlugin) group(t *testing.T) int {
 	t.Helper()
 	n, err := strconv.Atoi(strings.TrimPrefix(r.until(t, "group "), "group "))
 	fixture.Must(t, err)
@@ -103,12 +103,12 @@ func expectNoProcesses(t *testing.T, group int, when string) {
 
 // The command receives its token, and run exits with the command's code.
 func TestRun_TokenAndExitCode(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	t.Setenv("DISTLOCK_FENCING_TOKEN", "stale")
 	r := startRun(t, ns, `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN"; read go; exit 7`)
 	h := untilHeld(t, ns).Status.Holders[0]
 	fixture.Must(t, r.stdin.Close())
-	if out := r.exits(t, 7); out != "ledger "+acquisition.TokenText(h) {
+	if out := r.awaitExit(t, 7); out != "ledger "+acquisition.TokenText(h) {
 		t.Errorf("the command finds %q, want ledger %d", out, h.FencingToken)
 	}
 	awaitFree(t, ns)
@@ -117,8 +117,8 @@ func TestRun_TokenAndExitCode(t *testing.T) {
 // The command uses the standard streams of run.
 func TestRun_StandardStreams(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	r := distlock(t, ns, "run", "ledger", "--", "sh", "-c", "echo out; echo err >&2; kill -TERM $$").ends(t, cli.ExitSignal+int(syscall.SIGTERM))
+	ns := newLedgerNamespace(t)
+	r := distlock(t, ns, "run", "ledger", "--", "sh", "-c", "echo out; echo err >&2; kill -TERM $$").expectExit(t, cli.ExitSignal+int(syscall.SIGTERM))
 	if r.out != "out\n" || r.err != "err\n" {
 		t.Errorf("prints %q and %q", r.out, r.err)
 	}
@@ -128,7 +128,7 @@ func TestRun_StandardStreams(t *testing.T) {
 // Each reason for not starting the command has its own exit code.
 func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	script := t.TempDir() + "/script"
 	fixture.Must(t, os.WriteFile(script, []byte("#!/no/such/shell\n"), 0o755))
 	for line, want := range map[string]int{
@@ -154,11 +154,11 @@ func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 	}
 	claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").ends(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first for `)
-	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").ends(t, cli.ExitTimedOut,
+	distlock(t, ns, "run", "ledger", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld, `DistLock "ledger" is held by LockClaim/first for `)
+	r := distlock(t, ns, "run", "ledger", "--wait", "5s", "--", "true").expectExit(t, cli.ExitTimedOut,
 		"waiting for ledger: ", " by LockClaim/first\n", "within 5s: held by LockClaim/first for ")
 	if strings.Contains(r.err, "deadline") || strings.Contains(r.err, "claim/") {
-		t.Errorf("says %q", r.err)
+		t.Errorf("got %q", r.err)
 	}
 	fixture.Must(t, admin.Delete(t.Context(), &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "first")}))
 	awaitFree(t, ns)
@@ -167,26 +167,26 @@ func TestRun_ExitCodesWhenNotStarted(t *testing.T) {
 // Commands under the same lock run one at a time.
 func TestRun_MutualExclusion(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	first := startRun(t, ns, `echo runs; while :; do sleep 0.1; done`)
 	first.until(t, "runs")
 	second := startRun(t, ns, `echo runs`)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	select {
 	case line := <-second.lines:
-		t.Fatalf("beside the first the second printed %q", line)
+		t.Fatalf("the second command ran concurrently with the first, and printed %q", line)
 	default:
 	}
 	fixture.Must(t, first.Process.Signal(syscall.SIGTERM))
-	first.exits(t, cli.ExitSignal+int(syscall.SIGTERM))
-	second.exits(t, 0)
+	first.awaitExit(t, cli.ExitSignal+int(syscall.SIGTERM))
+	second.awaitExit(t, 0)
 	awaitFree(t, ns)
 }
 
 // A run that is interrupted while waiting leaves no claim or hold.
 func TestRun_InterruptedWhileWaiting(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	first := claimOn(t, ns, "first", "ledger")
 	untilClaim(t, ns, "first", v1alpha1.ReasonGranted)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
@@ -194,7 +194,7 @@ func TestRun_InterruptedWhileWaiting(t *testing.T) {
 		untilLock(t, ns, "ledger", "waited for", waiting(1))
 		fixture.Must(t, r.Process.Signal(syscall.SIGUSR1)) // means nothing yet
 		fixture.Must(t, r.Process.Signal(sig))
-		if out := r.exits(t, cli.ExitSignal+int(sig)); out != "" {
+		if out := r.awaitExit(t, cli.ExitSignal+int(sig)); out != "" {
 			t.Errorf("after %s it printed %q", sig, out)
 		}
 		untilLock(t, ns, "ledger", "no more waited for", waiting(0))
@@ -206,7 +206,7 @@ func TestRun_InterruptedWhileWaiting(t *testing.T) {
 // Each signal reaches the command exactly once.
 func TestRun_ForwardsSignalsOnce(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	names := map[string]syscall.Signal{
 		"TERM": syscall.SIGTERM, "INT": syscall.SIGINT, "HUP": syscall.SIGHUP, "QUIT": syscall.SIGQUIT,
 		"USR1": syscall.SIGUSR1, "USR2": syscall.SIGUSR2, "WINCH": syscall.SIGWINCH,
@@ -223,7 +223,7 @@ func TestRun_ForwardsSignalsOnce(t *testing.T) {
 		r.until(t, "got "+name)
 	}
 	fixture.Must(t, syscall.Kill(group, syscall.SIGALRM))
-	out := r.exits(t, 9)
+	out := r.awaitExit(t, 9)
 	for name := range names {
 		if n := strings.Count(out, "got "+name); n != 1 {
 			t.Errorf("%s reached it %d times", name, n)
@@ -235,7 +235,7 @@ func TestRun_ForwardsSignalsOnce(t *testing.T) {
 // Signals that were ignored for run are also ignored for the command.
 func TestRun_IgnoredSignalsStayIgnored(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	cmd := process(t, ns, "run", "ledger", "--", "sh", "-c", printGroup+`read go; echo still here; exit 3`)
 	cmd.Args = append([]string{"sh", "-c", `trap '' HUP; exec "$@"`, "sh"}, append([]string{cmd.Path}, cmd.Args[1:]...)...)
 	cmd.Path = "/bin/sh"
@@ -243,7 +243,7 @@ func TestRun_IgnoredSignalsStayIgnored(t *testing.T) {
 	r.group(t)
 	fixture.Must(t, r.Process.Signal(syscall.SIGHUP))
 	fixture.Must(t, r.stdin.Close())
-	if out := r.exits(t, 3); !strings.Contains(out, "still here") {
+	if out := r.awaitExit(t, 3); !strings.Contains(out, "still here") {
 		t.Errorf("printed %q", out)
 	}
 }
@@ -251,17 +251,17 @@ func TestRun_IgnoredSignalsStayIgnored(t *testing.T) {
 // After a revocation, the command may use the rest of the lease to stop.
 func TestRun_RevokedCommandExits(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, `trap 'echo asked; sleep 1; echo ready; exit 0' TERM; `+printGroup+`while :; do sleep 0.1; done`)
 	group := r.group(t)
-	distlock(t, ns, "revoke", "ledger").ends(t, 0, "lease expires")
-	untilLock(t, ns, "ledger", "no more held", untilUnheld)
+	distlock(t, ns, "revoke", "ledger").expectExit(t, 0, "lease expires")
+	untilLock(t, ns, "ledger", "no more held", untilNoHolders)
 	expectNoProcesses(t, group, "after the hold")
-	if out := r.exits(t, cli.ExitLost); !strings.HasSuffix(out, "asked\nready") {
+	if out := r.awaitExit(t, cli.ExitLost); !strings.HasSuffix(out, "asked\nready") {
 		t.Errorf("printed %q", out)
 	}
 	if !strings.Contains(r.errs.String(), "revoked") {
-		t.Errorf("says %q", r.errs)
+		t.Errorf("got %q", r.errs)
 	}
 	awaitFree(t, ns)
 }
@@ -272,10 +272,10 @@ func TestRun_RevokedCommandIgnoresSIGTERM_Slow(t *testing.T) {
 	ns := ledgerWithLockDelay(t)
 	r := startRun(t, ns, ignoresSIGTERM, "--lease", "15s")
 	group := r.group(t)
-	distlock(t, ns, "revoke", "ledger").ok(t)
-	l := untilLock(t, ns, "ledger", "no more held", untilUnheld)
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
+	l := untilLock(t, ns, "ledger", "no more held", untilNoHolders)
 	expectNoProcesses(t, group, "after the hold")
-	r.exits(t, cli.ExitLost)
+	r.awaitExit(t, cli.ExitLost)
 	if l.Status.ClosedSeconds != 0 {
 		t.Error("the lease had to expire")
 	}
@@ -285,11 +285,11 @@ func TestRun_RevokedCommandIgnoresSIGTERM_Slow(t *testing.T) {
 // The --grace flag limits how long a revoked command can take to stop.
 func TestRun_GraceLimitsRevokedCommand(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, ignoresSIGTERM, "--lease", "1h", "--grace", "1s")
 	group := r.group(t)
-	distlock(t, ns, "revoke", "ledger").ok(t)
-	r.exits(t, cli.ExitLost)
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
+	r.awaitExit(t, cli.ExitLost)
 	expectNoProcesses(t, group, "after run")
 	awaitFree(t, ns)
 }
@@ -297,7 +297,7 @@ func TestRun_GraceLimitsRevokedCommand(t *testing.T) {
 // The hold is removed by force, so the lock can be granted again immediately.
 func TestRun_HoldRemoved(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, ignoresSIGTERM)
 	group := r.group(t)
 	for {
@@ -307,7 +307,7 @@ func TestRun_HoldRemoved(t *testing.T) {
 			break
 		}
 	}
-	r.exits(t, cli.ExitLost)
+	r.awaitExit(t, cli.ExitLost)
 	expectNoProcesses(t, group, "after run")
 	awaitFree(t, ns)
 }
@@ -319,16 +319,16 @@ func TestRun_RenewalFails_Slow(t *testing.T) {
 	p := newProxy(t, testEnv.Config().Host)
 	r := startRun(t, ns, ignoresSIGTERM, "--lease", "15s", "--server", p.url)
 	group := r.group(t)
-	p.cut()
-	l := untilLock(t, ns, "ledger", "no more held", untilUnheld)
+	p.disconnect()
+	l := untilLock(t, ns, "ledger", "no more held", untilNoHolders)
 	expectNoProcesses(t, group, "after its lease")
 	if l.Status.ClosedSeconds != 3600 {
 		t.Errorf("the hold did not expire: closed for %d s", l.Status.ClosedSeconds)
 	}
 	p.reconnect() // otherwise run keeps retrying the release
-	r.exits(t, cli.ExitLost)
+	r.awaitExit(t, cli.ExitLost)
 	if !strings.Contains(r.errs.String(), "the lease could not be renewed in time") {
-		t.Errorf("says %q", r.errs)
+		t.Errorf("got %q", r.errs)
 	}
 	expectNoClaims(t, ns)
 }
@@ -336,13 +336,13 @@ func TestRun_RenewalFails_Slow(t *testing.T) {
 // A command keeps running while run is frozen, and is stopped as soon as run continues.
 func TestRun_FrozenPastLease_Slow(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, ignoresSIGTERM, "--lease", "3s")
 	group := r.group(t)
 	fixture.Must(t, r.Process.Signal(syscall.SIGSTOP))
-	untilLock(t, ns, "ledger", "no more held", untilUnheld)
+	untilLock(t, ns, "ledger", "no more held", untilNoHolders)
 	fixture.Must(t, r.Process.Signal(syscall.SIGCONT))
-	r.exits(t, cli.ExitLost)
+	r.awaitExit(t, cli.ExitLost)
 	expectNoProcesses(t, group, "after run")
 	awaitFree(t, ns)
 }
@@ -350,12 +350,12 @@ func TestRun_FrozenPastLease_Slow(t *testing.T) {
 // Processes that the command leaves running are stopped before the release.
 func TestRun_StopsBackgroundProcesses(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, `trap '' TERM; sh -c 'while :; do sleep 0.1; done' & `+printGroup+`exit 5`, "--grace", "1s")
 	group := r.group(t)
-	untilLock(t, ns, "ledger", "granted and no more held", func(l *v1alpha1.DistLock) bool { return l.Status.FencingToken > 0 && untilUnheld(l) })
+	untilLock(t, ns, "ledger", "granted and no more held", func(l *v1alpha1.DistLock) bool { return l.Status.FencingToken > 0 && untilNoHolders(l) })
 	expectNoProcesses(t, group, "after the hold")
-	r.exits(t, 5)
+	r.awaitExit(t, 5)
 	awaitFree(t, ns)
 }
 
@@ -365,11 +365,11 @@ func TestRun_KillingPluginKillsCommand_Slow(t *testing.T) {
 	if unix.Prctl(unix.PR_GET_PDEATHSIG, 0, 0, 0, 0) == unix.ENOSYS {
 		t.Skip("this kernel does not end children with their parent")
 	}
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, printGroup+`exec sleep 3600`, "--lease", "3s")
 	group := r.group(t)
 	fixture.Must(t, r.Process.Kill())
-	untilLock(t, ns, "ledger", "no more held", untilUnheld)
+	untilLock(t, ns, "ledger", "no more held", untilNoHolders)
 	expectNoProcesses(t, group, "after run was killed")
 	_ = r.Wait()
 	awaitFree(t, ns)
@@ -382,10 +382,10 @@ func TestRun_SharedMode(t *testing.T) {
 	lockIn(t, ns, "ledger", withCapacity(3))
 	one := startRun(t, ns, printGroup+"read go", "--permits", "2")
 	one.group(t)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--permits", "2", "--", "true").ends(t, cli.ExitHeld)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--exclusive", "--", "true").ends(t, cli.ExitHeld)
-	distlock(t, ns, "run", "ledger", "--no-wait", "--shared", "--", "true").ok(t)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--permits", "2", "--", "true").expectExit(t, cli.ExitHeld)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--exclusive", "--", "true").expectExit(t, cli.ExitHeld)
+	distlock(t, ns, "run", "ledger", "--no-wait", "--shared", "--", "true").expectSuccess(t)
 	fixture.Must(t, one.stdin.Close())
-	one.exits(t, 1)
+	one.awaitExit(t, 1)
 	awaitFree(t, ns)
 }

@@ -24,5 +24,5 @@ func TestRun_WaitDuringOutage(t *testing.T) {
 	fixture.Must(t, w.Close())
 	newLineReader(messages).until(t, "waiting for ledger", "unavailable")
 	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(down.url, "https://"))
-	r.exits(t, 0)
+	r.awaitExit(t, 0)
 }

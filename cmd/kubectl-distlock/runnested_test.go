@@ -13,26 +13,26 @@ import (
 // A nested run fails immediately, or shares the enclosing hold if it is reentrant.
 func TestNested_FailsOrReenters(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	distlock(t, ns, "create", "other").ok(t)
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "create", "other").expectSuccess(t)
 	run := "'" + strings.Join(process(t, ns, "run", "--wait=1m").Args, "' '") + "' "
 	for _, inner := range []string{"ledger", "other,ledger", "other -- " + run + "ledger"} {
-		if out := startRun(t, ns, run+inner+" -- true 2>&1").exits(t, cli.ExitHeld); !strings.Contains(out, "--reentrant") {
+		if out := startRun(t, ns, run+inner+" -- true 2>&1").awaitExit(t, cli.ExitHeld); !strings.Contains(out, "--reentrant") {
 			t.Errorf("run %s printed %q", inner, out)
 		}
 	}
 	// The last command shows that the inner run has not released the lock.
 	startRun(t, ns, `token=$(`+run+`ledger --reentrant -- printenv DISTLOCK_FENCING_TOKEN) && [ "$token" = "$DISTLOCK_FENCING_TOKEN" ] || exit 1
-		`+run+`ledger -- true`).exits(t, cli.ExitHeld)
+		`+run+`ledger -- true`).awaitExit(t, cli.ExitHeld)
 	awaitFree(t, ns)
 }
 
 // The acquire subcommand warns when it is waiting for the enclosing hold.
 func TestNested_AcquireWarns(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	acquire := "'" + strings.Join(process(t, ns, "acquire", "ledger", "--wait=1s").Args, "' '") + "' 2>&1"
-	if out := startRun(t, ns, acquire).exits(t, cli.ExitTimedOut); !strings.Contains(out, "is running under a hold") {
+	if out := startRun(t, ns, acquire).awaitExit(t, cli.ExitTimedOut); !strings.Contains(out, "is running under a hold") {
 		t.Errorf("acquire printed %q", out)
 	}
 }
@@ -41,30 +41,30 @@ func TestNested_AcquireWarns(t *testing.T) {
 func TestPerKey_SameMappingInAllSubcommands(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
-	distlock(t, ns, "create", "orders", "--per-key").ok(t)
+	distlock(t, ns, "create", "orders", "--per-key").expectSuccess(t)
 	for _, key := range []string{"4711", "Ann.Lee,Jr/2@example.com", ""} {
 		for _, args := range [][]string{{"key", "orders", key}, {"run", "orders", "--key", key, "--", "printenv", "DISTLOCK_NAME"}, {"acquire", "orders", "--key", key}} {
-			if out := distlock(t, ns, args...).ok(t).out; !strings.Contains(out, lock.Key("orders", key)+"\n") {
+			if out := distlock(t, ns, args...).expectSuccess(t).out; !strings.Contains(out, lock.Key("orders", key)+"\n") {
 				t.Errorf("%q printed %q", args, out)
 			}
 		}
 	}
-	distlock(t, ns, "key", "orders", "").ends(t, 0, "the key is empty")
-	distlock(t, ledger(t), "run", "ledger", "--key=", "--", "true").ends(t, cli.ExitNoLock, "the key is empty", "set spec.perKey")
-	distlock(t, ns, "key", strings.Repeat("a", 250), "user:42").ends(t, cli.ExitUsage, "at most 180")
+	distlock(t, ns, "key", "orders", "").expectExit(t, 0, "the key is empty")
+	distlock(t, newLedgerNamespace(t), "run", "ledger", "--key=", "--", "true").expectExit(t, cli.ExitNoLock, "the key is empty", "set spec.perKey")
+	distlock(t, ns, "key", strings.Repeat("a", 250), "user:42").expectExit(t, cli.ExitUsage, "at most 180")
 }
 
 // A hold with the same lock name and token in another namespace does not enclose a nested run.
 func TestNested_SameTokenInAnotherNamespace(t *testing.T) {
 	t.Parallel()
-	here, there := ledger(t), ledger(t)
+	here, there := newLedgerNamespace(t), newLedgerNamespace(t)
 	for _, ns := range []string{here, there} {
-		distlock(t, ns, "raise", "ledger", "--to", "1000000000000").ok(t)
+		distlock(t, ns, "raise", "ledger", "--to", "1000000000000").expectSuccess(t)
 	}
 	stranger := startRun(t, there, "echo token $DISTLOCK_FENCING_TOKEN; read go")
 	token := stranger.until(t, "token ")
 	inner := "'" + strings.Join(process(t, there, "run", "ledger", "--reentrant", "--no-wait", "--", "echo", "joined").Args, "' '") + "'"
-	if out := startRun(t, here, "echo token $DISTLOCK_FENCING_TOKEN; "+inner).exits(t, cli.ExitHeld); out != token {
+	if out := startRun(t, here, "echo token $DISTLOCK_FENCING_TOKEN; "+inner).awaitExit(t, cli.ExitHeld); out != token {
 		t.Errorf("printed %q, want only %q", out, token)
 	}
 }

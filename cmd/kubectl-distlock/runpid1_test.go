@@ -22,10 +22,10 @@ func runAsPID1(t *testing.T, cmd *exec.Cmd) *exec.Cmd {
 	}
 	path, err := exec.LookPath("unshare")
 	if err != nil {
-		t.Skipf("no PID namespace to be had: %v", err)
+		t.Skipf("PID namespaces are unavailable: %v", err)
 	}
 	if out, err := exec.CommandContext(t.Context(), path, append(flags[1:], "true")...).CombinedOutput(); err != nil {
-		t.Skipf("no PID namespace to be had: %v: %s", err, out)
+		t.Skipf("PID namespaces are unavailable: %v: %s", err, out)
 	}
 	cmd.Args = append(append(flags, cmd.Path), cmd.Args[1:]...)
 	cmd.Path = path
@@ -49,10 +49,10 @@ const awaitNoZombies = `while n=$(cat /proc/[0-9]*/stat 2>/dev/null | grep -c ')
 // As PID 1, run reaps orphaned processes.
 func TestRun_PID1ReapsOrphans(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	orphans := `for i in 1 2 3 4 5; do sh -c 'sleep 0.2 &'; done; sleep 0.5; ` + awaitNoZombies
 	r := start(t, runAsPID1(t, process(t, ns, "run", "ledger", "--", "sh", "-c", "echo parent $PPID; "+orphans+"; exit 6")))
-	if out := r.exits(t, 6); !strings.HasSuffix(out, "none") || strings.Contains(out, "parent 1\n") {
+	if out := r.awaitExit(t, 6); !strings.HasSuffix(out, "none") || strings.Contains(out, "parent 1\n") {
 		t.Errorf("printed %q", out)
 	}
 	awaitFree(t, ns)
@@ -61,12 +61,12 @@ func TestRun_PID1ReapsOrphans(t *testing.T) {
 // As PID 1, run forwards signals and releases the lock.
 func TestRun_PID1ForwardsSignals(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := start(t, runAsPID1(t, process(t, ns, "run", "ledger", "--", "sh", "-c",
 		`trap 'echo got TERM; exit 4' TERM; echo ready; while :; do sleep 0.1; done`)))
 	r.until(t, "ready")
 	fixture.Must(t, syscall.Kill(findPID1(t, r.Cmd), syscall.SIGTERM))
-	if out := r.exits(t, 4); strings.Count(out, "got TERM") != 1 {
+	if out := r.awaitExit(t, 4); strings.Count(out, "got TERM") != 1 {
 		t.Errorf("printed %q", out)
 	}
 	awaitFree(t, ns)

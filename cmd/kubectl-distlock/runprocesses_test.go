@@ -21,23 +21,23 @@ import (
 // run also stops a child in another process group, such as one that timeout(1) creates.
 func TestRun_StopsOtherProcessGroups(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, `timeout 1000 sh -c 'trap "" TERM; echo "inner $$"; while :; do sleep 0.1; done'; echo ended`, "--grace", "1s")
 	group := groupOf(t, strings.TrimPrefix(r.until(t, "inner "), "inner "))
 	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
-	untilLock(t, ns, "ledger", "no more held", untilUnheld)
+	untilLock(t, ns, "ledger", "no more held", untilNoHolders)
 	if supervisor.GroupRuns(group) {
 		t.Errorf("the lock is free, and what the command ran runs on, in the group %d", group)
 		_ = syscall.Kill(-group, syscall.SIGKILL)
 	}
-	r.exits(t, cli.ExitSignal+int(syscall.SIGTERM))
+	r.awaitExit(t, cli.ExitSignal+int(syscall.SIGTERM))
 	awaitFree(t, ns)
 }
 
 // run does not stop a daemon that has started its own session.
 func TestRun_IgnoresDaemons(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, `setsid sh -c 'echo "daemon $$"; exec sleep 60' >&1 &
 		read go; exit 4`)
 	daemon := strings.TrimPrefix(r.until(t, "daemon "), "daemon ")
@@ -48,7 +48,7 @@ func TestRun_IgnoresDaemons(t *testing.T) {
 		t.Errorf("the daemon was stopped")
 	}
 	fixture.Must(t, syscall.Kill(-group, syscall.SIGKILL))
-	r.exits(t, 4)
+	r.awaitExit(t, 4)
 }
 
 // run stops its command even if its standard error is closed.
@@ -60,8 +60,8 @@ func TestRun_StopsCommandWhenOutputIsBlocked_Slow(t *testing.T) {
 			cmd.Stderr = errs(t)
 			group := start(t, cmd).group(t)
 			defer func() { _ = syscall.Kill(-group, syscall.SIGKILL) }()
-			distlock(t, ns, "revoke", "ledger").ok(t)
-			l := untilLock(t, ns, "ledger", "no more held", untilUnheld)
+			distlock(t, ns, "revoke", "ledger").expectSuccess(t)
+			l := untilLock(t, ns, "ledger", "no more held", untilNoHolders)
 			expectNoProcesses(t, group, "after the hold")
 			if l.Status.ClosedSeconds != 0 {
 				t.Error("the lease had to expire")
@@ -91,10 +91,10 @@ func TestRun_ExitsPromptlyDuringOutage_Slow(t *testing.T) {
 	p := newProxy(t, testEnv.Config().Host)
 	r := startRun(t, ns, printGroup+"read go; exit 5", "--server", p.url)
 	r.group(t)
-	p.cut()
+	p.disconnect()
 	began := time.Now()
 	fixture.Must(t, r.stdin.Close())
-	r.exits(t, 5)
+	r.awaitExit(t, 5)
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("it ended after %s", took)
 	}

@@ -15,17 +15,17 @@ import (
 // A command that ignores a forwarded SIGTERM is killed after --grace.
 func TestRun_GraceAfterForwardedSIGTERM(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	r := startRun(t, ns, ignoresSIGTERM, "--grace", "100ms")
 	group := r.group(t)
 	fixture.Must(t, r.Process.Signal(syscall.SIGTERM))
-	untilLock(t, ns, "ledger", "released", untilUnheld)
+	untilLock(t, ns, "ledger", "released", untilNoHolders)
 	expectNoProcesses(t, group, "after the release")
-	r.exits(t, cli.ExitSignal+int(syscall.SIGKILL))
+	r.awaitExit(t, cli.ExitSignal+int(syscall.SIGKILL))
 }
 
-// exitsCleanly is a script that exits with code 0 when it is told to stop.
-const exitsCleanly = `trap 'exit 0' TERM INT HUP; echo ready; while :; do sleep 0.1; done`
+// exitZeroOnSignalScript is a script that exits with code 0 when it is told to stop.
+const exitZeroOnSignalScript = `trap 'exit 0' TERM INT HUP; echo ready; while :; do sleep 0.1; done`
 
 func ledgerWithRemember(t *testing.T) string {
 	t.Helper()
@@ -36,7 +36,7 @@ func ledgerWithRemember(t *testing.T) string {
 
 func wantNotRecorded(t *testing.T, ns string) {
 	t.Helper()
-	if done := untilLock(t, ns, "ledger", "released", untilUnheld).Status.Done; len(done) > 0 {
+	if done := untilLock(t, ns, "ledger", "released", untilNoHolders).Status.Done; len(done) > 0 {
 		t.Errorf("recorded %q", done)
 	}
 }
@@ -46,15 +46,15 @@ func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 	t.Parallel()
 	ns := ledgerWithRemember(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, 0} {
-		r, code := startRun(t, ns, exitsCleanly, "--once", "schema-42"), cli.ExitFailed
+		r, code := startRun(t, ns, exitZeroOnSignalScript, "--once", "schema-42"), cli.ExitFailed
 		r.until(t, "ready")
 		if sig == 0 {
-			distlock(t, ns, "revoke", "ledger").ok(t)
+			distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 			code = cli.ExitLost
 		} else {
 			fixture.Must(t, r.Process.Signal(sig))
 		}
-		r.exits(t, code)
+		r.awaitExit(t, code)
 		if !strings.Contains(r.errs.String(), "was not recorded") {
 			t.Errorf("%v: reported %q", sig, r.errs)
 		}
@@ -66,9 +66,9 @@ func TestRunOnce_InterruptedCommandExitsWithZero(t *testing.T) {
 func TestRunOnce_CtrlC(t *testing.T) {
 	t.Parallel()
 	ns := ledgerWithRemember(t)
-	keyboard, screen := onTerminal(t, process(t, ns, "run", "ledger", "--once", "schema-42", "--", "sh", "-c", exitsCleanly))
+	keyboard, screen := onTerminal(t, process(t, ns, "run", "ledger", "--once", "schema-42", "--", "sh", "-c", exitZeroOnSignalScript))
 	screen.until(t, "ready")
-	typed(t, keyboard, "\x03")
+	sendKeys(t, keyboard, "\x03")
 	wantNotRecorded(t, ns)
 	screen.until(t, "was not recorded")
 }

@@ -22,7 +22,7 @@ func onTerminal(t *testing.T, cmd *exec.Cmd) (keyboard *os.File, screen *lineRea
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		t.Skipf("no terminal to be had: %v", err)
+		t.Skipf("no terminal is available: %v", err)
 	}
 	fixture.Must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	n, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
@@ -56,7 +56,7 @@ func pluginScript(t *testing.T, ns, script string, flags ...string) *exec.Cmd {
 	return cmd
 }
 
-func typed(t *testing.T, keyboard *os.File, s string) {
+func sendKeys(t *testing.T, keyboard *os.File, s string) {
 	t.Helper()
 	_, err := keyboard.WriteString(s)
 	fixture.Must(t, err)
@@ -65,10 +65,10 @@ func typed(t *testing.T, keyboard *os.File, s string) {
 // The command can read from the terminal.
 func TestTerminal_CommandReadsInput(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	keyboard, screen := onTerminal(t, pluginScript(t, ns, `$plugin run ledger -- sh -c 'echo ready; read x; echo "read <$x>"'; echo "code $?"`))
 	screen.until(t, "ready")
-	typed(t, keyboard, "hello\n")
+	sendKeys(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
 	screen.until(t, "code 0")
 	awaitFree(t, ns)
@@ -77,23 +77,23 @@ func TestTerminal_CommandReadsInput(t *testing.T) {
 // An interactive acquire says how to release the lock, because no script will.
 func TestTerminal_AcquirePrintsReleaseHint(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	_, screen := onTerminal(t, pluginScript(t, ns, `$plugin lock ledger; echo done`))
 	_, release, _ := strings.Cut(screen.until(t, "kubectl distlock release "), "kubectl distlock ")
-	distlock(t, "default", strings.Fields(release)...).ok(t)
+	distlock(t, "default", strings.Fields(release)...).expectSuccess(t)
 	awaitFree(t, ns)
 }
 
 // Ctrl-C reaches the command exactly once.
 func TestTerminal_CtrlCDeliveredOnce(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	keyboard, screen := onTerminal(t, pluginScript(t, ns,
 		`$plugin run ledger -- sh -c 'trap "echo got INT" INT; trap "exit 8" QUIT; echo ready; while :; do sleep 0.1; done'; echo "code $?"`))
 	screen.until(t, "ready")
-	typed(t, keyboard, "\x03")
+	sendKeys(t, keyboard, "\x03")
 	screen.until(t, "got INT")
-	typed(t, keyboard, "\x1c")
+	sendKeys(t, keyboard, "\x1c")
 	screen.until(t, "code 8")
 	if n := strings.Count(strings.Join(screen.seen, "\n"), "got INT"); n != 1 {
 		t.Errorf("Ctrl-C reached it %d times", n)
@@ -104,18 +104,18 @@ func TestTerminal_CtrlCDeliveredOnce(t *testing.T) {
 // Ctrl-C also ends the calling script, as it would without run.
 func TestTerminal_CtrlCEndsEnclosingScript(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	cmd := pluginScript(t, ns, `$plugin run ledger -- sh -c 'echo ready; exec sleep 3600'; echo "went on"`)
 	keyboard, screen := onTerminal(t, cmd)
 	screen.until(t, "ready")
-	typed(t, keyboard, "\x03")
+	sendKeys(t, keyboard, "\x03")
 	awaitFree(t, ns)
 	_ = cmd.Wait()
 	if status := cmd.ProcessState.Sys().(syscall.WaitStatus); !status.Signaled() || status.Signal() != syscall.SIGINT {
 		t.Errorf("the script ended with %v", cmd.ProcessState)
 	}
 	if strings.Contains(strings.Join(screen.seen, "\n"), "went on") {
-		t.Error("the script went on")
+		t.Error("the script continued")
 	}
 }
 
@@ -127,9 +127,9 @@ func TestTerminal_CtrlZAndFg(t *testing.T) {
 	keyboard, screen := onTerminal(t, pluginScript(t, ns,
 		`$plugin run ledger --lease 10m -- sh -c 'echo ready; read x; echo "read <$x>"; exit 5'; echo "stopped $?"; fg; echo "code $?"`, "-m"))
 	screen.until(t, "ready")
-	typed(t, keyboard, "\x1a")
+	sendKeys(t, keyboard, "\x1a")
 	screen.until(t, "stopped 148")
-	typed(t, keyboard, "hello\n")
+	sendKeys(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
 	screen.until(t, "code 5")
 	awaitFree(t, ns)
@@ -138,14 +138,14 @@ func TestTerminal_CtrlZAndFg(t *testing.T) {
 // A stopped run does not renew, so its command must not resume after the lease has expired.
 func TestTerminal_StoppedPastLease_Slow(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	keyboard, screen := onTerminal(t, pluginScript(t, ns,
 		`$plugin run ledger --lease 10s -- sh -c 'echo ready; exec sleep 3600'; echo "stopped $?"; read x; fg; echo "code $?"`, "-m"))
 	screen.until(t, "ready")
-	typed(t, keyboard, "\x1a")
+	sendKeys(t, keyboard, "\x1a")
 	screen.until(t, "stopped 148")
-	untilLock(t, ns, "ledger", "no more held", untilUnheld)
-	typed(t, keyboard, "\n")
+	untilLock(t, ns, "ledger", "no more held", untilNoHolders)
+	sendKeys(t, keyboard, "\n")
 	screen.until(t, "code "+strconv.Itoa(cli.ExitLost))
 	awaitFree(t, ns)
 }
@@ -153,13 +153,13 @@ func TestTerminal_StoppedPastLease_Slow(t *testing.T) {
 // Ctrl-Z is ignored if no shell could continue the command, as in a container.
 func TestTerminal_CtrlZWithoutJobControl(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	cmd := process(t, ns, "run", "ledger", "--", "sh", "-c", `trap "echo went on" CONT; echo ready; until read x; do :; done; echo "read <$x>"`)
 	keyboard, screen := onTerminal(t, cmd)
 	screen.until(t, "ready")
-	typed(t, keyboard, "\x1a")
+	sendKeys(t, keyboard, "\x1a")
 	screen.until(t, "went on")
-	typed(t, keyboard, "hello\n")
+	sendKeys(t, keyboard, "hello\n")
 	screen.until(t, "read <hello>")
 	awaitFree(t, ns)
 }

@@ -28,7 +28,7 @@ import (
 // The timeline explains why a Job started late.
 func TestTimeline_ExplainsLateStart(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	waitedFor := filepath.Join(t.TempDir(), "waited-for")
 	jobOn(t, ns, "export-29381180", "ledger", "until [ -e "+waitedFor+" ]; do sleep 0.1; done; sleep 2", 0)
 	untilLock(t, ns, "ledger", "held", heldBy("export-29381180"))
@@ -38,10 +38,10 @@ func TestTimeline_ExplainsLateStart(t *testing.T) {
 	untilJob(t, ns, "invoices-29381180", "completed", jobHasEnded)
 	untilLock(t, ns, "ledger", "free", isFree)
 
-	distlock(t, ns, "timeline", "ledger").ends(t, 0, "Job/export-29381180", "Job/invoices-29381180")
+	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, "Job/export-29381180", "Job/invoices-29381180")
 	answered := func(while string) {
 		t.Helper()
-		r := distlock(t, ns, "timeline", "ledger", "invoices", "--since", "1h").ends(t, 0,
+		r := distlock(t, ns, "timeline", "ledger", "invoices", "--since", "1h").expectExit(t, 0,
 			"Job/invoices-29381180 waited for", "While it waited, the lock was held by Job/export-29381180 for")
 		t.Logf("%s:\n%s%s", while, r.err, r.out)
 	}
@@ -53,11 +53,11 @@ func TestTimeline_ExplainsLateStart(t *testing.T) {
 	answered("when they are gone")
 
 	var all timeline.Timeline
-	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "timeline", "ledger", "-o", "json").ok(t).out), &all))
+	fixture.Must(t, json.Unmarshal([]byte(distlock(t, ns, "timeline", "ledger", "-o", "json").expectSuccess(t).out), &all))
 	if all.Lock != "ledger" || len(all.Entries) != 2 || all.Entries[0].State != timeline.Released {
 		t.Errorf("-o json prints %+v", all)
 	}
-	if svg := distlock(t, ns, "timeline", "ledger", "-o", "svg").ok(t).out; !strings.HasPrefix(svg, "<svg ") || !strings.Contains(svg, "Job/invoices-29381180") {
+	if svg := distlock(t, ns, "timeline", "ledger", "-o", "svg").expectSuccess(t).out; !strings.HasPrefix(svg, "<svg ") || !strings.Contains(svg, "Job/invoices-29381180") {
 		t.Errorf("-o svg prints %s", svg)
 	}
 }
@@ -85,7 +85,7 @@ func TestTimeline_EscapesHolderNames(t *testing.T) {
 		t.Errorf("recorded as %q", last.Holder)
 	}
 	for format, want := range map[string]string{"text": `<script>alert(1)</script>\u001b[31m\u202e`, "json": `\u003cscript\u003ealert(1)`, "svg": "&lt;script&gt;alert(1)"} {
-		out := distlock(t, ns, "timeline", "ledger", "-o", format).ends(t, 0, want).out
+		out := distlock(t, ns, "timeline", "ledger", "-o", format).expectExit(t, 0, want).out
 		if strings.ContainsAny(out, "\x1b\u202e") || format == "svg" && strings.Contains(out, "<script") {
 			t.Errorf("%s: %q", format, out)
 		}
@@ -95,33 +95,33 @@ func TestTimeline_EscapesHolderNames(t *testing.T) {
 // The timeline omits what the user has no permission to read.
 func TestTimeline_OmitsForbiddenData(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
-	distlock(t, ns, "timeline", "ledger").ends(t, 0, "No holds or waits are recorded")
+	ns := newLedgerNamespace(t)
+	distlock(t, ns, "timeline", "ledger").expectExit(t, 0, "No holds or waits are recorded")
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
-	distlock(t, ns, "timeline", "ledger", "--as", asHolder(t, ns)).ends(t, 0, "Job/first", "Holding",
+	distlock(t, ns, "timeline", "ledger", "--as", holderRoleFlags(t, ns)).expectExit(t, 0, "Job/first", "Holding",
 		"LockHistories are omitted", " Jobs are omitted", "events are omitted")
 }
 
 // An invalid timeline command reports the remedy.
 func TestTimeline_UsageErrors(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	for _, c := range []struct{ flag, value, what string }{
 		{"--since", "yesterday", "such as 90m or 12h"}, {"--since", "-1h", "such as 90m or 12h"}, {"--since", "0", "such as 90m or 12h"},
 		{"--since", "2w", "such as 90m or 12h"}, {"--output", "png", "text, json or svg"},
 	} {
-		distlock(t, ns, "timeline", "ledger", c.flag+"="+c.value).ends(t, cli.ExitUsage, c.flag, `"`+c.value+`"`, c.what)
+		distlock(t, ns, "timeline", "ledger", c.flag+"="+c.value).expectExit(t, cli.ExitUsage, c.flag, `"`+c.value+`"`, c.what)
 	}
-	distlock(t, ns, "timeline", "none-such").ends(t, cli.ExitNoLock, `DistLock "none-such" does not exist`)
-	distlock(t, ns, "timeline", "ledger", "nobody").ends(t, cli.ExitFailed, `JOB: no wait or hold of "nobody"`, "--since")
-	distlock(t, ns, "timeline").ends(t, cli.ExitUsage, "NAME")
+	distlock(t, ns, "timeline", "none-such").expectExit(t, cli.ExitNoLock, `DistLock "none-such" does not exist`)
+	distlock(t, ns, "timeline", "ledger", "nobody").expectExit(t, cli.ExitFailed, `JOB: no wait or hold of "nobody"`, "--since")
+	distlock(t, ns, "timeline").expectExit(t, cli.ExitUsage, "NAME")
 }
 
 // The timeline works with older CRDs that lack LockHistory.
 func TestTimeline_WithoutHistoryCRD(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	held := untilLock(t, ns, "ledger", "held", heldBy("first"))
 	older := meta.NewDefaultRESTMapper(nil)
@@ -136,6 +136,6 @@ func TestTimeline_WithoutHistoryCRD(t *testing.T) {
 	all, _, err := (&cli.Cluster{Plugin: newPlugin(genericiooptions.IOStreams{ErrOut: &said}), WithWatch: c, Namespace: ns}).Inspector().Timeline(t.Context(), diagnosis.Usages{}.Of(held), time.Hour)
 	fixture.Must(t, err)
 	if n := len(all.Entries); n == 0 || all.Entries[n-1].Holder != "Job/first" || all.Entries[n-1].State != timeline.Holding || !strings.Contains(said.String(), "apply the CRDs") {
-		t.Errorf("says %s, shows %+v", said.String(), all.Entries)
+		t.Errorf("got %s, shows %+v", said.String(), all.Entries)
 	}
 }

@@ -27,7 +27,7 @@ import (
 
 // openUI starts kubectl distlock ui, and opens its page. Its tests are not parallel, because a browser would make
 // others miss their leases.
-func openUI(t *testing.T, ns string, flags ...string) (*browser.Page, *running) {
+func openUI(t *testing.T, ns string, flags ...string) (*browser.Page, *runningPlugin) {
 	t.Helper()
 	b := browser.Start(t)
 	u := start(t, process(t, ns, append([]string{"ui", "--no-browser"}, flags...)...))
@@ -46,62 +46,62 @@ func tabTo(t *testing.T, p *browser.Page, text string) {
 		}
 		seen = append(seen, focused)
 	}
-	t.Fatalf("the focus never came to %q, but to %q", text, seen)
+	t.Fatalf("the focus never reached %q; it is on %q", text, seen)
 }
 
 // With only the keyboard, a user can see why a Job is waiting and revoke the holder.
 func TestUI_KeyboardOnly_Slow(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	p, u := openUI(t, ns)
-	p.Shows(t, "ledger", "Live")
-	jobOn(t, ns, "first", "ledger", runsForever, 1)
+	p.AwaitText(t, "ledger", "Live")
+	jobOn(t, ns, "first", "ledger", ignoreSIGTERMScript, 1)
 	untilRuns(t, ns, "first")
-	jobOn(t, ns, "second", "ledger", runsForever, 1)
-	p.Shows(t, "Job/first") // without loading it again
+	jobOn(t, ns, "second", "ledger", ignoreSIGTERMScript, 1)
+	p.AwaitText(t, "Job/first") // without loading it again
 	tabTo(t, p, "Search locks")
 	p.Type(t, "second")
-	p.Shows(t, "Job/second", "is waiting at position 1 of 1; the lock is held by Job/first")
+	p.AwaitText(t, "Job/second", "is waiting at position 1 of 1; the lock is held by Job/first")
 	tabTo(t, p, "Job/second")
 	p.Press(t, input.Enter)
-	p.Shows(t, "Held for", "; pods: first-")
+	p.AwaitText(t, "Held for", "; pods: first-")
 	tabTo(t, p, "Revoke the hold of Job/first")
 	p.Press(t, input.Enter)
-	p.Shows(t, "Revoke the hold of Job/first on ledger?", "queues again")
+	p.AwaitText(t, "Revoke the hold of Job/first on ledger?", "queues again")
 	if focused := p.Eval(t, "document.activeElement.innerText"); focused != "Cancel" {
 		t.Errorf("at first, the focus is on %q", focused)
 	}
 	tabTo(t, p, "Revoke")
 	p.Press(t, input.Enter)
-	p.Shows(t, "Revoked the hold of Job/first", "While it waited, the lock was held by Job/first")
+	p.AwaitText(t, "Revoked the hold of Job/first", "While it waited, the lock was held by Job/first")
 	untilRuns(t, ns, "second")
 	tabTo(t, p, "Close")
 	p.Press(t, input.Enter)
 	p.Until(t, "document.activeElement.innerText === 'Job/second'") // where it was before
 	fixture.Must(t, u.Process.Signal(syscall.SIGINT))
-	u.exits(t, 0)
-	p.Shows(t, "Not up to date", "kubectl distlock ui is not responding")
+	u.awaitExit(t, 0)
+	p.AwaitText(t, "Not up to date", "kubectl distlock ui is not responding")
 }
 
 // The page can fail a hung Job.
 func TestUI_FailHungJob_Slow(t *testing.T) {
-	ns := ledger(t)
-	jobOn(t, ns, "hung", "ledger", runsForever, 1)
+	ns := newLedgerNamespace(t)
+	jobOn(t, ns, "hung", "ledger", ignoreSIGTERMScript, 1)
 	untilRuns(t, ns, "hung")
 	p, _ := openUI(t, ns)
-	p.Shows(t, "Job/hung")
+	p.AwaitText(t, "Job/hung")
 	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.Shows(t, "Held for", "; pods: hung-")
+	p.AwaitText(t, "Held for", "; pods: hung-")
 	for _, button := range []string{"Revoke the hold of Job/hung", "Revoke and fail the Job"} {
 		tabTo(t, p, button)
 		p.Press(t, input.Enter)
 	}
-	p.Shows(t, "Revoked the hold of Job/hung")
+	p.AwaitText(t, "Revoked the hold of Job/hung")
 	untilJob(t, ns, "hung", "failed", jobHasEnded)
 }
 
 // The page shows how long a finished Job had waited.
 func TestUI_WaitTimeOfFinishedJob_Slow(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	p, _ := openUI(t, ns)
 	waitedFor := filepath.Join(t.TempDir(), "waited-for")
 	jobOn(t, ns, "first", "ledger", "until [ -e "+waitedFor+" ]; do sleep 0.1; done; sleep 2", 1)
@@ -112,39 +112,39 @@ func TestUI_WaitTimeOfFinishedJob_Slow(t *testing.T) {
 	jobOn(t, ns, "third", "nowhere", "true", 1)
 	untilJob(t, ns, "second", "complete", jobHasEnded)
 	p.Eval(t, "location.hash = 'search=job/'")
-	p.Shows(t, "has finished; it waited", `nowhere, which does not exist`)
+	p.AwaitText(t, "has finished; it waited", `nowhere, which does not exist`)
 	p.Eval(t, "[...document.querySelectorAll('.requests a')].find((a) => a.innerText === 'Job/second').click()")
-	p.Shows(t, "Job/second waited for", "While it waited, the lock was held by Job/first for")
+	p.AwaitText(t, "Job/second waited for", "While it waited, the lock was held by Job/first for")
 	p.Until(t, "document.querySelector('.picture img').naturalWidth > 0")
 	p.Capture(t, "answer")
 }
 
 // The page's address without the secret reveals nothing.
 func TestUI_SecretNotLeaked_Slow(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	b := browser.Start(t)
 	u := start(t, process(t, ns, "ui", "--no-browser"))
 	url := u.until(t, "http://127.0.0.1:")
 	address, secret, _ := strings.Cut(url, "#secret=")
-	b.Open(t, address).Shows(t, "open the complete URL")
-	b.Open(t, address+"#secret=another").Shows(t, "open the complete URL")
+	b.Open(t, address).AwaitText(t, "open the complete URL")
+	b.Open(t, address+"#secret=another").AwaitText(t, "open the complete URL")
 	p := b.Open(t, url)
-	p.Shows(t, "ledger", "Live")
+	p.AwaitText(t, "ledger", "Live")
 	if now := fmt.Sprint(p.Eval(t, "location.href + document.cookie + document.documentElement.outerHTML")); strings.Contains(now, secret) {
 		t.Errorf("the page still shows the secret: %s", now)
 	}
 	p.Eval(t, "location.reload()")
-	p.Shows(t, "ledger", "Live")
+	p.AwaitText(t, "ledger", "Live")
 }
 
 // The secret is passed to the browser in a private file, because other users can see command arguments.
 func TestUI_SecretNotInBrowserArguments(t *testing.T) {
-	folder := t.TempDir()
-	opened := filepath.Join(folder, "opened")
+	dir := t.TempDir()
+	opened := filepath.Join(dir, "opened")
 	script := fmt.Sprintf("#!/bin/sh\n{ echo \"arguments: $*\"; stat -c 'mode: %%a' \"$1\"; cat \"$1\"; } >%[1]s.new && mv %[1]s.new %[1]s\n", opened)
-	fixture.Must(t, os.WriteFile(filepath.Join(folder, "xdg-open"), []byte(script), 0o700))
+	fixture.Must(t, os.WriteFile(filepath.Join(dir, "xdg-open"), []byte(script), 0o700))
 	cmd := process(t, testEnv.Namespace(t), "ui")
-	cmd.Env = append(cmd.Env, "DISPLAY=:0", "SSH_CONNECTION=", "PATH="+folder+":"+os.Getenv("PATH"))
+	cmd.Env = append(cmd.Env, "DISPLAY=:0", "SSH_CONNECTION=", "PATH="+dir+":"+os.Getenv("PATH"))
 	u := start(t, cmd)
 	_, secret, _ := strings.Cut(u.until(t, "http://127.0.0.1:"), "#secret=")
 	var said string
@@ -158,7 +158,7 @@ func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 		t.Errorf("the browser got:\n%s", said)
 	}
 	fixture.Must(t, u.Process.Signal(syscall.SIGTERM))
-	u.exits(t, 0)
+	u.awaitExit(t, 0)
 	if _, err := os.Stat(strings.TrimPrefix(arguments, "arguments: ")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the file is still there: %v", err)
 	}
@@ -166,7 +166,7 @@ func TestUI_SecretNotInBrowserArguments(t *testing.T) {
 
 // A user without permission to revoke sees the reason.
 func TestUI_RevokeForbidden_Slow(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	viewer := "viewer-of-" + ns
 	fixture.Must(t, admin.Create(t.Context(), &rbacv1.Role{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
@@ -176,12 +176,12 @@ func TestUI_RevokeForbidden_Slow(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "viewer"},
 		Subjects:   []rbacv1.Subject{{Kind: "User", Name: viewer}}, RoleRef: rbacv1.RoleRef{Kind: "Role", Name: "viewer"},
 	}))
-	jobOn(t, ns, "first", "ledger", runsForever, 1)
+	jobOn(t, ns, "first", "ledger", ignoreSIGTERMScript, 1)
 	untilRuns(t, ns, "first")
 	p, _ := openUI(t, ns, "--as", viewer)
-	p.Shows(t, "Jobs are omitted", "LockClaims are omitted", "Job/first")
+	p.AwaitText(t, "Jobs are omitted", "LockClaims are omitted", "Job/first")
 	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.Shows(t, "Revoking requires the permission update on distlocks/status", "Events are omitted")
+	p.AwaitText(t, "Revoking requires the permission update on distlocks/status", "Events are omitted")
 	if p.Eval(t, "document.querySelectorAll('#details button').length") != 0.0 {
 		t.Error("there is a button")
 	}
@@ -189,12 +189,12 @@ func TestUI_RevokeForbidden_Slow(t *testing.T) {
 
 // Without a response, the page does not claim that nothing was revoked.
 func TestUI_RevokeWithoutResponse_Slow(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	claimOn(t, ns, "patient", "ledger")
 	p, _ := openUI(t, ns)
-	p.Shows(t, "LockClaim/patient")
+	p.AwaitText(t, "LockClaim/patient")
 	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.Shows(t, "Revoke the hold of LockClaim/patient")
+	p.AwaitText(t, "Revoke the hold of LockClaim/patient")
 	p.Eval(t, `{
 		const real = window.fetch;
 		window.fetch = async (path, options) => {
@@ -205,7 +205,7 @@ func TestUI_RevokeWithoutResponse_Slow(t *testing.T) {
 		document.querySelector("button[data-owner]").click();
 		document.querySelector("#revoke").click();
 	}`)
-	p.Shows(t, "may have been revoked", "Revoked. The hold ends when the holder has stopped.")
+	p.AwaitText(t, "may have been revoked", "Revoked. The hold ends when the holder has stopped.")
 	p.Capture(t, "answer-lost")
 }
 
@@ -222,30 +222,30 @@ func TestUI_EscapesNames_Slow(t *testing.T) {
 		Source:         corev1.EventSource{Component: v1alpha1.ControllerServiceAccount}, LastTimestamp: metav1.Now(),
 	}))
 	p, _ := openUI(t, ns)
-	p.Shows(t, "LockClaim/patient")
+	p.AwaitText(t, "LockClaim/patient")
 	p.Eval(t, "document.querySelector('.locks a').click()")
-	p.Shows(t, strings.TrimSuffix(odd, "\u202e")+"\ufffd")
+	p.AwaitText(t, strings.TrimSuffix(odd, "\u202e")+"\ufffd")
 	if title := p.Eval(t, "document.title"); title != "ledger - DistLock" {
 		t.Errorf("a name was run: the title is %q", title)
 	}
 	if n := p.Eval(t, "document.querySelectorAll('[onerror], script:not([src=\"page.js\"])').length"); n != 0.0 {
-		t.Errorf("%v elements are made of names", n)
+		t.Errorf("names created %v elements", n)
 	}
 }
 
 // The page is marked as stale until the API server returns.
 func TestUI_StaleDuringOutage_Slow(t *testing.T) {
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	way := newProxy(t, testEnv.Config().Host)
 	way.close()
 	p, _ := openUI(t, ns, "--server", way.url)
-	p.Shows(t, "The locks cannot be read", "connection refused", "Not up to date")
+	p.AwaitText(t, "The locks cannot be read", "connection refused", "Not up to date")
 	way = newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
-	p.Shows(t, "ledger", "Live")
+	p.AwaitText(t, "ledger", "Live")
 	way.close()
-	p.Shows(t, "Not up to date", "Last updated at", "connection refused", "ledger")
+	p.AwaitText(t, "Not up to date", "Last updated at", "connection refused", "ledger")
 	lockIn(t, ns, "backup")
 	newProxyAt(t, testEnv.Config().Host, strings.TrimPrefix(way.url, "https://"))
-	p.Shows(t, "Live", "backup")
+	p.AwaitText(t, "Live", "backup")
 	p.Until(t, "!document.body.innerText.includes('Last updated at')")
 }

@@ -43,16 +43,16 @@ func awaitResponse(t *testing.T, b *backend.Backend, j *batchv1.Job, want string
 // The backend explains a Job's most recent wait or hold.
 func TestUI_BackendReportsLatestJobState(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	b := backend.New(t.Context(), admin, "", ns)
 	first := jobOn(t, ns, "first", "ledger", "sleep 3600", 0)
 	untilRuns(t, ns, "first")
 	jobOn(t, ns, "second", "ledger", "sleep 3600", 0)
 	untilLock(t, ns, "ledger", "waited for", waiting(1))
 	until(t, &v1alpha1.LockHistory{ObjectMeta: metaName(ns, "ledger")}, &v1alpha1.LockHistoryList{}, "with the first turn", func(h *v1alpha1.LockHistory) bool { return len(h.Turns) > 0 })
-	distlock(t, ns, "revoke", "ledger").ok(t)
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 	awaitResponse(t, b, first, "Job/first is waiting at position 1 of 1; the lock is held by Job/second")
-	distlock(t, ns, "revoke", "ledger").ok(t)
+	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 	awaitResponse(t, b, first, "has held the lock since")
 	fixture.Must(t, admin.Delete(t.Context(), first, client.PropagationPolicy(metav1.DeletePropagationBackground)))
 	awaitResponse(t, b, first, "was deleted or no longer requests this lock. Job/first")
@@ -61,7 +61,7 @@ func TestUI_BackendReportsLatestJobState(t *testing.T) {
 // After a lost response, the backend reports that the hold might have been revoked.
 func TestUI_BackendRevokeResponseLost(t *testing.T) {
 	t.Parallel()
-	ns := ledger(t)
+	ns := newLedgerNamespace(t)
 	claimOn(t, ns, "patient", "ledger")
 	h := untilLock(t, ns, "ledger", "held", heldBy("patient")).Status.Holders[0]
 	config := rest.CopyConfig(testEnv.Config())
@@ -80,11 +80,11 @@ func TestUI_BackendRevokeResponseLost(t *testing.T) {
 	b := backend.New(t.Context(), c, "", ns)
 	asked := ui.HoldRef{Namespace: ns, Lock: "ledger", Owner: h.Owner, Token: acquisition.TokenText(h)}
 	if said, err := b.Revoke(t.Context(), asked); err != nil || !strings.Contains(said, "may have been revoked") {
-		t.Errorf("says %q, error %v", said, err)
+		t.Errorf("got %q, error %v", said, err)
 	}
 	untilLock(t, ns, "ledger", "revoked", func(l *v1alpha1.DistLock) bool { return l.Status.Holders[0].RevokeTime != nil })
 	asked.Lock = "none"
 	if said, err := b.Revoke(t.Context(), asked); err == nil {
-		t.Errorf("of a lock that does not exist, it says %q", said)
+		t.Errorf("for a missing lock, got %q", said)
 	}
 }

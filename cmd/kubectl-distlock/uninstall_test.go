@@ -47,13 +47,13 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	}
 	root := env.Root(t)
 
-	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "policy distlock-gate-jobs exists")
+	plugin("waiting", "--resume", "--all").expectExit(t, cli.ExitFailed, "policy distlock-gate-jobs exists")
 	kubectl("delete", "-f", root+"/config/policy/gate-jobs.yaml")
-	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "policy distlock-guard-jobs exists")
+	plugin("waiting", "--resume", "--all").expectExit(t, cli.ExitFailed, "policy distlock-guard-jobs exists")
 	kubectl("delete", "-k", root+"/config/policy", "--ignore-not-found")
 	controller := deployment()
 	fixture.Must(t, c.Create(t.Context(), controller))
-	plugin("waiting", "--resume", "--all").ends(t, cli.ExitFailed, "controller default/distlock-controller-manager exists")
+	plugin("waiting", "--resume", "--all").expectExit(t, cli.ExitFailed, "controller default/distlock-controller-manager exists")
 	fixture.Must(t, c.Delete(t.Context(), controller))
 	// The CRDs may remain, as they do after helm uninstall.
 	resumed(t, func() result { return plugin("waiting", "--resume", "four") })
@@ -62,26 +62,26 @@ func TestWaiting_ResumeAfterUninstall_Slow(t *testing.T) {
 	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		return strings.Contains(plugin("list").err, "not installed"), nil // the API server forgets the kinds a moment later
 	}))
-	plugin("list").ends(t, cli.ExitFailed, "not installed")
-	if out := plugin("waiting").ok(t).out; !strings.Contains(out, "one") || strings.Count(out, "\n") != 4 {
+	plugin("list").expectExit(t, cli.ExitFailed, "not installed")
+	if out := plugin("waiting").expectSuccess(t).out; !strings.Contains(out, "one") || strings.Count(out, "\n") != 4 {
 		t.Errorf("lists\n%s", out)
 	}
 	resumed(t, func() result { return plugin("waiting", "--resume", "two") })
 	wantSuspended(t, c, ns, map[string]bool{"one": true, "two": false, "three": true})
-	plugin("waiting", "--resume", "two").ends(t, cli.ExitFailed, "JOB")
-	plugin("waiting", "--resume", "--all").ends(t, 0, "job.batch/one", "job.batch/three")
+	plugin("waiting", "--resume", "two").expectExit(t, cli.ExitFailed, "JOB")
+	plugin("waiting", "--resume", "--all").expectExit(t, 0, "job.batch/one", "job.batch/three")
 	wantSuspended(t, c, ns, map[string]bool{"one": false, "two": false, "three": false})
-	plugin("waiting", "--resume", "--all").ends(t, 0, "no Jobs are waiting")
+	plugin("waiting", "--resume", "--all").expectExit(t, 0, "no Jobs are waiting")
 }
 
-// resumed retries until the deleted policies are no longer in effect.
+// resumed retries the resume command until the deleted policies are no longer in effect.
 func resumed(t *testing.T, plugin func() result) {
 	t.Helper()
 	var last result
 	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		last = plugin()
 		if last.code != 0 && !strings.Contains(last.err, "spec.suspend: is managed by DistLock") {
-			t.Fatalf("refused for another reason than the guard's: %s", last.err)
+			t.Fatalf("rejected for another reason than the guard's: %s", last.err)
 		}
 		return last.code == 0, nil
 	})

@@ -143,7 +143,7 @@ func sortByPosition(jobs []batchv1.Job, positions map[string]position) {
 		return cmp.Or(
 			cmp.Compare(a.Namespace, b.Namespace),
 			cmp.Compare(a.Annotations[v1alpha1.LockAnnotation], b.Annotations[v1alpha1.LockAnnotation]),
-			cmp.Compare(second.behind, first.behind),
+			cmp.Compare(second.waitersBehind, first.waitersBehind),
 		)
 	})
 }
@@ -162,7 +162,7 @@ func waitingTable(jobs []batchv1.Job, positions map[string]position) *metav1.Tab
 // position is a queue position, such as 2/5, and the holder ahead of it.
 type position struct {
 	position, holder string
-	behind           int // the number of waiters from here to the end; 0 without a position
+	waitersBehind    int // the number of waiters from here to the end; 0 without a position
 }
 
 // positions returns the position of each waiter by owner. It is empty if DistLock is not installed.

@@ -23,7 +23,7 @@ func TestWaiting_AcrossLocks(t *testing.T) {
 		jobOn(t, ns, lock+"-waits", lock, "true", 0)
 		untilLock(t, ns, lock, "waited for", waiting(1))
 	}
-	out := distlock(t, ns, "waiting").ok(t).out
+	out := distlock(t, ns, "waiting").expectSuccess(t).out
 	rows := splitWords(out)
 	if len(rows) != 3 || strings.Join(rows[0], " ") != "NAME LOCK POSITION WAITING HOLDER" {
 		t.Fatalf("prints\n%s", out)
@@ -31,19 +31,19 @@ func TestWaiting_AcrossLocks(t *testing.T) {
 	for i, lock := range []string{"ledger", "reports"} {
 		r := rows[i+1]
 		if r[0] != lock+"-waits" || r[1] != lock || r[2] != "1/1" || r[4] != "Job/"+lock+"-runs" {
-			t.Errorf("of the one that waits for %s: %q", lock, r)
+			t.Errorf("row of the Job that is waiting for %s: %q", lock, r)
 		}
 	}
-	if names := distlock(t, ns, "waiting", "-o", "name").ok(t).out; names != "job.batch/ledger-waits\njob.batch/reports-waits\n" {
+	if names := distlock(t, ns, "waiting", "-o", "name").expectSuccess(t).out; names != "job.batch/ledger-waits\njob.batch/reports-waits\n" {
 		t.Errorf("-o name prints %q", names)
 	}
 	list := &batchv1.JobList{}
-	fixture.Must(t, yaml.Unmarshal([]byte(distlock(t, "default", "waiting", "-A", "-o", "yaml").ok(t).out), list))
+	fixture.Must(t, yaml.Unmarshal([]byte(distlock(t, "default", "waiting", "-A", "-o", "yaml").expectSuccess(t).out), list))
 	if len(list.Items) < 2 {
 		t.Errorf("-A -o yaml prints %d Jobs", len(list.Items))
 	}
-	distlock(t, ns, "waiting", "ledger-runs").ends(t, cli.ExitFailed, "JOB")
-	distlock(t, ns, "waiting", "--all").ends(t, cli.ExitUsage, "--resume")
+	distlock(t, ns, "waiting", "ledger-runs").expectExit(t, cli.ExitFailed, "JOB")
+	distlock(t, ns, "waiting", "--all").expectExit(t, cli.ExitUsage, "--resume")
 }
 
 // A Job whose lock does not exist is listed with that reason.
@@ -52,7 +52,7 @@ func TestWaiting_MissingLock(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	lockIn(t, ns, "orders", func(l *v1alpha1.DistLock) { l.Spec.PerKey = true })
 	jobOn(t, ns, "mistyped", "ordres", "true", 0)
-	distlock(t, ns, "waiting").ends(t, 0, "mistyped", "<lock not found>")
+	distlock(t, ns, "waiting").expectExit(t, 0, "mistyped", "<lock not found>")
 }
 
 // Waiting Jobs are sorted by lock and queue position.
@@ -70,17 +70,17 @@ func TestWaiting_SortedByLockAndPosition(t *testing.T) {
 	}
 	want := "c-ledger a-ledger b-ledger c-reports a-reports b-reports"
 	var got []string
-	for _, r := range splitWords(distlock(t, ns, "waiting", "--no-headers").ok(t).out) {
+	for _, r := range splitWords(distlock(t, ns, "waiting", "--no-headers").expectSuccess(t).out) {
 		got = append(got, r[0])
 	}
 	if strings.Join(got, " ") != want {
 		t.Errorf("lists %q, want %s", got, want)
 	}
-	names := strings.Fields(strings.ReplaceAll(distlock(t, ns, "waiting", "-o", "name").ok(t).out, "job.batch/", ""))
+	names := strings.Fields(strings.ReplaceAll(distlock(t, ns, "waiting", "-o", "name").expectSuccess(t).out, "job.batch/", ""))
 	if strings.Join(names, " ") != want {
 		t.Errorf("-o name lists %q, want %s", names, want)
 	}
-	distlock(t, ns, "waiting", "ledger").ends(t, cli.ExitFailed, `"ledger" is a lock`, "kubectl distlock describe ledger")
+	distlock(t, ns, "waiting", "ledger").expectExit(t, cli.ExitFailed, `"ledger" is a lock`, "kubectl distlock describe ledger")
 }
 
 // waiting --resume resumes no Job while DistLock is installed.
@@ -92,7 +92,7 @@ func TestWaiting_ResumeRejectedWhileInstalled(t *testing.T) {
 	if byWebhook {
 		gate = "webhook distlock-gate"
 	}
-	distlock(t, "default", "waiting", "--resume", "--all").ends(t, cli.ExitFailed, "--resume", gate+" exists", "kubectl distlock revoke")
-	distlock(t, "default", "waiting", "--resume").ends(t, cli.ExitUsage, "JOB", "--all")
-	distlock(t, "default", "waiting", "--resume", "a", "-A").ends(t, cli.ExitUsage, "--all-namespaces")
+	distlock(t, "default", "waiting", "--resume", "--all").expectExit(t, cli.ExitFailed, "--resume", gate+" exists", "kubectl distlock revoke")
+	distlock(t, "default", "waiting", "--resume").expectExit(t, cli.ExitUsage, "JOB", "--all")
+	distlock(t, "default", "waiting", "--resume", "a", "-A").expectExit(t, cli.ExitUsage, "--all-namespaces")
 }

@@ -21,7 +21,7 @@ spec:
     expression: object.metadata.annotations
   - name: old
     expression: "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})"
-  # An update that only renews or extends a claim is not checked again, whoever makes it.
+  # An update that only renews or extends a claim is not checked again, regardless of who sends it.
   - name: changed
     expression: >
       ['user', 'declared-user', 'reason', 'link'].map(k, 'distlock.dev/' + k).filter(k, variables.new[?k] != variables.old[?k])

@@ -32,10 +32,10 @@ func main() {
 	if *node {
 		ensure = assets.EnsureNode
 	}
-	folder, err := ensure(ctx, options)
+	dir, err := ensure(ctx, options)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "assets:", err)
 		os.Exit(1) //nolint:gocritic // exitAfterDefer: the process ends here, and its signal handler with it
 	}
-	fmt.Println(folder)
+	fmt.Println(dir)
 }

@@ -23,8 +23,8 @@ import (
 // fleetDemo runs the same CronJob in two clusters that share a lock in a third.
 type fleetDemo struct{ *fleet.Fleet }
 
-// playFleet shows that each tick runs once, even during a hub partition and after a cluster has failed.
-func playFleet(ctx context.Context) (err error) {
+// runFleetDemo shows that each tick runs once, even during a hub partition and after a cluster has failed.
+func runFleetDemo(ctx context.Context) (err error) {
 	heading("Three Kubernetes control planes on this machine: a hub, and the clusters east and west")
 	program, err := env.BuiltController()
 	if err != nil {
@@ -102,7 +102,7 @@ func (d fleetDemo) schedule(ctx context.Context) error {
 			return err
 		}
 	}
-	note("They start in the same second. The annotation distlock.dev/once: invoices means once for each tick.")
+	printNote("They start in the same second. The annotation distlock.dev/once: invoices means once for each tick.")
 	return nil
 }
 

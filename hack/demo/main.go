@@ -14,17 +14,17 @@ import (
 )
 
 func main() {
-	if err := play(); err != nil {
+	if err := runDemo(); err != nil {
 		fmt.Fprintf(os.Stderr, "\n%s %v\n", red("The demo failed:"), err)
 		os.Exit(1)
 	}
 }
 
-func play() (err error) {
+func runDemo() (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	if len(os.Args) > 1 && os.Args[1] == "fleet" {
-		return playFleet(ctx)
+		return runFleetDemo(ctx)
 	}
 	began := time.Now()
 	d, err := setUp(ctx)

@@ -29,8 +29,8 @@ func green(s string) string { return colorize("32", s) }
 // heading prints the title of a step.
 func heading(s string) { fmt.Printf("\n%s\n", bold("== "+s)) }
 
-// note prints an explanation.
-func note(format string, args ...any) { fmt.Println(fmt.Sprintf(format, args...)) }
+// printNote prints an explanation.
+func printNote(format string, args ...any) { fmt.Println(fmt.Sprintf(format, args...)) }
 
 // recordEvent prints an observation with its time.
 func recordEvent(format string, args ...any) {

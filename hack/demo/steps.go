@@ -57,7 +57,7 @@ spec:
 
 func (d *demo) scheduleCronJobs(ctx context.Context) error {
 	heading("A lock, and two CronJobs that must not overlap")
-	note("Both have the annotation distlock.dev/lock: ledger, and both are due at the next minute.")
+	printNote("Both have the annotation distlock.dev/lock: ledger, and both are due at the next minute.")
 	if err := d.kubectl(ctx, "create", "namespace", namespace); err != nil {
 		return err
 	}
@@ -81,11 +81,11 @@ func (d *demo) contend(ctx context.Context) error {
 	if err := d.podObserver.until(ctx, "five Jobs have run", func(runs []*run) bool { return ended(runs, "job-") == len(names) }); err != nil {
 		return err
 	}
-	return d.podObserver.inOrder(names)
+	return d.podObserver.checkOrder(names)
 }
 
-// inOrder fails if the Jobs didn't run in this order.
-func (a *podObserver) inOrder(names []string) error {
+// checkOrder fails if the Jobs didn't run in this order.
+func (a *podObserver) checkOrder(names []string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, r := range started(a.runs, "job-") {
@@ -116,7 +116,7 @@ func (d *demo) attemptBypass(ctx context.Context) error {
 		if !isRejection(err) {
 			return fmt.Errorf("kubectl %s was not rejected by a policy: %w", strings.Join(args, " "), err)
 		}
-		note("%s", indent(dim(rejectionMessage(err))))
+		printNote("%s", indent(dim(rejectionMessage(err))))
 	}
 	printGuarantee("each attempt was rejected with a reason")
 	return d.podObserver.until(ctx, "sneaky had its turn", func(runs []*run) bool { return ended(runs, "sneaky") == 1 })
@@ -161,7 +161,7 @@ func (d *demo) crash(ctx context.Context) error {
 	if err := d.podObserver.until(ctx, "before has run", func(runs []*run) bool { return ended(runs, "before") == 1 }); err != nil {
 		return err
 	}
-	note("   The other replica takes over.")
+	printNote("   The other replica takes over.")
 	if err := d.podObserver.until(ctx, "after has run", func(runs []*run) bool { return ended(runs, "after") == 1 }); err != nil {
 		return err
 	}
@@ -197,6 +197,6 @@ func (d *demo) summary(took time.Duration) error {
 	printGuarantee("%d gated Jobs ran without overlapping", len(a.runs))
 	printGuarantee("fencing tokens increased with every run, from %d to %d", first, last)
 	printGuarantee("every bypass attempt was rejected, and the controller crash lost no state")
-	note("   It took %s.", took.Round(time.Second))
+	printNote("   It took %s.", took.Round(time.Second))
 	return nil
 }

@@ -48,7 +48,7 @@ func TestUp_IdempotentAndSurvivesKilledSupervisor_Slow(t *testing.T) {
 	})
 	fixture.Must(t, err)
 	if err := status(t.Context(), p); err == nil {
-		t.Error("status says that it runs")
+		t.Error("status reports a running control plane")
 	}
 	fixture.Must(t, down(t.Context(), p))
 	wantNothingLeft(t, p)
@@ -102,7 +102,7 @@ func supervisorOf(t *testing.T, p stateDir) int {
 func wantNothingLeft(t *testing.T, p stateDir) {
 	t.Helper()
 	if _, err := os.Stat(string(p)); !os.IsNotExist(err) {
-		t.Errorf("the folder is still there: error %v", err)
+		t.Errorf("the directory still exists: error %v", err)
 	}
 	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		out, err := exec.CommandContext(ctx, "ps", "-A", "-o", "command=").Output()

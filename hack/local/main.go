@@ -23,7 +23,8 @@ const usage = `usage: local [-dir DIR] up|down|status
 To run several control planes, give each its own -dir.
 `
 
-// commands maps each subcommand's name to its function. The last one is internal: up runs it in the background.
+// commands maps each subcommand's name to its function. supervise is internal: the up command runs it in the
+// background.
 var commands = map[string]func(context.Context, stateDir) error{
 	"up": up, "down": down, "status": status, "supervise": supervise,
 }

@@ -32,9 +32,9 @@ func up(ctx context.Context, p stateDir) error {
 		return err
 	}
 	fmt.Printf("The control plane %s. To use it:\n\n  export KUBECONFIG=%s\n", state, p.kubeconfig())
-	if folder, err := assets.Find(ctx); err == nil {
+	if dir, err := assets.Find(ctx); err == nil {
 		if _, err := exec.LookPath("kubectl"); err != nil {
-			fmt.Printf("  export PATH=\"%s:$PATH\"   # kubectl\n", folder)
+			fmt.Printf("  export PATH=\"%s:$PATH\"   # kubectl\n", dir)
 		}
 	}
 	fmt.Printf("\nStart the controller before you create Jobs or LockClaims:\n\n  KUBECONFIG=%s CGO_ENABLED=0 go run -trimpath . --leader-elect --health-probe-bind-address=0   # Ctrl-C before `make down`\n", p.controllerKubeconfig())

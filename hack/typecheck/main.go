@@ -15,8 +15,8 @@ import (
 	"path/filepath"
 )
 
-// listed is a package as go list describes it.
-type listed struct {
+// listedPackage is a package as go list describes it.
+type listedPackage struct {
 	ImportPath, Dir string
 	Standard        bool
 	GoFiles         []string
@@ -42,7 +42,7 @@ func checkAll(list *json.Decoder) error {
 	}
 	checked, positions := map[string]*types.Package{"unsafe": types.Unsafe}, token.NewFileSet()
 	for list.More() {
-		var p listed
+		var p listedPackage
 		err := list.Decode(&p)
 		if err == nil && checked[p.ImportPath] == nil {
 			checked[p.ImportPath], err = check(p, checked, positions)
@@ -54,7 +54,7 @@ func checkAll(list *json.Decoder) error {
 	return nil
 }
 
-func check(p listed, checked map[string]*types.Package, positions *token.FileSet) (*types.Package, error) {
+func check(p listedPackage, checked map[string]*types.Package, positions *token.FileSet) (*types.Package, error) {
 	var files []*ast.File
 	for _, name := range p.GoFiles {
 		file, err := parser.ParseFile(positions, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)

@@ -15,7 +15,7 @@ func TestRelease_NotBlockedByConnectionLimit(t *testing.T) {
 	a := &Agent{}
 	a.handler(t.Context())
 	if !a.capacity.TryAcquire(maxLocks) {
-		t.Fatal("somebody has a place")
+		t.Fatal("a request occupies a slot")
 	}
 	answer := httptest.NewRecorder()
 	a.withBody(a.acquire)(answer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/locks/ledger", http.NoBody))
@@ -23,7 +23,7 @@ func TestRelease_NotBlockedByConnectionLimit(t *testing.T) {
 		t.Errorf("%d %s", answer.Code, answer.Body)
 	}
 	if maxLocks >= maxConnections {
-		t.Error("those that hold or want a lock can take all connections")
+		t.Error("holders and waiters can use up all connections")
 	}
 }
 

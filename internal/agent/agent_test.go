@@ -36,7 +36,7 @@ func TestRequest_Incomplete_Slow(t *testing.T) {
 	for sent, c := range connections {
 		_ = c.SetReadDeadline(time.Now().Add(10 * readTimeout))
 		if answer, err := io.ReadAll(c); err != nil || !strings.HasPrefix(string(answer), answers[sent]) {
-			t.Errorf("%q: answer %q, error %v", sent, answer, err)
+			t.Errorf("%q: response %q, error %v", sent, answer, err)
 		}
 		_ = c.Close()
 	}

@@ -29,7 +29,7 @@ func (s *served) untilLost(body string) (conn net.Conn, id string, restore func(
 }
 
 // After lost, the agent leaves a connected client the time until the lease expires.
-func TestLost_ClientStillConnected(t *testing.T) {
+func TestLostHold_ClientStillConnected(t *testing.T) {
 	serve(t, func(s *served) {
 		_, _, restore := s.untilLost("")
 		restore()
@@ -41,7 +41,7 @@ func TestLost_ClientStillConnected(t *testing.T) {
 }
 
 // After lost, a disconnect releases the lock immediately.
-func TestLost_ClientDisconnects(t *testing.T) {
+func TestLostHold_ClientDisconnects(t *testing.T) {
 	serve(t, func(s *served) {
 		conn, _, restore := s.untilLost("")
 		restore()
@@ -54,7 +54,7 @@ func TestLost_ClientDisconnects(t *testing.T) {
 }
 
 // After lost, done=true is recorded for as long as the lock stores the hold.
-func TestLost_ClientReportsSuccess(t *testing.T) {
+func TestLostHold_ClientReportsSuccess(t *testing.T) {
 	serve(t, func(s *served) {
 		s.StopController() // nothing expires the hold
 		_, id, restore := s.untilLost(`{"once":"work"}`)

@@ -61,9 +61,9 @@ func TestListen_DoesNotRemoveAnotherAgentsSocket(t *testing.T) {
 
 // A path that is too long for a socket is rejected.
 func TestListen_PathTooLong(t *testing.T) {
-	folder := filepath.Join(t.TempDir(), strings.Repeat("long", 25))
-	fixture.Must(t, os.Mkdir(folder, 0o700))
-	if _, err := ListenOnSocket(t.Context(), filepath.Join(folder, "s")); err == nil || !strings.Contains(err.Error(), "at most 89 characters") {
+	dir := filepath.Join(t.TempDir(), strings.Repeat("long", 25))
+	fixture.Must(t, os.Mkdir(dir, 0o700))
+	if _, err := ListenOnSocket(t.Context(), filepath.Join(dir, "s")); err == nil || !strings.Contains(err.Error(), "at most 89 characters") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -29,7 +29,7 @@ func TestSummary_GrantedJobStillSuspended(t *testing.T) {
 }
 
 // A holder that may still be working makes a lock stuck only after minutes, and only if it has waiters.
-func TestStuck_SlowHolderIsWarningAtFirst(t *testing.T) {
+func TestSummary_SlowHolderWarnsBeforeStuck(t *testing.T) {
 	now := time.Now()
 	running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
 	for name, c := range map[string]struct {

@@ -47,11 +47,11 @@ func TestCertificates_InvalidSecretIsReplaced(t *testing.T) {
 		<-time.After(2 * defaultTerms.Valid)
 		good, now := made(t), time.Now()
 		for name, data := range map[string]map[string][]byte{
-			"nothing":                 nil,
-			"text":                    {"a.crt": []byte("x"), "a.key": []byte("y"), "note": []byte("z")},
-			"a certificate, no key":   {"a.crt": good[0].cert},
-			"a key, no certificate":   {"a.key": good[0].key},
-			"one that has long ended": ended,
+			"nothing":               nil,
+			"text":                  {"a.crt": []byte("x"), "a.key": []byte("y"), "note": []byte("z")},
+			"a certificate, no key": {"a.crt": good[0].cert},
+			"a key, no certificate": {"a.key": good[0].key},
+			"expired long ago":      ended,
 		} {
 			renewed, err := readCertificates(data).renewed(defaultTerms, "distlock-system")
 			if err != nil || len(renewed) != 1 || renewed.served(defaultTerms).ends.Before(now.Add(defaultTerms.Valid)) {

@@ -10,8 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// Attributions are stored next to the holds instead of in them. Older versions drop unknown fields, and a hold
-// that they changed in that way would be rejected by distlock-guard-holds.
+// Attributions are stored in their own field. Older clients drop unknown fields, and distlock-guard-holds would reject
+// that as a change to another owner's hold.
 
 // AttributionIn returns the stored attribution of an owner's hold, or the zero value.
 func AttributionIn(status v1alpha1.DistLockStatus, owner string) v1alpha1.Attribution {

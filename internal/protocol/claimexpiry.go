@@ -8,8 +8,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// The unconfirmed and hold-for expiries are annotations. An older controller ignores them and keeps the hold, whereas
-// spec.renewSeconds would make it end the hold early.
+// The unconfirmed and hold-for limits are annotations, which an older controller ignores. With spec.renewSeconds, it
+// would end the hold too early.
 
 // UnconfirmedPeriod is how long a claim with UnconfirmedAnnotation lasts without a renewal.
 const UnconfirmedPeriod = time.Minute

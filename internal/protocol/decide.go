@@ -13,9 +13,9 @@ import (
 // Observed is an observer's knowledge of a lock beyond the stored state. Durations are measured on its monotonic
 // clock.
 type Observed struct {
-	// Requests are the requests for the lock, in any order. Those of holders are ignored. A stored waiter that is
-	// missing here is dequeued, so its absence must be confirmed by a live read. Requests beyond what can be granted
-	// and queued may be omitted.
+	// Requests are the requests for the lock, in any order. Requests of holders are ignored. A stored waiter that is
+	// missing here is dequeued, so confirm its absence with a live read. Requests that can be neither granted nor
+	// stored may be omitted.
 	Requests []Request
 	// MoreWaiting is the number of waiters behind Requests.
 	MoreWaiting int
@@ -23,8 +23,8 @@ type Observed struct {
 	Holds map[string]HoldFacts
 	// MultiLocks are the multi-lock requests that can advance (see State.MultiLockCandidates).
 	MultiLocks []MultiLockFacts
-	// Groups are the groups in which a Job may supersede another. Each has its unfinished Jobs, which
-	// must also be in Requests, and all Jobs from its latest second.
+	// Groups are the supersede groups with more than one candidate. Each contains its unfinished Jobs, which must also
+	// be in Requests, and the Jobs that were created in its most recent second.
 	Groups [][]GroupMember
 	// CooldownAge is the time since closedSeconds or fencingToken last changed.
 	CooldownAge time.Duration
@@ -49,8 +49,8 @@ type HoldFacts struct {
 	Revoked time.Duration
 	// MustStop means that another actor has suspended or resumed the hold's Job, which must stop and requeue.
 	MustStop bool
-	// Idle reports whether the hold is a reservation, a pause or was never used. maxHoldSeconds and minHoldSeconds
-	// don't apply to those.
+	// Idle is true for a reservation, a pause, or a hold that was never used. maxHoldSeconds and minHoldSeconds do not
+	// apply to it.
 	Idle bool
 	// Done is the run-once work that has succeeded under this hold.
 	Done string
@@ -76,8 +76,8 @@ type Effects struct {
 	ClaimsToDelete []v1alpha1.Hold
 	// Waiting are the waiting requests, in queue order.
 	Waiting []Request
-	// Abandoned are the other leased requests of a client whose hold has just expired. Each would block the lock for
-	// another lease, so their claims must be deleted. A client that is still alive requests again.
+	// Abandoned are the other leased requests of a client whose hold has just expired. Their claims must be deleted,
+	// because each would block the lock for another lease.
 	Abandoned []Request
 	// MultiLockReady are the waiting multi-lock requests for which this lock is free now.
 	// MultiLockBlocked are the others.
@@ -230,8 +230,8 @@ func evaluateHold(spec v1alpha1.DistLockSpec, h v1alpha1.Hold, f HoldFacts) (hol
 // maxWaitingCountLag is how long status.waiting may be stale. All changes within that time cost at most one write.
 const maxWaitingCountLag = 3 * time.Second
 
-// updateQueue updates the stored queue and the waiter count if the status is being written anyway, the queue is
-// outdated, or the count has been stale for too long. Otherwise it returns when the count is due.
+// updateQueue updates the stored queue and the waiter count, unless that would need a write that can wait. In that case
+// it returns the time until the count must be written.
 func updateQueue(before, next State, waiting []Request, o Observed) (State, time.Duration) {
 	if before.Missing {
 		return before, 0

@@ -12,9 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// holdAction is a test case for one decision: the lock before, the observations, the lock after, and the expected
-// effects.
-type holdAction struct {
+// decideCase is a test case for one decision: the initial lock, the observations, and the expected lock and effects.
+type decideCase struct {
 	spec    v1alpha1.DistLockSpec
 	given   []operation
 	holds   map[string]protocol.HoldFacts
@@ -24,7 +23,7 @@ type holdAction struct {
 	effects string
 }
 
-func checkDecisions(t *testing.T, cases map[string]holdAction) {
+func checkDecisions(t *testing.T, cases map[string]decideCase) {
 	t.Helper()
 	for name, c := range cases {
 		s := newServer(100, c.spec)
@@ -87,37 +86,37 @@ func factsOf(owner string, f protocol.HoldFacts) map[string]protocol.HoldFacts {
 }
 
 const (
-	heldBecause     = "; because the lock is held"
-	cooldownBecause = "; because the lock is in cooldown"
+	heldSuffix     = "; because the lock is held"
+	cooldownSuffix = "; because the lock is in cooldown"
 )
 
 // Decide ends a hold for each of the reasons that require it.
 func TestDecide_EndsHold(t *testing.T) {
 	a, leased := acquire(bound(exclusive("a"))), acquire(exclusive("a"))
 	b := []protocol.Request{requestAt(exclusive("b"), 1, 1)}
-	checkDecisions(t, map[string]holdAction{
+	checkDecisions(t, map[string]decideCase{
 		"not, when nothing is known against it": {given: given(leased), waiting: b,
-			want: "a=100 < b", effects: "waiting b" + heldBecause + "; next 16.5s"},
+			want: "a=100 < b", effects: "waiting b" + heldSuffix + "; next 16.5s"},
 		"not, when it is bound and its object lives": {given: given(a), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: time.Hour, Held: time.Hour, Claimed: true}),
-			want: "a=100 < b", effects: "waiting b" + heldBecause},
+			want: "a=100 < b", effects: "waiting b" + heldSuffix},
 		"when the object behind it has ended": {given: given(a), waiting: b, holds: factsOf("a", protocol.HoldFacts{Ended: true}),
 			want: "b=101", effects: "granted b=101; released a=100; next 16.5s"},
 		"when the object behind it has ended, revoked or not": {given: given(a, revoke("a")), waiting: b, holds: factsOf("a", protocol.HoldFacts{Ended: true}),
 			want: "b=102", effects: "granted b=102; released a=100!; next 16.5s"},
 		"not yet, a nanosecond before lease and margin": {given: given(leased), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: 16500*time.Millisecond - 1, Held: time.Hour}),
-			want: "a=100 < b", effects: "waiting b" + heldBecause + "; next 1ns"},
+			want: "a=100 < b", effects: "waiting b" + heldSuffix + "; next 1ns"},
 		"when it was unchanged for lease and margin": {given: given(leased), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: 16500 * time.Millisecond, Held: time.Hour}),
 			want: "b=101", effects: "granted b=101; expired a=100; next 16.5s"},
 		"only after its claim is gone": {given: given(leased), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: time.Hour, Claimed: true}),
-			want: "a=100 < b", effects: "finished a=100; waiting b" + heldBecause},
-		"not by a claim that is there while it is renewed": {given: given(leased), holds: factsOf("a", protocol.HoldFacts{Unchanged: time.Second, Claimed: true}),
+			want: "a=100 < b", effects: "finished a=100; waiting b" + heldSuffix},
+		"not while its claim exists and it is renewed": {given: given(leased), holds: factsOf("a", protocol.HoldFacts{Unchanged: time.Second, Claimed: true}),
 			want: "a=100", effects: "next 15.5s"},
 		"by expiry, when it is revoked and its holder is silent": {given: given(leased, revoke("a")), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: 16500 * time.Millisecond}),
 			want: "b=102", effects: "granted b=102; expired a=100!; next 16.5s"},
 		"not, when it is bound and revoked": {given: given(a, revoke("a")), waiting: b, holds: factsOf("a", protocol.HoldFacts{Unchanged: time.Hour, Held: time.Hour, MustStop: true}),
-			want: "a=100! < b", effects: "waiting b" + heldBecause},
+			want: "a=100! < b", effects: "waiting b" + heldSuffix},
 		"not by what is known of another": {given: given(a), waiting: b, holds: factsOf("b", protocol.HoldFacts{Ended: true}),
-			want: "a=100 < b", effects: "waiting b" + heldBecause},
+			want: "a=100 < b", effects: "waiting b" + heldSuffix},
 	})
 }
 
@@ -129,15 +128,15 @@ func TestDecide_DropsOtherRequestsOfExpiredClient(t *testing.T) {
 	}
 	requests := []protocol.Request{requestAt(of("dead", exclusive("b")), 1, 1), requestAt(of("alive", exclusive("c")), 2, 2), requestAt(of("dead", exclusive("d")), 3, 3), requestAt(exclusive("e"), 4, 4)}
 	stale := factsOf("a", protocol.HoldFacts{Unchanged: 16500 * time.Millisecond})
-	checkDecisions(t, map[string]holdAction{
+	checkDecisions(t, map[string]decideCase{
 		"it was killed": {given: given(acquire(of("dead", exclusive("a")))), holds: stale, waiting: requests,
-			want: "c=101 < e", effects: "granted c=101; expired a=100; waiting e" + heldBecause + "; abandoned b d; next 16.5s"},
+			want: "c=101 < e", effects: "granted c=101; expired a=100; waiting e" + heldSuffix + "; abandoned b d; next 16.5s"},
 		"it names no client": {given: given(acquire(exclusive("a"))), holds: stale, waiting: requests,
-			want: "b=101 < c d e", effects: "granted b=101; expired a=100; waiting c d e" + heldBecause + "; next 16.5s"},
+			want: "b=101 < c d e", effects: "granted b=101; expired a=100; waiting c d e" + heldSuffix + "; next 16.5s"},
 		"one of them has no lease": {given: given(acquire(of("dead", exclusive("a")))), holds: stale, waiting: []protocol.Request{requestAt(bound(of("dead", exclusive("b"))), 1, 1)},
 			want: "b=101", effects: "granted b=101; expired a=100"},
 		"it released": {given: given(acquire(of("dead", exclusive("a")))), holds: factsOf("a", protocol.HoldFacts{Ended: true}), waiting: requests,
-			want: "b=101 < c d e", effects: "granted b=101; released a=100; waiting c d e" + heldBecause + "; next 16.5s"},
+			want: "b=101 < c d e", effects: "granted b=101; released a=100; waiting c d e" + heldSuffix + "; next 16.5s"},
 	})
 }
 
@@ -145,7 +144,7 @@ func TestDecide_DropsOtherRequestsOfExpiredClient(t *testing.T) {
 func TestDecide_RevokesHold(t *testing.T) {
 	a, leased := acquire(bound(exclusive("a"))), acquire(exclusive("a"))
 	max60 := v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}
-	checkDecisions(t, map[string]holdAction{
+	checkDecisions(t, map[string]decideCase{
 		"when its object must stop":     {given: given(a), holds: factsOf("a", protocol.HoldFacts{MustStop: true}), want: "a=100!", effects: "revoked a=100"},
 		"once":                          {given: given(a, revoke("a")), holds: factsOf("a", protocol.HoldFacts{MustStop: true}), want: "a=100!"},
 		"not when it has ended already": {given: given(a), holds: factsOf("a", protocol.HoldFacts{MustStop: true, Ended: true}), want: "free", effects: "released a=100"},
@@ -170,7 +169,7 @@ func TestDecide_EarliestDeadline(t *testing.T) {
 	both := func(s, u protocol.HoldFacts) map[string]protocol.HoldFacts {
 		return map[string]protocol.HoldFacts{"s": s, "u": u}
 	}
-	checkDecisions(t, map[string]holdAction{
+	checkDecisions(t, map[string]decideCase{
 		"of two leases": {spec: spec, given: two, holds: both(protocol.HoldFacts{Unchanged: 2 * time.Second}, protocol.HoldFacts{Unchanged: time.Second}),
 			want: "s~100 u~101", effects: "next 14.5s"},
 		"of a lease and maxHoldSeconds": {spec: spec, given: two, holds: both(protocol.HoldFacts{}, protocol.HoldFacts{Held: 50 * time.Second}),
@@ -187,16 +186,16 @@ func TestCooldown_EndsOnTime(t *testing.T) {
 	spec := v1alpha1.DistLockSpec{MinHoldSeconds: 10}
 	closed := given(acquire(exclusive("a")), release("a", 100, 0))
 	b := []protocol.Request{requestAt(exclusive("b"), 1, 1)}
-	checkDecisions(t, map[string]holdAction{
+	checkDecisions(t, map[string]decideCase{
 		"and not before": {spec: spec, given: closed, waiting: b, closed: 10*time.Second - 1,
-			want: "free closed 10s < b", effects: "waiting b" + cooldownBecause + "; next 1ns"},
+			want: "free closed 10s < b", effects: "waiting b" + cooldownSuffix + "; next 1ns"},
 		"and is granted in the same write": {spec: spec, given: closed, waiting: b, closed: 10 * time.Second,
 			want: "b=102", effects: "granted b=102; next 16.5s"},
-		"also when nobody waits": {spec: spec, given: closed, closed: time.Hour,
+		"even without waiters": {spec: spec, given: closed, closed: time.Hour,
 			want: "free"},
 		"but not in a write that closes it again": {spec: spec, given: given(acquire(shared("s", 1)), acquire(shared("u", 1)), release("s", 100, 0)),
 			waiting: b, closed: time.Hour, holds: factsOf("u", protocol.HoldFacts{Unchanged: time.Hour, Held: 8 * time.Second}),
-			want: "free closed 10s < b", effects: "expired u~101; waiting b" + cooldownBecause + "; next 10s"},
+			want: "free closed 10s < b", effects: "expired u~101; waiting b" + cooldownSuffix + "; next 10s"},
 	})
 }
 
@@ -205,7 +204,7 @@ func TestCooldown_StartsWhenHoldEnds(t *testing.T) {
 	spec := v1alpha1.DistLockSpec{MinHoldSeconds: 10, LockDelaySeconds: 7}
 	stale := 16500 * time.Millisecond
 	three := given(acquire(shared("s", 1)), acquire(shared("u", 1)), acquire(shared("v", 1)))
-	checkDecisions(t, map[string]holdAction{
+	checkDecisions(t, map[string]decideCase{
 		"for the rest of minHoldSeconds": {spec: spec, given: given(acquire(exclusive("a"))), holds: factsOf("a", protocol.HoldFacts{Ended: true, Held: 4 * time.Second}),
 			want: "free closed 6s", effects: "released a=100; next 6s"},
 		"for lockDelaySeconds when it expires": {spec: spec, given: given(acquire(exclusive("a"))), holds: factsOf("a", protocol.HoldFacts{Unchanged: stale, Held: stale}),
@@ -226,40 +225,40 @@ func TestDecide_GrantsLeadingWaitersTogether(t *testing.T) {
 		}
 		return out
 	}
-	checkDecisions(t, map[string]holdAction{
-		"one that wants it alone": {waiting: rs(exclusive("a"), exclusive("b"), shared("s", 1)),
-			want: "a=100 < b s", effects: "granted a=100; waiting b s" + heldBecause + "; next 16.5s"},
+	checkDecisions(t, map[string]decideCase{
+		"an Exclusive request": {waiting: rs(exclusive("a"), exclusive("b"), shared("s", 1)),
+			want: "a=100 < b s", effects: "granted a=100; waiting b s" + heldSuffix + "; next 16.5s"},
 		"all Shared ones in front": {waiting: rs(shared("s", 1), shared("u", 9), exclusive("a"), shared("v", 1)),
-			want: "s~100 u~100x9 < a v", effects: "granted s~100; granted u~100x9; waiting a v" + heldBecause + "; next 16.5s"},
+			want: "s~100 u~100x9 < a v", effects: "granted s~100; granted u~100x9; waiting a v" + heldSuffix + "; next 16.5s"},
 		"while there are permits": {spec: semaphore(5), waiting: rs(shared("s", 2), shared("u", 2), shared("v", 2), shared("w", 1)),
-			want: "s~100x2 u~100x2 < vx2 w", effects: "granted s~100x2; granted u~100x2; waiting v w" + heldBecause + "; next 16.5s"},
-		"beside those that hold": {spec: semaphore(5), given: given(acquire(bound(shared("r", 2)))), waiting: rs(shared("s", 2), shared("u", 2)),
-			want: "r~100x2 s~101x2 < ux2", effects: "granted s~101x2; waiting u" + heldBecause + "; next 16.5s"},
-		"nobody, while an Exclusive one waits in front": {given: given(acquire(bound(shared("r", 1)))), waiting: rs(exclusive("a"), shared("s", 1)),
-			want: "r~100 < a s", effects: "waiting a s" + heldBecause},
-		"but not those that hold already": {given: given(acquire(bound(exclusive("a")))), waiting: rs(exclusive("a"), exclusive("b")),
-			want: "a=100 < b", effects: "waiting b" + heldBecause},
-		"past those that want more than there is": {spec: semaphore(2), waiting: rs(shared("big", 3), shared("s", 2), exclusive("a")),
-			want: "s~100x2 < a", effects: "granted s~100x2; waiting a" + heldBecause + "; impossible big; next 16.5s"},
-		"nobody, when only the impossible wait": {spec: semaphore(2), waiting: rs(shared("big", 3)),
+			want: "s~100x2 u~100x2 < vx2 w", effects: "granted s~100x2; granted u~100x2; waiting v w" + heldSuffix + "; next 16.5s"},
+		"together with the current holders": {spec: semaphore(5), given: given(acquire(bound(shared("r", 2)))), waiting: rs(shared("s", 2), shared("u", 2)),
+			want: "r~100x2 s~101x2 < ux2", effects: "granted s~101x2; waiting u" + heldSuffix + "; next 16.5s"},
+		"none behind an Exclusive waiter": {given: given(acquire(bound(shared("r", 1)))), waiting: rs(exclusive("a"), shared("s", 1)),
+			want: "r~100 < a s", effects: "waiting a s" + heldSuffix},
+		"except the current holders": {given: given(acquire(bound(exclusive("a")))), waiting: rs(exclusive("a"), exclusive("b")),
+			want: "a=100 < b", effects: "waiting b" + heldSuffix},
+		"past requests that exceed the capacity": {spec: semaphore(2), waiting: rs(shared("big", 3), shared("s", 2), exclusive("a")),
+			want: "s~100x2 < a", effects: "granted s~100x2; waiting a" + heldSuffix + "; impossible big; next 16.5s"},
+		"none if all requests exceed the capacity": {spec: semaphore(2), waiting: rs(shared("big", 3)),
 			want: "free", effects: "impossible big"},
 	})
 }
 
 // Jobs that are running without their lock go first and are revoked immediately.
-func TestRunningWithoutLock_GetsRevokedHoldBeforeWaiters(t *testing.T) {
+func TestRunningWithoutLock_BlocksWaiters(t *testing.T) {
 	wait := []protocol.Request{requestAt(exclusive("a"), 1, 1), running(requestAt(bound(exclusive("b")), 2, 2))}
-	checkDecisions(t, map[string]holdAction{
+	checkDecisions(t, map[string]decideCase{
 		"on a free lock": {waiting: wait,
-			want: "b=100! < a", effects: "granted b=100!; waiting a" + heldBecause},
+			want: "b=100! < a", effects: "granted b=100!; waiting a" + heldSuffix},
 		"when the holder has ended": {given: given(acquire(bound(exclusive("h")))), waiting: wait, holds: factsOf("h", protocol.HoldFacts{Ended: true}),
-			want: "b=101! < a", effects: "granted b=101!; released h=100; waiting a" + heldBecause},
-		"not beside a holder": {given: given(acquire(bound(exclusive("h")))), waiting: wait,
-			want: "h=100 < b a", effects: "waiting b a" + heldBecause},
+			want: "b=101! < a", effects: "granted b=101!; released h=100; waiting a" + heldSuffix},
+		"not while the lock is held": {given: given(acquire(bound(exclusive("h")))), waiting: wait,
+			want: "h=100 < b a", effects: "waiting b a" + heldSuffix},
 		"not on a closed lock": {spec: v1alpha1.DistLockSpec{MinHoldSeconds: 9}, given: given(acquire(exclusive("h")), release("h", 100, 0)), waiting: wait,
-			want: "free closed 9s < b a", effects: "waiting b a" + cooldownBecause + "; next 9s"},
-		"with all there is when they asked for more": {spec: semaphore(2), waiting: []protocol.Request{requestAt(shared("s", 1), 1, 1), running(requestAt(bound(shared("big", 3)), 2, 2))},
-			want: "big~100x2! < s", effects: "granted big~100x2!; waiting s" + heldBecause},
+			want: "free closed 9s < b a", effects: "waiting b a" + cooldownSuffix + "; next 9s"},
+		"with the whole capacity if they requested more": {spec: semaphore(2), waiting: []protocol.Request{requestAt(shared("s", 1), 1, 1), running(requestAt(bound(shared("big", 3)), 2, 2))},
+			want: "big~100x2! < s", effects: "granted big~100x2!; waiting s" + heldSuffix},
 	})
 }
 
@@ -286,7 +285,7 @@ func TestDecide_NoChange(t *testing.T) {
 	if !reflect.DeepEqual(next, state) || next.Differs(state) {
 		t.Errorf("%s became %s", show(state.Status), show(next.Status))
 	}
-	if got, want := effects(e), "waiting v a"+heldBecause+"; next 3s"; got != want {
+	if got, want := effects(e), "waiting v a"+heldSuffix+"; next 3s"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }

@@ -13,8 +13,8 @@ var (
 	ErrNotHub = errors.New("this cluster is not the lock's hub")
 )
 
-// CheckEligible returns why a lock with its current spec is never granted to a request, or nil.
-// namespace is the lock's. A namespace that isn't allowed learns nothing about spec.remember.
+// CheckEligible returns why a request can never be granted under the lock's current spec, or nil. namespace is the
+// lock's namespace. It is checked first, so that the error reveals nothing to a disallowed namespace.
 func (s State) CheckEligible(r Request, namespace string) error {
 	switch {
 	case r.Invalid != nil || s.Missing:

@@ -139,7 +139,7 @@ func TestToken_IncreasesForSameOwner(t *testing.T) {
 }
 
 // A token is the greater of the resource version and the last token plus one.
-func TestToken_IsGreaterOfVersionAndLastTokenPlusOne(t *testing.T) {
+func TestToken_ComputedFromVersionAndLastToken(t *testing.T) {
 	for _, c := range []struct{ last, version, want int64 }{
 		{0, 1, 1},
 		{0, 100, 100},
@@ -149,7 +149,7 @@ func TestToken_IsGreaterOfVersionAndLastTokenPlusOne(t *testing.T) {
 		{1<<53 - 1, 100, 1 << 53},
 		{1766000000000000000, 1766000000000000900, 1766000000000000900}, // where versions are nanoseconds
 		{1766000000000000900, 1766000000000000900, 1766000000000000901},
-		{7, 1766000000000000000, 1766000000000000000}, // a lock that came from another cluster
+		{7, 1766000000000000000, 1766000000000000000}, // a lock that was moved from another cluster
 		{v1alpha1.MaxToken - 1, 100, v1alpha1.MaxToken},
 		{0, v1alpha1.MaxToken, v1alpha1.MaxToken},
 	} {

@@ -14,11 +14,11 @@ type unstartedHolder struct {
 	Withdrawn bool
 }
 
-// evaluateUnstarted decides whether a holder that has not started may still do so. This is needed because a client's
-// handover checks neither run-once records nor allowed namespaces.
+// evaluateUnstarted decides whether a holder that has not started may still start. A handover by a client checks
+// neither run-once records nor allowed namespaces, so the controller does.
 //
-// If the holder's work is already recorded, no replica starts it, so its hold ends immediately. Otherwise a replica
-// may be about to start it, so the hold is revoked first, and ends once the token has been withdrawn.
+// If the work is already done, the hold ends immediately. Otherwise another replica may be about to start the holder,
+// so the hold is revoked, and ends once its token has been withdrawn.
 func (s State) evaluateUnstarted(h v1alpha1.Hold, u unstartedHolder) HoldFacts {
 	ended := s.HasDone(u.Work) || h.RevokeTime != nil && u.Withdrawn
 	return HoldFacts{Ended: ended, MustStop: !u.Allowed || u.Withdrawn && !u.MultiLock, Idle: ended || u.MultiLock || !u.Allowed}
@@ -62,8 +62,8 @@ const (
 	EndsWithCountedPods
 )
 
-// EvaluateJobHold returns the facts about the hold of a Job. Unless the check is NoPodCheck, the caller
-// performs it and stores the result in Ended. allowed is as in unstartedHolder.
+// EvaluateJobHold returns the facts about a Job's hold. The caller must perform the returned pod check, and store the
+// result in Ended. allowed reports whether the lock accepts the Job's request.
 func (s State) EvaluateJobHold(h v1alpha1.Hold, j JobState, allowed bool) (HoldFacts, PodCheck) {
 	holder, resumed := unstartedHolder{Work: j.Once, MultiLock: IsMultiLock(j.Lock), Allowed: allowed, Withdrawn: j.WasRequeuedAfter(h)}, j.WasResumedFor(h)
 	facts := HoldFacts{Idle: (holder.MultiLock && j.Suspended || j.Decided) && !resumed, Done: j.SucceededWork()}

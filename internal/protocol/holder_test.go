@@ -12,8 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// A hold ends without a pod check only if its Job never started under it, and with an immediate
-// check only if the Job controller can't be creating a pod.
+// A hold ends without a pod check only if its Job never started. It ends without a grace period only if no pod creation
+// can be in flight.
 func TestEvaluateJobHold_RequiresEvidenceAboutPods(t *testing.T) {
 	for bits := range 1 << 13 {
 		var multiLock, allowed, withdrawn, resumed, deleted, suspended, acknowledged, hasStartTime, final, revoked, workIsDone, decided, uncounted bool

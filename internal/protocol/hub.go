@@ -70,8 +70,7 @@ func (g *grantResult) grant(r Request, now time.Time) (State, error) {
 	return next, err
 }
 
-// errNextWrite means that there is room for a request, but it needs a token of its own. The current
-// write triggers the reconcile that grants it.
+// errNextWrite means that a request fits, but needs its own token. It is granted by the next reconcile.
 var errNextWrite = fmt.Errorf("%w", ErrQueued)
 
 // grantFromHub grants the lock to a request that holds it at the hub. The hold has exactly the

@@ -28,17 +28,17 @@ func TestHub_LocalGrantRequiresHubGrant(t *testing.T) {
 	runs := a
 	runs.Running = true
 	const notYet = "; because not granted by its hub: the lock is held"
-	checkDecisions(t, map[string]holdAction{
-		"nobody, before the hub has decided": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 0)},
+	checkDecisions(t, map[string]decideCase{
+		"none before the hub has decided": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 0)},
 			want: "free < a b", effects: "waiting a b" + notYet},
-		"the second here, if the hub says so, with its token": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 7)},
+		"the second local waiter, with the hub's token": {spec: ofHub, waiting: []protocol.Request{granted(a, 0), granted(b, 7)},
 			want: "b=7 < a", effects: "granted b=7; waiting a" + notYet},
 		"all with the same token in one write": {spec: ofHub, waiting: []protocol.Request{granted(s1, 7), granted(s2, 7)},
 			want: "a~7 b~7", effects: "granted a~7; granted b~7"},
 		"one token in each write, the lowest first": {spec: ofHub, waiting: []protocol.Request{granted(s1, 8), granted(s2, 7)},
 			want: "b~7 < a", effects: "granted b~7; waiting a; because other requests are queued for the lock"},
-		"nobody beside pods that run without it": {spec: ofHub, waiting: []protocol.Request{granted(runs, 0), granted(b, 7)},
-			want: "free < a b", effects: "waiting a b" + heldBecause},
+		"none while pods run without the lock": {spec: ofHub, waiting: []protocol.Request{granted(runs, 0), granted(b, 7)},
+			want: "free < a b", effects: "waiting a b" + heldSuffix},
 	})
 }
 
@@ -59,7 +59,7 @@ func TestHub_TokensMustIncrease(t *testing.T) {
 	next := granted(requestAt(bound(exclusive("c")), 1, 1), 499)
 	after, e := protocol.Decide(s.read(), protocol.Observed{Requests: []protocol.Request{next}, Holds: map[string]protocol.HoldFacts{"a": ended, "b": ended}}, noon)
 	if len(after.Status.Holders) > 0 || e.BlockedBy == nil || !strings.Contains(e.BlockedBy.Error(), "--to 500") {
-		t.Errorf("a lower token was granted, or nobody is told what to do: %v, %v", after.Status.Holders, e.BlockedBy)
+		t.Errorf("a lower token was granted, or no remedy is reported: %v, %v", after.Status.Holders, e.BlockedBy)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestHub_HoldRenewedAtHub(t *testing.T) {
 	}
 	next, _ = protocol.Decide(next, protocol.Observed{Holds: factsOf("a", protocol.HoldFacts{RenewedAtHub: noon})}, noon)
 	if got := next.Status.Holders[0].RenewTime.Time; !got.Equal(at) {
-		t.Errorf("an earlier renewal made it %s", got)
+		t.Errorf("an earlier renewal changed it to %s", got)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestHub_ClaimMirrorsRequest(t *testing.T) {
 	c := protocol.ClaimAtHub(lock, spec, r, 5*time.Minute, 30*time.Second, true)
 	switch got := c.Spec; {
 	case got.LockName != "payments/ledger" || *got.Mode != v1alpha1.Shared || *got.Permits != 3 || got.Once != r.Once || got.IfHeld != v1alpha1.SkipIfHeld:
-		t.Errorf("asks for %+v", got)
+		t.Errorf("the hub claim requests %+v", got)
 	case *got.AheadSeconds != 900:
 		t.Errorf("is served %d seconds earlier, want the 15 minutes that the Job has", *got.AheadSeconds)
 	case *got.RenewSeconds != 600+60+30+180:
@@ -132,13 +132,13 @@ func TestHub_ClaimMirrorsRequest(t *testing.T) {
 	byHand := r
 	byHand.Ref = protocol.ClaimRef("by-hand", r.Ref.UID)
 	if c := protocol.ClaimAtHub(lock, spec, byHand, 0, 0, false); c.Spec.RenewSeconds != nil || !protocol.FitsAtHub(c, spec) {
-		t.Errorf("the hub gives the lock of a LockClaim away after %d seconds, and nobody stops its work", *c.Spec.RenewSeconds)
+		t.Errorf("a LockClaim's hub claim expires after %d seconds, although its work can't be stopped", *c.Spec.RenewSeconds)
 	}
 	if !protocol.FitsAtHub(c, spec) || protocol.FitsAtHub(c, longer) || protocol.FitsAtHub(c, ofHub) {
-		t.Error("a claim must last for as long as the lock asks for now")
+		t.Error("a claim must last as long as the lock currently requires")
 	}
 	if c = protocol.ClaimAtHub(lock, ofHub, r, 2*time.Hour, 0, false); *c.Spec.AheadSeconds != 3600 || c.Spec.RenewSeconds != nil || c.Spec.IfHeld != "" {
-		t.Errorf("asks for %+v", c.Spec)
+		t.Errorf("the hub claim requests %+v", c.Spec)
 	}
 	semaphore := spec
 	semaphore.Capacity = new(int32(4))
@@ -154,11 +154,11 @@ func TestHub_ClaimIdentifiesRequester(t *testing.T) {
 	for _, ref := range []*v1alpha1.ObjectRef{protocol.JobRef("pay-1", uid), protocol.ClaimRef(strings.Repeat("long.", 50), uid)} {
 		c := protocol.ClaimAtHub(lock, v1alpha1.DistLockSpec{}, protocol.Request{Waiter: v1alpha1.Waiter{Ref: ref}}, 0, 0, false)
 		if found, namespace := protocol.RepresentedBy(c); !reflect.DeepEqual(found, ref) || namespace != "shop" {
-			t.Errorf("it stands for %v in %q, not for %v", found, namespace, ref)
+			t.Errorf("it represents %v in %q, want %v", found, namespace, ref)
 		}
 		delete(c.Annotations, v1alpha1.ForAnnotation)
 		if found, _ := protocol.RepresentedBy(c); found != nil {
-			t.Errorf("a claim that somebody made by hand stands for %v", found)
+			t.Errorf("a manually created claim represents %v", found)
 		}
 	}
 }
@@ -180,7 +180,7 @@ func TestHub_ClaimConditions(t *testing.T) {
 	} {
 		c := &v1alpha1.LockClaim{Status: v1alpha1.LockClaimStatus{Conditions: []metav1.Condition{{Type: v1alpha1.GrantedCondition, Status: told.status, Reason: told.reason}}}}
 		if holds, over := protocol.HoldsAtHub(c), protocol.HasEndedAtHub(c); holds != told.holds || over != told.over {
-			t.Errorf("%s: holds %t, is over %t", told.reason, holds, over)
+			t.Errorf("%s: holds %t, ended %t", told.reason, holds, over)
 		}
 		c.DeletionTimestamp = &metav1.Time{Time: time.Now()}
 		if protocol.HoldsAtHub(c) {
@@ -188,6 +188,6 @@ func TestHub_ClaimConditions(t *testing.T) {
 		}
 	}
 	if fresh := (&v1alpha1.LockClaim{}); protocol.HoldsAtHub(nil) || protocol.HoldsAtHub(fresh) || protocol.HasEndedAtHub(fresh) {
-		t.Error("a claim that has no answer yet waits")
+		t.Error("a claim without a response is waiting")
 	}
 }

@@ -14,8 +14,10 @@ import (
 )
 
 // BacksHold reports whether a hub claim, which may be nil, justifies a local hold with this token. revoked is the
-// requester's revoked token. A greater token at the hub is a later grant, and another cluster may have held the lock
-// in between. A lower one is accepted, because earlier versions stored local tokens above the hub's.
+// requester's revoked token.
+//
+// A greater token at the hub belongs to a later grant, and does not count. A lower token is accepted, because earlier
+// versions stored local tokens above the hub's.
 func BacksHold(c *v1alpha1.LockClaim, token, revoked int64) bool {
 	return HoldsAtHub(c) && !IsWithdrawnAtHub(c, revoked) && c.Status.FencingToken <= token
 }
@@ -62,7 +64,7 @@ func AnySemaphore() v1alpha1.DistLockSpec { return v1alpha1.DistLockSpec{Capacit
 // modeDependsOnHub reports whether a request is Exclusive only because the local lock has no capacity.
 func (r Request) modeDependsOnHub() bool { return r.OnSemaphore != nil && r.OnSemaphore.Mode != r.Mode }
 
-// FitsAtHub reports whether a hub claim's expiry satisfies the lock's current spec, which leaves time to stop the Job
+// FitsAtHub reports whether a hub claim expires late enough for the lock's current spec, so that its Job can be stopped
 // after a partition.
 func FitsAtHub(c *v1alpha1.LockClaim, spec v1alpha1.DistLockSpec) bool {
 	holder, _ := RepresentedBy(c)
@@ -88,8 +90,7 @@ func HasEndedAtHub(c *v1alpha1.LockClaim) bool {
 	return ClaimGaveUp(c) || hasReason(c, v1alpha1.ReasonRevoked, v1alpha1.ReasonLost)
 }
 
-// AwaitsRecordAtHub reports whether the hub has yet to record the finished work of a claim. A lagging
-// replica can also mark a duplicate claim as done. That one was never granted, and records nothing.
+// AwaitsRecordAtHub reports whether a granted claim is marked as done, and the hub has not yet recorded its work.
 func AwaitsRecordAtHub(c *v1alpha1.LockClaim) bool {
 	return ClaimIsDone(c) && c.Status.FencingToken != 0 && !hasReason(c, v1alpha1.ReasonLost)
 }

@@ -18,11 +18,11 @@ import (
 // and fencing on every write, and line is the expected queue order.
 type world struct {
 	*server
-	views  [4]protocol.State
-	line   []protocol.Request // the waiters in arrival order
-	second int                // the API server's clock; in each second, one request joins
-	names  int
-	ended  []string // the work that succeeds under the holds that the next write ends
+	views        [4]protocol.State
+	waiters      []protocol.Request // the waiters in arrival order
+	serverSecond int                // the API server's clock; in each second, one request joins
+	names        int
+	ended        []string // the work that succeeds under the holds that the next write ends
 }
 
 // The invariants hold for any sequence of actions.
@@ -54,9 +54,9 @@ func TestInvariants_RandomHistories(t *testing.T) {
 			}),
 			"release":     w.release,
 			"expire":      w.expire,
-			"open":        w.open,
-			"control":     w.control,
-			"control too": w.control,
+			"open":        w.endCooldown,
+			"control":     w.reconcile,
+			"control too": w.reconcile,
 		})
 	})
 }
@@ -117,8 +117,8 @@ func (w *world) arrive(t *rapid.T) {
 }
 
 func (w *world) enqueue(waiter v1alpha1.Waiter) {
-	w.second++
-	w.line = append(w.line, protocol.Request{Waiter: waiter, Since: noon.Add(time.Duration(w.second) * time.Second), Once: workOf(waiter.Owner)})
+	w.serverSecond++
+	w.waiters = append(w.waiters, protocol.Request{Waiter: waiter, Since: noon.Add(time.Duration(w.serverSecond) * time.Second), Once: workOf(waiter.Owner)})
 }
 
 // workOf returns an owner's run-once work. Every second owner has some, and several owners share each name.
@@ -132,22 +132,22 @@ func workOf(owner string) string {
 
 // giveUp makes a waiter time out. It leaves the queue when a controller sees that.
 func (w *world) giveUp(t *rapid.T) {
-	if len(w.line) > 0 {
-		w.line[rapid.IntRange(0, len(w.line)-1).Draw(t, "who")].TimedOut = true
+	if len(w.waiters) > 0 {
+		w.waiters[rapid.IntRange(0, len(w.waiters)-1).Draw(t, "who")].TimedOut = true
 	}
 }
 
 // leave deletes a waiter.
 func (w *world) leave(t *rapid.T) {
-	if len(w.line) > 0 {
-		i := rapid.IntRange(0, len(w.line)-1).Draw(t, "who")
-		w.line = slices.Delete(w.line, i, i+1)
+	if len(w.waiters) > 0 {
+		i := rapid.IntRange(0, len(w.waiters)-1).Draw(t, "who")
+		w.waiters = slices.Delete(w.waiters, i, i+1)
 	}
 }
 
 func (w *world) runUngated(t *rapid.T) {
-	if len(w.line) > 0 {
-		r := &w.line[rapid.IntRange(0, len(w.line)-1).Draw(t, "who")]
+	if len(w.waiters) > 0 {
+		r := &w.waiters[rapid.IntRange(0, len(w.waiters)-1).Draw(t, "who")]
 		r.Running = !r.Running
 	}
 }
@@ -155,8 +155,8 @@ func (w *world) runUngated(t *rapid.T) {
 // acquire is a direct attempt by a new client, or by a waiter out of turn.
 func (w *world) acquire(t *rapid.T) {
 	i, waiter := w.actor(t), w.drawWaiter(t)
-	if len(w.line) > 0 && rapid.Bool().Draw(t, "one that waits") {
-		waiter = rapid.SampledFrom(w.line).Draw(t, "who").Waiter
+	if len(w.waiters) > 0 && rapid.Bool().Draw(t, "one that waits") {
+		waiter = rapid.SampledFrom(w.waiters).Draw(t, "who").Waiter
 	}
 	before := w.views[i]
 	next, err := before.Acquire(waiter, w.clock(t))
@@ -164,7 +164,7 @@ func (w *world) acquire(t *rapid.T) {
 	if !slices.ContainsFunc(line, func(q v1alpha1.Waiter) bool { return q.Owner == waiter.Owner }) {
 		line = append(slices.Clone(line), waiter)
 	}
-	served, _, _ := serve(before.Spec, before.Status, requestsOf(line))
+	served, _, _ := referenceGrants(before.Spec, before.Status, requestsOf(line))
 	_, holds := before.Hold(waiter.Owner)
 	c := before.Spec.Permits() // a Job that runs without the lock is stored with at most this many permits
 	impossible := c != nil && waiter.Mode == v1alpha1.Shared && waiter.Permits > *c
@@ -224,9 +224,9 @@ func (w *world) endHold(t *rapid.T, f func(protocol.State, string, int64, time.D
 		t.Fatalf("ending %s=%d in %s: error %v", h.Owner, h.FencingToken, show(before.Status), err)
 	}
 	if err == nil && w.write(t, i, next) {
-		rest := without(before.Status, h.Owner)
+		rest := withoutHold(before.Status, h.Owner)
 		rest.ClosedSeconds = w.lock.Status.ClosedSeconds
-		served, _, _ := serve(before.Spec, rest, requestsOf(before.Status.Queue))
+		served, _, _ := referenceGrants(before.Spec, rest, requestsOf(before.Status.Queue))
 		w.expectGranted(t, rest, served)
 		if h.RevokeTime != nil && h.LeaseDurationSeconds == nil { // a revoked Job waits again
 			w.enqueue(v1alpha1.Waiter{Owner: h.Owner, Mode: h.Mode, Permits: h.Permits})
@@ -237,7 +237,7 @@ func (w *world) endHold(t *rapid.T, f func(protocol.State, string, int64, time.D
 // deleteAndCreate deletes the lock and creates it again. It does nothing if a token was
 // raised above the server's versions, because tokens would then fall.
 func (w *world) deleteAndCreate() {
-	if w.judge.highest <= w.version {
+	if w.validate.highest <= w.version {
 		spec := w.lock.Spec
 		w.delete()
 		w.create(spec)
@@ -249,17 +249,17 @@ func (w *world) raise(t *rapid.T) {
 	i := w.actor(t)
 	next := w.views[i]
 	next.Status.FencingToken = max(next.Status.FencingToken, w.version) + rapid.Int64Range(1, 9).Draw(t, "by")
-	w.judge.raised = true
+	w.validate.raised = true
 	w.write(t, i, next)
 }
 
-func (w *world) open(t *rapid.T) {
+func (w *world) endCooldown(t *rapid.T) {
 	i := w.actor(t)
 	w.write(t, i, w.views[i].EndCooldown())
 }
 
-// control is a controller's decision, with exact knowledge of the waiters and random facts about the holds.
-func (w *world) control(t *rapid.T) {
+// reconcile is a controller's decision, with exact knowledge of the waiters and random facts about the holds.
+func (w *world) reconcile(t *rapid.T) {
 	i := w.actor(t)
 	before := w.views[i]
 	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}, CooldownAge: rapid.SampledFrom([]time.Duration{0, time.Hour}).Draw(t, "closed for")}
@@ -278,7 +278,7 @@ func (w *world) control(t *rapid.T) {
 			w.ended = append(w.ended, f.Done)
 		}
 	}
-	line := slices.Clone(w.line)
+	line := slices.Clone(w.waiters)
 	cut := rapid.IntRange(0, len(line)).Draw(t, "listed from")
 	o.Requests = slices.Concat(line[cut:], line[:cut])
 	next, e := protocol.Decide(before, o, w.clock(t))
@@ -305,7 +305,7 @@ func (w *world) checkDecision(t *rapid.T, before protocol.State, o protocol.Obse
 			line[i].Permits = min(r.Permits, *c)
 		}
 	}
-	served, waiting, left := serve(before.Spec, rest, line)
+	served, waiting, left := referenceGrants(before.Spec, rest, line)
 	w.expectGranted(t, rest, served)
 	if got := owners(e.GaveUp); got != owners(left) {
 		t.Fatalf("%s gave up, and %s have nothing to wait for", got, owners(left))
@@ -323,16 +323,16 @@ func (w *world) checkDecision(t *rapid.T, before protocol.State, o protocol.Obse
 	}
 	for _, r := range line {
 		if h, holds := (protocol.State{Status: after}).Hold(r.Owner); r.Running && slices.Contains(served, r.Owner) && (!holds || h.RevokeTime == nil) {
-			t.Fatalf("%s runs without the lock and was granted it for good", r.Owner)
+			t.Fatalf("%s is running without the lock, and its hold was not revoked", r.Owner)
 		}
 	}
 	inProgress := map[string]protocol.HoldFacts{}
 	for _, h := range after.Holders {
 		inProgress[h.Owner] = protocol.HoldFacts{Work: workOf(h.Owner)}
 	}
-	again, _ := protocol.Decide(w.read(), protocol.Observed{Requests: w.line, Holds: inProgress}, noon)
+	again, _ := protocol.Decide(w.read(), protocol.Observed{Requests: w.waiters, Holds: inProgress}, noon)
 	if again.Differs(w.read()) {
-		t.Fatalf("deciding again made %s of %s", show(again.Status), show(after))
+		t.Fatalf("a second decision produced %s from %s", show(again.Status), show(after))
 	}
 }
 
@@ -352,7 +352,7 @@ func (w *world) write(t *rapid.T, actor int, next protocol.State) bool {
 		t.Fatalf("the lock remembers %q, and not %q", w.lock.Status.Done, done)
 	}
 	for _, h := range w.lock.Status.Holders {
-		w.line = slices.DeleteFunc(w.line, func(r protocol.Request) bool { return r.Owner == h.Owner })
+		w.waiters = slices.DeleteFunc(w.waiters, func(r protocol.Request) bool { return r.Owner == h.Owner })
 	}
 	w.views[actor] = w.read()
 	if err == nil && before != w.lock && rapid.Bool().Draw(t, "the reply is lost") {

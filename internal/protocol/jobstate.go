@@ -27,19 +27,20 @@ type JobState struct {
 	Pods PodOutlook
 	// Lock and Once are the Job's lock annotation and run-once work.
 	Lock, Once string
-	// Token is that of the hold for which the Job was last resumed, and RevokedToken the last that was revoked or withdrawn.
+	// Token is the token that the Job was last resumed with. RevokedToken is the last token that was revoked or
+	// withdrawn.
 	Token        string
 	RevokedToken int64
-	// WasGranted reports whether DistLock has ever resumed the Job. Until then, the pods of an adopted Job can
-	// succeed although they were interrupted.
+	// WasGranted is true if DistLock has ever resumed the Job. Before that, an adopted Job's pods can report success
+	// even if they were interrupted.
 	WasGranted bool
 
 	// Suspended is spec.suspend. Stopped and Started report whether the Job controller has acknowledged it as true or false.
 	Suspended, Stopped, Started bool
 	// Draining reports whether the Job is suspended and still has pods.
 	Draining bool
-	// HasAllPods reports whether the Job has started and gets no further pod unless one fails. HasNoPod reports
-	// whether it should have a pod and has none.
+	// HasAllPods is true if the Job has started and gets no further pod unless one fails. HasNoPod is true if it should
+	// have a pod but has none.
 	HasAllPods, HasNoPod bool
 	// MaxPods is how many pods the Job can have at a time, or zero before it has started.
 	MaxPods int32
@@ -57,10 +58,10 @@ type JobState struct {
 	// NeedsStartTime reports whether the Job can't finish, because its suspension cleared status.startTime.
 	NeedsStartTime bool
 
-	// Counting reports whether a pod's success has yet to be recorded, and Completing whether that would complete
-	// the Job. Both only ever delay a decision, because the success can still be lost.
+	// Counting is true while a pod's success is not yet in the Job's status, and Completing if that success would
+	// complete the Job. Use them only to delay a decision, because the success can still be lost.
 	Counting, Completing bool
-	// StopsWithin is how long those pods can take to terminate, or zero if all of them have.
+	// StopsWithin is the maximum time that the uncounted pods can take to terminate, or zero if they all have.
 	StopsWithin time.Duration
 }
 
@@ -99,7 +100,7 @@ func (j JobState) CanResume(h v1alpha1.Hold) bool {
 	return j.Pods == StoppedUntilResumed && h.RevokeTime == nil && !j.WasResumedFor(h)
 }
 
-// OutOfSync reports whether an active Job is suspended although it was resumed for this hold, or the reverse.
+// OutOfSync reports whether an active Job's spec.suspend contradicts this hold.
 func (j JobState) OutOfSync(h v1alpha1.Hold) bool {
 	return j.IsActive() && j.Suspended == j.WasResumedFor(h)
 }
@@ -108,9 +109,8 @@ func (j JobState) OutOfSync(h v1alpha1.Hold) bool {
 // finished pods. That controller batches pod events for a second.
 const countingGrace = 3 * time.Second
 
-// DefersStop reports whether to wait before suspending or failing a Job, which could discard a pod's
-// success. A Job with other work is stopped after countingGrace, because its pods may keep succeeding.
-// A pod that doesn't terminate in time, as on a lost node, is not waited for.
+// DefersStop reports whether to delay suspending or failing a Job, because that could discard a pod's success. The
+// delay is limited to countingGrace if the Job has more work, and to StopsWithin if a pod does not terminate.
 func (j JobState) DefersStop(revokedFor time.Duration) bool {
 	inTime := j.StopsWithin == 0 || revokedFor < j.StopsWithin+countingGrace
 	return j.Decided || j.Completing && inTime || j.Counting && revokedFor < countingGrace

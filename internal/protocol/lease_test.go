@@ -64,7 +64,7 @@ func TestLease_RenewalAlwaysChangesHold(t *testing.T) {
 		{"goes back an hour", noon.Add(-time.Hour), noon.Add(5*time.Second + time.Microsecond)},
 		{"is lost", time.Time{}, noon.Add(5*time.Second + 2*time.Microsecond)},
 		{"goes ahead an hour", noon.Add(time.Hour), noon.Add(time.Hour)},
-		{"comes back", noon.Add(10 * time.Second), noon.Add(time.Hour + time.Microsecond)},
+		{"round trip", noon.Add(10 * time.Second), noon.Add(time.Hour + time.Microsecond)},
 	} {
 		version := s.version
 		if err := renew("a", 100, c.now)(s); err != nil {

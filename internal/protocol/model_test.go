@@ -7,9 +7,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// serve is the reference model for grants (rules: order, progress): waiters are granted in order until one doesn't
+// referenceGrants is the reference model for grants (rules: order, progress): waiters are granted in order until one doesn't
 // fit. Requests over capacity are skipped. Try-locks and requests whose work is done leave, unless they are running.
-func serve(spec v1alpha1.DistLockSpec, st v1alpha1.DistLockStatus, line []protocol.Request) (served []string, waiting []v1alpha1.Waiter, left []protocol.Request) {
+func referenceGrants(spec v1alpha1.DistLockSpec, st v1alpha1.DistLockStatus, line []protocol.Request) (served []string, waiting []v1alpha1.Waiter, left []protocol.Request) {
 	capacity := 1 << 30
 	if spec.Capacity != nil {
 		capacity = int(*spec.Capacity)
@@ -72,7 +72,7 @@ func remembered(done []string, n int, succeeded []string) []string {
 	return done
 }
 
-func without(st v1alpha1.DistLockStatus, owner string) v1alpha1.DistLockStatus {
+func withoutHold(st v1alpha1.DistLockStatus, owner string) v1alpha1.DistLockStatus {
 	st.Holders = slices.DeleteFunc(slices.Clone(st.Holders), func(h v1alpha1.Hold) bool { return h.Owner == owner })
 	return st
 }

@@ -48,19 +48,18 @@ func GreatestToken(locks []State, owner string) (token int64) {
 	return token
 }
 
-// GrantAll decides a multi-lock request. If the request holds or can acquire every lock, GrantAll returns states in
-// which it holds all of them with one token, greater than every earlier token of each. Unchanged states mean that it
-// already does. ask returns the request for a lock with the given spec.
+// GrantAll decides a multi-lock request. If the request holds or can acquire every lock, it returns states in which the
+// request holds them all with one token, greater than all their earlier tokens. ask returns the request for a lock with
+// the given spec.
 //
 // Store the states in order. After a conflict, read all locks and decide again. If a lock is unavailable, GrantAll
 // returns the reason, and the request must RollBack its holds.
 //
 // Two controllers can run this concurrently for one request. A hold whose token is high enough for all locks is never
-// regranted, so the slower one can't change a token that work has started with: a token that suffices for the newest
-// version of each lock also suffices for every earlier version.
+// regranted, so the slower controller can't change a token that is in use.
 //
-// revoked is the request's revoked token. A release of any hold up to that token may still be in
-// flight, so such holds are granted anew, which makes the late release conflict.
+// revoked is the request's revoked token. Holds up to that token are granted again, so that a delayed release
+// conflicts.
 func GrantAll(locks []State, requestAt func(v1alpha1.DistLockSpec) v1alpha1.Waiter, revoked int64, now time.Time) ([]State, error) {
 	kept := GreatestToken(locks, requestAt(v1alpha1.DistLockSpec{}).Owner)
 	if revoked >= v1alpha1.MaxToken {
@@ -129,8 +128,8 @@ func (s State) RollBack(owner string, now time.Time) State {
 	return next.HandOver(now)
 }
 
-// PrecedesMultiLock reports whether a multi-lock request must yield to a single-lock waiter, because the lock's next
-// decision is certain to grant, queue or remove that waiter. namespace is the lock's.
+// PrecedesMultiLock reports whether a multi-lock request must yield to a single-lock waiter. That is so only if the
+// lock's next decision will grant, queue or remove the waiter. namespace is the lock's namespace.
 func (s State) PrecedesMultiLock(r Request, namespace string) bool {
 	mayBeDeferred := r.sharesWork() || r.FromMember
 	return s.holdIndex(r.Owner) < 0 && s.CheckEligible(r, namespace) == nil && !s.ExceedsCapacity(r.Waiter) && !mayBeDeferred

@@ -16,12 +16,12 @@ import (
 // multiLockWorld has several locks, and programs that request one or more. Two controllers write for them one lock at a time,
 // interleaved with other writes.
 type multiLockWorld struct {
-	locks   []*server
-	version int64
-	names   int
-	work    map[string][]int // who works, and the locks that it needs
-	waiting []*group
-	late    []*group // they work, but the other controller has not seen that yet
+	locks            []*server
+	version          int64
+	names            int
+	work             map[string][]int // the running requests, and their locks
+	waiting          []*group
+	unobservedStarts []*group // they work, but the other controller has not seen that yet
 }
 
 // group is a multi-lock request, which may already hold some of its locks.
@@ -30,7 +30,7 @@ type group struct {
 	locks []int
 	plans [2][]protocol.State // what each controller has still to write; nil: it has to decide again
 
-	patient bool // it keeps what it has; only one group does
+	mayReserve bool // it keeps what it has; only one group does
 }
 
 // A reserving request queues for one lock after another.
@@ -47,9 +47,9 @@ func TestMultiLock_ReservesInOrder(t *testing.T) {
 		locks []protocol.State
 		want  int
 	}{
-		"the one that was held for longest":    {[]protocol.State{held("a", 1), held("b", 9), held("c", 5)}, 1},
-		"not one that it has":                  {[]protocol.State{held("me", 9), held("b", 1)}, 1},
-		"not one that is free":                 {[]protocol.State{{}, held("b", 1)}, 1},
+		"the lock held longest":                {[]protocol.State{held("a", 1), held("b", 9), held("c", 5)}, 1},
+		"not a lock that it holds":             {[]protocol.State{held("me", 9), held("b", 1)}, 1},
+		"not a free lock":                      {[]protocol.State{{}, held("b", 1)}, 1},
 		"none, if all that it lacks are free":  {[]protocol.State{held("me", 9), {}}, -1},
 		"the one whose queue it has joined":    {[]protocol.State{held("a", 9), held("b", 1, "x", "me")}, 1},
 		"none, if there are none to queue for": {nil, -1},
@@ -79,7 +79,7 @@ func TestMultiLock_HoldsAllWhileWorking(t *testing.T) {
 			"reserve":  w.reserve,
 			"step":     w.step,
 			"step too": w.step,
-			"one alone": func(t *rapid.T) {
+			"a single lock": func(t *rapid.T) {
 				w.names++
 				i := rapid.IntRange(0, 2).Draw(t, "lock")
 				owner := fmt.Sprint("one", w.names)
@@ -98,7 +98,7 @@ func TestMultiLock_HoldsAllWhileWorking(t *testing.T) {
 						}
 					}
 					delete(w.work, owner)
-					w.late = slices.DeleteFunc(w.late, func(g *group) bool { return g.owner == owner })
+					w.unobservedStarts = slices.DeleteFunc(w.unobservedStarts, func(g *group) bool { return g.owner == owner })
 					return
 				}
 			},
@@ -120,7 +120,7 @@ func (w *multiLockWorld) write(t *rapid.T, i int, next protocol.State) bool {
 
 // step makes a controller plan for a group, or perform its next write.
 func (w *multiLockWorld) step(t *rapid.T) {
-	groups := slices.Concat(w.waiting, w.late)
+	groups := slices.Concat(w.waiting, w.unobservedStarts)
 	if len(groups) == 0 {
 		return
 	}
@@ -148,7 +148,7 @@ func (w *multiLockWorld) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 	at := slices.Index(w.waiting, g)
 	if err != nil {
 		for _, i := range g.locks {
-			if !g.patient && at >= 0 {
+			if !g.mayReserve && at >= 0 {
 				w.write(t, i, w.locks[i].read().RollBack(g.owner, noon))
 			}
 		}
@@ -163,7 +163,7 @@ func (w *multiLockWorld) decide(t *rapid.T, g *group, plan *[]protocol.State) {
 	if at >= 0 {
 		w.work[g.owner] = g.locks
 		w.waiting = slices.Delete(w.waiting, at, at+1)
-		w.late = append(w.late, g)
+		w.unobservedStarts = append(w.unobservedStarts, g)
 	}
 }
 
@@ -173,7 +173,7 @@ func (w *multiLockWorld) reserve(t *rapid.T) {
 		return
 	}
 	g := w.waiting[0]
-	g.patient = true
+	g.mayReserve = true
 	i := rapid.SampledFrom(g.locks).Draw(t, "lock")
 	next := w.locks[i].read()
 	if _, holds := next.Hold(g.owner); !holds && len(next.Status.Queue) == 0 && len(next.Status.Holders) > 0 {

@@ -15,7 +15,7 @@ func SplitLock(requested, from string) (namespace, name string) {
 	return from, requested
 }
 
-// NamespaceOf returns the namespace of a referenced Job or LockClaim, which defaults to lock, the lock's namespace.
+// NamespaceOf returns the namespace of a referenced Job or LockClaim. It defaults to the lock's namespace.
 func NamespaceOf(ref *v1alpha1.ObjectRef, lock string) string {
 	if other, found := strings.CutPrefix(ref.APIVersion, v1alpha1.OtherNamespace); found {
 		return other

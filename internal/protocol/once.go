@@ -58,7 +58,7 @@ func (s State) Forget(work string) State {
 // isScheduledWork reports whether work is one scheduled run of a CronJob (see request.FromJob).
 func isScheduledWork(work string) bool { return strings.Contains(work, "@") }
 
-// sharesWork reports whether the lock's mode alone would let a request's run-once work run twice.
+// sharesWork reports whether a Shared request could run the same run-once work concurrently with another.
 func (r Request) sharesWork() bool { return r.Once != "" && r.Mode == v1alpha1.Shared }
 
 // deferDuplicates defers each Shared request whose work a holder or an earlier Shared request is

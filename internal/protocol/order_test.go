@@ -20,7 +20,7 @@ func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 		held := map[string]protocol.HoldFacts{}
 		decide := func(t *rapid.T) {
 			c := rapid.IntRange(0, 1).Draw(t, "controller")
-			requests := slices.Clone(w.line)
+			requests := slices.Clone(w.waiters)
 			for i := range requests {
 				requests[i].FirstVersion = seen[c][requests[i].Owner]
 			}
@@ -30,14 +30,14 @@ func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 				t.Fatal(err)
 			}
 			clear(held)
-			w.checkTurns(t, before, e)
+			w.checkGrantOrder(t, before, e)
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"arrive": func(t *rapid.T) {
-				w.second += rapid.IntRange(0, 1).Draw(t, "seconds later")
+				w.serverSecond += rapid.IntRange(0, 1).Draw(t, "seconds later")
 				for range rapid.IntRange(1, 20).Draw(t, "how many") {
-					r := requestAt(w.drawWaiter(t), w.second, 0)
-					w.line = append(w.line, r)
+					r := requestAt(w.drawWaiter(t), w.serverSecond, 0)
+					w.waiters = append(w.waiters, r)
 					for c := range seen {
 						seen[c][r.Owner] = rapid.Int64Range(0, 9).Draw(t, "seen")
 					}
@@ -55,17 +55,17 @@ func TestQueue_StoredOrderBreaksTies(t *testing.T) {
 	})
 }
 
-// checkTurns compares the order before and after a decision, and removes the granted requests from the expected queue.
-func (w *world) checkTurns(t *rapid.T, before []v1alpha1.Waiter, e protocol.Effects) {
+// checkGrantOrder compares the order before and after a decision, and removes the granted requests from the expected queue.
+func (w *world) checkGrantOrder(t *rapid.T, before []v1alpha1.Waiter, e protocol.Effects) {
 	joined := map[string]time.Time{}
-	for _, r := range w.line {
+	for _, r := range w.waiters {
 		joined[r.Owner] = r.Since
 	}
 	var turns []string // the earlier waiters that are granted or still wait, in their new order
 	var last time.Time
 	take := func(owner string) {
 		if joined[owner].Before(last) {
-			t.Fatalf("%s, of an earlier second, comes after one of %v", owner, last)
+			t.Fatalf("%s, from an earlier second, follows a request from %v", owner, last)
 		}
 		last = joined[owner]
 		if slices.ContainsFunc(before, func(q v1alpha1.Waiter) bool { return q.Owner == owner }) {
@@ -88,6 +88,6 @@ func (w *world) checkTurns(t *rapid.T, before []v1alpha1.Waiter, e protocol.Effe
 		t.Fatalf("stored as %s, and served as %v", owners(requestsOf(before)), turns)
 	}
 	for _, h := range e.Granted {
-		w.line = slices.DeleteFunc(w.line, func(r protocol.Request) bool { return r.Owner == h.Owner })
+		w.waiters = slices.DeleteFunc(w.waiters, func(r protocol.Request) bool { return r.Owner == h.Owner })
 	}
 }

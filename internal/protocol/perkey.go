@@ -15,12 +15,11 @@ func ParentOf(name string) string {
 	return name[:max(strings.LastIndexByte(name, '.'), 0)]
 }
 
-// LockForKey returns the per-key lock to create for a name, or nil unless the parent has spec.perKey.
-// A misspelled name therefore never creates a lock.
+// LockForKey returns the per-key lock to create for a name, or nil unless the parent has spec.perKey. A misspelled name
+// therefore never creates a lock.
 //
-// parent must have been read after any earlier lock with this name was deleted. The new lock has greater
-// tokens (see State.nextToken) unless they were raised. In that case, it starts above the token that
-// the parent has saved (see TokenToKeep).
+// parent must have been read after any earlier lock with this name was deleted, because it stores that lock's raised
+// token (see TokenToKeep).
 func LockForKey(parent *v1alpha1.DistLock, name string) *v1alpha1.DistLock {
 	before, err := StateOf(parent)
 	if err != nil || before.Deleted || !parent.Spec.PerKey || ParentOf(name) != parent.Name {

@@ -6,9 +6,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// A user can edit or delete a Job while it holds the lock, so the lock stores the part of the request
-// that the hold depends on. The controller writes it with the grant or, after a client's handover,
-// before it starts the Job. Older versions drop the field, and the controller then restores it.
+// A user can edit or delete a Job while it holds the lock, so the lock stores the parts of the request that the hold
+// depends on. The controller writes them before it starts the Job, and restores them if an older version drops the
+// field.
 
 // maxPinnedName is the length of a name that the schema accepts. Valid names are shorter.
 const maxPinnedName = 128

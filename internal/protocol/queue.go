@@ -10,8 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// MinStoredQueue returns the length below which the stored queue is refilled in a write of its own.
-// Handovers follow this queue during a controller outage, but a write per waiter would cost too much.
+// MinStoredQueue returns the length below which the controller refills the stored queue. Refilling after every handover
+// would double the number of writes.
 func MinStoredQueue() int { return Limits.StoredQueue / 2 }
 
 // Request is a waiter with the inputs for its queue position.
@@ -53,8 +53,8 @@ type Request struct {
 	TryLock bool
 	// TimedOut marks a request that leaves the queue unless it is granted now.
 	TimedOut bool
-	// OnSemaphore is what Waiter would be on a semaphore. It is set only for a hub lock. A member
-	// needs it because only the hub knows whether the lock has slots.
+	// OnSemaphore is the Waiter that the request would be on a semaphore. It is set only for a hub lock, because only
+	// the hub knows the lock's capacity.
 	OnSemaphore *v1alpha1.Waiter
 	// FromMember marks a request at the hub that represents one in a member cluster.
 	FromMember bool
@@ -66,7 +66,8 @@ type Request struct {
 type Position struct {
 	// Second is the Unix time at which the request joined the queue, minus its priority.
 	Second int64
-	// Stored is the index in the stored queue, offset to be negative. It is zero for other requests.
+	// Stored is negative for a request in the stored queue, and increases with its index. It is zero for other
+	// requests.
 	Stored int
 	// Arrival orders the other requests of one second.
 	Arrival int64

@@ -76,7 +76,7 @@ func TestQueue_FIFO(t *testing.T) {
 		requests []protocol.Request
 		want     string
 	}{
-		"by the second they joined, whoever was seen first": {
+		"by second, regardless of observation order": {
 			requests: []protocol.Request{requestAt(exclusive("a"), 3, 1), requestAt(exclusive("b"), 2, 2), requestAt(exclusive("c"), 1, 3)},
 			want:     "c b a",
 		},
@@ -110,12 +110,12 @@ func TestQueue_FIFO(t *testing.T) {
 			requests: []protocol.Request{requestAt(exclusive("a"), 1, 1), requestAt(exclusive("b"), 2, 2), running(requestAt(exclusive("c"), 3, 3))},
 			want:     "c a b",
 		},
-		"an urgent one goes before those that came less than that earlier": {
+		"priority moves a request ahead by its duration": {
 			stored:   waiters("a", "b"),
 			requests: []protocol.Request{requestAt(exclusive("a"), 1, 1), requestAt(exclusive("b"), 20, 2), ahead(10*time.Second, requestAt(exclusive("c"), 25, 3))},
 			want:     "a c b",
 		},
-		"a revoked Job goes behind all that came before it was revoked": {
+		"a revoked Job follows all earlier waiters": {
 			stored:   waiters("a", "b", "c"),
 			requests: []protocol.Request{requestAt(exclusive("a"), 60, 1), requestAt(exclusive("b"), 2, 2), requestAt(exclusive("c"), 3, 3)},
 			want:     "b c a",
@@ -146,8 +146,8 @@ func TestQueue_TimedOutWaiterIsGrantedOrRemoved(t *testing.T) {
 	}{
 		"the lock is free":                 {free, []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1))}, "a", "", ""},
 		"it is held":                       {heldBy("h"), []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1)), requestAt(exclusive("b"), 2, 2)}, "", "a", "b"},
-		"somebody else came first":         {free, []protocol.Request{requestAt(exclusive("a"), 1, 1), timedOut(requestAt(exclusive("b"), 2, 2))}, "a", "b", ""},
-		"it holds up nobody":               {readers, []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1)), requestAt(shared("b", 1), 2, 2)}, "b", "a", ""},
+		"another request is first":         {free, []protocol.Request{requestAt(exclusive("a"), 1, 1), timedOut(requestAt(exclusive("b"), 2, 2))}, "a", "b", ""},
+		"it blocks no other request":       {readers, []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1)), requestAt(shared("b", 1), 2, 2)}, "b", "a", ""},
 		"its pods run, so it has to stay":  {heldBy("h"), []protocol.Request{timedOut(running(requestAt(exclusive("a"), 1, 1)))}, "", "", "a"},
 		"it would be next, and time is up": {heldBy("h"), []protocol.Request{timedOut(requestAt(exclusive("a"), 1, 1))}, "", "a", ""},
 	} {
@@ -178,20 +178,20 @@ func TestQueue_WrittenOnlyIfOutdated(t *testing.T) {
 		stored, waiting []string
 		want            []string // nil: no write
 	}{
-		"nobody waits":                                  {nil, nil, nil},
-		"the queue is what waits":                       {ten[:3], ten[:3], nil},
-		"the first arrival":                             {nil, ten[:1], ten[:1]},
-		"an arrival while it is low":                    {ten[:7], ten[:8], ten[:8]},
-		"an arrival while it is long enough":            {ten[:8], ten[:9], nil},
-		"arrivals while it is long enough":              {ten[:8], ten, nil},
-		"it ran low with more waiting":                  {ten[1:8], ten[1:], ten[1:]},
-		"it ran low, and nobody else waits":             {ten[1:8], ten[1:8], nil},
-		"one in it waits no more":                       {ten[:9], ten[1:9], ten[1:9]},
-		"the last in it waits no more":                  {ten[:9], ten[:8], ten[:8]},
-		"nobody in it waits any more":                   {ten[:2], nil, []string{}},
-		"one waits no more while there are others":      {ten[:8], append(ten[:3:3], ten[4:]...), append(ten[:3:3], ten[4:]...)},
-		"it is in another order":                        {[]string{"w01", "w00"}, ten[:2], ten[:2]},
-		"one came that goes before those who are in it": {ten[1:10], ten, ten},
+		"no waiters":                               {nil, nil, nil},
+		"the queue is what waits":                  {ten[:3], ten[:3], nil},
+		"the first arrival":                        {nil, ten[:1], ten[:1]},
+		"an arrival while it is low":               {ten[:7], ten[:8], ten[:8]},
+		"an arrival while it is long enough":       {ten[:8], ten[:9], nil},
+		"arrivals while it is long enough":         {ten[:8], ten, nil},
+		"it ran low with more waiting":             {ten[1:8], ten[1:], ten[1:]},
+		"short, with no further waiters":           {ten[1:8], ten[1:8], nil},
+		"one in it waits no more":                  {ten[:9], ten[1:9], ten[1:9]},
+		"the last in it waits no more":             {ten[:9], ten[:8], ten[:8]},
+		"all stored waiters have left":             {ten[:2], nil, []string{}},
+		"one waits no more while there are others": {ten[:8], append(ten[:3:3], ten[4:]...), append(ten[:3:3], ten[4:]...)},
+		"it is in another order":                   {[]string{"w01", "w00"}, ten[:2], ten[:2]},
+		"a new waiter precedes the stored ones":    {ten[1:10], ten, ten},
 	} {
 		s := heldBy("h")
 		s.Status.Queue, s.Status.Waiting = waiters(c.stored...), 77
@@ -231,7 +231,7 @@ func TestQueue_WaiterCountIsRateLimited(t *testing.T) {
 	}
 	s.Status.Waiting = 30
 	if next, e := protocol.Decide(s, o, noon); next.Differs(s) || e.RequeueAfter != 0 {
-		t.Errorf("it was right, and %s is written, or looked at in %v", show(next.Status), e.RequeueAfter)
+		t.Errorf("the queue was current, but %s is written, or a requeue is due in %v", show(next.Status), e.RequeueAfter)
 	}
 }
 

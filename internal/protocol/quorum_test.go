@@ -55,10 +55,10 @@ func TestQuorum_OnlyHolderStoresToken(t *testing.T) {
 		token int64
 		want  error
 	}{
-		"another one":             {held, "b", 10, ErrNotHeld},
-		"an earlier hold":         {held, "a", 9, ErrNotHeld},
-		"one that was revoked":    {revoked, "a", 10, ErrRevoked},
-		"nobody holds it anymore": {State{}, "a", 10, ErrNotHeld},
+		"another one":     {held, "b", 10, ErrNotHeld},
+		"an earlier hold": {held, "a", 9, ErrNotHeld},
+		"revoked hold":    {revoked, "a", 10, ErrRevoked},
+		"free lock":       {State{}, "a", 10, ErrNotHeld},
 	} {
 		if s, err := c.s.Mark(c.owner, c.token, 5000); !errors.Is(err, c.want) || s.Status.FencingToken == 5000 {
 			t.Errorf("%s: %v, token %d", name, err, s.Status.FencingToken)

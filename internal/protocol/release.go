@@ -48,8 +48,8 @@ func (s State) HandOver(now time.Time) State {
 	return s
 }
 
-// queuedModesAreStale reports whether the capacity was removed after the queue was stored. A waiter
-// that is Shared only by default is then Exclusive, and the queue doesn't show which waiters those are.
+// queuedModesAreStale reports whether the capacity was removed after the queue was stored. The stored modes may then be
+// wrong, because the default mode has changed.
 func (s State) queuedModesAreStale() bool {
 	return s.Status.QueuedWithCapacity && s.Spec.Permits() == nil
 }

@@ -97,7 +97,7 @@ func TestRelease_DropsWaiterThatAlreadyHolds(t *testing.T) {
 }
 
 // A release before minHoldSeconds starts a cooldown for the remaining time.
-func TestCooldown_LastsForRestOfMinHold(t *testing.T) {
+func TestCooldown_CoversRemainingMinHold(t *testing.T) {
 	for heldFor, want := range map[time.Duration]string{
 		-time.Second:            "free closed 10s < b",
 		0:                       "free closed 10s < b",
@@ -160,7 +160,7 @@ func TestCooldown_LongerOfLockDelayAndMinHold(t *testing.T) {
 
 // An observer times a cooldown from when it first saw the token and closedSeconds. Even if it has missed the end of
 // one cooldown, it must recognize the next as a new one.
-func TestCooldown_EachOneHasItsOwnToken(t *testing.T) {
+func TestCooldown_ConsumesToken(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{MinHoldSeconds: 10, LockDelaySeconds: 7})
 	for i := range 50 {
 		if err := acquire(shared(fmt.Sprint("s", i), 1))(s); err != nil {
@@ -227,7 +227,7 @@ func TestCooldown_LimitedBySpec(t *testing.T) {
 		"raised":           {spec(3600, 10), 40 * time.Second},
 		"lowered":          {spec(30, 10), 10 * time.Second},
 		"lowered too late": {spec(5, 10), 0},
-		"taken away":       {spec(0, 0), 0},
+		"removed":          {spec(0, 0), 0},
 	} {
 		if left := c.state.CooldownRemaining(20 * time.Second); left != c.want {
 			t.Errorf("%s: closed for another %v, want %v", name, left, c.want)

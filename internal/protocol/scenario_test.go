@@ -50,11 +50,11 @@ func transition(f func(protocol.State) (protocol.State, error)) operation {
 		given, same := s.read(), s.read()
 		next, err := f(given)
 		if !reflect.DeepEqual(given, same) {
-			return fmt.Errorf("the state that came in was changed:\n is  %s\n was %s", show(given.Status), show(same.Status))
+			return fmt.Errorf("the input state was modified:\n is  %s\n was %s", show(given.Status), show(same.Status))
 		}
 		if err != nil {
 			if !reflect.DeepEqual(next, same) {
-				return fmt.Errorf("beside the error %w came another state: %s", err, show(next.Status))
+				return fmt.Errorf("the error %w was returned with a changed state: %s", err, show(next.Status))
 			}
 			return err
 		}
@@ -158,7 +158,7 @@ func show(st v1alpha1.DistLockStatus) string {
 		if h.RevokeTime != nil {
 			revoked = "!"
 		}
-		parts = append(parts, h.Owner+sign+fmt.Sprint(h.FencingToken)+times(h.Permits)+revoked)
+		parts = append(parts, h.Owner+sign+fmt.Sprint(h.FencingToken)+formatPermits(h.Permits)+revoked)
 	}
 	if len(parts) == 0 {
 		parts = append(parts, "free")
@@ -170,12 +170,12 @@ func show(st v1alpha1.DistLockStatus) string {
 		parts = append(parts, "<")
 	}
 	for _, w := range st.Queue {
-		parts = append(parts, w.Owner+times(w.Permits))
+		parts = append(parts, w.Owner+formatPermits(w.Permits))
 	}
 	return strings.Join(parts, " ")
 }
 
-func times(permits int32) string {
+func formatPermits(permits int32) string {
 	if permits == 1 {
 		return ""
 	}

@@ -18,9 +18,9 @@ var errConflict = errors.New("conflict")
 // server is a minimal API server for one lock. Its resourceVersion increases with every write, it rejects stale
 // updates, it round-trips values through JSON, and it checks every stored version.
 type server struct {
-	version int64
-	lock    *v1alpha1.DistLock // nil if it does not exist
-	judge   checkWrite
+	version  int64
+	lock     *v1alpha1.DistLock // nil if it does not exist
+	validate checkWrite
 }
 
 // newServer returns a server whose lock has the given resourceVersion.
@@ -70,7 +70,7 @@ func (s *server) update(next protocol.State) error {
 	}
 	s.version++
 	s.lock = after
-	if err := s.judge.stored(after.Spec, before.Status, after.Status, s.version); err != nil {
+	if err := s.validate.stored(after.Spec, before.Status, after.Status, s.version); err != nil {
 		return fmt.Errorf("stored in version %d: %w\nbefore %s\nafter  %s", s.version, err, show(before.Status), show(after.Status))
 	}
 	return nil

@@ -29,15 +29,15 @@ func TestSession_EndsBoundHolds(t *testing.T) {
 		t.Errorf("bound to %+v, and before to %+v", h.Ref, was.Ref)
 	}
 	if protocol.Lease(h) != protocol.BoundLease || !h.ExpiryTime.Time.Equal(noon.Add(time.Second+protocol.BoundLease)) || !h.RenewTime.After(was.RenewTime.Time) {
-		t.Errorf("for those that don't know sessions, it is %+v", h)
+		t.Errorf("older versions see %+v", h)
 	}
 	for name, c := range map[string]struct {
 		facts protocol.HoldFacts
 		ends  bool
 	}{
-		"the session goes on":    {protocol.HoldFacts{Unchanged: time.Hour}, false},
-		"the session is over":    {protocol.HoldFacts{SessionEnded: true}, true},
-		"nobody has renewed it":  {protocol.HoldFacts{Unchanged: 2 * time.Hour}, true},
+		"active session":         {protocol.HoldFacts{Unchanged: time.Hour}, false},
+		"ended session":          {protocol.HoldFacts{SessionEnded: true}, true},
+		"not renewed":            {protocol.HoldFacts{Unchanged: 2 * time.Hour}, true},
 		"its program's pod ends": {protocol.HoldFacts{Ended: true}, true},
 	} {
 		after, e := protocol.Decide(next, protocol.Observed{Holds: map[string]protocol.HoldFacts{"a": c.facts}}, noon)
@@ -53,7 +53,7 @@ func TestSession_EndsBoundHolds(t *testing.T) {
 		facts := protocol.HoldFacts{SessionLease: 15 * time.Second, Revoked: seen}
 		after, e := protocol.Decide(revoked, protocol.Observed{Holds: map[string]protocol.HoldFacts{"a": facts}}, noon)
 		if _, holds := after.Hold("a"); holds == ends || !ends && e.RequeueAfter != 16500*time.Millisecond-seen {
-			t.Errorf("revoked for %s: holds %v, and is looked at in %s", seen, holds, e.RequeueAfter)
+			t.Errorf("revoked for %s: holds %v, requeue after %s", seen, holds, e.RequeueAfter)
 		}
 	}
 }

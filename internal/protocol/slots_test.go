@@ -34,7 +34,7 @@ func TestSlots_RemovedSlotNotGranted(t *testing.T) {
 	}
 	s.Spec.Slots = []string{"blue", "green"}
 	if s, err = s.Acquire(shared("b", 2), noon); err != nil {
-		t.Fatalf("two are free beside the one that was removed: %v", err)
+		t.Fatalf("two slots are free, apart from the removed one: %v", err)
 	}
 	if got := protocol.SlotsOf(s.Status, "a") + " " + protocol.SlotsOf(s.Status, "b"); got != "red blue,green" {
 		t.Error(got)

@@ -110,15 +110,16 @@ func (s State) Differs(before State) bool {
 	return !equality.Semantic.DeepEqual(s.Status, before.Status)
 }
 
-// needsRules reports whether the status has fields that older versions would drop, so that they must not write it.
-func needsRules(spec v1alpha1.DistLockSpec) bool {
+// excludesOlderWriters reports whether the status has fields that older versions would drop. Such versions must not write the
+// lock.
+func excludesOlderWriters(spec v1alpha1.DistLockSpec) bool {
 	return spec.Remember > 0 || len(spec.Slots) > 0 || spec.MinFencingToken > 0 || spec.Hub != nil
 }
 
 // clone returns a copy of s with a deep copy of its status.
 func (s State) clone() State {
 	s.Status = *s.Status.DeepCopy()
-	if needsRules(s.Spec) {
+	if excludesOlderWriters(s.Spec) {
 		s.Status.Rules = v1alpha1.StatusRules
 	}
 	return s

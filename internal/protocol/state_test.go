@@ -79,7 +79,7 @@ func TestState_NoAliasing(t *testing.T) {
 			next, _ := protocol.Decide(s, protocol.Observed{Holds: map[string]protocol.HoldFacts{"u": {Ended: true}}}, noon)
 			return next, nil
 		},
-		"HandOver past one that holds": func(s protocol.State) (protocol.State, error) {
+		"HandOver past a current holder": func(s protocol.State) (protocol.State, error) {
 			s.Status.ClosedSeconds = 1
 			return s.HandOver(noon), nil
 		},
@@ -91,7 +91,7 @@ func TestState_NoAliasing(t *testing.T) {
 		}
 		mutateStatus(reflect.ValueOf(&out.Status).Elem())
 		if !reflect.DeepEqual(in, same) {
-			t.Errorf("%s: what came out is in part what went in", name)
+			t.Errorf("%s: the result shares memory with the input", name)
 		}
 	}
 }

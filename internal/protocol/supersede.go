@@ -13,10 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
-// The newest Job of a group supersedes the waiting ones (rule: newest wins). Replicas must agree on which
-// Job that is, or two Jobs could supersede each other. Creation times have whole seconds, and the order
-// in which a replica saw the Jobs differs after a restart. So ties are broken by a sequence number, which
-// is stored in each tied Job before any Job is ended, and never changes.
+// The newest Job of a group supersedes the waiting ones (rule: newest wins). Replicas must agree on which Job is
+// newest, or two Jobs could supersede each other. Creation times have only whole seconds, so a sequence number breaks
+// ties. It is stored in each tied Job before any Job is ended, and never changes.
 
 // JobGroup returns the group in which a Job competes with the other requests for its lock, or "".
 func JobGroup(job metav1.Object) string {
@@ -41,9 +40,9 @@ func (m GroupMember) owner() string { return JobOwner(m.GetName(), m.GetUID()) }
 
 func (m GroupMember) created() int64 { return m.GetCreationTimestamp().Unix() }
 
-// sequence returns a Job's stored sequence number, or the one to store. If the Job has started, ended or inherited a
-// position without a number, it had no tie at that time, so it is the first of its second. A revocation does not
-// count, because it doesn't wait for the number.
+// sequence returns a Job's stored sequence number, or the number to store. A Job that started, ended or inherited a
+// position without a number had no tie at the time, so it is the first of its second.
+// A position from a revocation is not inherited.
 func (m GroupMember) sequence() (n int64, stored bool) {
 	if m.Request.Sequence != nil {
 		return *m.Request.Sequence, true
@@ -147,12 +146,11 @@ func missingSequences(group []GroupMember) (missing []Annotation) {
 
 func (r Request) cancelsGroup() bool { return r.CancelsRunning && r.Group != "" }
 
-// awaitPredecessors keeps a Job that cancels its group from starting while another Job of the group holds
-// the lock. That Job may have been deleted or edited, so its pinned request counts.
+// awaitPredecessors delays a canceling Job while another Job of its group holds the lock. It compares pinned requests,
+// because the holder may have been edited or deleted.
 //
-// The successor doesn't share the lock with it either, because its hold would use a permit and count
-// toward maxHoldSeconds. A hub would grant any queued request that fits, so the successor joins the
-// hub's queue only afterwards.
+// The successor gets no hold meanwhile, because that would use a permit and count toward maxHoldSeconds. For the same
+// reason it does not join a hub's queue yet.
 func (d *supersedePlanner) awaitPredecessors(r Request, holds map[string]HoldFacts) Request {
 	if !r.cancelsGroup() {
 		return r
@@ -185,8 +183,8 @@ func (d *supersedePlanner) revokeForSuccessor(newest GroupMember, h v1alpha1.Hol
 	d.state = revoked.FailJob(h.Owner, v1alpha1.ReasonSupersededWhileRunning)
 }
 
-// inherit moves the newest Job to the earliest position in its group. The annotations keep it there
-// afterwards. Controller versions that don't know about groups honor the position to the second.
+// inherit moves the newest Job to the earliest queue position in its group, and stores that position in its
+// annotations.
 func (d *supersedePlanner) inherit(newest GroupMember, superseded []Request) (store []Annotation) {
 	r := d.requests[newest.owner()]
 	group := append(slices.Clone(superseded), r)

@@ -24,8 +24,8 @@ type observation struct {
 	first, changed time.Duration
 }
 
-// see records a version, and returns the observer's facts.
-func (e *observer) see(st v1alpha1.DistLockStatus, now time.Duration) protocol.Observed {
+// observe records a version, and returns the observer's facts.
+func (e *observer) observe(st v1alpha1.DistLockStatus, now time.Duration) protocol.Observed {
 	o := protocol.Observed{Holds: map[string]protocol.HoldFacts{}}
 	before := e.holds
 	e.holds = map[string]observation{}
@@ -51,12 +51,12 @@ func (e *observer) see(st v1alpha1.DistLockStatus, now time.Duration) protocol.O
 // its own wall clock, and the controller's time is monotonic.
 type simulation struct {
 	*server
-	observer observer
-	now, due time.Duration // due is zero if there is no deadline
-	requests []protocol.Request
-	ended    map[string]bool // owners of holds whose Job or claim has ended
-	log      []string        // each stored status, with its time
-	noted    string          // the status that was last logged
+	observer   observer
+	now, due   time.Duration // due is zero if there is no deadline
+	requests   []protocol.Request
+	ended      map[string]bool // owners of holds whose Job or claim has ended
+	log        []string        // each stored status, with its time
+	lastLogged string          // the status that was last logged
 }
 
 type event struct {
@@ -67,7 +67,7 @@ type event struct {
 // run plays the given events in order, with the controller's decisions between and after them.
 func run(t *testing.T, spec v1alpha1.DistLockSpec, events ...event) *simulation {
 	t.Helper()
-	n := &simulation{server: newServer(100, spec), ended: map[string]bool{}, noted: "free"}
+	n := &simulation{server: newServer(100, spec), ended: map[string]bool{}, lastLogged: "free"}
 	for len(events) > 0 || n.due > 0 {
 		if n.due > 0 && (len(events) == 0 || n.due < events[0].at) {
 			n.now, n.due = n.due, 0
@@ -83,7 +83,7 @@ func run(t *testing.T, spec v1alpha1.DistLockSpec, events ...event) *simulation 
 			t.Fatalf("%v: the controller: %v", n.now, err)
 		}
 		if len(n.log) > 1000 {
-			t.Fatal("the controller does not come to rest")
+			t.Fatal("the controller keeps writing")
 		}
 	}
 	return n
@@ -91,8 +91,8 @@ func run(t *testing.T, spec v1alpha1.DistLockSpec, events ...event) *simulation 
 
 // note logs the stored status if it has changed.
 func (n *simulation) note() {
-	if line := show(n.lock.Status); line != n.noted {
-		n.noted = line
+	if line := show(n.lock.Status); line != n.lastLogged {
+		n.lastLogged = line
 		n.log = append(n.log, fmt.Sprintf("%v: %s", n.now, line))
 	}
 }
@@ -103,7 +103,7 @@ func (n *simulation) control() error {
 		for _, h := range n.lock.Status.Holders {
 			n.leave(h.Owner)
 		}
-		o := n.observer.see(n.lock.Status, n.now)
+		o := n.observer.observe(n.lock.Status, n.now)
 		o.Requests = n.requests
 		for owner := range n.ended {
 			f := o.Holds[owner]
@@ -179,7 +179,7 @@ func expectLog(t *testing.T, n *simulation, want ...string) {
 const second = time.Second
 
 // A lease is observed and expired, and the lock is handed over after the delay.
-func TestTrajectory_ExpiryAndLockDelay(t *testing.T) {
+func TestScenario_ExpiryAndLockDelay(t *testing.T) {
 	backwards := noon.Add(-time.Hour) // the holder's clock is wrong, and stands still
 	n := run(t, v1alpha1.DistLockSpec{LockDelaySeconds: 5},
 		event{0, try(acquire(exclusive("a")))},
@@ -208,7 +208,7 @@ func TestTrajectory_ExpiryAndLockDelay(t *testing.T) {
 }
 
 // A holder that keeps renewing never expires, whatever its wall clock does.
-func TestTrajectory_RenewingHolderNeverExpires(t *testing.T) {
+func TestScenario_RenewingHolderNeverExpires(t *testing.T) {
 	clocks := []time.Time{noon, noon, noon.Add(-time.Hour), noon.Add(time.Hour), noon, {}, noon.Add(time.Minute)}
 	events := []event{{0, try(acquire(exclusive("a")))}, {0, wait(exclusive("b"))}}
 	for at := 5 * second; at <= time.Hour; at += 5 * second {
@@ -224,7 +224,7 @@ func TestTrajectory_RenewingHolderNeverExpires(t *testing.T) {
 }
 
 // Jobs run one at a time, and a revoked Job rejoins the end of the queue.
-func TestTrajectory_RevokedJobRejoinsQueue(t *testing.T) {
+func TestScenario_RevokedJobRejoinsQueue(t *testing.T) {
 	a, b, c := bound(exclusive("a")), bound(exclusive("b")), bound(exclusive("c"))
 	n := run(t, v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))},
 		event{0, wait(a, b, c)},
@@ -245,7 +245,7 @@ func TestTrajectory_RevokedJobRejoinsQueue(t *testing.T) {
 }
 
 // A run that is shorter than the clock skew does not execute twice.
-func TestTrajectory_ShortRunWithSkewedClocks(t *testing.T) {
+func TestScenario_ShortRunWithSkewedClocks(t *testing.T) {
 	a, b := bound(exclusive("a")), bound(exclusive("b"))
 	n := run(t, v1alpha1.DistLockSpec{MinHoldSeconds: 10},
 		event{0, wait(a)},
@@ -263,7 +263,7 @@ func TestTrajectory_ShortRunWithSkewedClocks(t *testing.T) {
 }
 
 // An observer's timer restarts when a second cooldown begins, even if the first had almost elapsed.
-func TestTrajectory_RepeatedCooldown(t *testing.T) {
+func TestScenario_RepeatedCooldown(t *testing.T) {
 	n := run(t, v1alpha1.DistLockSpec{MinHoldSeconds: 10},
 		event{0, try(acquire(bound(shared("s", 1))))},
 		event{5 * second, try(acquire(bound(shared("u", 1))))},
@@ -283,7 +283,7 @@ func TestTrajectory_RepeatedCooldown(t *testing.T) {
 }
 
 // Holds drain after the capacity is lowered.
-func TestTrajectory_CapacityLowered(t *testing.T) {
+func TestScenario_CapacityLowered(t *testing.T) {
 	w := func(owner string) v1alpha1.Waiter { return bound(shared(owner, 1)) }
 	n := run(t, semaphore(4),
 		event{0, wait(w("s"), w("u"), w("v"), w("w"), w("x"), w("y"))},
@@ -304,7 +304,7 @@ func TestTrajectory_CapacityLowered(t *testing.T) {
 }
 
 // While the controller is down, each release grants the lock to the head of the stored queue.
-func TestTrajectory_HandoversInQueueOrder(t *testing.T) {
+func TestScenario_HandoversInQueueOrder(t *testing.T) {
 	s := newServer(100, v1alpha1.DistLockSpec{})
 	var ws []v1alpha1.Waiter
 	for i := range 32 {
@@ -326,7 +326,7 @@ func TestTrajectory_HandoversInQueueOrder(t *testing.T) {
 	}
 }
 
-func TestTrajectory_RenewalRacesExpiry(t *testing.T) {
+func TestScenario_RenewalRacesExpiry(t *testing.T) {
 	for _, renewalFirst := range []bool{true, false} {
 		s := newServer(100, v1alpha1.DistLockSpec{})
 		if err := acquire(exclusive("a"))(s); err != nil {

@@ -48,7 +48,7 @@ func Validate(spec v1alpha1.DistLockSpec, before, after v1alpha1.DistLockStatus)
 	if len(after.Holders) > v1alpha1.MaxHolders {
 		return ErrTooManyHolders
 	}
-	if needsRules(spec) && after.Rules == 0 && (len(after.Holders) > 0 || before.Rules > 0) {
+	if excludesOlderWriters(spec) && after.Rules == 0 && (len(after.Holders) > 0 || before.Rules > 0) {
 		return ErrOldWriter
 	}
 	s := State{Spec: spec, Status: after}

@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 	fmt.Fprintf(os.Stderr, "supervised <%v>\n", err)
 }
 
-// remoteHold is a hold whose checks the test answers.
+// remoteHold is a hold whose checks the test responds to.
 type remoteHold struct {
 	ctx context.Context
 	end context.CancelCauseFunc
@@ -200,7 +200,7 @@ func (s *shell) untilPrompt() {
 	})
 }
 
-// nextCheck waits until a supervisor checks its hold. The result answers "held", "lost" or "unavailable".
+// nextCheck waits until a supervisor checks its hold. Call the result with "held", "lost" or "unavailable".
 func (s *shell) nextCheck() (answer func(string)) {
 	s.t.Helper()
 	fixture.Must(s.t, s.checks.SetDeadline(time.Now().Add(timeout)))

@@ -121,8 +121,8 @@ func (b *builder) addHistory(from time.Time) {
 // writeDelay is the longest time for which a running controller leaves a hold unrecorded.
 const writeDelay = 75 * time.Second
 
-// addUnwritten handles grants that are newer than the history. If one is overdue, it adds a gap until
-// the last grant. Otherwise it returns the text for Timeline.Incomplete.
+// addUnwritten handles grants that are not in the history yet. If the history is overdue, it adds a gap up to the last
+// grant. Otherwise it returns the text for Timeline.Incomplete.
 func (b *builder) addUnwritten(from time.Time) string {
 	var written int64
 	incomplete := "No history has been written yet. Short holds may be missing."
@@ -153,8 +153,8 @@ func (b *builder) addUnwritten(from time.Time) string {
 	return ""
 }
 
-// endBeforeNext ends each hold no later than the next one starts, unless both are shared. A hold's own end may be
-// unknown, or be a Job's completion time, which can follow the release.
+// endBeforeNext ends each hold no later than the start of the next one, unless both are Shared. The recorded end can be
+// missing or too late.
 func (b *builder) endBeforeNext() {
 	for i := range b.entries {
 		e := &b.entries[i]

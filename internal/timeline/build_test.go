@@ -62,12 +62,12 @@ func job(name string, token int64, came, started, ended int) batchv1.Job {
 	return j
 }
 
-func sharing(j batchv1.Job) batchv1.Job {
+func withSharedMode(j batchv1.Job) batchv1.Job {
 	j.Annotations[v1alpha1.ModeAnnotation] = string(v1alpha1.Shared)
 	return j
 }
 
-func turn(holder, state string, token int64, since, until int) v1alpha1.PastTurn {
+func pastHold(holder, state string, token int64, since, until int) v1alpha1.PastTurn {
 	t := v1alpha1.PastTurn{Holder: holder, State: state, FencingToken: token, HeldSince: at(since)}
 	if until != 0 {
 		end := at(until)
@@ -79,7 +79,7 @@ func turn(holder, state string, token int64, since, until int) v1alpha1.PastTurn
 // A timeline combines all available sources.
 func TestBuild_CombinesAllSources(t *testing.T) {
 	recorded := &v1alpha1.LockHistory{RecordedSince: at(-9000), RecordedUntil: at(60), FencingToken: 7, Turns: []v1alpha1.PastTurn{
-		turn("Job/a", v1alpha1.TurnReleased, 5, 10, 20), turn("Job/b", v1alpha1.TurnHolding, 7, 30, 0),
+		pastHold("Job/a", v1alpha1.TurnReleased, 5, 10, 20), pastHold("Job/b", v1alpha1.TurnHolding, 7, 30, 0),
 	}}
 	gaveUp := job("d", 0, 15, 0, 25)
 	gaveUp.Status.Conditions[0].Type, gaveUp.Status.Conditions[0].Reason = batchv1.JobFailed, v1alpha1.ReasonWaitTimeout
@@ -94,38 +94,38 @@ func TestBuild_CombinesAllSources(t *testing.T) {
 		inputs
 		want string
 	}{
-		"a lock that nobody ever held": {inputs{Lock: lock(0)}, ""},
-		"a lock without a history":     {inputs{Lock: lock(3)}, "Gap 0-100"},
-		"without a history, Jobs say when they waited and ran": {
+		"a lock that was never held": {inputs{Lock: lock(0)}, ""},
+		"a lock without a history":   {inputs{Lock: lock(3)}, "Gap 0-100"},
+		"without a history, times come from Jobs": {
 			inputs{Lock: lock(9, holdOf("b", 9, 40)), Jobs: []batchv1.Job{job("c", 0, 50, 0, 0), job("b", 9, 10, 40, 0), job("a", 8, 5, 5, 39), elsewhere}},
 			"Gap 0-40, Job/a Released 5-39, Job/b Holding 10/40-, Job/c Waiting 50/-",
 		},
 		"a holder that is recorded still holds":   {inputs{Lock: lock(7, holdOf("b", 7, 31)), History: recorded}, "Job/a Released 10-20, Job/b Holding 30-"},
-		"the end of a turn is not known yet":      {inputs{Lock: lock(7), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-"},
+		"the end of a hold is not known yet":      {inputs{Lock: lock(7), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-"},
 		"the Job knows when it ended, and waited": {inputs{Lock: lock(7), History: recorded, Jobs: []batchv1.Job{job("b", 7, 12, 30, 55)}}, "Job/a Released 10-20, Job/b Released 12/30-55"},
-		"turns since the last write are missing":  {inputs{Lock: lock(9), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-, Gap 60-100"},
-		"nobody else held the lock while one held it alone": {
+		"holds since the last write are missing":  {inputs{Lock: lock(9), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-, Gap 60-100"},
+		"an Exclusive hold narrows a gap": {
 			inputs{Lock: lock(9, holdOf("c", 9, 90)), History: recorded, Jobs: []batchv1.Job{job("b", 7, 12, 30, 70), job("d", 8, 70, 70, 90), job("c", 9, 50, 90, 0)}},
 			"Job/a Released 10-20, Job/b Released 12/30-70, Job/d Released 70-90, Job/c Holding 50/90-",
 		},
-		"who holds the lock alone got it when the one before had ended": {
+		"an Exclusive hold starts after its predecessor": {
 			inputs{Lock: lock(9, holdOf("c", 9, 70)), History: recorded}, "Job/a Released 10-20, Job/b Unknown 30-70, Gap 60-70, Job/c Holding 70-",
 		},
 		"a Job can be complete later than its hold has ended": {
 			inputs{Lock: lock(9, holdOf("c", 9, 50)), Jobs: []batchv1.Job{job("b", 7, 30, 30, 55)}}, "Gap 0-30, Job/b Released 30-50, Job/c Holding 50-",
 		},
-		"who shares the lock may have got it while others held it": {
-			inputs{Lock: lock(8, reader), Jobs: []batchv1.Job{sharing(job("b", 7, 30, 30, 55))}}, "Gap 0-50, Job/b Released 30-55, Job/r Holding 50-",
+		"a Shared hold may overlap others": {
+			inputs{Lock: lock(8, reader), Jobs: []batchv1.Job{withSharedMode(job("b", 7, 30, 30, 55))}}, "Gap 0-50, Job/b Released 30-55, Job/r Holding 50-",
 		},
 		"a Job that was revoked waits again": {
 			inputs{Lock: lock(9, holdOf("c", 9, 60)), History: recorded, Jobs: []batchv1.Job{again}},
 			"Job/a Released 10-20, Job/b Unknown 30-60, Job/c Holding 60-, Job/b Waiting 55/-",
 		},
-		"a revocation that is not recorded yet, while somebody waited": {
+		"an unrecorded revocation with a waiter": {
 			inputs{Lock: lock(8, holdOf("c", 8, 70)), History: recorded, Jobs: []batchv1.Job{job("c", 8, 50, 70, 0)}, Events: []corev1.Event{revocation}},
 			"Job/a Released 10-20, Job/b Revoked 30-70, Job/c Holding 50/70-",
 		},
-		"and while nobody waited": {
+		"an unrecorded revocation without a waiter": {
 			inputs{Lock: lock(8, holdOf("c", 8, 70)), History: recorded, Jobs: []batchv1.Job{job("c", 8, 69, 70, 0)}, Events: []corev1.Event{revocation}},
 			"Job/a Released 10-20, Job/b Unknown 30-70, Gap 60-70, Job/c Holding 69/70-",
 		},
@@ -215,7 +215,7 @@ func TestBuild_UnrecordedHoldsFromEvents(t *testing.T) {
 	}
 	s := inputs{
 		Lock:    lock(14),
-		History: &v1alpha1.LockHistory{RecordedSince: at(-9000), RecordedUntil: at(60), FencingToken: 7, Turns: []v1alpha1.PastTurn{turn("Job/b", v1alpha1.TurnReleased, 7, 30, 60)}},
+		History: &v1alpha1.LockHistory{RecordedSince: at(-9000), RecordedUntil: at(60), FencingToken: 7, Turns: []v1alpha1.PastTurn{pastHold("Job/b", v1alpha1.TurnReleased, 7, 30, 60)}},
 		Events: []corev1.Event{
 			event(20, "LockGranted", "summed-up", "Holds DistLock ledger with fencing token 5"), event(30, "LockGranted", "b", "Holds DistLock ledger with fencing token 7"),
 			event(50, "WaitingForLock", "gone", "Waiting for DistLock ledger"), event(70, "LockGranted", "gone", "Holds DistLock ledger with fencing token 8"),
@@ -236,7 +236,7 @@ func TestBuild_UnrecordedHoldsFromEvents(t *testing.T) {
 // The explanation names who held the lock during the wait.
 func TestExplain_NamesHolders(t *testing.T) {
 	for _, name := range []string{"invoices", "invoices-29381180", "job/invoices-29381180", "job.batch/invoices-29381180", "jobs/invoices-29381180", "cronjob.batch/invoices"} {
-		part, ok := night().Explain(name)
+		part, ok := sampleTimeline().Explain(name)
 		want := "Job/invoices-29381180 waited for 39m59s from 03:00:01, and held the lock from 03:40:00 to 03:52:00, for 12m (released). " +
 			"While it waited, the lock was held by Job/export-29381180 for 39m56s."
 		if !ok || part.Answer != want || len(part.Entries) != 2 || !strings.Contains(printed(t, part.Text), want) {
@@ -246,12 +246,12 @@ func TestExplain_NamesHolders(t *testing.T) {
 	for name, want := range map[string]string{
 		"lost": "did not have to wait", "patient": "held by Job/now for 40m", hostileName: "No holder is recorded",
 	} {
-		if part, ok := night().Explain(name); !ok || !strings.Contains(part.Answer, want) {
+		if part, ok := sampleTimeline().Explain(name); !ok || !strings.Contains(part.Answer, want) {
 			t.Errorf("%s: %s", name, part.Answer)
 		}
 	}
 	for _, name := range []string{"", "nobody", "worker-1"} {
-		if part, ok := night().Explain(name); ok {
+		if part, ok := sampleTimeline().Explain(name); ok {
 			t.Errorf("%q is %s", name, part.Answer)
 		}
 	}
@@ -283,7 +283,7 @@ func TestExplain_TimeWithoutHolder(t *testing.T) {
 }
 
 // The explanation claims no more than is known.
-func TestExplain_OnlyKnownFacts(t *testing.T) {
+func TestExplain_OmitsUnknownTimes(t *testing.T) {
 	all := Timeline{From: start, To: at(100).Time, Entries: []Entry{
 		{Holder: "Job/a", State: Unknown, HeldSince: at(5).Time}, {State: Gap, HeldSince: at(20).Time, Until: at(30).Time},
 		{Holder: "c", State: SummedUp, HeldSince: at(30).Time, Until: at(35).Time, Turns: 9, LongestSeconds: 70},

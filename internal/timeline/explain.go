@@ -16,21 +16,21 @@ import (
 // minExplainedDelay is how long a free lock must have a waiter before the explanation mentions it.
 const minExplainedDelay = 10 * time.Second
 
-// Explain returns the part of a timeline that explains a wait, and sets its Answer. name is an Entry's holder, with or
-// without its kind, or a CronJob. Of several matches, it picks the latest skipped runs or the longest wait, and of several waits by one Job, the
-// last. ok is false if nothing matches.
+// Explain returns the part of a timeline that explains a wait, and sets its Answer. name is a holder, with or without
+// its kind, or a CronJob. If several entries match, it picks the latest skipped runs or the longest wait. ok is false
+// if nothing matches.
 func (t Timeline) Explain(name string) (part Timeline, ok bool) {
 	found, called := t.find(DisplayName(name))
 	if found < 0 {
 		return t, false
 	}
 	late := t.Entries[found]
-	if late.began().IsZero() || late.State == Deleted || late.State == Skipped || late.State == Unguarded || late.State == Superseded && late.Waited(t.To) < minExplainedDelay {
+	if late.startTime().IsZero() || late.State == Deleted || late.State == Skipped || late.State == Unguarded || late.State == Superseded && late.Waited(t.To) < minExplainedDelay {
 		part = t
 		part.Answer = t.Sentence(late) + "."
 		return part, true
 	}
-	from, until := late.began(), firstNonZero(late.HeldSince, late.Until, t.To)
+	from, until := late.startTime(), firstNonZero(late.HeldSince, late.Until, t.To)
 	part = t
 	part.From, part.To = from, firstNonZero(late.Until, t.To)
 	part.Entries = nil
@@ -84,7 +84,7 @@ func (t Timeline) find(name string) (found, called int) {
 			continue
 		}
 		all[e.Holder] = true
-		if found >= 0 && t.Entries[found].State == Skipped && e.began().Before(t.Entries[found].Until) {
+		if found >= 0 && t.Entries[found].State == Skipped && e.startTime().Before(t.Entries[found].Until) {
 			continue
 		}
 		if found < 0 || e.State == Skipped || e.isSameJob(t.Entries[found]) || e.Waited(t.To) >= t.Entries[found].Waited(t.To) {
@@ -110,8 +110,8 @@ func describeWait(holders []string, unheld time.Duration) string {
 func (t Timeline) pausesBetween(from, until time.Time) string {
 	var times []string
 	for _, e := range t.Entries {
-		if strings.HasPrefix(e.Holder, "LockClaim/"+protocol.PausePrefix) && e.State != SummedUp && !e.began().IsZero() && e.began().Before(until) && e.end(t.To).After(from) {
-			times = append(times, t.clockTime(e.began()))
+		if strings.HasPrefix(e.Holder, "LockClaim/"+protocol.PausePrefix) && e.State != SummedUp && !e.startTime().IsZero() && e.startTime().Before(until) && e.end(t.To).After(from) {
+			times = append(times, t.clockTime(e.startTime()))
 		}
 	}
 	if len(times) == 0 {

@@ -21,7 +21,7 @@ func after(d time.Duration) time.Time { return start.Add(d) }
 // hostileName is a name with characters that a terminal or browser would interpret.
 const hostileName = "<script>alert('1')</script>\x1b[31m\u202e\"&\U000e0041"
 
-func night() Timeline {
+func sampleTimeline() Timeline {
 	const h, m, s = time.Hour, time.Minute, time.Second
 	return Timeline{Namespace: "billing", Lock: "ledger", From: start, To: after(8 * h), Entries: []Entry{
 		{State: Gap, HeldSince: start, Until: after(70 * m)},
@@ -44,7 +44,7 @@ func printed(t *testing.T, render func(io.Writer) error) string {
 
 // The text says who held the lock while a Job waited.
 func TestRender_TextNamesHolders(t *testing.T) {
-	text := printed(t, night().Text)
+	text := printed(t, sampleTimeline().Text)
 	for _, want := range []string{
 		"DistLock ledger in namespace billing, from 2026-12-22 00:00:00 to 2026-12-22 08:00:00 UTC",
 		"Job/export-29381180 03:00:00 2s 03:00:02 39m56s Released 3411 | #### |",
@@ -53,14 +53,14 @@ func TestRender_TextNamesHolders(t *testing.T) {
 		"(412 holds) worker-1 04:00:00 <=2s SummedUp", "<=50m Unknown 4100", "LockClaim/patient 07:20:00 40m Waiting",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
-			t.Errorf("does not say %q:\n%s", want, text)
+			t.Errorf("does not contain %q:\n%s", want, text)
 		}
 	}
 }
 
 // Unusual names are escaped.
 func TestRender_EscapesNames(t *testing.T) {
-	all := night()
+	all := sampleTimeline()
 	all.Lock = hostileName
 	text, svg, object := printed(t, all.Text), printed(t, all.SVG), printed(t, all.JSON)
 	for format, s := range map[string]string{"text": text, "SVG": svg, "JSON": object} {
@@ -86,7 +86,7 @@ func TestRender_EscapesNames(t *testing.T) {
 
 // With DISTLOCK_TEST_SVG=FILE, this test also writes the image to that file.
 func TestRender_SVGHasDescription(t *testing.T) {
-	all := night()
+	all := sampleTimeline()
 	all.Answer = "Job/invoices-29381180 waited. " + strings.Repeat("While it waited, the lock was held by Job/export-29381180. ", 4)
 	svg := printed(t, all.SVG)
 	for _, want := range []string{
@@ -96,7 +96,7 @@ func TestRender_SVGHasDescription(t *testing.T) {
 		"Job/now waited for 10m from 07:00:00, and has held the lock since 07:10:00, for 50m", "LockClaim/patient has waited since 07:20:00, for 40m",
 	} {
 		if !strings.Contains(svg, want) {
-			t.Errorf("does not say %q:\n%s", want, svg)
+			t.Errorf("does not contain %q:\n%s", want, svg)
 		}
 	}
 	for _, outside := range []string{"href", "url(", "@import", "src="} {

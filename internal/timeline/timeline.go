@@ -96,8 +96,8 @@ func (e Entry) Held(now time.Time) time.Duration {
 	return max(0, firstNonZero(e.Until, now).Sub(e.HeldSince))
 }
 
-// began returns the start of an entry's wait or, if that is unknown, of its hold.
-func (e Entry) began() time.Time { return firstNonZero(e.WaitingSince, e.HeldSince, e.Until) }
+// startTime returns the start of an entry's wait or, if that is unknown, of its hold.
+func (e Entry) startTime() time.Time { return firstNonZero(e.WaitingSince, e.HeldSince, e.Until) }
 
 // firstNonZero returns the first time that is not zero.
 func firstNonZero(times ...time.Time) time.Time {

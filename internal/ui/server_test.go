@@ -35,7 +35,7 @@ func TestServer_RequiresSecret(t *testing.T) {
 		{"the page itself needs none", "GET /", own, "", "", http.StatusOK, "<title>DistLock</title>"},
 		{"a view", "GET /view?from=0", own, "", bearer, http.StatusOK, `"server":"https://cluster"`},
 		{"over SSH, on another port", "GET /view?from=0", "localhost:8080", "http://localhost:8080", bearer, http.StatusOK, "cluster"},
-		{"a view that makes no sense", "GET /view?from=-1", own, "", bearer, http.StatusBadRequest, `from: "-1"`},
+		{"an invalid view", "GET /view?from=-1", own, "", bearer, http.StatusBadRequest, `from: "-1"`},
 		{"a lock", "GET /lock?lock=ledger", own, "", bearer, http.StatusBadGateway, "there is no such lock"},
 		{"a revocation", "POST /revoke", own, "http://" + own, bearer, http.StatusOK, "revoked job/first"},
 		{"a view without the secret", "GET /view?from=0", own, "", "", http.StatusUnauthorized, "open the complete URL"},

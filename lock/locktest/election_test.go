@@ -37,7 +37,7 @@ func TestElectionLock_SlowCandidate(t *testing.T) {
 			terms := campaign(t, c)
 			advance(2 * time.Minute)
 			if len(terms) == 0 {
-				t.Fatalf("nobody leads; the lock is held: %v", s.Held("a"))
+				t.Fatalf("there is no leader; the lock is held: %v", s.Held("a"))
 			}
 			term, successor := <-terms, campaign(t, s.Client())
 			advance(time.Minute)

@@ -130,7 +130,7 @@ func TestRenewal_SimultaneousRenewalsRunConcurrently(t *testing.T) {
 	})
 }
 
-// Calls wait for the client's own queue as long as their timeout allows, and then say so.
+// Calls wait in the client's own queue until their timeout, and then report that.
 func TestAcquire_Burst(t *testing.T) {
 	simulate(t, "enough time", func(t *testing.T, s *locktest.Server) {
 		c, w := wiredClient(t, s)

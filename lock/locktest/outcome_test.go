@@ -26,8 +26,8 @@ func wantRecorded(t *testing.T, s *locktest.Server, want bool) {
 	}
 }
 
-// A callback that returns nil after it was told to stop is reported as unrecorded, unless it has called
-// Complete while the hold lasted.
+// A callback that returns nil after its context has ended is reported as unrecorded, unless it called Complete during
+// the hold.
 func TestRunOnce_CallbackToldToStop(t *testing.T) {
 	for _, by := range []string{"revocation", "caller", "Close", "expiry"} {
 		for _, explicit := range []bool{false, true} {
@@ -59,7 +59,7 @@ func TestRunOnce_CallbackToldToStop(t *testing.T) {
 }
 
 // A release with a context that the release itself cancels is retried like any other, within its deadline.
-func TestRelease_WithTheHoldsOwnContext(t *testing.T) {
+func TestRelease_UsingHoldContext(t *testing.T) {
 	for name, complete := range map[string]func(*testing.T, *lock.Client, func()) error{
 		"of the hold": func(t *testing.T, c *lock.Client, throttle func()) error {
 			h, err := c.Acquire(t.Context(), "a", lock.Once("work"))
@@ -96,7 +96,7 @@ func TestRelease_WithTheHoldsOwnContext(t *testing.T) {
 }
 
 // The cause of a caller's context is never taken for the result of a request.
-func TestCalls_ContextCauseIsNotMistakenForLockError(t *testing.T) {
+func TestAcquire_ContextCauseIsNotALockError(t *testing.T) {
 	for _, cause := range []error{lock.ErrLost, lock.ErrNotHeld, lock.ErrAlreadyDone, lock.ErrHeld, apierrors.NewNotFound(schema.GroupResource{}, "order")} {
 		simulate(t, cause.Error(), func(t *testing.T, s *locktest.Server) {
 			c, w := wiredClient(t, s)
@@ -120,7 +120,7 @@ func TestCalls_ContextCauseIsNotMistakenForLockError(t *testing.T) {
 }
 
 // Releasing a hold that was lost reports that, even if the lock still stores it.
-func TestRelease_LostButStillStored(t *testing.T) {
+func TestRelease_ExpiredHoldStillInStatus(t *testing.T) {
 	eachOutage(t, func(t *testing.T, s *locktest.Server, holder holder, board *switchboard) {
 		h, err := holder.acquire(t.Context())
 		fixture.Must(t, err)
@@ -136,7 +136,7 @@ func TestRelease_LostButStillStored(t *testing.T) {
 }
 
 // One error response, to whichever request, ends no acquisition.
-func TestAcquire_OneErrorResponse(t *testing.T) {
+func TestAcquire_TransientServerError(t *testing.T) {
 	for _, code := range []int{http.StatusInternalServerError, http.StatusUnauthorized} {
 		for _, kind := range kinds {
 			simulate(t, fmt.Sprint(code, "/", kind), func(t *testing.T, s *locktest.Server) {

@@ -57,7 +57,7 @@ func TestKine_PostgreSQL(t *testing.T) {
 	address := fmt.Sprint("http://127.0.0.1:", ports[0])
 	kine := cluster.NewComponent(filepath.Join(programs, "etcd"), filepath.Join(e.Dir(), "logs", "kine-2.log"),
 		func(context.Context) error { return nil }, "--listen-client-urls="+address, endpoint) // its API server waits for it
-	apiServer, second, err := e.AnotherAPIServer(t.Context(), "kube-apiserver-2", address)
+	apiServer, second, err := e.NewAPIServer(t.Context(), "kube-apiserver-2", address)
 	fixture.Must(t, err)
 	for _, part := range []*cluster.Component{kine, apiServer} {
 		fixture.Must(t, part.Start(t.Context()))

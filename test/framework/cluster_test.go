@@ -32,7 +32,7 @@ func TestCluster_TwoConcurrently(t *testing.T) {
 	makeConfigMap(t, first, "only-here")
 	_, err := clientFor(t, second.Config()).CoreV1().ConfigMaps("default").Get(t.Context(), "only-here", metav1.GetOptions{})
 	if !apierrors.IsNotFound(err) {
-		t.Errorf("the second cluster has what was made in the first: error %v", err)
+		t.Errorf("the second cluster has an object of the first: error %v", err)
 	}
 
 	first.ControllerManager.Kill()
@@ -41,7 +41,7 @@ func TestCluster_TwoConcurrently(t *testing.T) {
 	}
 	fixture.Must(t, first.Stop())
 	if _, err := os.Stat(first.Dir()); !os.IsNotExist(err) {
-		t.Errorf("the temporary folder is still there: error %v", err)
+		t.Errorf("the temporary directory still exists: error %v", err)
 	}
 	for _, part := range []*cluster.Component{first.Etcd, first.APIServer, first.ControllerManager} {
 		if syscall.Kill(part.PID(), 0) == nil {
@@ -61,7 +61,7 @@ func TestCluster_RestartKeepsData(t *testing.T) {
 	makeConfigMap(t, c, "kept")
 	c.APIServer.Stop()
 	if _, err := get(t, c, "kept"); err == nil {
-		t.Error("the API server answers after Stop")
+		t.Error("the API server responds after Stop")
 	}
 	c.Etcd.Kill()
 	for _, part := range []*cluster.Component{c.Etcd, c.APIServer} {
@@ -101,7 +101,7 @@ func TestCluster_SuspendedAPIServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := clientFor(t, c.Config()).Discovery().RESTClient().Get().AbsPath("/readyz").Do(ctx).Error(); ctx.Err() == nil {
-		t.Errorf("it answered: %v", err)
+		t.Errorf("it responded: %v", err)
 	}
 	fixture.Must(t, c.APIServer.Resume())
 	if err := c.APIServer.Start(t.Context()); err != nil {
@@ -129,7 +129,7 @@ func TestCluster_ServiceAccountPermissions(t *testing.T) {
 		t.Errorf("listing secrets: got error %v, want Forbidden", err)
 	}
 	if _, err := c.ServiceAccountConfig(t.Context(), "default", "nobody"); !apierrors.IsNotFound(err) {
-		t.Errorf("of one that is not there: got error %v, want NotFound", err)
+		t.Errorf("for a missing account: got error %v, want NotFound", err)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestCluster_FailedStart(t *testing.T) {
 		t.Errorf("left behind: %v", left)
 	}
 	if _, err := cluster.Start(t.Context(), cluster.Options{Assets: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "kube-apiserver") {
-		t.Errorf("with an empty folder of assets: got error %v", err)
+		t.Errorf("with an empty directory of assets: got error %v", err)
 	}
 }
 

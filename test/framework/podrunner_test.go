@@ -228,7 +228,7 @@ func TestPodRunner_Logs(t *testing.T) {
 		t.Errorf("followed: %q", got)
 	}
 	if out, err := shared.Kubectl(t.Context(), "logs", pod.Name, "-c", "none"); err == nil {
-		t.Errorf("of a container that is not there: %q", out)
+		t.Errorf("for a missing container: %q", out)
 	}
 }
 
@@ -352,6 +352,6 @@ func wantLog(t *testing.T, pod *corev1.Pod, want string) {
 func eventually(t *testing.T, what string, holds wait.ConditionWithContextFunc) {
 	t.Helper()
 	if err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, time.Minute, true, holds); err != nil {
-		t.Fatalf("it never came true that %s: %v", what, err)
+		t.Fatalf("timed out waiting until %s: %v", what, err)
 	}
 }

@@ -41,7 +41,7 @@ func measureKills(ctx context.Context, s *testbed) ([]measure, error) {
 	defer running.Wait()
 	defer cancel()
 	for _, r := range replicas {
-		running.Go(func() { _ = r.Keep(ctx) }) // a failure shows in awaitReady
+		running.Go(func() { _ = r.Supervise(ctx) }) // a failure shows in awaitReady
 	}
 	p, err := newScenario(ctx, s, s.namespace)
 	if err != nil {

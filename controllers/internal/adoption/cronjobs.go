@@ -69,7 +69,7 @@ func (s *Scanner) adoptCronJob(ctx context.Context, cron *batchv1.CronJob) (foun
 func (s *Scanner) lockedCronJobs(ctx context.Context) (sets.Set[types.UID], error) {
 	list, uids := &metav1.PartialObjectMetadataList{}, sets.New[types.UID]()
 	list.SetGroupVersionKind(batchv1.SchemeGroupVersion.WithKind("CronJobList"))
-	return uids, s.each(ctx, list, func(o runtime.Object) {
+	return uids, s.forEachObject(ctx, list, func(o runtime.Object) {
 		if m := o.(*metav1.PartialObjectMetadata); request.LockOf(m) != "" {
 			uids.Insert(m.UID)
 		}

@@ -45,7 +45,7 @@ func (s *Scanner) adoptAll(ctx context.Context, jobs []*batchv1.Job) (found int,
 		n, err := s.adoptJob(ctx, job)
 		countFound(job, n, err)
 	}
-	err = s.each(ctx, &batchv1.CronJobList{}, func(o runtime.Object) {
+	err = s.forEachObject(ctx, &batchv1.CronJobList{}, func(o runtime.Object) {
 		if cron := o.(*batchv1.CronJob); needsReadmission(cron) {
 			n, err := s.adoptCronJob(ctx, cron)
 			countFound(cron, n, err)
@@ -61,9 +61,9 @@ func kindOf(o client.Object) string {
 	return "Job"
 }
 
-// each calls f for each object of a kind that is in scope and not being deleted. It uses paginated live reads, because
+// forEachObject calls f for each object of a kind that is in scope and not being deleted. It uses paginated live reads, because
 // caching unrelated Jobs would waste memory.
-func (s *Scanner) each(ctx context.Context, empty client.ObjectList, f func(runtime.Object)) error {
+func (s *Scanner) forEachObject(ctx context.Context, empty client.ObjectList, f func(runtime.Object)) error {
 	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 		page := empty.DeepCopyObject().(client.ObjectList)
 		return page, s.Cluster.Live.List(ctx, page, client.Limit(o.Limit), client.Continue(o.Continue))
@@ -110,7 +110,7 @@ func (s *Scanner) ungatedJobs(ctx context.Context) (jobs []*batchv1.Job, err err
 	list := &metav1.PartialObjectMetadataList{}
 	list.SetGroupVersionKind(batchv1.SchemeGroupVersion.WithKind("JobList"))
 	var errs []error
-	err = s.each(ctx, list, func(o runtime.Object) {
+	err = s.forEachObject(ctx, list, func(o runtime.Object) {
 		if !mayBeUngated(o.(*metav1.PartialObjectMetadata), cronJobs) {
 			return
 		}

@@ -94,7 +94,7 @@ func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChan
 		t.startedAt = version
 		return t
 	}
-	t.earlier, t.ended, t.Until = true, version, &metav1.Time{Time: at}
+	t.startedBeforeBatch, t.ended, t.Until = true, version, &metav1.Time{Time: at}
 	if t.State = string(c.Ending); skipped {
 		t.State = v1alpha1.TurnUnknown
 	}
@@ -104,7 +104,7 @@ func entryOf(status v1alpha1.DistLockStatus, h v1alpha1.Hold, c metrics.HoldChan
 // put adds a hold, or replaces the record of its start.
 func (b *batch) put(t entry) {
 	if i := slices.IndexFunc(b.entries, t.continues); i >= 0 {
-		t.startedAt, t.earlier = b.entries[i].startedAt, b.entries[i].earlier
+		t.startedAt, t.startedBeforeBatch = b.entries[i].startedAt, b.entries[i].startedBeforeBatch
 		t.Attribution = cmp.Or(t.Attribution, b.entries[i].Attribution) // an older version may have dropped it
 		if t.WaitingSince == nil {                                      // the wait is unknown after a restart
 			t.WaitingSince = b.entries[i].WaitingSince
@@ -176,7 +176,7 @@ func (b *batch) addTo(h *v1alpha1.LockHistory, watchedSince, now time.Time) bool
 		}
 	}
 	for i := range all.entries {
-		all.entries[i].earlier = false
+		all.entries[i].startedBeforeBatch = false
 	}
 	all.closeUnobserved(b.lock, watchedSince)
 	slices.SortStableFunc(all.entries, compareEntries)

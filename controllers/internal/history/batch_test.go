@@ -20,15 +20,15 @@ var start = time.Date(2026, 12, 22, 3, 0, 0, 0, time.UTC)
 
 // watchedLock simulates a lock and the watch on it.
 type watchedLock struct {
-	t        *testing.T
-	lock     *v1alpha1.DistLock
-	now      time.Time
-	arrivals map[string]time.Time // when each wait started
-	got      map[string]time.Time
+	t          *testing.T
+	lock       *v1alpha1.DistLock
+	now        time.Time
+	arrivals   map[string]time.Time // when each wait started
+	grantTimes map[string]time.Time
 }
 
 func newLock(t *testing.T) *watchedLock {
-	return &watchedLock{t: t, now: start, arrivals: map[string]time.Time{}, got: map[string]time.Time{}, lock: &v1alpha1.DistLock{
+	return &watchedLock{t: t, now: start, arrivals: map[string]time.Time{}, grantTimes: map[string]time.Time{}, lock: &v1alpha1.DistLock{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger", ResourceVersion: "100", CreationTimestamp: metav1.NewTime(start.Add(-time.Hour))},
 	}}
 }
@@ -51,12 +51,12 @@ func (w *watchedLock) write(after time.Duration, decide func(protocol.State) (pr
 	var changes []metrics.HoldChange
 	for _, h := range before.Status.Holders {
 		if !slices.ContainsFunc(w.lock.Status.Holders, func(o v1alpha1.Hold) bool { return o.FencingToken == h.FencingToken }) {
-			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.got[h.Owner], Waited: w.arrivals[h.Owner], Ending: protocol.Released})
+			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.grantTimes[h.Owner], Waited: w.arrivals[h.Owner], Ending: protocol.Released})
 		}
 	}
 	for _, h := range w.lock.Status.Holders {
 		if h.FencingToken > before.Status.FencingToken {
-			w.got[h.Owner] = w.now
+			w.grantTimes[h.Owner] = w.now
 			changes = append(changes, metrics.HoldChange{Owner: h.Owner, Token: h.FencingToken, Since: w.now, Waited: w.arrivals[h.Owner]})
 		}
 	}
@@ -147,12 +147,12 @@ func TestHistory_PartialDuplicateBecomesGap(t *testing.T) {
 		}
 	}
 	other.addTo(h, start, w.now)
-	if n := turnsIn(h); n > 10*maxPending || !strings.Contains(summarize(h), "Gap") {
+	if n := countHolds(h); n > 10*maxPending || !strings.Contains(summarize(h), "Gap") {
 		t.Errorf("%d holds in: %s", n, summarize(h))
 	}
 }
 
-func turnsIn(h *v1alpha1.LockHistory) (n int64) {
+func countHolds(h *v1alpha1.LockHistory) (n int64) {
 	for _, t := range h.Turns {
 		switch t.State {
 		case v1alpha1.TurnsSummedUp:
@@ -228,8 +228,8 @@ func TestHistory_HotLockStaysSmall(t *testing.T) {
 		w.now = w.now.Add(59 * time.Second)
 		b.addTo(h, start, w.now)
 	}
-	if len(h.Turns) > maxStored || turnsIn(h) != turns {
-		t.Errorf("%d entries with %d of %d holds", len(h.Turns), turnsIn(h), turns)
+	if len(h.Turns) > maxStored || countHolds(h) != turns {
+		t.Errorf("%d entries with %d of %d holds", len(h.Turns), countHolds(h), turns)
 	}
 	if !strings.Contains(summarize(h), "slow Released 30m") {
 		t.Errorf("the long hold is missing: %s", summarize(h))

@@ -15,8 +15,8 @@ type entry struct {
 	v1alpha1.PastTurn
 	startedAt int64 // zero if unknown
 	ended     int64 // zero if the hold is open
-	// earlier is true if the hold started before its batch, so the history may already contain its start.
-	earlier bool
+	// startedBeforeBatch is true if the hold started before its batch, so the history may already contain its start.
+	startedBeforeBatch bool
 }
 
 func (t entry) isOpen() bool { return t.State == v1alpha1.TurnHolding }
@@ -58,7 +58,7 @@ func cheapestPair(turns []entry, now time.Time) (first, second int) {
 	first, second = -1, -1
 	least, before := math.Inf(1), -1
 	for i, t := range turns {
-		if t.isOpen() || t.earlier {
+		if t.isOpen() || t.startedBeforeBatch {
 			continue
 		}
 		if before >= 0 && isGap(turns[before]) == isGap(t) {

@@ -162,7 +162,7 @@ func (r *Recorder) Start(ctx context.Context) error {
 			r.flushing.Go(func() { r.flush(ctx) })
 			return nil
 		}
-		if b := r.take(key); b != nil {
+		if b := r.popBatch(key); b != nil {
 			err := limit.Wait(ctx)
 			if err == nil {
 				err = r.store(ctx, key, b)
@@ -177,8 +177,8 @@ func (r *Recorder) Start(ctx context.Context) error {
 	}
 }
 
-// take removes and returns a lock's pending holds. If there are none, it forgets the lock.
-func (r *Recorder) take(key types.NamespacedName) *batch {
+// popBatch removes and returns a lock's pending holds. If there are none, it forgets the lock.
+func (r *Recorder) popBatch(key types.NamespacedName) *batch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	b := r.batches[key]

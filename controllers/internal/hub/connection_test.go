@@ -18,11 +18,11 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// overdue is a context whose deadline has passed, but that is never canceled. A rate limiter would reject a request
+// expiredDeadlineContext is a context whose deadline has passed, but that is never canceled. A rate limiter would reject a request
 // with it.
-type overdue struct{ context.Context }
+type expiredDeadlineContext struct{ context.Context }
 
-func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
+func (expiredDeadlineContext) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
 // The client does not throttle requests to a hub.
 func TestHub_RequestsNotThrottled(t *testing.T) {
@@ -31,7 +31,7 @@ func TestHub_RequestsNotThrottled(t *testing.T) {
 	c, err := dial(fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "hub", "clusters": [{"name": "hub", "cluster": {"server": %q}}],
 		"contexts": [{"name": "hub", "context": {"cluster": "hub", "namespace": "east"}}]}`, server.URL), t.TempDir())
 	fixture.Must(t, err)
-	if err := c.Client.Get(overdue{t.Context()}, client.ObjectKey{Namespace: "east", Name: "a"}, &v1alpha1.LockClaim{}); !apierrors.IsNotFound(err) {
+	if err := c.Client.Get(expiredDeadlineContext{t.Context()}, client.ObjectKey{Namespace: "east", Name: "a"}, &v1alpha1.LockClaim{}); !apierrors.IsNotFound(err) {
 		t.Errorf("got %v, want the hub's response", err)
 	}
 }

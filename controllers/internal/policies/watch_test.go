@@ -62,12 +62,12 @@ func (c emptyCache) List(ctx context.Context, list client.ObjectList, options ..
 // failsOnceMapper is a REST mapper that lacks the gate's policy kinds, and fails its first request.
 type failsOnceMapper struct {
 	meta.RESTMapper
-	answers bool
+	available bool
 }
 
 func (m *failsOnceMapper) RESTMapping(kind schema.GroupKind, _ ...string) (*meta.RESTMapping, error) {
-	if !m.answers {
-		m.answers = true
+	if !m.available {
+		m.available = true
 		return nil, errors.New("connection refused")
 	}
 	return nil, &meta.NoKindMatchError{GroupKind: kind}

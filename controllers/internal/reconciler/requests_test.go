@@ -22,25 +22,25 @@ import (
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// arrivals is a fake client for one lock and its Jobs. A test can deliver watch events between two reads of a
+// scriptedCluster is a fake client for one lock and its Jobs. A test can deliver watch events between two reads of a
 // reconcile.
-type arrivals struct {
+type scriptedCluster struct {
 	client.Client
 	reconciler *Reconciler
 	now        time.Time
 	lock       *v1alpha1.DistLock
 	jobs       map[string]*batchv1.Job
-	// during maps a Job's name, or serverTime, to a function that runs when it is read.
-	during map[string]func()
+	// onRead maps a Job's name, or serverTime, to a function that runs when it is read.
+	onRead map[string]func()
 }
 
 const serverTime = "/version"
 
-func newArrivals(spec v1alpha1.DistLockSpec) *arrivals {
-	a := &arrivals{
+func newScriptedCluster(spec v1alpha1.DistLockSpec) *scriptedCluster {
+	a := &scriptedCluster{
 		now:  time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC),
 		lock: &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger", UID: "ledger", ResourceVersion: "100"}, Spec: spec},
-		jobs: map[string]*batchv1.Job{}, during: map[string]func(){},
+		jobs: map[string]*batchv1.Job{}, onRead: map[string]func(){},
 	}
 	clock := testingclock.NewFakeClock(a.now)
 	cluster := &Cluster{Client: a, Live: a, Clock: clock}
@@ -49,15 +49,15 @@ func newArrivals(spec v1alpha1.DistLockSpec) *arrivals {
 	return a
 }
 
-func (a *arrivals) reading(name string) {
-	if event := a.during[name]; event != nil {
-		delete(a.during, name)
+func (a *scriptedCluster) beforeRead(name string) {
+	if event := a.onRead[name]; event != nil {
+		delete(a.onRead, name)
 		event()
 	}
 }
 
-func (a *arrivals) Get(_ context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
-	a.reading(key.Name)
+func (a *scriptedCluster) Get(_ context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	a.beforeRead(key.Name)
 	if job, ok := into.(*batchv1.Job); ok {
 		a.jobs[key.Name].DeepCopyInto(job)
 	} else {
@@ -66,13 +66,13 @@ func (a *arrivals) Get(_ context.Context, key client.ObjectKey, into client.Obje
 	return nil
 }
 
-func (a *arrivals) RoundTrip(*http.Request) (*http.Response, error) {
-	a.reading(serverTime)
+func (a *scriptedCluster) RoundTrip(*http.Request) (*http.Response, error) {
+	a.beforeRead(serverTime)
 	return &http.Response{Header: http.Header{"Date": {a.now.Format(http.TimeFormat)}}, Body: http.NoBody}, nil
 }
 
 // arrive delivers the watch event of a gated Job. annotations alternates keys and values.
-func (a *arrivals) arrive(name string, age time.Duration, annotations ...string) {
+func (a *scriptedCluster) arrive(name string, age time.Duration, annotations ...string) {
 	job := &batchv1.Job{Spec: batchv1.JobSpec{Suspend: new(true)}, ObjectMeta: metav1.ObjectMeta{
 		Namespace: a.lock.Namespace, Name: name, UID: types.UID(name), Generation: 1,
 		ResourceVersion: strconv.Itoa(len(a.jobs) + 1), CreationTimestamp: metav1.NewTime(a.now.Add(-age)),
@@ -87,11 +87,11 @@ func (a *arrivals) arrive(name string, age time.Duration, annotations ...string)
 }
 
 // wantGranted reconciles once and checks which Jobs acquire the lock.
-func (a *arrivals) wantGranted(t *testing.T, want ...string) {
+func (a *scriptedCluster) wantGranted(t *testing.T, want ...string) {
 	t.Helper()
 	s, err := a.reconciler.read(t.Context(), client.ObjectKeyFromObject(a.lock), fromCache)
-	if err != nil || len(a.during) > 0 {
-		t.Fatalf("error %v, undelivered events %v", err, a.during)
+	if err != nil || len(a.onRead) > 0 {
+		t.Fatalf("error %v, undelivered events %v", err, a.onRead)
 	}
 	_, effects := protocol.Decide(s.State, s.Observed, a.now)
 	var got []string
@@ -107,9 +107,9 @@ func (a *arrivals) wantGranted(t *testing.T, want ...string) {
 func TestQueue_ArrivalDuringReconcile(t *testing.T) {
 	for _, during := range []string{serverTime, "first"} {
 		t.Run(during, func(t *testing.T) {
-			a := newArrivals(v1alpha1.DistLockSpec{Slots: []string{"red", "green", "blue"}})
+			a := newScriptedCluster(v1alpha1.DistLockSpec{Slots: []string{"red", "green", "blue"}})
 			a.arrive("first", 3*time.Second, v1alpha1.WaitTimeoutAnnotation, "20s")
-			a.during[during] = func() {
+			a.onRead[during] = func() {
 				a.arrive("exclusive", 2*time.Second, v1alpha1.ModeAnnotation, string(v1alpha1.Exclusive))
 				a.arrive("skips", time.Second, v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld)
 			}
@@ -120,10 +120,10 @@ func TestQueue_ArrivalDuringReconcile(t *testing.T) {
 
 // A Job with priority that arrives during a reconcile is not overtaken.
 func TestPriority_ArrivalDuringReconcile(t *testing.T) {
-	a := newArrivals(v1alpha1.DistLockSpec{Capacity: new(int32(3))})
+	a := newScriptedCluster(v1alpha1.DistLockSpec{Capacity: new(int32(3))})
 	a.arrive("first", 4*time.Second, v1alpha1.WaitTimeoutAnnotation, "20s")
-	a.during[serverTime] = func() { a.arrive("second", 3*time.Second) }
-	a.during["second"] = func() {
+	a.onRead[serverTime] = func() { a.arrive("second", 3*time.Second) }
+	a.onRead["second"] = func() {
 		a.arrive("priority", 2*time.Second, v1alpha1.AheadAnnotation, "1m", v1alpha1.ModeAnnotation, string(v1alpha1.Exclusive))
 		a.arrive("last", time.Second)
 	}
@@ -138,7 +138,7 @@ func TestQueue_DepartingWaitersDoNotBlockNext(t *testing.T) {
 		"already done": {v1alpha1.OnceAnnotation, "migration"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := newArrivals(v1alpha1.DistLockSpec{Capacity: new(int32(3)), Remember: 1})
+			a := newScriptedCluster(v1alpha1.DistLockSpec{Capacity: new(int32(3)), Remember: 1})
 			a.lock.Status = protocol.State{Spec: a.lock.Spec}.Remember("migration").Status
 			a.arrive("first", time.Hour)
 			for i := range 3 * v1alpha1.MaxQueue {

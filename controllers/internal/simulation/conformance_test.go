@@ -30,11 +30,13 @@ func TestAPIServerModel_Conformance_Slow(t *testing.T) {
 		}
 	})
 	namespace := e.Namespace(t)
-	want := exercise(t.Context(), e.Client(), namespace)
+	want := sendRandomOperations(t.Context(), e.Client(), namespace)
 	var got []string
 	simulate(t, 0, func(w *world) {
 		w.allowInvalid = true
-		w.spawn(nil, func() { got = exercise(w.ctx, &connection{cluster: w.local, process: &process{}}, namespace) })
+		w.spawn(nil, func() {
+			got = sendRandomOperations(w.ctx, &connection{cluster: w.local, process: &process{}}, namespace)
+		})
 		w.within(time.Hour, "all operations return", func() bool { return got != nil })
 	})
 	for i := range got {
@@ -44,9 +46,9 @@ func TestAPIServerModel_Conformance_Slow(t *testing.T) {
 	}
 }
 
-// exercise sends a fixed pseudorandom sequence of operations, many of them based on stale versions,
+// sendRandomOperations sends a fixed pseudorandom sequence of operations, many of them based on stale versions,
 // and describes each response.
-func exercise(ctx context.Context, c client.Client, namespace string) (responses []string) {
+func sendRandomOperations(ctx context.Context, c client.Client, namespace string) (responses []string) {
 	random := rand.New(rand.NewPCG(1, 1))
 	object := metav1.ObjectMeta{Namespace: namespace, Name: "a", Annotations: map[string]string{"example.com/a": "0"}}
 	unmanaged := batchv1.JobSpec{Suspend: new(true), ManagedBy: new("example.com/none")}

@@ -26,10 +26,10 @@ func (g *generator) degradeNetwork() {
 		switch {
 		case isLock && len(l.Status.Holders) > 0 && g.isAuthoritative(c.cluster, l) && rivals > 0 && g.use("rival", c.cluster.competingWriteRate(l)):
 			rivals-- // a program races with this write
-			c.cluster.submit(request{kind: program, locks: l.Name, duration: w.upTo(pick(w, 300*time.Millisecond, 300*time.Millisecond, 3*time.Second))})
+			c.cluster.submit(request{kind: program, locks: l.Name, duration: w.randomDuration(pick(w, 300*time.Millisecond, 300*time.Millisecond, 3*time.Second))})
 			return 50 * time.Millisecond
 		case written != nil && (isLock && len(l.Status.Holders) == 0 || w.chance(0.3)) && g.use("late-write", lateRate):
-			return w.upTo(pick(w, time.Second, 10*time.Second)) // releases are the most dangerous writes to delay
+			return w.randomDuration(pick(w, time.Second, 10*time.Second)) // releases are the most dangerous writes to delay
 		}
 		return 0
 	}
@@ -74,16 +74,16 @@ func (g *generator) injectFault() {
 		if g.used.Has("lostAfter") && g.enabled.Has("once") {
 			longest = 4 * time.Minute // a hub can't know the work of a member that it has expired
 		}
-		w.partition(w.upTo(pick(w, 20*time.Second, longest)))
+		w.partition(w.randomDuration(pick(w, 20*time.Second, longest)))
 	case len(victims) == 0:
 	case g.use("pause", 0.4):
-		w.pause(pick(w, victims...), w.upTo(30*time.Second))
+		w.pause(pick(w, victims...), w.randomDuration(30*time.Second))
 	case g.use("crash", 0.5):
 		w.crash(pick(w, victims...))
-		w.after(w.upTo(20*time.Second), nil, c.startControllers)
+		w.after(w.randomDuration(20*time.Second), nil, c.startControllers)
 	case g.use("outage", 0.3):
 		c.crashControllers()
-		w.after(w.upTo(90*time.Second), nil, c.startControllers)
+		w.after(w.randomDuration(90*time.Second), nil, c.startControllers)
 	}
 }
 
@@ -103,7 +103,7 @@ func (g *generator) administer() {
 		}
 	case authoritative && g.use("maintenance", 0.15):
 		pause := c.pauseLock(l.Name, time.Minute)
-		w.after(w.upTo(80*time.Second), nil, func() { _, _ = c.delete("admin", pause) }) // it may have expired
+		w.after(w.randomDuration(80*time.Second), nil, func() { _, _ = c.delete("admin", pause) }) // it may have expired
 	case authoritative && g.use("raise", 0.3):
 		c.raise(l.Name, l.Status.FencingToken+1_000_000)
 	case authoritative && l.Spec.Slots == nil && g.use("edit-capacity", 0.5):

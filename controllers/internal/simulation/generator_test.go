@@ -37,16 +37,16 @@ var unknownToHistoryCheck = []string{"hub", "raise", "minToken", "guest", "tick"
 type generator struct {
 	*world
 	enabled, used sets.Set[string]
-	emphasized    sets.Set[string] // used at almost every opportunity
+	frequent      sets.Set[string] // used at almost every opportunity
 	kinds         []requestKind
 	sparse        bool // requests rarely meet
-	onlyA         bool // all single-lock requests contend for a
+	singleLock    bool // all single-lock requests contend for a
 }
 
 func newGenerator(w *world) *generator {
 	g := &generator{
-		world: w, enabled: sets.New[string](), used: sets.New[string](), emphasized: sets.New[string](),
-		kinds: []requestKind{pick(w, allKinds...), pick(w, allKinds...), pick(w, allKinds...)}, onlyA: w.chance(0.5),
+		world: w, enabled: sets.New[string](), used: sets.New[string](), frequent: sets.New[string](),
+		kinds: []requestKind{pick(w, allKinds...), pick(w, allKinds...), pick(w, allKinds...)}, singleLock: w.chance(0.5),
 	}
 	density := pick(w, 0.3, 0.5, 0.7)
 	for _, f := range features {
@@ -54,22 +54,22 @@ func newGenerator(w *world) *generator {
 			g.enabled.Insert(f)
 		}
 		if w.chance(0.4) {
-			g.emphasized.Insert(f)
+			g.frequent.Insert(f)
 		}
 	}
 	if w.chance(0.1) {
 		g.enabled = sets.New(races...).Insert(pick(w, features...), pick(w, features...))
-		g.emphasized, g.sparse = g.enabled, true
+		g.frequent, g.sparse = g.enabled, true
 	}
 	if w.chance(0.25) {
-		g.enabled, g.kinds, g.onlyA, g.sparse = sets.New[string](), []requestKind{job}, true, false
+		g.enabled, g.kinds, g.singleLock, g.sparse = sets.New[string](), []requestKind{job}, true, false
 		for range 5 {
 			g.enabled.Insert(pick(w, jobRequests...), pick(w, jobFeatures...))
 		}
-		g.emphasized = g.enabled
+		g.frequent = g.enabled
 	} else if w.chance(0.05) { // more multi-lock waiters than one reconcile considers
-		g.enabled, g.onlyA, g.sparse, w.strictOrder = sets.New("multi-lock", "small-limits"), true, false, true
-		g.emphasized = sets.New("small-limits")
+		g.enabled, g.singleLock, g.sparse, w.strictOrder = sets.New("multi-lock", "small-limits"), true, false, true
+		g.frequent = sets.New("small-limits")
 		return g
 	}
 	if w.strictOrder = w.chance(0.15); w.strictOrder {
@@ -80,7 +80,7 @@ func newGenerator(w *world) *generator {
 
 // use decides whether to use an enabled feature now, with probability p.
 func (g *generator) use(feature string, p float64) bool {
-	if g.emphasized.Has(feature) && p >= 0.3 {
+	if g.frequent.Has(feature) && p >= 0.3 {
 		p = max(p, 0.85)
 	}
 	if !g.enabled.Has(feature) || !g.chance(p) {
@@ -111,10 +111,10 @@ func randomSchedule(w *world) sets.Set[string] {
 		requests += 2 * protocol.Limits.StoredQueue
 	}
 	for range requests {
-		w.after(w.upTo(window), nil, g.submitRequest)
+		w.after(w.randomDuration(window), nil, g.submitRequest)
 	}
 	for range 8 {
-		w.after(w.upTo(window+pick(w, 3*time.Second, 20*time.Second)), nil, pick(w, g.administer, g.injectFault))
+		w.after(w.randomDuration(window+pick(w, 3*time.Second, 20*time.Second)), nil, pick(w, g.administer, g.injectFault))
 	}
 	w.runFor(window + 40*time.Second)
 	g.makeSatisfiable()
@@ -190,8 +190,8 @@ func (g *generator) keyOfA() string {
 
 func (g *generator) submitRequest() {
 	w, c, a := g.world, g.local, g.keyOfA()
-	r := request{kind: pick(w, g.kinds...), locks: pick(w, a, a, "b"), duration: w.upTo(pick(w, 100*time.Millisecond, 10*time.Second))}
-	if g.onlyA {
+	r := request{kind: pick(w, g.kinds...), locks: pick(w, a, a, "b"), duration: w.randomDuration(pick(w, 100*time.Millisecond, 10*time.Second))}
+	if g.singleLock {
 		r.locks = a
 	}
 	switch {
@@ -223,7 +223,7 @@ func (g *generator) submitRequest() {
 		return
 	}
 	r.jobShape = g.randomShape()
-	g.disturbJob(c.submit(r))
+	g.scheduleUserEdits(c.submit(r))
 }
 
 // addOptions adds only the combinations that admission and package lock accept.
@@ -231,7 +231,7 @@ func (g *generator) addOptions(r *request) {
 	w, single := g.world, !protocol.IsMultiLock(r.locks)
 	if single && g.use("once", 0.5) {
 		if r.once = pick(w, "w", "w", "x"); r.kind == job && g.use("tick", 0.5) {
-			r.once, r.tick = "report", pick[int64](w, 60, 120)
+			r.once, r.scheduledTime = "report", pick[int64](w, 60, 120)
 		}
 	}
 	unrestricted := r.once == "" || r.kind == claim

@@ -230,13 +230,13 @@ func TestHub_DuplicateClaimForFinishedWork(t *testing.T) {
 	})
 }
 
-// unreadable fails each read of the objects with one name.
-type unreadable struct {
+// failingReader fails each read of the objects with one name.
+type failingReader struct {
 	client.Client
 	name string
 }
 
-func (u unreadable) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+func (u failingReader) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
 	if key.Name == u.name {
 		return errConnection
 	}
@@ -253,13 +253,13 @@ func TestHub_RenewalWhileWaiterIsUnreadable(t *testing.T) {
 		waiter := w.local.submit(request{kind: job, locks: "a"})
 		w.runFor(time.Second)
 		for _, r := range w.local.replicas {
-			r.options.Cluster.Client = unreadable{r.options.Cluster.Client, waiter.object.GetName()}
+			r.options.Cluster.Client = failingReader{r.options.Cluster.Client, waiter.object.GetName()}
 		}
 		if w.runUntil(20*time.Minute, remote.started) {
 			w.failf("the hub has granted the lock while the holder is running")
 		}
 		for _, r := range w.local.replicas {
-			r.options.Cluster.Client = r.options.Cluster.Client.(unreadable).Client
+			r.options.Cluster.Client = r.options.Cluster.Client.(failingReader).Client
 		}
 	})
 }

@@ -46,7 +46,7 @@ func (i *informer) send(c change) {
 	w := i.world
 	i.inFlight = append(i.inFlight, c)
 	i.busyUntil = max(i.busyUntil, w.now+w.latency())
-	w.after(i.busyUntil-w.now, i.process, func() { i.receive(shift(&i.inFlight)) })
+	w.after(i.busyUntil-w.now, i.process, func() { i.receive(popFront(&i.inFlight)) })
 }
 
 func (i *informer) receive(c change) {
@@ -57,7 +57,7 @@ func (i *informer) receive(c change) {
 	before := i.cache.apply(c)
 	i.version = objects.VersionOf(c.object)
 	i.unhandled = append(i.unhandled, func() { i.handle(before, c) })
-	i.world.after(i.world.upTo(time.Millisecond), i.process, func() { shift(&i.unhandled)() })
+	i.world.after(i.world.randomDuration(time.Millisecond), i.process, func() { popFront(&i.unhandled)() })
 }
 
 // read returns a cached object once the cache includes the process's own writes to it.
@@ -71,7 +71,7 @@ func (i *informer) read(ctx context.Context, key types.NamespacedName, like clie
 	return i.cache.get(key, like)
 }
 
-func shift[T any](fifo *[]T) T {
+func popFront[T any](fifo *[]T) T {
 	first := (*fifo)[0]
 	*fifo = (*fifo)[1:]
 	return first

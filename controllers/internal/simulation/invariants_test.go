@@ -74,7 +74,7 @@ func (w *world) capacitySince(lock string, since time.Duration) (greatest int32,
 func (r *request) uses(lock string) bool { return slices.Contains(strings.Split(r.locks, ","), lock) }
 
 func (r *request) sameWork(other *request) bool {
-	return r.once != "" && r.once == other.once && r.tick == other.tick && r.locks == other.locks
+	return r.once != "" && r.once == other.once && r.scheduledTime == other.scheduledTime && r.locks == other.locks
 }
 
 func (w *world) isExclusive(r *request, lock string) bool {

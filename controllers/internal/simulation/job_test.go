@@ -107,7 +107,7 @@ func (r *request) runJob() {
 	}
 	w.finish(r, outcome)
 	if r.editsWhenFinished {
-		w.after(w.upTo(300*time.Millisecond), nil, r.editFinishedJob)
+		w.after(w.randomDuration(300*time.Millisecond), nil, r.editFinishedJob)
 	}
 }
 
@@ -117,7 +117,7 @@ func (r *request) runPod(p *pod) {
 	work := w.begin(r, must(strconv.ParseInt(annotations[v1alpha1.TokenAnnotation], 10, 64)), annotations[v1alpha1.SlotAnnotation])
 	c := container{duration: r.duration, stopCode: 143, sidecarStop: r.sidecarStop, exited: func() { w.end(work) }}
 	if r.parallelism > 1 {
-		c.duration = w.upTo(r.duration)
+		c.duration = w.randomDuration(r.duration)
 	}
 	if len(r.runs) <= r.failures {
 		c.exitCode = 1

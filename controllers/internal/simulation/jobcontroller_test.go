@@ -41,9 +41,9 @@ const (
 func (jc *jobController) manage() *batchv1.Job {
 	for w := jc.world; ; {
 		pods := jc.snapshot()
-		w.sleep(w.upTo(100 * time.Millisecond))
+		w.sleep(w.randomDuration(100 * time.Millisecond))
 		job := latest(jc.cluster, jc.job)
-		w.sleep(w.upTo(100 * time.Millisecond))
+		w.sleep(w.randomDuration(100 * time.Millisecond))
 		if job == nil {
 			return nil
 		}

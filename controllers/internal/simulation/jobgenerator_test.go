@@ -33,14 +33,14 @@ func (g *generator) randomShape() (s jobShape) {
 		s.failures = pick(w, 1, 1, 2)
 	}
 	if g.use("sidecar", 0.4) {
-		s.sidecarStop = w.upTo(6 * time.Second)
+		s.sidecarStop = w.randomDuration(6 * time.Second)
 	}
 	s.backoffLimit, s.trapsSignal, s.adopted = pick[int32](w, 0, 2, 6), g.use("trap", 0.6), g.use("adopted", 0.3)
 	return s
 }
 
-// disturbJob schedules a user's operations on a Job, shortly after it has started.
-func (g *generator) disturbJob(r *request) {
+// scheduleUserEdits schedules a user's operations on a Job, shortly after it has started.
+func (g *generator) scheduleUserEdits(r *request) {
 	w := g.world
 	r.editsWhenFinished = g.use("edit-finished", 0.5)
 	w.spawn(nil, func() {
@@ -48,13 +48,13 @@ func (g *generator) disturbJob(r *request) {
 		if r.ended() {
 			return
 		}
-		if g.use("finalizer", 0.1) || g.emphasized.Has("finalizer") && g.use("finalizer", 0.3) {
+		if g.use("finalizer", 0.1) || g.frequent.Has("finalizer") && g.use("finalizer", 0.3) {
 			r.controller.blockedUntil = w.now + pick(w, 20*time.Second, 8*time.Minute)
 		}
 		if work := min(r.duration, 10*time.Second); w.chance(0.5) {
-			w.sleep(w.upTo(work))
+			w.sleep(w.randomDuration(work))
 		} else { // between the end of the work and the Job's completion
-			w.sleep(work + w.upTo(r.sidecarStop+time.Second))
+			w.sleep(work + w.randomDuration(r.sidecarStop+time.Second))
 		}
 		victim := pick(w, r.controller.pods...)
 		switch {
@@ -63,7 +63,7 @@ func (g *generator) disturbJob(r *request) {
 			g.revokeLockOf(r)
 		case g.use("scale", 0.3):
 			r.scale(pick[int32](w, 0, 0, 2))
-			w.sleep(w.upTo(30 * time.Second))
+			w.sleep(w.randomDuration(30 * time.Second))
 			r.scale(max(r.parallelism, 1))
 		case g.use("delete-pod", 0.3):
 			pick(w, victim.evict, func() { victim.delete("user") })()

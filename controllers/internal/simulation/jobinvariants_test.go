@@ -27,7 +27,7 @@ func (w *world) checkCountedPods(r *request) {
 // checkRecords reports a run-once record for work that never ran.
 func (c *cluster) checkRecords(l *v1alpha1.DistLock) {
 	for _, work := range l.Status.Done {
-		if !slices.ContainsFunc(c.world.runs, func(r *run) bool { return work == r.once || work == fmt.Sprint(r.once, "@", r.tick) }) {
+		if !slices.ContainsFunc(c.world.runs, func(r *run) bool { return work == r.once || work == fmt.Sprint(r.once, "@", r.scheduledTime) }) {
 			c.world.failf("run-once: %s records %s, which never ran", l.Name, work)
 		}
 	}

@@ -164,7 +164,7 @@ func (s *jobSync) managePods() {
 		s.active, missing = append(s.active, created.stored), missing-1
 		s.run(created)
 		if missing > 0 {
-			s.world.sleep(s.world.upTo(50 * time.Millisecond))
+			s.world.sleep(s.world.randomDuration(50 * time.Millisecond))
 		}
 	}
 }
@@ -211,7 +211,7 @@ func (s *jobSync) record() bool {
 		final := map[batchv1.JobConditionType]batchv1.JobConditionType{batchv1.JobFailureTarget: batchv1.JobFailed, batchv1.JobSuccessCriteriaMet: batchv1.JobComplete}
 		s.addCondition(final[s.decision.Type], s.decision.Reason)
 	}
-	s.world.sleep(s.world.upTo(10 * time.Millisecond))
+	s.world.sleep(s.world.randomDuration(10 * time.Millisecond))
 	return s.store() && finished
 }
 

@@ -168,7 +168,7 @@ func TestMultiLock_DeletedJobHasOneGracePeriod(t *testing.T) {
 		w.withLocks(spec{}, "a", "b", "c")
 		holder := w.local.start(request{kind: job, locks: "a,b,c", duration: time.Hour, jobShape: jobShape{completions: 2}})
 		w.crash(w.local.replicas[1].process)
-		w.extraDelay = func(*connection, client.Object) time.Duration { return w.upTo(time.Second) }
+		w.extraDelay = func(*connection, client.Object) time.Duration { return w.randomDuration(time.Second) }
 		holder.deleteJob(false)
 		w.runFor(30 * time.Second)
 		w.local.replicas[0].Add(reconcile.Request{NamespacedName: lockKey("a")})

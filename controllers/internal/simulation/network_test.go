@@ -32,9 +32,9 @@ var errConnection = errors.New("connection reset")
 // latency returns the duration of one network hop.
 func (w *world) latency() time.Duration {
 	if w.chance(w.delayRate) {
-		return w.upTo(pick(w, 100*time.Millisecond, time.Second, 8*time.Second))
+		return w.randomDuration(pick(w, 100*time.Millisecond, time.Second, 8*time.Second))
 	}
-	return w.upTo(3 * time.Millisecond)
+	return w.randomDuration(3 * time.Millisecond)
 }
 
 // call executes a request at the server. written is nil for a read.

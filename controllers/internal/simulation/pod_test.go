@@ -145,7 +145,7 @@ func (p *pod) runKubelet(c container) {
 		sleep(c.duration, true)
 		if p.interrupted {
 			code = c.stopCode
-			sleep(w.upTo(8*time.Second), false)
+			sleep(w.randomDuration(8*time.Second), false)
 		}
 		ended = true
 		c.exited()
@@ -160,11 +160,11 @@ func (p *pod) runKubelet(c container) {
 			sleep(time.Second, false)
 		}
 		if p.stored != nil && p.stored.Status.Phase != phaseAfter(code) {
-			sleep(w.upTo(2*time.Second), false)
+			sleep(w.randomDuration(2*time.Second), false)
 			p.report(phaseAfter(code), code)
 		}
 		w.await(&events, func() bool { return deleted })
-		sleep(w.upTo(2*time.Second), false)
+		sleep(w.randomDuration(2*time.Second), false)
 		p.release()
 	})
 }

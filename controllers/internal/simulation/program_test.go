@@ -53,7 +53,7 @@ func (r *request) runProgram() {
 
 // change applies a transition to a lock, retrying until the outcome is known.
 func (a *attempt) change(name string, transition func(protocol.State) (protocol.State, error)) (protocol.State, error) {
-	for w := a.cluster.world; ; w.sleep(w.upTo(20 * time.Millisecond)) {
+	for w := a.cluster.world; ; w.sleep(w.randomDuration(20 * time.Millisecond)) {
 		l := &v1alpha1.DistLock{}
 		if err := a.api.Get(w.ctx, lockKey(name), l); apierrors.IsNotFound(err) {
 			return protocol.State{}, err

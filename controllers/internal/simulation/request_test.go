@@ -33,7 +33,7 @@ type request struct {
 	mode              v1alpha1.Mode
 	permits           int32
 	once              string
-	tick              int64 // the scheduled time of a CronJob's Job whose owner is gone
+	scheduledTime     int64 // the scheduled time of a CronJob's Job whose owner is gone
 	ahead             int32 // seconds
 	timeout           int32 // seconds
 	skip              bool
@@ -143,8 +143,8 @@ func (r *request) asJob() *batchv1.Job {
 	if r.scheduled {
 		j.OwnerReferences = []metav1.OwnerReference{{Kind: "CronJob", Name: "cron", Controller: new(true)}}
 	}
-	if r.tick != 0 || r.scheduled {
-		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = time.Unix(r.tick, 0).UTC().Format(time.RFC3339)
+	if r.scheduledTime != 0 || r.scheduled {
+		j.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = time.Unix(r.scheduledTime, 0).UTC().Format(time.RFC3339)
 	}
 	return j
 }

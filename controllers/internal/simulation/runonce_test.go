@@ -69,7 +69,7 @@ func TestRunOnce_OrphanedScheduledRuns(t *testing.T) {
 	scenario(t, func(w *world) {
 		w.withLocks(spec{Remember: 10}, "a")
 		for _, tick := range []int64{60, 120, 120, 180} {
-			w.local.submit(request{kind: job, locks: "a", once: "report", tick: tick})
+			w.local.submit(request{kind: job, locks: "a", once: "report", scheduledTime: tick})
 		}
 	})
 }

@@ -131,7 +131,7 @@ func (s *scheduler) runUntil(limit time.Duration, condition func() bool) bool {
 		switch p := next.process; {
 		case p != nil && p.crashed:
 		case p != nil && p.pausedUntil > s.now:
-			s.after(p.pausedUntil-s.now+s.upTo(time.Millisecond), p, next.run)
+			s.after(p.pausedUntil-s.now+s.randomDuration(time.Millisecond), p, next.run)
 		default:
 			next.run()
 		}
@@ -141,7 +141,7 @@ func (s *scheduler) runUntil(limit time.Duration, condition func() bool) bool {
 
 func (s *scheduler) runFor(d time.Duration) { s.runUntil(d, func() bool { return false }) }
 
-func (s *scheduler) upTo(d time.Duration) time.Duration {
+func (s *scheduler) randomDuration(d time.Duration) time.Duration {
 	return time.Duration(s.rand.Int64N(int64(d))) + 1
 }
 

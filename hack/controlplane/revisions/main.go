@@ -27,11 +27,11 @@ func run(args []string) error {
 	if err != nil || number < 1 {
 		return fmt.Errorf("%q is not a revision", args[1])
 	}
-	folder := filepath.Join(args[0], "member", "snap")
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+	dir := filepath.Join(args[0], "member", "snap")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	db, err := bbolt.Open(filepath.Join(folder, "db"), 0o600, nil)
+	db, err := bbolt.Open(filepath.Join(dir, "db"), 0o600, nil)
 	if err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// ensure returns the first of wanted that is cached, or else the first that can be installed.
+// ensure returns the first wanted set of programs that is cached, or else the first that can be installed.
 func ensure(ctx context.Context, o Options, wanted ...programs) (string, error) {
 	o = o.withDefaults()
 	for _, source := range o.From {
@@ -111,7 +111,7 @@ func ensure(ctx context.Context, o Options, wanted ...programs) (string, error) 
 	return install(ctx, o, caches)
 }
 
-// install tries each source, for the first cache that it can fill.
+// install tries each source in order, and fills the first cache that the source provides.
 func install(ctx context.Context, o Options, caches []*cache) (string, error) {
 	var failures strings.Builder
 	for _, source := range o.From {
@@ -134,7 +134,7 @@ func install(ctx context.Context, o Options, caches []*cache) (string, error) {
 		_, _ = fmt.Fprintf(o.Log, "assets: source %s is unavailable: %v\n", source, err)
 		fmt.Fprintf(&failures, "\n  %s: %v", source, err)
 	}
-	return "", fmt.Errorf("%w: none of the sources %q provides the %s of %s%s", ErrNone, o.From, caches[0].what.name, caches[0].version, &failures)
+	return "", fmt.Errorf("%w: none of the sources %q provides the %s of %s%s", ErrNone, o.From, caches[0].programs.name, caches[0].version, &failures)
 }
 
 // fromEnv returns KUBEBUILDER_ASSETS, or "" if it is unset or lacks a program, as the

@@ -17,8 +17,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-// fakeFolder creates a directory of scripts that replace the binaries.
-func fakeFolder(t *testing.T, version string, names ...string) string {
+// fakeBinDir creates a directory of scripts that replace the binaries.
+func fakeBinDir(t *testing.T, version string, names ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range names {
@@ -38,7 +38,7 @@ func writeScript(t *testing.T, path, script string) {
 
 // A complete KUBEBUILDER_ASSETS directory is used.
 func TestFind_CompleteKubebuilderAssets(t *testing.T) {
-	want := fakeFolder(t, "v1.36.0", Names...)
+	want := fakeBinDir(t, "v1.36.0", Names...)
 	t.Setenv("KUBEBUILDER_ASSETS", want)
 	for name, call := range map[string]func() (string, error){
 		"Find":   func() (string, error) { return Find(t.Context()) },
@@ -52,7 +52,7 @@ func TestFind_CompleteKubebuilderAssets(t *testing.T) {
 
 // A KUBEBUILDER_ASSETS directory without the controller manager is ignored.
 func TestFind_IncompleteKubebuilderAssets(t *testing.T) {
-	t.Setenv("KUBEBUILDER_ASSETS", fakeFolder(t, "v1.37.0", "etcd", "kube-apiserver", "kubectl"))
+	t.Setenv("KUBEBUILDER_ASSETS", fakeBinDir(t, "v1.37.0", "etcd", "kube-apiserver", "kubectl"))
 	var log strings.Builder
 	got, err := fromEnv(t.Context(), &log)
 	if got != "" || err != nil {
@@ -65,12 +65,12 @@ func TestFind_IncompleteKubebuilderAssets(t *testing.T) {
 
 // Invalid environment variables cause errors that give the remedy.
 func TestFind_InvalidEnvironment(t *testing.T) {
-	oldEtcd := fakeFolder(t, "v1.34.3", Names...)
+	oldEtcd := fakeBinDir(t, "v1.34.3", Names...)
 	writeScript(t, filepath.Join(oldEtcd, "etcd"), "#!/bin/sh\necho etcd Version: 3.4.16\n")
 	for _, test := range []struct{ name, variable, value, want string }{
-		{"no such folder", "KUBEBUILDER_ASSETS", "/no/such/folder", "is not a directory"},
+		{"no such directory", "KUBEBUILDER_ASSETS", "/no/such/folder", "is not a directory"},
 		{"old etcd", "KUBEBUILDER_ASSETS", oldEtcd, "etcd is version 3.4.16; DistLock needs 3.5.13 or newer"},
-		{"too old", "KUBEBUILDER_ASSETS", fakeFolder(t, "v1.31.9", Names...), "needs 1.32.0 or newer"},
+		{"too old", "KUBEBUILDER_ASSETS", fakeBinDir(t, "v1.31.9", Names...), "needs 1.32.0 or newer"},
 		{"relative cache", "DISTLOCK_CACHE", "cache", "must be an absolute path"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -97,8 +97,8 @@ func TestCache_DirectoryPerVersion(t *testing.T) {
 		what, err := candidates(minor)
 		fixture.Must(t, err)
 		c, err := openCache(what[0])
-		if err != nil || !strings.HasPrefix(filepath.Base(c.folder()), "v"+minor+".") {
-			t.Errorf("%s: folder %v, error %v", minor, c, err)
+		if err != nil || !strings.HasPrefix(filepath.Base(c.dir()), "v"+minor+".") {
+			t.Errorf("%s: directory %v, error %v", minor, c, err)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func TestFind_EmptyCache(t *testing.T) {
 
 // A partial directory never looks complete.
 func TestCache_PartialDirectory(t *testing.T) {
-	if missing := Missing(fakeFolder(t, "v1.37.2", Names...)); missing != nil {
+	if missing := Missing(fakeBinDir(t, "v1.37.2", Names...)); missing != nil {
 		t.Fatalf("complete, but %v is missing", missing)
 	}
 	for name, spoil := range map[string]func(path string) error{
@@ -126,7 +126,7 @@ func TestCache_PartialDirectory(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := fakeFolder(t, "v1.37.2", Names...)
+			dir := fakeBinDir(t, "v1.37.2", Names...)
 			fixture.Must(t, spoil(filepath.Join(dir, "kubectl")))
 			if missing := Missing(dir); len(missing) != 1 || missing[0] != "kubectl" {
 				t.Errorf("got %v missing", missing)
@@ -138,14 +138,14 @@ func TestCache_PartialDirectory(t *testing.T) {
 // The control plane and the node programs are cached separately, so neither delays or rebuilds the other.
 func TestNode_OwnDirectory(t *testing.T) {
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	folders := map[string]bool{}
+	dirs := map[string]bool{}
 	for _, what := range []programs{controlPlane, node} {
 		c, err := openCache(what)
 		fixture.Must(t, err)
-		folders[c.folder()], folders[filepath.Dir(c.folder())] = true, true
+		dirs[c.dir()], dirs[filepath.Dir(c.dir())] = true, true
 	}
-	if len(folders) != 4 {
-		t.Errorf("folders %v", folders)
+	if len(dirs) != 4 {
+		t.Errorf("directories %v", dirs)
 	}
 }
 
@@ -167,9 +167,9 @@ func TestNode_Downloaded(t *testing.T) {
 	releases = server.URL
 	t.Cleanup(func() { releases = before })
 	t.Setenv("DISTLOCK_CACHE", t.TempDir())
-	folder, err := EnsureNode(t.Context(), Options{From: []Source{FromDownload}})
+	dir, err := EnsureNode(t.Context(), Options{From: []Source{FromDownload}})
 	fixture.Must(t, err)
-	if missing := node.missing(folder); missing != nil {
+	if missing := node.missing(dir); missing != nil {
 		t.Errorf("without %v", missing)
 	}
 }
@@ -177,8 +177,8 @@ func TestNode_Downloaded(t *testing.T) {
 // The Kubernetes version comes from go.mod.
 func TestVersion_FromGoMod(t *testing.T) {
 	c := testCache(t)
-	if c.version == "" || !strings.Contains(c.folder(), c.version) {
-		t.Errorf("version %q, folder %q", c.version, c.folder())
+	if c.version == "" || !strings.Contains(c.dir(), c.version) {
+		t.Errorf("version %q, directory %q", c.version, c.dir())
 	}
 	if got := kubernetesVersion([]byte("require (\n\tk8s.io/kubernetes v1.2.3\n)")); got != "v1.2.3" {
 		t.Errorf("got %q", got)
@@ -202,7 +202,7 @@ func TestInstall_ConcurrentRuns(t *testing.T) {
 		}
 		locked <- err
 	}()
-	if _, err := waits.Read(make([]byte, 100)); err != nil { // it says "another run …" when it has tried
+	if _, err := waits.Read(make([]byte, 100)); err != nil { // it logs "another run …" after its attempt
 		t.Fatal(err)
 	}
 	unlock()
@@ -215,11 +215,11 @@ func TestInstall_ConcurrentRuns(t *testing.T) {
 func TestInstall_FailureLeavesNothing(t *testing.T) {
 	c := testCache(t)
 	c.source = t.TempDir() // there is nothing to build here
-	fixture.Must(t, os.MkdirAll(filepath.Dir(c.folder()), 0o755))
+	fixture.Must(t, os.MkdirAll(filepath.Dir(c.dir()), 0o755))
 	if err := c.fill(t.Context(), FromModules, io.Discard); err == nil {
 		t.Error("building nothing succeeded")
 	}
-	if left, _ := filepath.Glob(c.folder() + "*"); left != nil {
+	if left, _ := filepath.Glob(c.dir() + "*"); left != nil {
 		t.Errorf("left behind: %v", left)
 	}
 }
@@ -288,11 +288,11 @@ func TestInstall_BuildIgnoresPartialDownload(t *testing.T) {
 	t.Cleanup(func() { releases = before })
 
 	c := testCache(t)
-	c.what, c.source = node, t.TempDir()
+	c.programs, c.source = node, t.TempDir()
 	if _, err := install(t.Context(), Options{From: sources, Log: io.Discard}, []*cache{c}); err == nil || !strings.Contains(err.Error(), "go list of the node") {
 		t.Errorf("got error %v, want one from the build", err)
 	}
-	if left, _ := filepath.Glob(c.folder() + "*/*"); left != nil {
+	if left, _ := filepath.Glob(c.dir() + "*/*"); left != nil {
 		t.Errorf("the download left %v", left)
 	}
 }
@@ -314,7 +314,7 @@ func TestInstall_CanceledDoesNotBuild(t *testing.T) {
 		t.Error("no error")
 	}
 	if strings.Contains(log.String(), "building") {
-		t.Errorf("went on: %q", log.String())
+		t.Errorf("did not stop: %q", log.String())
 	}
 }
 

@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-// build compiles the programs into the directory part. The servers are one binary with a link for each name.
+// build compiles the programs into a directory. The servers share one binary, with a link for each name.
 func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
-	if err := linkPrograms(ctx, part, log, controlPlane, c.what.borrowed); err != nil {
+	if err := linkPrograms(ctx, part, log, controlPlane, c.programs.borrowed); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(log, "assets: building %s from Go modules; the result is cached\n", strings.Join(c.what.names, ", "))
+	_, _ = fmt.Fprintf(log, "assets: building %s from Go modules; the result is cached\n", strings.Join(c.programs.names, ", "))
 	p := &progress{log: log, startTime: time.Now()}
-	listed, err := c.run(ctx, p, "list", "-buildvcs=false", "-deps", c.what.pkg)
+	listed, err := c.run(ctx, p, "list", "-buildvcs=false", "-deps", c.programs.pkg)
 	if err != nil {
 		return err
 	}
@@ -30,17 +30,17 @@ func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
 		_, err := c.run(ctx, p, "build", "-v", "-trimpath", "-buildvcs=false", "-ldflags", c.ldflags(), "-o", filepath.Join(part, binary), pkg)
 		return err
 	}
-	if err := compile(c.what.folder(), c.what.pkg); err != nil {
+	if err := compile(c.programs.dirName(), c.programs.pkg); err != nil {
 		return err
 	}
-	for _, name := range c.what.names {
+	for _, name := range c.programs.names {
 		switch {
-		case name == c.what.folder(), slices.Contains(c.what.borrowed, name):
+		case name == c.programs.dirName(), slices.Contains(c.programs.borrowed, name):
 			continue
-		case slices.Contains(c.what.standalone, name):
+		case slices.Contains(c.programs.standalone, name):
 			err = compile(name, "k8s.io/kubernetes/cmd/"+name)
 		default:
-			err = os.Symlink(c.what.folder(), filepath.Join(part, name))
+			err = os.Symlink(c.programs.dirName(), filepath.Join(part, name))
 		}
 		if err != nil {
 			return err
@@ -51,13 +51,13 @@ func (c *cache) build(ctx context.Context, part string, log io.Writer) error {
 
 // addEtcd completes prebuilt programs with a source build of etcd, if they need one.
 func (c *cache) addEtcd(ctx context.Context, part string, log io.Writer) error {
-	if !slices.Contains(c.what.names, "etcd") {
+	if !slices.Contains(c.programs.names, "etcd") {
 		return nil
 	}
 	return linkPrograms(ctx, part, log, etcd, etcd.names)
 }
 
-// linkPrograms hard-links the programs of another set into the directory part, so the cache can be moved.
+// linkPrograms hard-links the programs of another set into a directory, so that the cache can be moved.
 func linkPrograms(ctx context.Context, part string, log io.Writer, from programs, names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -113,7 +113,7 @@ func (c *cache) run(ctx context.Context, p *progress, args ...string) ([]byte, e
 		}
 	}
 	if err := cmd.Wait(); err != nil {
-		return nil, fmt.Errorf("go %s of the %s: %w\n%s", args[0], c.what.name, err, strings.Join(last, "\n"))
+		return nil, fmt.Errorf("go %s of the %s: %w\n%s", args[0], c.programs.name, err, strings.Join(last, "\n"))
 	}
 	return out.Bytes(), nil
 }

@@ -20,12 +20,12 @@ import (
 // cache is a directory of programs under DISTLOCK_CACHE, named after all its inputs. It is filled under a temporary
 // name and renamed, so it is never incomplete.
 type cache struct {
-	what    programs
-	root    string // DISTLOCK_CACHE
-	tree    string // the root of the source tree
-	source  string // the directory of the module to build
-	version string // of Kubernetes, such as v1.37.2
-	digest  string // of what they are built from
+	programs programs
+	root     string // DISTLOCK_CACHE
+	tree     string // the root of the source tree
+	source   string // the directory of the module to build
+	version  string // of Kubernetes, such as v1.37.2
+	digest   string // of what they are built from
 }
 
 // openCache must be called inside the source tree, which determines the version.
@@ -38,7 +38,7 @@ func openCache(what programs) (*cache, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &cache{what: what, root: root, tree: tree, source: filepath.Join(tree, "hack", "controlplane", what.module)}
+	c := &cache{programs: what, root: root, tree: tree, source: filepath.Join(tree, "hack", "controlplane", what.module)}
 	if what.module == "" {
 		c.version, c.digest = what.conda, "prebuilt"
 		return c, nil
@@ -65,7 +65,7 @@ func openCache(what programs) (*cache, error) {
 func cacheRoot() (string, error) {
 	if given := os.Getenv("DISTLOCK_CACHE"); given != "" {
 		if !filepath.IsAbs(given) {
-			return "", fmt.Errorf("DISTLOCK_CACHE must be an absolute path, since it is used from several folders; it is %q", given)
+			return "", fmt.Errorf("DISTLOCK_CACHE must be an absolute path, because it is used from several directories; it is %q", given)
 		}
 		return given, nil
 	}
@@ -109,17 +109,17 @@ func kubernetesVersion(gomod []byte) string {
 	return string(found[1])
 }
 
-func (c *cache) folder() string {
-	return filepath.Join(c.root, c.what.folder(),
+func (c *cache) dir() string {
+	return filepath.Join(c.root, c.programs.dirName(),
 		fmt.Sprintf("%s-%s-%s-%s", c.version, runtime.GOOS, runtime.GOARCH, c.digest))
 }
 
 // lock takes an exclusive file lock on the directory, which is released when the process exits.
 func (c *cache) lock(ctx context.Context, log io.Writer) (unlock func(), err error) {
-	if err := os.MkdirAll(filepath.Dir(c.folder()), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(c.dir()), 0o755); err != nil {
 		return nil, fmt.Errorf("creating the cache: %w; set DISTLOCK_CACHE to a writable directory", err)
 	}
-	file, err := os.OpenFile(c.folder()+".lock", os.O_CREATE|os.O_RDWR, 0o644)
+	file, err := os.OpenFile(c.dir()+".lock", os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("locking the cache: %w", err)
 	}
@@ -130,7 +130,7 @@ func (c *cache) lock(ctx context.Context, log io.Writer) (unlock func(), err err
 			return true, err
 		}
 		if !lastReport {
-			_, _ = fmt.Fprintln(log, "assets: waiting for another process to install the "+c.what.name)
+			_, _ = fmt.Fprintln(log, "assets: waiting for another process to install the "+c.programs.name)
 			lastReport = true
 		}
 		return false, nil
@@ -142,19 +142,19 @@ func (c *cache) lock(ctx context.Context, log io.Writer) (unlock func(), err err
 	return func() { _ = file.Close() }, nil
 }
 
-func (c *cache) complete() bool { return c.what.missing(c.folder()) == nil }
+func (c *cache) complete() bool { return c.programs.missing(c.dir()) == nil }
 
 // originFile records the versions and the source of a directory's programs.
 const originFile = "origin"
 
 // use reports the versions and the source of a complete directory, and returns its path.
 func (c *cache) use(log io.Writer) string {
-	origin, err := os.ReadFile(filepath.Join(c.folder(), originFile))
+	origin, err := os.ReadFile(filepath.Join(c.dir(), originFile))
 	if err != nil {
 		origin = []byte(c.version)
 	}
-	_, _ = fmt.Fprintf(log, "assets: using %s, cached in %s\n", origin, c.folder())
-	return c.folder()
+	_, _ = fmt.Fprintf(log, "assets: using %s, cached in %s\n", origin, c.dir())
+	return c.dir()
 }
 
 // fill installs the programs, unless another process has done so. The caller holds the lock.
@@ -162,14 +162,14 @@ func (c *cache) fill(ctx context.Context, from Source, log io.Writer) error {
 	if c.complete() {
 		return nil
 	}
-	parts, err := filepath.Glob(c.folder() + ".part-*")
+	parts, err := filepath.Glob(c.dir() + ".part-*")
 	if err != nil {
 		return err
 	}
 	for _, left := range parts { // left by killed runs; the lock proves that they are unused
 		_ = os.RemoveAll(left)
 	}
-	part, err := os.MkdirTemp(filepath.Dir(c.folder()), filepath.Base(c.folder())+".part-")
+	part, err := os.MkdirTemp(filepath.Dir(c.dir()), filepath.Base(c.dir())+".part-")
 	if err != nil {
 		return fmt.Errorf("creating the cache: %w; set DISTLOCK_CACHE to a writable directory", err)
 	}
@@ -179,10 +179,10 @@ func (c *cache) fill(ctx context.Context, from Source, log io.Writer) error {
 	if err := c.installer(from)(ctx, part, log); err != nil {
 		return err
 	}
-	if missing := c.what.missing(part); missing != nil {
-		return fmt.Errorf("the %s came without %v", c.what.name, missing)
+	if missing := c.programs.missing(part); missing != nil {
+		return fmt.Errorf("the %s came without %v", c.programs.name, missing)
 	}
-	versions, err := c.what.check(ctx, part)
+	versions, err := c.programs.check(ctx, part)
 	if err != nil {
 		return err
 	}
@@ -190,11 +190,11 @@ func (c *cache) fill(ctx context.Context, from Source, log io.Writer) error {
 	if err := errors.Join(os.WriteFile(filepath.Join(part, originFile), origin, 0o644), os.Chmod(part, 0o755)); err != nil {
 		return err
 	}
-	_ = os.RemoveAll(c.folder()) // it exists only if it was partly deleted
-	if err := os.Rename(part, c.folder()); err != nil {
-		return fmt.Errorf("moving the %s into the cache: %w", c.what.name, err)
+	_ = os.RemoveAll(c.dir()) // it exists only if it was partly deleted
+	if err := os.Rename(part, c.dir()); err != nil {
+		return fmt.Errorf("moving the %s into the cache: %w", c.programs.name, err)
 	}
-	_, _ = fmt.Fprintf(log, "assets: %s ready after %s\n", c.what.name, time.Since(startTime).Round(time.Second))
+	_, _ = fmt.Fprintf(log, "assets: %s ready after %s\n", c.programs.name, time.Since(startTime).Round(time.Second))
 	return nil
 }
 
@@ -202,11 +202,11 @@ func (c *cache) fill(ctx context.Context, from Source, log io.Writer) error {
 // or nil if the source does not provide them.
 func (c *cache) installer(from Source) func(ctx context.Context, part string, log io.Writer) error {
 	switch {
-	case from == FromDownload && len(c.what.released) > 0:
+	case from == FromDownload && len(c.programs.released) > 0:
 		return c.download
-	case from == FromConda && c.what.conda != "":
+	case from == FromConda && c.programs.conda != "":
 		return c.fromConda
-	case from == FromModules && c.what.module != "":
+	case from == FromModules && c.programs.module != "":
 		return c.build
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// fromConda installs conda-forge's Kubernetes and a source build of etcd into part.
+// fromConda installs conda-forge's Kubernetes and a source build of etcd into a directory.
 func (c *cache) fromConda(ctx context.Context, part string, log io.Writer) error {
 	conda, err := findConda()
 	if err != nil {
@@ -28,7 +28,7 @@ func (c *cache) fromConda(ctx context.Context, part string, log io.Writer) error
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s create: %w: %s", conda, err, bytes.TrimSpace(out))
 	}
-	for _, name := range c.what.released {
+	for _, name := range c.programs.released {
 		if err := os.Symlink(filepath.Join(environment, "bin", name), filepath.Join(part, name)); err != nil {
 			return err
 		}

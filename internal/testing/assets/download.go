@@ -26,18 +26,18 @@ const (
 // releases is a variable so that tests can replace it.
 var releases = "https://dl.k8s.io/release"
 
-// download installs the official Kubernetes binaries of the pinned version into part.
+// download installs the official Kubernetes binaries of the pinned version into a directory.
 func (c *cache) download(ctx context.Context, part string, log io.Writer) error {
 	if runtime.GOOS != "linux" {
-		return fmt.Errorf("%s is released for linux only, not for %s", c.what.released[0], runtime.GOOS)
+		return fmt.Errorf("%s is released for linux only, not for %s", c.programs.released[0], runtime.GOOS)
 	}
-	if err := reachable(ctx, releaseOf(c.what.released[0], c.version)+".sha256"); err != nil {
+	if err := reachable(ctx, releaseOf(c.programs.released[0], c.version)+".sha256"); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
 
-	for _, name := range c.what.released {
+	for _, name := range c.programs.released {
 		url := releaseOf(name, c.version)
 		_, _ = fmt.Fprintf(log, "assets: downloading %s\n", url)
 		if err := fetchVerified(ctx, url, filepath.Join(part, name)); err != nil {

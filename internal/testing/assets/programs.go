@@ -49,7 +49,7 @@ var (
 // Newest selects the Kubernetes version in hack/controlplane/go.mod.
 const Newest = "newest"
 
-// newestOnConda is the default where Newest would have to be compiled.
+// newestOnConda is the default version on a machine that would have to compile Newest.
 const newestOnConda = "1.34"
 
 // controlPlanes pins the versions that Options.Kubernetes can select.
@@ -95,8 +95,8 @@ func candidates(kubernetes string) ([]programs, error) {
 // Missing returns the Names that are not executable files in the directory.
 func Missing(dir string) []string { return controlPlane.missing(dir) }
 
-// folder returns the name of the set's directory in the cache.
-func (p programs) folder() string { return strings.ReplaceAll(p.name, " ", "") }
+// dirName returns the name of the set's directory in the cache.
+func (p programs) dirName() string { return strings.ReplaceAll(p.name, " ", "") }
 
 func (p programs) missing(dir string) []string {
 	var missing []string

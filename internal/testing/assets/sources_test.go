@@ -32,7 +32,7 @@ func offline(t *testing.T, managers ...string) {
 		writeScript(t, filepath.Join(path, name), `#!/bin/sh
 PATH='`+os.Getenv("PATH")+`'
 case "$*" in *"--override-channels --channel conda-forge "*"kubernetes-server==1.34.3 kubernetes-client==1.34.3") ;; *) echo no such package; exit 1;; esac
-mkdir "$5" && cp -R '`+fakeFolder(t, "v1.34.3", Names[1:]...)+`' "$5/bin"`)
+mkdir "$5" && cp -R '`+fakeBinDir(t, "v1.34.3", Names[1:]...)+`' "$5/bin"`)
 	}
 	t.Setenv("PATH", path)
 }
@@ -41,10 +41,10 @@ func seedCache(t *testing.T, what programs) string {
 	t.Helper()
 	c, err := openCache(what)
 	if err == nil {
-		err = os.CopyFS(c.folder(), os.DirFS(fakeFolder(t, c.version, what.names...)))
+		err = os.CopyFS(c.dir(), os.DirFS(fakeBinDir(t, c.version, what.names...)))
 	}
 	fixture.Must(t, err)
-	return c.folder()
+	return c.dir()
 }
 
 // conda-forge is preferred to a source build.

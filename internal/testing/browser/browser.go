@@ -76,9 +76,9 @@ func find(t *testing.T) (program, libraries string) {
 	if _, err := os.Stat(program); err != nil {
 		suite.MissingTool(t, strings.Join(programs, " or "), "run `make test-tools`")
 	}
-	folders, _ := filepath.Glob(filepath.Join(unpacked, "*-linux-gnu"))
+	dirs, _ := filepath.Glob(filepath.Join(unpacked, "*-linux-gnu"))
 	below, _ := filepath.Glob(filepath.Join(unpacked, "*-linux-gnu", "*")) // as that of PulseAudio
-	return program, strings.Join(append(folders, below...), ":")
+	return program, strings.Join(append(dirs, below...), ":")
 }
 
 // pipe carries the DevTools protocol, with a zero byte after each message.

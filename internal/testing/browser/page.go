@@ -42,8 +42,8 @@ func (p *Page) Until(t *testing.T, expression string) {
 	}
 }
 
-// Shows waits until each text is visible.
-func (p *Page) Shows(t *testing.T, texts ...string) {
+// AwaitText waits until each text is visible.
+func (p *Page) AwaitText(t *testing.T, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
 		p.Until(t, fmt.Sprintf("document.body.innerText.includes(%q)", text))

@@ -48,10 +48,10 @@ func Watch() error {
 func Mark() string { return markerEnv + "=" + os.Getenv(markerEnv) }
 
 // Remove makes the caretaker remove a directory when this process exits.
-func Remove(folder string) error {
-	folders, err := start()
+func Remove(dir string) error {
+	dirs, err := start()
 	if err == nil {
-		_, err = fmt.Fprintln(folders, folder)
+		_, err = fmt.Fprintln(dirs, dir)
 	}
 	return err
 }

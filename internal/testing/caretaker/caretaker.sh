@@ -1,6 +1,6 @@
 # Cleans up after a process when that has ended. Only that process has the other end of
 # standard input, which is a pipe. So this script reads until the process ends. Each line
-# is a folder to remove. $1 marks everything that the process has started.
+# is a directory to remove. $1 marks everything that the process has started.
 mark=$1
 shift
 while IFS= read -r folder; do

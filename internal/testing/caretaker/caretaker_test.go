@@ -20,7 +20,7 @@ import (
 // owner is the variable that turns the test binary into a parent process with a directory.
 const owner = "DISTLOCK_TEST_OWNER"
 
-// started is a script whose shells ignore SIGTERM. Each has a child, and its own process group, session and
+// started is a script that starts shells that ignore SIGTERM. Each has a child, and its own process group, session and
 // environment.
 const started = `trap '' TERM HUP INT
 sh -c 'echo $$; sleep 1000' &
@@ -29,8 +29,8 @@ timeout 1000 sh -c 'echo $$; sleep 1000' &
 wait`
 
 func TestMain(m *testing.M) {
-	if folder := os.Getenv(owner); folder != "" {
-		if err := own(folder); err != nil {
+	if dir := os.Getenv(owner); dir != "" {
+		if err := own(dir); err != nil {
 			panic(err)
 		}
 		return
@@ -38,8 +38,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func own(folder string) error {
-	if err := Remove(folder); err != nil {
+func own(dir string) error {
+	if err := Remove(dir); err != nil {
 		return err
 	}
 	for _, environment := range [][]string{nil, {"PATH=" + os.Getenv("PATH"), Mark()}} {
@@ -63,12 +63,12 @@ func TestCaretaker_CleansUpAfterAnyExit(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(signal.String(), func(t *testing.T) {
 			t.Parallel()
-			folder := filepath.Join(t.TempDir(), "a folder")
-			if err := os.Mkdir(folder, 0o700); err != nil {
+			dir := filepath.Join(t.TempDir(), "a folder")
+			if err := os.Mkdir(dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
 			cmd := exec.CommandContext(t.Context(), os.Args[0])
-			cmd.Env = append(os.Environ(), owner+"="+folder)
+			cmd.Env = append(os.Environ(), owner+"="+dir)
 			out, err := cmd.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)
@@ -84,21 +84,21 @@ func TestCaretaker_CleansUpAfterAnyExit(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = cmd.Wait()
-			untilGone(t, folder, left)
+			untilGone(t, dir, left)
 		})
 	}
 }
 
-func untilGone(t *testing.T, folder string, processes []string) {
+func untilGone(t *testing.T, dir string, processes []string) {
 	t.Helper()
 	var there string
 	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		out, _ := exec.CommandContext(ctx, "ps", "-o", "pid=,stat=,args=", "-p", strings.Join(processes, ",")).Output()
-		_, err := os.Stat(folder)
+		_, err := os.Stat(dir)
 		there = fmt.Sprintf("processes:\n%sfolder: error %v", out, err)
 		return len(out) == 0 && os.IsNotExist(err), nil
 	})
 	if err != nil || len(processes) != 6 {
-		t.Errorf("of %d processes and a folder there still are: %s", len(processes), there)
+		t.Errorf("of %d processes and a directory, these remain: %s", len(processes), there)
 	}
 }

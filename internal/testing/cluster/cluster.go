@@ -71,7 +71,7 @@ type Cluster struct {
 	Pods                                          *podrunner.Runner
 
 	dir       string
-	temporary *temporary.Folder // nil if the caller has chosen dir
+	temporary *temporary.Dir // nil if the caller has chosen dir
 	assets    string
 	log       io.Writer
 	pki       *pki
@@ -134,7 +134,7 @@ func (c *Cluster) prepareIn(ctx context.Context, o Options) error {
 		}
 	}
 	if o.FirstRevision > 0 {
-		if err := BeginAbove(ctx, filepath.Join(c.dir, "etcd"), o.FirstRevision); err != nil {
+		if err := InitEtcdAboveRevision(ctx, filepath.Join(c.dir, "etcd"), o.FirstRevision); err != nil {
 			return err
 		}
 	}

@@ -18,20 +18,20 @@ var inClusterKinds = regexp.MustCompile(`(?m)^kind: (Deployment|Service)$`)
 //
 // With config/older, no Job with a lock can be created while no controller serves the gate.
 func (c *Cluster) Install(ctx context.Context, tree string) error {
-	folder := "default"
+	dir := "default"
 	older, err := c.NeedsWebhook()
 	if err != nil {
 		return fmt.Errorf("installing DistLock: %w", err)
 	}
 	if older {
-		folder = "older"
+		dir = "older"
 	}
-	return c.InstallFrom(ctx, filepath.Join(tree, "config", folder))
+	return c.InstallFrom(ctx, filepath.Join(tree, "config", dir))
 }
 
 // InstallFrom is like Install for another directory.
-func (c *Cluster) InstallFrom(ctx context.Context, folder string) error {
-	manifests, err := c.Kubectl(ctx, "kustomize", folder)
+func (c *Cluster) InstallFrom(ctx context.Context, dir string) error {
+	manifests, err := c.Kubectl(ctx, "kustomize", dir)
 	if err != nil {
 		return fmt.Errorf("installing DistLock: %w", err)
 	}

@@ -10,9 +10,9 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// AnotherAPIServer returns one more API server, for the etcd at this URL, and the admin's
+// NewAPIServer returns one more API server, for the etcd at this URL, and the admin's
 // configuration for it. The caller starts and stops it.
-func (c *Cluster) AnotherAPIServer(ctx context.Context, name, etcd string) (*Component, *rest.Config, error) {
+func (c *Cluster) NewAPIServer(ctx context.Context, name, etcd string) (*Component, *rest.Config, error) {
 	ports, err := FreePorts(ctx, 1)
 	if err != nil {
 		return nil, nil, err

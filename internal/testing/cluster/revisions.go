@@ -11,8 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
-// BeginAbove creates etcd's data directory, if it is missing, with revisions above the given one.
-func BeginAbove(ctx context.Context, data string, revision int64) error {
+// InitEtcdAboveRevision creates etcd's data directory, if it is missing, with revisions above the given one.
+func InitEtcdAboveRevision(ctx context.Context, data string, revision int64) error {
 	if _, err := os.Stat(data); !os.IsNotExist(err) {
 		return err
 	}

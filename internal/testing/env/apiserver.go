@@ -61,5 +61,5 @@ func apiServer(ctx context.Context, first int64) (*envtest.Environment, error) {
 		ErrorIfCRDPathMissing: true,
 	}
 	e.ControlPlane.Etcd = &envtest.Etcd{DataDir: filepath.Join(data.Path, "etcd")}
-	return e, cluster.BeginAbove(ctx, e.ControlPlane.Etcd.DataDir, first)
+	return e, cluster.InitEtcdAboveRevision(ctx, e.ControlPlane.Etcd.DataDir, first)
 }

@@ -73,22 +73,22 @@ func Main(m *testing.M, setUp func(context.Context, *Env) error, options ...func
 
 // withTempDir runs f with a temporary directory for all test output, which is removed even if the process is killed.
 func withTempDir(f func() error) error {
-	folder, err := temporary.New("distlock-test-")
+	dir, err := temporary.New("distlock-test-")
 	if err != nil {
 		return err
 	}
-	if err := os.Setenv("TMPDIR", folder.Path); err != nil {
+	if err := os.Setenv("TMPDIR", dir.Path); err != nil {
 		return err
 	}
-	return errors.Join(f(), folder.Remove())
+	return errors.Join(f(), dir.Remove())
 }
 
 // Pods is an option that runs the commands of pods.
 func Pods(o *cluster.Options) { o.NoPods = false }
 
-// Nanoseconds is an option for resourceVersions far above 2^53, as on clusters where they
+// WithNanosecondRevisions is an option for resourceVersions far above 2^53, as on clusters where they
 // are the time in nanoseconds.
-func Nanoseconds(o *cluster.Options) { o.FirstRevision = cluster.Nanoseconds }
+func WithNanosecondRevisions(o *cluster.Options) { o.FirstRevision = cluster.Nanoseconds }
 
 // Start starts a dedicated Env. The test must call Stop.
 func Start(ctx context.Context, options ...func(*cluster.Options)) (*Env, error) {

@@ -50,7 +50,7 @@ func (e *Env) Shell(t *testing.T, dir, namespace, script string) string {
 // TryShell is like Shell, but returns an error.
 func (e *Env) TryShell(ctx context.Context, t *testing.T, dir, namespace, script string) (string, error) {
 	t.Helper()
-	folder, err := assets.Find(ctx)
+	directory, err := assets.Find(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func (e *Env) TryShell(ctx context.Context, t *testing.T, dir, namespace, script
 	}
 	cmd := exec.CommandContext(ctx, "sh", "-euc", script)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "PATH="+folder+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+kubeconfig)
+	cmd.Env = append(os.Environ(), "PATH="+directory+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+kubeconfig)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

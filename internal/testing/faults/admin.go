@@ -23,7 +23,7 @@ import (
 type Admin struct {
 	Client    client.Client
 	Namespace string
-	Dice      *Dice
+	Rand      *Rand
 
 	mu   sync.Mutex
 	done map[string]int
@@ -32,9 +32,9 @@ type Admin struct {
 // ErrNothing means that the action found no object to act on.
 var ErrNothing = errors.New("nothing there")
 
-// Act performs a random action, if it has an object to act on.
-func (a *Admin) Act(ctx context.Context) error {
-	do := []func(context.Context) error{a.DeleteJob, a.DeletePod, a.Revoke, a.Revoke}[a.Dice.UpTo(4)]
+// RandomAction performs a random action, if it has an object to act on.
+func (a *Admin) RandomAction(ctx context.Context) error {
+	do := []func(context.Context) error{a.DeleteJob, a.DeletePod, a.Revoke, a.Revoke}[a.Rand.IntN(4)]
 	if err := do(ctx); !errors.Is(err, ErrNothing) {
 		return err
 	}
@@ -92,13 +92,13 @@ func (a *Admin) revoke(ctx context.Context) error {
 			}
 		}
 	}
-	if len(byJobs) > 0 && a.Dice.OneIn(2) {
+	if len(byJobs) > 0 && a.Rand.OneIn(2) {
 		all = byJobs
 	}
 	if len(all) == 0 {
 		return ErrNothing
 	}
-	one, now := all[a.Dice.UpTo(len(all))], metav1.NowMicro()
+	one, now := all[a.Rand.IntN(len(all))], metav1.NowMicro()
 	one.hold.RevokeTime = &now
 	return a.Client.Status().Update(ctx, one.lock)
 }
@@ -108,16 +108,16 @@ func (a *Admin) deleteJob(ctx context.Context) error {
 	if err := a.Client.List(ctx, &jobs, client.InNamespace(a.Namespace)); err != nil {
 		return err
 	}
-	running := a.Dice.OneIn(2)
+	running := a.Rand.OneIn(2)
 	jobs.Items = slices.DeleteFunc(jobs.Items, func(j batchv1.Job) bool {
-		return Ended(&j) || running && ptr.Deref(j.Spec.Suspend, false)
+		return JobFinished(&j) || running && ptr.Deref(j.Spec.Suspend, false)
 	})
 	if len(jobs.Items) == 0 {
 		return ErrNothing
 	}
 	how := []metav1.DeletionPropagation{metav1.DeletePropagationBackground, metav1.DeletePropagationForeground}
-	one := &jobs.Items[a.Dice.UpTo(len(jobs.Items))]
-	return a.Client.Delete(ctx, one, client.PropagationPolicy(how[a.Dice.UpTo(2)]), client.Preconditions{ResourceVersion: &one.ResourceVersion}) // it may have ended
+	one := &jobs.Items[a.Rand.IntN(len(jobs.Items))]
+	return a.Client.Delete(ctx, one, client.PropagationPolicy(how[a.Rand.IntN(2)]), client.Preconditions{ResourceVersion: &one.ResourceVersion}) // it may have ended
 }
 
 func (a *Admin) deletePod(ctx context.Context) error {
@@ -129,7 +129,7 @@ func (a *Admin) deletePod(ctx context.Context) error {
 	if len(running) == 0 {
 		return ErrNothing
 	}
-	return a.Client.Delete(ctx, &running[a.Dice.UpTo(len(running))])
+	return a.Client.Delete(ctx, &running[a.Rand.IntN(len(running))])
 }
 
 // String lists the performed actions and their counts.
@@ -143,8 +143,8 @@ func (a *Admin) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// Ended reports whether a Job has completed or failed.
-func Ended(j *batchv1.Job) bool {
+// JobFinished reports whether a Job has completed or failed.
+func JobFinished(j *batchv1.Job) bool {
 	for _, c := range j.Status.Conditions {
 		if (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) && c.Status == corev1.ConditionTrue {
 			return true

@@ -30,8 +30,8 @@ type Program struct {
 	starts int
 }
 
-// Keep runs the program until ctx ends, and then stops it.
-func (p *Program) Keep(ctx context.Context) error {
+// Supervise runs the program until ctx ends, and then stops it.
+func (p *Program) Supervise(ctx context.Context) error {
 	for {
 		proc, err := p.start()
 		if err != nil {
@@ -78,17 +78,17 @@ func (p *Program) Ended() int {
 // Kill sends SIGKILL.
 func (p *Program) Kill() { p.signal(syscall.SIGKILL) }
 
-// End terminates the process gracefully, as an upgrade does.
-func (p *Program) End() { p.signal(syscall.SIGTERM) }
+// Terminate terminates the process gracefully, as an upgrade does.
+func (p *Program) Terminate() { p.signal(syscall.SIGTERM) }
 
 // Freeze suspends the process for a period.
 func (p *Program) Freeze(ctx context.Context, d time.Duration) {
-	defer p.Halt()()
+	defer p.Suspend()()
 	Pause(ctx, d)
 }
 
-// Halt stops the process until resume is called.
-func (p *Program) Halt() (resume func()) {
+// Suspend stops the process until resume is called.
+func (p *Program) Suspend() (resume func()) {
 	p.signal(syscall.SIGSTOP)
 	return func() { p.signal(syscall.SIGCONT) }
 }

@@ -36,22 +36,22 @@ const (
 
 // Proxy forwards requests to the API server, and injects server and network faults.
 type Proxy struct {
-	server    *httptest.Server
-	forward   *httputil.ReverseProxy
-	transport http.RoundTripper
-	target    *url.URL
-	noLeases  atomic.Bool
-	calm      atomic.Bool
+	server         *httptest.Server
+	forward        *httputil.ReverseProxy
+	transport      http.RoundTripper
+	target         *url.URL
+	leasesBlocked  atomic.Bool
+	faultsDisabled atomic.Bool
 
-	dice *Dice
-	late sync.WaitGroup
+	rand            *Rand
+	delayedRequests sync.WaitGroup
 
 	mu     sync.Mutex
 	counts map[string]int
 }
 
 // NewProxy starts a proxy with faults enabled. Clients use their own tokens.
-func NewProxy(config *rest.Config, d *Dice) (*Proxy, error) {
+func NewProxy(config *rest.Config, d *Rand) (*Proxy, error) {
 	target, err := url.Parse(config.Host)
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func NewProxy(config *rest.Config, d *Dice) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{transport: transport, target: target, dice: d, counts: map[string]int{}}
+	p := &Proxy{transport: transport, target: target, rand: d, counts: map[string]int{}}
 	p.forward = &httputil.ReverseProxy{
 		Rewrite:        func(r *httputil.ProxyRequest) { r.SetURL(target) },
 		Transport:      transport,
@@ -75,20 +75,20 @@ func NewProxy(config *rest.Config, d *Dice) (*Proxy, error) {
 	return p, nil
 }
 
-// StayStandby prevents the proxy's clients from becoming the leader.
-func (p *Proxy) StayStandby() { p.noLeases.Store(true) }
+// BlockLeaderElection prevents the proxy's clients from becoming the leader.
+func (p *Proxy) BlockLeaderElection() { p.leasesBlocked.Store(true) }
 
-// Calm disables or enables the faults. Delayed requests may still arrive.
-func (p *Proxy) Calm(calm bool) { p.calm.Store(calm) }
+// SetFaultsDisabled disables or enables the faults. Delayed requests may still arrive.
+func (p *Proxy) SetFaultsDisabled(calm bool) { p.faultsDisabled.Store(calm) }
 
-// AwaitLate returns when all late requests have been sent.
-func (p *Proxy) AwaitLate() { p.late.Wait() }
+// AwaitDelayedRequests returns when all late requests have been sent.
+func (p *Proxy) AwaitDelayedRequests() { p.delayedRequests.Wait() }
 
 // Stop stops the proxy. It returns when all late requests have been sent.
 func (p *Proxy) Stop() {
 	p.server.CloseClientConnections()
 	p.server.Close()
-	p.late.Wait()
+	p.delayedRequests.Wait()
 }
 
 // Address returns the host and port of the proxy.
@@ -110,9 +110,9 @@ func (p *Proxy) Kubeconfig(direct, copied, address string) error {
 // ServeHTTP forwards a request, or lets it fail.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
-	case p.noLeases.Load() && r.Method != http.MethodGet && strings.Contains(r.URL.Path, "/leases"):
-		answer(w, apierrors.NewConflict(schema.GroupResource{Resource: "leases"}, "leader", fmt.Errorf("this replica stays a standby")))
-	case isWatch(r) || p.calm.Load() || !p.dice.OneIn(oneRequestIn):
+	case p.leasesBlocked.Load() && r.Method != http.MethodGet && strings.Contains(r.URL.Path, "/leases"):
+		writeError(w, apierrors.NewConflict(schema.GroupResource{Resource: "leases"}, "leader", fmt.Errorf("this replica stays a standby")))
+	case isWatch(r) || p.faultsDisabled.Load() || !p.rand.OneIn(oneRequestIn):
 		p.forward.ServeHTTP(w, r)
 	default:
 		p.fail(w, r)
@@ -125,36 +125,36 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodPut {
 		faults = append(faults, "409")
 	}
-	fault := faults[p.dice.UpTo(len(faults))]
+	fault := faults[p.rand.IntN(len(faults))]
 	p.count(fault)
 	switch fault {
 	case "409":
-		answer(w, apierrors.NewConflict(schema.GroupResource{Resource: "any"}, "any", fmt.Errorf("injected")))
+		writeError(w, apierrors.NewConflict(schema.GroupResource{Resource: "any"}, "any", fmt.Errorf("injected")))
 	case "429":
 		w.Header().Set("Retry-After", "1")
-		answer(w, apierrors.NewTooManyRequests("injected", 1))
+		writeError(w, apierrors.NewTooManyRequests("injected", 1))
 	case "500":
-		answer(w, apierrors.NewInternalError(fmt.Errorf("injected")))
+		writeError(w, apierrors.NewInternalError(fmt.Errorf("injected")))
 	case "503":
-		answer(w, apierrors.NewServiceUnavailable("injected"))
+		writeError(w, apierrors.NewServiceUnavailable("injected"))
 	case "cut before":
-		Pause(r.Context(), p.dice.Duration(time.Second))
+		Pause(r.Context(), p.rand.Duration(time.Second))
 		panic(http.ErrAbortHandler)
 	case "cut after":
-		_ = p.detached(r)(0)
+		_ = p.deferredSend(r)(0)
 		panic(http.ErrAbortHandler)
 	case "late reply":
-		Pause(r.Context(), p.dice.Duration(3*time.Second)) // delay the request
+		Pause(r.Context(), p.rand.Duration(3*time.Second)) // delay the request
 		p.forward.ServeHTTP(w, r)
 	case "late request":
-		send, delay := p.detached(r), p.dice.Duration(20*time.Second)
-		p.late.Go(func() { _ = send(delay) })
-		answer(w, apierrors.NewTimeoutError("injected: it is done nevertheless, later", 0))
+		send, delay := p.deferredSend(r), p.rand.Duration(20*time.Second)
+		p.delayedRequests.Go(func() { _ = send(delay) })
+		writeError(w, apierrors.NewTimeoutError("injected: it is done nevertheless, later", 0))
 	}
 }
 
-// detached returns a function that sends the request later, even if its client has disconnected.
-func (p *Proxy) detached(r *http.Request) func(after time.Duration) error {
+// deferredSend returns a function that sends the request later, even if its client has disconnected.
+func (p *Proxy) deferredSend(r *http.Request) func(after time.Duration) error {
 	body, err := io.ReadAll(r.Body)
 	ctx := context.WithoutCancel(r.Context())
 	request := r.Clone(ctx)
@@ -176,13 +176,13 @@ func (p *Proxy) detached(r *http.Request) func(after time.Duration) error {
 
 // disruptWatch cuts or delays a watch.
 func (p *Proxy) disruptWatch(r *http.Response) error {
-	if !isWatch(r.Request) || p.calm.Load() || !p.dice.OneIn(oneWatchIn) {
+	if !isWatch(r.Request) || p.faultsDisabled.Load() || !p.rand.OneIn(oneWatchIn) {
 		return nil
 	}
-	if p.dice.OneIn(2) {
+	if p.rand.OneIn(2) {
 		p.count("watch cut")
 		body := r.Body
-		timer := time.AfterFunc(5*time.Second+p.dice.Duration(55*time.Second), func() { _ = body.Close() })
+		timer := time.AfterFunc(5*time.Second+p.rand.Duration(55*time.Second), func() { _ = body.Close() })
 		r.Body = endingBody{body, timer}
 		return nil
 	}
@@ -213,8 +213,8 @@ type laggingBody struct {
 func (b *laggingBody) Read(to []byte) (int, error) {
 	n, err := b.ReadCloser.Read(to)
 	if time.Now().After(b.next) {
-		Pause(b.ctx, b.proxy.dice.Duration(maxLag))
-		b.next = time.Now().Add(b.proxy.dice.Duration(10 * maxLag))
+		Pause(b.ctx, b.proxy.rand.Duration(maxLag))
+		b.next = time.Now().Add(b.proxy.rand.Duration(10 * maxLag))
 	}
 	return n, err
 }
@@ -227,7 +227,7 @@ func (p *Proxy) CutAll() {
 
 func isWatch(r *http.Request) bool { return r.URL.Query().Get("watch") != "" }
 
-func answer(w http.ResponseWriter, err *apierrors.StatusError) {
+func writeError(w http.ResponseWriter, err *apierrors.StatusError) {
 	status := err.Status()
 	status.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}
 	w.Header().Set("Content-Type", "application/json")

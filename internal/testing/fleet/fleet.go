@@ -191,7 +191,7 @@ func (c *Cluster) run(ctx context.Context, program string) error {
 	}
 	c.Controller.Args = append(c.Controller.Args, "--hubs="+c.hubs())
 	ctx, c.stop = context.WithCancel(context.WithoutCancel(ctx))
-	c.stopped.Go(func() { _ = c.Controller.Keep(ctx) })
+	c.stopped.Go(func() { _ = c.Controller.Supervise(ctx) })
 	return c.AwaitGate(ctx)
 }
 

@@ -49,8 +49,8 @@ func (l *Link) Cut(cut bool) {
 	}
 }
 
-// Slow adds latency to all traffic.
-func (l *Link) Slow(delay time.Duration) { l.delay.Store(int64(delay)) }
+// SetLatency adds latency to all traffic.
+func (l *Link) SetLatency(delay time.Duration) { l.delay.Store(int64(delay)) }
 
 // Close ends the link.
 func (l *Link) Close() {

@@ -46,24 +46,24 @@ func Check(versions []Version) []string {
 	for _, v := range versions {
 		w.store(v)
 	}
-	return w.broken
+	return w.violations
 }
 
 func byNumber(a, b Version) int { return cmp.Compare(a.number(), b.number()) }
 
 // checker holds the state at one point of the replay.
 type checker struct {
-	at           int64
-	locks        map[string]*v1alpha1.DistLock // by name
-	jobs         map[types.UID]queued
-	pods         map[types.UID]*corev1.Pod    // pods that may run
-	lockOfJob    map[types.UID]string         // the lock of each gated Job, even if the Job is gone
-	tokens       map[string]int64             // the greatest granted token, by the lock's name
-	unlockedPods map[types.UID]bool           // pods that were already found to run without a hold
-	ran          map[types.UID]bool           // Jobs that have had a pod
-	done         map[string]map[string]string // by lock: the work that has succeeded, and the Job
-	grouped      map[types.UID]bool           // Jobs with distlock.dev/supersede, even if they are gone
-	broken       []string
+	currentVersion int64
+	locks          map[string]*v1alpha1.DistLock // by name
+	jobs           map[types.UID]queued
+	pods           map[types.UID]*corev1.Pod    // pods that may run
+	lockOfJob      map[types.UID]string         // the lock of each gated Job, even if the Job is gone
+	tokens         map[string]int64             // the greatest granted token, by the lock's name
+	unlockedPods   map[types.UID]bool           // pods that were already found to run without a hold
+	ran            map[types.UID]bool           // Jobs that have had a pod
+	done           map[string]map[string]string // by lock: the work that has succeeded, and the Job
+	grouped        map[types.UID]bool           // Jobs with distlock.dev/supersede, even if they are gone
+	violations     []string
 }
 
 // queued records when, and at which version, a Job joined the queue.
@@ -90,12 +90,12 @@ func newChecker() *checker {
 }
 
 func (w *checker) reportViolation(law, format string, args ...any) {
-	w.broken = append(w.broken, fmt.Sprintf("%s at %d: %s", law, w.at, fmt.Sprintf(format, args...)))
+	w.violations = append(w.violations, fmt.Sprintf("%s at %d: %s", law, w.currentVersion, fmt.Sprintf(format, args...)))
 }
 
 // store adds the next version.
 func (w *checker) store(v Version) {
-	w.at = v.number()
+	w.currentVersion = v.number()
 	switch o := v.Object.(type) {
 	case *v1alpha1.DistLock:
 		w.storeLock(o, v.Deleted)
@@ -122,11 +122,11 @@ func (w *checker) storeLock(l *v1alpha1.DistLock, deleted bool) {
 	}
 	w.forget(l, before)
 	w.updateDropped(before)
-	w.exclusion(l, before)
+	w.checkExclusion(l, before)
 	for _, h := range l.Status.Holders {
 		if before == nil || !holds(before, h.Owner, h.FencingToken) {
-			w.fencing(l, h)
-			w.order(l, before, h)
+			w.checkFencing(l, h)
+			w.checkOrder(l, before, h)
 			w.checkStoredOrder(l, before, h)
 			w.checkNoUnlockedPods(l, h)
 		}
@@ -142,8 +142,8 @@ func (w *checker) storeJob(j *batchv1.Job, deleted bool) {
 		delete(w.ran, j.UID)
 		return
 	}
-	w.once(j)
-	q := queued{Job: j, joined: joined(j), version: w.at}
+	w.checkRunOnce(j)
+	q := queued{Job: j, joined: joined(j), version: w.currentVersion}
 	if before, ok := w.jobs[j.UID]; ok && before.joined.Equal(q.joined) {
 		q.version, q.dropped = before.version, before.dropped
 	}
@@ -156,8 +156,8 @@ func (w *checker) storeJob(j *batchv1.Job, deleted bool) {
 	}
 }
 
-// exclusion checks the rule exclusion.
-func (w *checker) exclusion(l, before *v1alpha1.DistLock) {
+// checkExclusion checks the exclusion rule.
+func (w *checker) checkExclusion(l, before *v1alpha1.DistLock) {
 	exclusive, permits, grown := 0, int32(0), false
 	for _, h := range l.Status.Holders {
 		if h.Mode == v1alpha1.Exclusive {
@@ -174,18 +174,18 @@ func (w *checker) exclusion(l, before *v1alpha1.DistLock) {
 	}
 }
 
-// fencing checks the rule fencing for a new hold.
-func (w *checker) fencing(l *v1alpha1.DistLock, h v1alpha1.Hold) {
+// checkFencing checks the fencing rule for a new hold.
+func (w *checker) checkFencing(l *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if last := w.tokens[l.Name]; h.FencingToken <= last {
 		w.reportViolation("fencing", "%s was granted to %s with token %d after token %d", l.Name, h.Owner, h.FencingToken, last)
 	}
-	if h.FencingToken > w.at {
+	if h.FencingToken > w.currentVersion {
 		w.reportViolation("fencing", "%s was granted with token %d, greater than its version", l.Name, h.FencingToken)
 	}
 }
 
-// checkPodsHold checks the rule pods before the next, and that each pod knows the slots of its
-// Job. It reports each pod only once.
+// checkPodsHold checks that each running pod's Job holds the lock, and that the pod has the Job's slots. It reports
+// each pod only once.
 func (w *checker) checkPodsHold() {
 	for _, p := range w.pods {
 		names, owner := p.Annotations[v1alpha1.LockAnnotation], metav1.GetControllerOf(p)
@@ -211,8 +211,8 @@ func (w *checker) checkPodsHold() {
 	}
 }
 
-// checkNoUnlockedPods checks the rule pods before the next for a new hold, against the pods of Jobs that run without the lock.
-// A hold that is created revoked is not a grant: it only blocks the lock while those pods run.
+// checkNoUnlockedPods checks that a new hold is not granted while a Job without the lock still has pods. A hold that is
+// created revoked only blocks the lock, and is not a grant.
 func (w *checker) checkNoUnlockedPods(l *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if h.RevokeTime != nil {
 		return

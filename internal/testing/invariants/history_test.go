@@ -94,8 +94,8 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 		"a token of an earlier lock again": {[]Version{lockAt(10, 9, holdBy("a", 9, exclusive)), {Object: lockAt(11, 9).Object, Deleted: true}, lockAt(12, 3, holdBy("b", 3, exclusive))}, "fencing"},
 		"a pod without a hold":             {[]Version{lockAt(10, 5), podAt(11, "a", corev1.PodPending)}, "pods before the next"},
 		"a hold that ends before its pod":  {[]Version{lockAt(10, 5, holdBy("a", 5, exclusive)), podAt(11, "a", corev1.PodRunning), lockAt(12, 5)}, "pods before the next"},
-		"a pod beside another Job's hold":  {[]Version{lockAt(10, 5, holdBy("b", 5, exclusive)), podAt(11, "a", corev1.PodRunning)}, "pods before the next"},
-		"a grant beside the unmarked pod of a Job that was taken in": {[]Version{
+		"a pod during another Job's hold":  {[]Version{lockAt(10, 5, holdBy("b", 5, exclusive)), podAt(11, "a", corev1.PodRunning)}, "pods before the next"},
+		"a grant while an adopted Job's unlabeled pod runs": {[]Version{
 			gated(jobAt(1, "a", 0)), ungatedPod(podAt(2, "a", corev1.PodRunning)), lockAt(10, 5, holdBy("b", 5, shared)),
 		}, "pods before the next"},
 		"a grant to a Job that was taken in, after its pod": {[]Version{

@@ -12,9 +12,9 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// once checks that recorded work does not succeed again, and that a Job that gives up has had no pod, unless it was
+// checkRunOnce checks that recorded work does not succeed again, and that a Job that gives up has had no pod, unless it was
 // revoked.
-func (w *checker) once(j *batchv1.Job) {
+func (w *checker) checkRunOnce(j *batchv1.Job) {
 	ending := EndOf(j)
 	if ending == nil {
 		return

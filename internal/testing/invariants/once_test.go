@@ -56,13 +56,13 @@ func TestChecker_LockTypeViolations(t *testing.T) {
 		"work that was forgotten": {[]Version{
 			finished(withAnnotation(jobAt(1, "a", 0), once, "x")), withRemember(lockAt(10, 5), "x"), withRemember(lockAt(11, 5), "y"), finished(withAnnotation(jobAt(12, "b", 0), once, "x")),
 		}, ""},
-		"one that gives up without a pod":    {[]Version{failed(withAnnotation(jobAt(1, "a", 0), skip, "Skip"), "LockHeld")}, ""},
-		"one that gives up and had a pod":    {[]Version{held(), podAt(11, "a", corev1.PodSucceeded), failed(withAnnotation(jobAt(12, "a", 0), skip, "Skip"), "LockHeld")}, "giving up"},
-		"a revoked one that gives up":        {[]Version{held(), podAt(11, "a", corev1.PodSucceeded), failed(requeuedAt(jobAt(12, "a", 0), 3), "WaitTimeout")}, ""},
-		"past one that does not wait":        {[]Version{withAnnotation(jobAt(1, "a", 0), skip, "Skip"), jobAt(2, "b", 1), next()}, ""},
-		"past one whose work is done":        {[]Version{withAnnotation(jobAt(1, "a", 0), once, "x"), jobAt(2, "b", 1), next("x")}, ""},
-		"past one whose work is not done":    {[]Version{withAnnotation(jobAt(1, "a", 0), once, "x"), jobAt(2, "b", 1), next("y")}, "order"},
-		"one whose time is over is no break": {[]Version{withAnnotation(jobAt(1, "a", 0), v1alpha1.WaitTimeoutAnnotation, "1s"), jobAt(2, "b", 1), next()}, ""},
+		"gives up without a pod":              {[]Version{failed(withAnnotation(jobAt(1, "a", 0), skip, "Skip"), "LockHeld")}, ""},
+		"gives up after having a pod":         {[]Version{held(), podAt(11, "a", corev1.PodSucceeded), failed(withAnnotation(jobAt(12, "a", 0), skip, "Skip"), "LockHeld")}, "giving up"},
+		"gives up after a revocation":         {[]Version{held(), podAt(11, "a", corev1.PodSucceeded), failed(requeuedAt(jobAt(12, "a", 0), 3), "WaitTimeout")}, ""},
+		"overtakes a try-lock":                {[]Version{withAnnotation(jobAt(1, "a", 0), skip, "Skip"), jobAt(2, "b", 1), next()}, ""},
+		"past one whose work is done":         {[]Version{withAnnotation(jobAt(1, "a", 0), once, "x"), jobAt(2, "b", 1), next("x")}, ""},
+		"past one whose work is not done":     {[]Version{withAnnotation(jobAt(1, "a", 0), once, "x"), jobAt(2, "b", 1), next("y")}, "order"},
+		"a timed-out waiter may be overtaken": {[]Version{withAnnotation(jobAt(1, "a", 0), v1alpha1.WaitTimeoutAnnotation, "1s"), jobAt(2, "b", 1), next()}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			broken := Check(c.versions)

@@ -12,9 +12,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// checkStoredOrder checks the rule order for a new hold against the stored queue. It must not overtake an earlier stored
-// waiter. A direct request, without a claim or Job, must follow all stored waiters; other requests may predate the
-// stored queue. A hold that is created revoked is not a grant.
+// checkStoredOrder checks that a new hold does not overtake an earlier waiter in the stored queue. A direct request
+// must follow all stored waiters. A hold that is created revoked is not a grant.
 func (w *checker) checkStoredOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if before == nil || h.RevokeTime != nil || w.mayInherit(h) {
 		return
@@ -37,10 +36,9 @@ func positionOf(queue []v1alpha1.Waiter, owner string) int {
 	return slices.IndexFunc(queue, func(w v1alpha1.Waiter) bool { return w.Owner == owner })
 }
 
-// order checks that no Job is granted the lock while one from an earlier second waits. Within a second, the
-// controller's observation order applies. A Job that was stored after the grant's Job does not count, even if its
-// creation time is earlier.
-func (w *checker) order(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
+// checkOrder checks that no Job is granted the lock while a Job from an earlier second is waiting. It ignores Jobs that were
+// stored after the granted Job.
+func (w *checker) checkOrder(l, before *v1alpha1.DistLock, h v1alpha1.Hold) {
 	if h.Ref == nil || h.RevokeTime != nil { // a Job that may be running without the lock goes first, but is not started
 		return
 	}

@@ -19,19 +19,19 @@ const checkBatch = 256
 // stream checks versions as they arrive from one watch per kind. Once all watches have passed a version, the earlier
 // ones are sorted, checked and discarded.
 type stream struct {
-	broken func(string)  // is called for each broken rule
-	each   func(Version) // called with each checked version; may be nil
+	broken    func(string)  // is called for each broken rule
+	onVersion func(Version) // called with each checked version; may be nil
 
 	mu           sync.Mutex
 	checker      *checker
 	pending      []Version
 	next         int // how many versions start the next check
 	checkedCount int
-	shown        map[reflect.Type]int64 // the latest version of each kind's watch
+	latest       map[reflect.Type]int64 // the latest version of each kind's watch
 }
 
 func newStream(broken func(string), each func(Version)) *stream {
-	return &stream{broken: broken, each: each, checker: newChecker(), next: checkBatch, shown: map[reflect.Type]int64{
+	return &stream{broken: broken, onVersion: each, checker: newChecker(), next: checkBatch, latest: map[reflect.Type]int64{
 		reflect.TypeFor[*v1alpha1.DistLock](): 0, reflect.TypeFor[*batchv1.Job](): 0, reflect.TypeFor[*corev1.Pod](): 0,
 	}}
 }
@@ -41,7 +41,7 @@ func (s *stream) add(v Version) {
 	v.Object.SetManagedFields(nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shown[v.kind()] = v.number()
+	s.latest[v.kind()] = v.number()
 	if s.pending = append(s.pending, v); len(s.pending) >= s.next {
 		s.checkPending(s.complete())
 	}
@@ -49,7 +49,7 @@ func (s *stream) add(v Version) {
 
 // complete returns the latest version that all watches have passed.
 func (s *stream) complete() int64 {
-	return slices.Min(slices.Collect(maps.Values(s.shown)))
+	return slices.Min(slices.Collect(maps.Values(s.latest)))
 }
 
 // finish checks the remaining versions. Call it once all watches have caught up.
@@ -66,14 +66,14 @@ func (s *stream) checkPending(upTo int64) {
 	n := 0
 	for ; n < len(s.pending) && s.pending[n].number() <= upTo; n++ {
 		s.checker.store(s.pending[n])
-		if s.each != nil {
-			s.each(s.pending[n])
+		if s.onVersion != nil {
+			s.onVersion(s.pending[n])
 		}
 	}
-	for _, b := range s.checker.broken {
+	for _, b := range s.checker.violations {
 		s.broken(b)
 	}
-	s.checker.broken = nil
+	s.checker.violations = nil
 	s.checkedCount += n
 	s.pending = slices.Delete(s.pending, 0, n)
 	s.next = 2*len(s.pending) + checkBatch
@@ -84,7 +84,7 @@ func (s *stream) isBehind(than map[reflect.Type]int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for kind, n := range than {
-		if s.shown[kind] < n {
+		if s.latest[kind] < n {
 			return true
 		}
 	}

@@ -69,8 +69,8 @@ type Watcher struct {
 	err error
 }
 
-// Watch checks the rules until ctx ends. It calls broken for each violation and each, if not nil, for every checked
-// version. Calls are serialized. The namespace must be empty.
+// Watch checks the rules until ctx ends. It calls the first callback for each violation, and the second, which may be
+// nil, for every checked version. Calls are serialized. The namespace must be empty.
 func Watch(ctx context.Context, c client.WithWatch, namespace string, broken func(string), each func(Version)) (*Watcher, error) {
 	r := &Watcher{client: c, namespace: namespace, stream: newStream(broken, each), changed: make(chan struct{}, 1)}
 	for _, list := range lists() {

@@ -41,7 +41,7 @@ func (r *Runner) serveLogs(running context.Context) (port int, err error) {
 		TLSConfig:   &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12},
 		BaseContext: func(net.Listener) context.Context { return running },
 	}
-	r.all.Go(func() {
+	r.goroutines.Go(func() {
 		if err := server.ServeTLS(listener, "", ""); !errors.Is(err, http.ErrServerClosed) {
 			_, _ = fmt.Fprintf(r.log, "pod runner: logs: %v\n", err)
 		}

@@ -54,8 +54,8 @@ type Runner struct {
 	kubelet   kubernetes.Interface
 	scheduler kubernetes.Interface
 
-	cancel context.CancelFunc
-	all    sync.WaitGroup // all goroutines
+	cancel     context.CancelFunc
+	goroutines sync.WaitGroup // all goroutines
 
 	mu      sync.Mutex
 	random  *rand.Rand
@@ -102,7 +102,7 @@ func (r *Runner) start(ctx, running context.Context) error {
 // Stop kills all pod processes and waits for them. It writes no status, like a node that disappears.
 func (r *Runner) Stop() {
 	r.cancel()
-	r.all.Wait()
+	r.goroutines.Wait()
 }
 
 // LogFile returns the file with a container's output, from all its starts.
@@ -158,7 +158,7 @@ func (r *Runner) informer(
 	if err != nil {
 		return nil, err
 	}
-	r.all.Go(func() { informer.RunWithContext(running) })
+	r.goroutines.Go(func() { informer.RunWithContext(running) })
 	return registration.HasSynced, nil
 }
 
@@ -170,7 +170,7 @@ func (r *Runner) observe(running context.Context, pod *corev1.Pod) {
 	if w == nil {
 		w = newWorker(r, pod)
 		r.workers[pod.UID] = w
-		r.all.Go(func() { w.run(running) })
+		r.goroutines.Go(func() { w.run(running) })
 	}
 	w.update(pod)
 }

@@ -18,7 +18,7 @@ func (r *Runner) schedule(running context.Context, pod *corev1.Pod) {
 		return
 	}
 	r.binding[pod.UID] = true
-	r.all.Go(func() {
+	r.goroutines.Go(func() {
 		r.bind(running, pod)
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -26,7 +26,7 @@ func (w *worker) signalSidecars() {
 			c.end(exitTerminated, "Error", "")
 		case c.running():
 			_ = c.child.Terminate()
-			if w.asked.IsZero() {
+			if w.deletionSeenAt.IsZero() {
 				w.kill.Reset(time.Duration(ptr.Deref(w.pod().Spec.TerminationGracePeriodSeconds, 30)) * time.Second)
 			}
 		}

@@ -21,7 +21,7 @@ const (
 
 // worker runs one pod. Fields that the mutex does not guard belong to the goroutine of run.
 type worker struct {
-	r       *Runner
+	runner  *Runner
 	dir     string
 	missing chan struct{} // closed when the pod's object is gone
 	changed chan struct{} // holds an item when latest has changed
@@ -31,19 +31,19 @@ type worker struct {
 
 	containers       []*container  // init containers first
 	exits            chan int      // index of a container whose process has ended
-	restarts         chan int      // index of a container whose delay is over
-	over             chan struct{} // closed when run returns
+	restarts         chan int      // index of a container whose restart delay has elapsed
+	done             chan struct{} // closed when run returns
 	kill             *time.Timer   // runs while the pod is terminating, or its sidecars are
-	asked            time.Time     // when it was seen to be deleted
+	deletionSeenAt   time.Time     // when it was seen to be deleted
 	sidecarsSignaled bool          // the sidecars have been signaled
 	reported         corev1.PodStatus
 }
 
 func newWorker(r *Runner, pod *corev1.Pod) *worker {
 	w := &worker{
-		r: r, dir: r.podDir(pod),
+		runner: r, dir: r.podDir(pod),
 		missing: make(chan struct{}), changed: make(chan struct{}, 1), latest: pod,
-		exits: make(chan int), restarts: make(chan int), over: make(chan struct{}), kill: newStoppedTimer(),
+		exits: make(chan int), restarts: make(chan int), done: make(chan struct{}), kill: newStoppedTimer(),
 	}
 	for i := range pod.Spec.InitContainers {
 		w.containers = append(w.containers, newContainer(&pod.Spec.InitContainers[i], true))
@@ -73,7 +73,7 @@ func (w *worker) pod() *corev1.Pod {
 
 // run runs the pod. It returns when the pod's object is gone, or the runner stops.
 func (w *worker) run(running context.Context) {
-	defer close(w.over)
+	defer close(w.done)
 	defer w.killAll()
 	if !terminal(w.pod()) {
 		w.begin()
@@ -142,7 +142,7 @@ func (w *worker) finalize(running context.Context) {
 		case <-w.changed:
 		}
 	}
-	w.r.remove(running, w.pod())
+	w.runner.remove(running, w.pod())
 }
 
 // terminate starts terminating a deleted pod, or updates its grace period.
@@ -155,8 +155,8 @@ func (w *worker) terminate() {
 	if seconds := pod.DeletionGracePeriodSeconds; seconds != nil {
 		grace = max(grace, time.Duration(*seconds)*time.Second)
 	}
-	if w.asked.IsZero() {
-		w.asked = time.Now()
+	if w.deletionSeenAt.IsZero() {
+		w.deletionSeenAt = time.Now()
 		w.terminateMainProcesses()
 		for _, c := range w.containers {
 			if !c.sidecar && !c.ended() && !c.started() {
@@ -165,7 +165,7 @@ func (w *worker) terminate() {
 		}
 		w.signalSidecars()
 	}
-	w.kill.Reset(time.Until(w.asked.Add(grace)))
+	w.kill.Reset(time.Until(w.deletionSeenAt.Add(grace)))
 }
 
 // exited records the exit of a container's process.
@@ -176,7 +176,7 @@ func (w *worker) exited(c *container) {
 
 // handleExit restarts an exited container or starts the next ones, unless the pod is terminating.
 func (w *worker) handleExit(c *container) {
-	if !w.asked.IsZero() {
+	if !w.deletionSeenAt.IsZero() {
 		w.signalSidecars()
 		return
 	}
@@ -238,7 +238,7 @@ func (w *worker) start(i int) {
 		return
 	}
 	child := c.child
-	w.r.all.Go(func() {
+	w.runner.goroutines.Go(func() {
 		<-child.Done()
 		w.send(w.exits, i)
 	})
@@ -252,7 +252,7 @@ func (w *worker) startLater(c *container) {
 func (w *worker) send(to chan<- int, i int) {
 	select {
 	case to <- i:
-	case <-w.over:
+	case <-w.done:
 	}
 }
 
@@ -313,5 +313,5 @@ func (w *worker) report(running context.Context) {
 		return
 	}
 	w.reported = status
-	w.r.report(running, w.pod(), status)
+	w.runner.report(running, w.pod(), status)
 }

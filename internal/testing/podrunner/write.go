@@ -38,8 +38,7 @@ func (r *Runner) persist(running context.Context, pod *corev1.Pod, what string, 
 	})
 }
 
-// report writes the pod's status. If admission changes the phase, a kubelet sends its own again, until
-// its next sync adopts the stored one.
+// report writes the pod's status. Like a kubelet, it resends its phase once if admission has changed it.
 func (r *Runner) report(running context.Context, pod *corev1.Pod, status corev1.PodStatus) {
 	if stored := r.patchStatus(running, pod, status); stored != "" && stored != status.Phase {
 		r.pause(running, maxResendDelay)

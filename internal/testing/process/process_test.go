@@ -106,7 +106,7 @@ func TestProcess_TerminatesOnlyChild(t *testing.T) {
 	}
 	turns()
 	if exists(filepath.Join(dir, "asked")) {
-		t.Error("its child was asked too")
+		t.Error("its child was signaled too")
 	}
 }
 

@@ -88,7 +88,7 @@ func TestBackend_NoController(t *testing.T) {
 			fixture.Must(t, b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}, Status: c.status}}, ""))
 			said := strings.Join(b.View(ui.Query{}).Missing, "\n")
 			if c.want == "" && strings.Contains(said, "controller") || !strings.Contains(said, c.want) {
-				t.Errorf("says %q, want %q", said, c.want)
+				t.Errorf("got %q, want %q", said, c.want)
 			}
 		})
 	}

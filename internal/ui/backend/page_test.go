@@ -62,19 +62,19 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 	fixture.Must(t, errors.Join(b.jobs.Replace([]any{waits}, ""), b.locks.Replace([]any{&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: "billing", Name: "ledger"}}}, "")))
 	chromium := browser.Start(t)
 	p := openBoard(t, chromium, b)
-	p.Shows(t, "The controller is not serving DistLock billing/ledger", "kubectl get pods")
+	p.AwaitText(t, "The controller is not serving DistLock billing/ledger", "kubectl get pods")
 	p.Eval(t, "document.querySelector('#search').focus()")
 	p.Type(t, "nightly")
-	p.Shows(t, "Found 1 request and 0 locks in namespace billing.", "is waiting at position 1 of 1; the lock is free; the controller is not serving this lock")
+	p.AwaitText(t, "Found 1 request and 0 locks in namespace billing.", "is waiting at position 1 of 1; the lock is free; the controller is not serving this lock")
 	p.Capture(t, "no-controller")
 	p.Type(t, "-elsewhere")
-	p.Shows(t, "No lock, holder or waiter in namespace billing matches", "kubectl distlock ui -A", "For a deleted Job, see the timeline of its lock")
+	p.AwaitText(t, "No lock, holder or waiter in namespace billing matches", "kubectl distlock ui -A", "For a deleted Job, see the timeline of its lock")
 	p.Capture(t, "nothing-found")
 	all := storedBoard()
 	all.namespace = ""
 	fixture.Must(t, all.locks.Replace(nil, ""))
 	p = openBoard(t, chromium, all)
-	p.Shows(t, "There are no locks in any namespace")
+	p.AwaitText(t, "There are no locks in any namespace")
 	p.Until(t, "!document.body.innerText.includes('ui -A')")
 }
 
@@ -82,7 +82,7 @@ func TestPage_SearchScopeAndNoController_Slow(t *testing.T) {
 func TestPage_FiveThousandChangingLocks_Slow(t *testing.T) {
 	b := storedBoard()
 	p := openBoard(t, browser.Start(t), b)
-	p.Shows(t, "Loading locks")
+	p.AwaitText(t, "Loading locks")
 	for _, n := range []int{0, 10, 5000} {
 		locks, jobs := storedLocks(n)
 		fixture.Must(t, errors.Join(b.jobs.Replace(jobs, ""), b.locks.Replace(locks, "")))
@@ -95,13 +95,13 @@ func TestPage_FiveThousandChangingLocks_Slow(t *testing.T) {
 			return false, b.locks.Update(locks[rand.IntN(len(locks))])
 		})
 	}()
-	p.Shows(t, "1 to 100 of 5,000")
+	p.AwaitText(t, "1 to 100 of 5,000")
 	p.Eval(t, "[...document.querySelectorAll('nav a')].find((a) => a.innerText === 'Next').click()")
-	p.Shows(t, "101 to 200 of 5,000", "lock-1008") // every tenth lock is stuck, and those come first
+	p.AwaitText(t, "101 to 200 of 5,000", "lock-1008") // every tenth lock is stuck, and those come first
 	begun := time.Now()
 	p.Eval(t, "document.querySelector('#search').focus()")
 	p.Type(t, "export-4998-1")
-	p.Shows(t, "Job/export-4998-1", "is waiting at position", "and 0 locks in namespace billing.")
+	p.AwaitText(t, "Job/export-4998-1", "is waiting at position", "and 0 locks in namespace billing.")
 	t.Logf("a search took %s", time.Since(begun))
 	p.Capture(t, "search")
 }
@@ -130,7 +130,7 @@ func TestPage_StatesAndAttributions_Slow(t *testing.T) {
 	b := storedBoard()
 	fixture.Must(t, errors.Join(b.jobs.Replace(nil, ""), b.pods.Replace(nil, ""), b.claims.Replace([]any{waiter}, ""), b.locks.Replace([]any{staging, builders, stuck, cooling, free}, "")))
 	p := openBoard(t, browser.Start(t), b)
-	p.Shows(t, "anna@example.com (authenticated)", "“load test”", "<b>bold</b>", "javascript:alert(1)", "1/4 permits", "Cooldown", "Free", "42m")
+	p.AwaitText(t, "anna@example.com (authenticated)", "“load test”", "<b>bold</b>", "javascript:alert(1)", "1/4 permits", "Cooldown", "Free", "42m")
 	p.Until(t, "/^warehouse\\s+Stuck/.test(document.querySelector('.locks tbody tr').innerText)")
 	p.Until(t, "[...document.querySelectorAll('.attribution a')].map((a) => a.href).join() === 'https://example.com/tickets/42'")
 	p.Capture(t, "states")

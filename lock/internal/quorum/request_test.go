@@ -43,15 +43,15 @@ func TestQuorum_WaitsWhereLockIsHeld(t *testing.T) {
 		at     int
 		fails  error
 	}{
-		"the first that refused":      {false, []error{nil, held, held}, 1, nil},
-		"one does not answer":         {false, []error{silent, nil, nil}, 1, nil},
-		"one is away, one refused":    {false, []error{silent, nil, held}, 2, nil},
-		"a majority does not answer":  {false, []error{silent, silent, nil}, 0, silent},
-		"the same, after a wait":      {true, []error{silent, silent, nil}, 2, nil},
-		"nobody answers any more":     {true, []error{silent, silent, silent}, -1, nil},
-		"most have no such lock":      {true, []error{none, nil, none}, 0, none},
-		"one has no such lock":        {false, []error{none, nil, nil}, 1, nil},
-		"all granted it, and no mark": {true, []error{nil, nil, nil}, 0, nil},
+		"the first rejection":                 {false, []error{nil, held, held}, 1, nil},
+		"one does not respond":                {false, []error{silent, nil, nil}, 1, nil},
+		"one is unavailable, and one rejects": {false, []error{silent, nil, held}, 2, nil},
+		"a majority does not respond":         {false, []error{silent, silent, nil}, 0, silent},
+		"the same, after a wait":              {true, []error{silent, silent, nil}, 2, nil},
+		"none responds any longer":            {true, []error{silent, silent, silent}, -1, nil},
+		"most have no such lock":              {true, []error{none, nil, none}, 0, none},
+		"one has no such lock":                {false, []error{none, nil, nil}, 1, nil},
+		"all granted it, and no mark":         {true, []error{nil, nil, nil}, 0, nil},
 	} {
 		at, err := (&request{members: Members{b, b, b}, queued: c.waited}).nextMember(t.Context(), c.errs)
 		if at != c.at || !errors.Is(err, c.fails) {

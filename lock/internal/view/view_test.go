@@ -34,8 +34,7 @@ func expires(t *testing.T, v *View, l *v1alpha1.DistLock) bool {
 	return stale != nil
 }
 
-// What was seen of one version says nothing of another one in which the hold was
-// renewed or is another.
+// An observation does not apply to a version in which the hold was renewed or replaced.
 func TestView_HoldIsOverdueOnlyIfNotRenewed(t *testing.T) {
 	now := &manualClock{}
 	v := New(nil, "ledger", now.read)
@@ -56,7 +55,7 @@ func TestView_HoldIsOverdueOnlyIfNotRenewed(t *testing.T) {
 			t.Errorf("%s: expired by what was seen before", name)
 		}
 	}
-	v.Observe(version("9", "b", 6, t0)) // it comes late
+	v.Observe(version("9", "b", 6, t0)) // it arrives late
 	if v.Latest() != first || !expires(t, v, first) {
 		t.Error("an older version changed what was seen of a newer one")
 	}

@@ -46,7 +46,7 @@ func TestAdoption_PoliciesDeletedAndRestored(t *testing.T) {
 
 	first, second := s.worker("first", "ledger"), s.worker("second", "ledger")
 	waiting := s.worker("waiting", "ledger", paused)
-	s.worker("done", "ledger", runs("true"))
+	s.worker("done", "ledger", withCommand("true"))
 	cron := s.cron("cron", "ledger")
 	for _, j := range []*batchv1.Job{first, second} {
 		if now := s.AwaitJob(j.Name, "running", running); gated(now) {
@@ -153,7 +153,7 @@ func TestAdoption_NoGrantsDuringScan(t *testing.T) {
 				first.Do(func() { // it is being put behind its lock
 					select { // slow, but not for ever
 					case <-done:
-						t.Error("the lock was granted during the sweep, beside the pod of a Job that it had not come to yet")
+						t.Error("the lock was granted during the scan, while an ungated Job's pod was running")
 					case <-time.After(3 * time.Second):
 					}
 				})
@@ -179,8 +179,8 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	s.CreateLock("ledger")
 	s.CreateLock("other")
 	end := filepath.Join(t.TempDir(), "end")
-	s.worker("ungated", "ledger", runs("trap '' TERM; until [ -e "+end+" ]; do sleep .1; done"), func(j *batchv1.Job) {
-		j.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(3600)) // it is suspended at once
+	s.worker("ungated", "ledger", withCommand("trap '' TERM; until [ -e "+end+" ]; do sleep .1; done"), func(j *batchv1.Job) {
+		j.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(3600)) // it is suspended immediately
 	})
 	s.AwaitJob("ungated", "running", running)
 	s.restorePolicies()
@@ -201,7 +201,7 @@ func TestAdoption_FollowerWithholdsGrants(t *testing.T) {
 	s.end(elsewhere)
 	s.heldBy("other", s.worker("next", "other"))
 	if now := s.AwaitJob("gated", "there", exists); !suspended(now) {
-		t.Error("it was started beside a Job that runs without the lock")
+		t.Error("it was started while a Job was running without the lock")
 	}
 	leave()
 	s.AwaitJob("ungated", "taken in", adopted)
@@ -261,7 +261,7 @@ func TestAdoption_StalledWriteBlocksNoOtherLock(t *testing.T) {
 		})
 	})
 	first := s.worker("first", "other")
-	s.heldBy("other", first) // the controller has looked at the policies
+	s.heldBy("other", first) // the controller has checked the policies
 	s.end(first)
 	s.deletePolicies()
 	s.worker("ungated", "ledger")
@@ -354,10 +354,10 @@ func TestPolicyWatch_EditedPolicy(t *testing.T) {
 		if left := s.kubectl("get", "validatingadmissionpolicy", "distlock-guard-jobs", "-o", "jsonpath={.spec.matchConditions[*].name}"); !strings.Contains(left, "added") {
 			t.Errorf("applying it left the conditions %s", left)
 		}
-		s.kubectl("replace", "-f", filepath.Join(policyFolder(t), "guard-jobs.yaml"))
+		s.kubectl("replace", "-f", filepath.Join(policyDir(t), "guard-jobs.yaml"))
 		m.untilReadyz("policies", http.StatusOK, "ok")
 	})
-	t.Run("in its labels alone, and nobody minds", func(t *testing.T) {
+	t.Run("a change of labels only is ignored", func(t *testing.T) {
 		s.kubectl("label", "validatingadmissionpolicybinding", "distlock-guard-locks", "team=platform")
 		s.kubectl("delete", "validatingadmissionpolicybinding", "distlock-guard-pods") // the same watch shows this after the label
 		m.untilReadyz("policies", http.StatusInternalServerError, "internal server error: ValidatingAdmissionPolicyBinding distlock-guard-pods is missing\n")

@@ -86,7 +86,7 @@ func jobSpec(command string) batchv1.JobSpec {
 	}}}
 }
 
-func runs(command string) func(*batchv1.Job) {
+func withCommand(command string) func(*batchv1.Job) {
 	return func(j *batchv1.Job) { j.Spec.Template.Spec.Containers[0].Command = []string{"sh", "-c", command} }
 }
 
@@ -183,7 +183,7 @@ func (s testNamespace) unresponsiveWebhook(labels map[string]string) client.Obje
 		return err != nil && strings.Contains(err.Error(), "down.example.com"), nil
 	})
 	if err != nil {
-		s.t.Fatalf("the webhook is not asked: %v", err)
+		s.t.Fatalf("the webhook is not called: %v", err)
 	}
 	return w
 }
@@ -211,7 +211,7 @@ func (s testNamespace) deletePolicies() {
 			s.t.Error(err)
 		}
 	})
-	s.kubectl("delete", "-k", policyFolder(s.t), "--ignore-not-found")
+	s.kubectl("delete", "-k", policyDir(s.t), "--ignore-not-found")
 	fixture.Must(s.t, s.AwaitPolicies(s.t.Context()))
 }
 
@@ -222,13 +222,13 @@ func (s testNamespace) restorePolicies() {
 }
 
 func (s testNamespace) restore(ctx context.Context) error {
-	if _, err := s.Kubectl(ctx, "apply", "--server-side", "--force-conflicts", "-k", policyFolder(s.t)); err != nil {
+	if _, err := s.Kubectl(ctx, "apply", "--server-side", "--force-conflicts", "-k", policyDir(s.t)); err != nil {
 		return err
 	}
 	return s.AwaitPolicies(ctx)
 }
 
-func policyFolder(t *testing.T) string {
+func policyDir(t *testing.T) string {
 	t.Helper()
 	return filepath.Join(root(t), "config", "policy")
 }

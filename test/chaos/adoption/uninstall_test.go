@@ -43,26 +43,26 @@ func TestUninstall_DeletingCRDsStopsNoJob(t *testing.T) {
 		t.Error("a Job was started without the lock")
 	}
 	if told := s.kubectl("get", "events", "-n", s.ns, "--field-selector", "reason=LockNotFound", "-o", "name"); told != "" {
-		t.Errorf("it was told that the lock is missing: %s", told)
+		t.Errorf("the lock was reported as missing: %s", told)
 	}
 }
 
 // requests records the controller's requests about Jobs without a lock.
 type requests struct {
-	next  http.RoundTripper
-	asked chan struct{} // signaled when the controller checks whether the CRD exists
-	wrote chan string
+	next       http.RoundTripper
+	crdChecked chan struct{} // signaled when the controller checks whether the CRD exists
+	writes     chan string
 }
 
 // RoundTrip implements http.RoundTripper.
 func (r *requests) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Method == http.MethodPatch && strings.HasSuffix(req.URL.Path, "/jobs/holder") {
-		r.wrote <- req.URL.Path // before the write has an effect that a test waits for
+		r.writes <- req.URL.Path // before the write has an effect that a test waits for
 	}
 	resp, err := r.next.RoundTrip(req)
 	if strings.HasSuffix(req.URL.Path, "/customresourcedefinitions/distlocks.distlock.dev") {
 		select {
-		case r.asked <- struct{}{}:
+		case r.crdChecked <- struct{}{}:
 		default:
 		}
 	}
@@ -73,8 +73,8 @@ func (r *requests) RoundTrip(req *http.Request) (*http.Response, error) {
 func (r *requests) forget() {
 	for {
 		select {
-		case <-r.asked:
-		case <-r.wrote:
+		case <-r.crdChecked:
+		case <-r.writes:
 		default:
 			return
 		}
@@ -86,18 +86,18 @@ func (r *requests) awaitCRDCheck(t *testing.T, why string) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	select {
-	case <-r.asked:
-	case path := <-r.wrote:
+	case <-r.crdChecked:
+	case path := <-r.writes:
 		t.Fatalf("after %s: wrote to %s", why, path)
 	case <-ctx.Done():
-		t.Fatalf("after %s: never asked whether there are locks at all", why)
+		t.Fatalf("after %s: the controller never checked whether the CRD exists", why)
 	}
 }
 
 // startInProcess runs the controller in this process, and records its requests.
 func (s testNamespace) startInProcess() *requests {
 	s.t.Helper()
-	r := &requests{asked: make(chan struct{}, 1), wrote: make(chan string, 100)}
+	r := &requests{crdChecked: make(chan struct{}, 1), writes: make(chan string, 100)}
 	s.startWith(func(rt http.RoundTripper) http.RoundTripper { r.next = rt; return r })
 	return r
 }

@@ -44,7 +44,7 @@ func TestHub_TwoNamesForOneHub(t *testing.T) {
 	finish(t, dir, "first")
 	untilJob(t, east, ns, "second", runs)
 	if now := until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, claimOf(waits)); now.UID != asks.UID {
-		t.Error("its claim was deleted while it waited, and made again")
+		t.Error("its claim was deleted and recreated while it was waiting")
 	}
 	finish(t, dir, "second")
 	untilJob(t, east, ns, "third", runs)
@@ -73,12 +73,12 @@ func TestHub_CapacityOnlyInMember(t *testing.T) {
 func TestHub_TryLockWaitsForSlowHub(t *testing.T) {
 	// not parallel: it restarts a controller
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
-	east.Link.Slow(150 * time.Millisecond)
-	t.Cleanup(func() { east.Link.Slow(0) })
+	east.Link.SetLatency(150 * time.Millisecond)
+	t.Cleanup(func() { east.Link.SetLatency(0) })
 	east.Controller.Kill()
 	jobIn(t, east, ns, "skips", []string{"true"}, v1alpha1.IfHeldAnnotation, v1alpha1.SkipIfHeld)
 	if j := untilJob(t, east, ns, "skips", hasEnded); j.Status.Succeeded == 0 {
-		t.Errorf("nobody holds the lock: %+v", j.Status.Conditions)
+		t.Errorf("the lock has no holder: %+v", j.Status.Conditions)
 	}
 }
 
@@ -95,11 +95,11 @@ func TestHub_TryLockSkipsAfterLongOutage(t *testing.T) {
 	awaitEvent(t, east, ns, "Waiting for DistLock ledger")
 	east.Link.Cut(false)
 	if j := untilJob(t, east, ns, "first", hasEnded); j.Status.Succeeded == 0 {
-		t.Errorf("nobody holds the lock, and the hub is back: %+v", j.Status.Conditions)
+		t.Errorf("the lock has no holder, although the hub is available again: %+v", j.Status.Conditions)
 	}
 	east.Link.Cut(true)
 	skips("second")
 	if j := untilJob(t, east, ns, "second", hasEnded); j.Status.Succeeded > 0 {
-		t.Error("it ran although the hub did not answer")
+		t.Error("it ran although the hub did not respond")
 	}
 }

@@ -71,7 +71,7 @@ func TestHub_NoOverlapUnderRandomFaults(t *testing.T) {
 					createWork(t, c, ns, fmt.Sprintf("job-%d", i), dir)
 				}
 			}
-			counts := injectFaults(t, ns, faults.NewDice(uint64(seed), 1))
+			counts := injectFaults(t, ns, faults.NewRand(uint64(seed), 1))
 			for _, c := range clusters() {
 				for i := range jobsPerCluster {
 					untilJob(t, c, ns, fmt.Sprintf("job-%d", i), func(j *batchv1.Job) bool {
@@ -82,7 +82,7 @@ func TestHub_NoOverlapUnderRandomFaults(t *testing.T) {
 					})
 				}
 			}
-			t.Logf("seed %d: %s; %d turns", seed, counts, checkRecords(t, filepath.Join(dir, "log")))
+			t.Logf("seed %d: %s; %d holds", seed, counts, checkRecords(t, filepath.Join(dir, "log")))
 			awaitCleanup(t, ns)
 		})
 	}
@@ -100,16 +100,16 @@ func createWork(t *testing.T, c *fleet.Cluster, ns, name, dir string) {
 }
 
 // injectFaults injects random faults, and returns a summary of them.
-func injectFaults(t *testing.T, ns string, dice *faults.Dice) string {
+func injectFaults(t *testing.T, ns string, dice *faults.Rand) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
 	defer cancel()
 	cuts, kills, revocations := 0, 0, 0
 	var healing sync.WaitGroup
 	for faults.Pause(ctx, dice.Duration(time.Second)) {
-		switch dice.UpTo(4) {
+		switch dice.IntN(4) {
 		case 0, 1:
-			m := all.Members[dice.UpTo(len(all.Members))]
+			m := all.Members[dice.IntN(len(all.Members))]
 			m.Link.Cut(true)
 			cuts++
 			lasts := dice.Duration(4 * time.Second)
@@ -118,10 +118,10 @@ func injectFaults(t *testing.T, ns string, dice *faults.Dice) string {
 				m.Link.Cut(false)
 			})
 		case 2:
-			clusters()[dice.UpTo(3)].Controller.Kill()
+			clusters()[dice.IntN(3)].Controller.Kill()
 			kills++
 		case 3:
-			if revoke(ctx, clusters()[dice.UpTo(3)], ns) {
+			if revoke(ctx, clusters()[dice.IntN(3)], ns) {
 				revocations++
 			}
 		}
@@ -151,12 +151,12 @@ func checkRecords(t *testing.T, log string) int {
 		what, text, _ := strings.Cut(strings.TrimSpace(line), " ")
 		token, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || what != "begins" || token <= last {
-			t.Errorf("turn %d: %q after token %d", turns, line, last)
+			t.Errorf("hold %d: %q after token %d", turns, line, last)
 		}
 		last, turns = max(last, token), turns+1
 	}
 	if turns < 3*jobsPerCluster {
-		t.Errorf("%d turns of %d Jobs", turns, 3*jobsPerCluster)
+		t.Errorf("%d holds for %d Jobs", turns, 3*jobsPerCluster)
 	}
 	return turns
 }

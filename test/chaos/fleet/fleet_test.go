@@ -102,7 +102,7 @@ func TestHub_PromptHandover(t *testing.T) {
 	fixture.Must(t, east.Client.List(t.Context(), &told, client.InNamespace(ns)))
 	for _, e := range told.Items {
 		if e.Reason == "JobUpdateRefused" {
-			t.Errorf("nobody has refused anything, and %s is told: %s", e.Regarding.Name, e.Note)
+			t.Errorf("nothing was rejected, but %s got: %s", e.Regarding.Name, e.Note)
 		}
 	}
 }
@@ -189,7 +189,7 @@ func TestHub_LongPartitionStopsJobs(t *testing.T) {
 	east.Link.Cut(true)
 	t.Cleanup(func() { east.Link.Cut(false) })
 	l = until(t, east, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
-	fixture.Must(t, east.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil, // as if it was cut off then
+	fixture.Must(t, east.Client.Status().Patch(t.Context(), l, client.RawPatch(types.JSONPatchType, fmt.Appendf(nil, // as if the partition had started then
 		`[{"op": "add", "path": "/status/holders/0/renewTime", "value": %q}]`, time.Now().Add(-301*time.Second).UTC().Format(metav1.RFC3339Micro)))))
 	awaitEvent(t, east, ns, "because this cluster has not reached hub main for 5m0s")
 	untilJob(t, east, ns, "first", func(j *batchv1.Job) bool { return ptr.Deref(j.Spec.Suspend, false) && j.Status.Active == 0 })
@@ -238,7 +238,7 @@ func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 		return c.Spec.LockName == ns+"/ledger" && len(c.Status.Conditions) > 0
 	})
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	resume := all.Hub.Controller.Halt()
+	resume := all.Hub.Controller.Suspend()
 	t.Cleanup(resume)
 	fixture.Must(t, h.Release(t.Context()))
 	l := until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool {
@@ -253,7 +253,7 @@ func TestHub_RevokeBeforeClaimIsGranted(t *testing.T) {
 }
 
 // Another replica may be about to start such a Job, so its claim must be kept until the Job has certainly ended.
-func TestHub_JobThatCannotGiveUpKeepsPosition(t *testing.T) {
+func TestHub_ClaimKeptWhileTimeoutIsRejected(t *testing.T) {
 	t.Parallel()
 	ns, dir := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{}), t.TempDir()
 	jobIn(t, west, ns, "first", work(dir, "first"))
@@ -315,7 +315,7 @@ func TestHub_MembersDoNotShareClaim(t *testing.T) {
 func TestHub_ControllerUnavailable(t *testing.T) {
 	// not parallel: it stops the hub's controller
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})
-	resume := all.Hub.Controller.Halt()
+	resume := all.Hub.Controller.Suspend()
 	t.Cleanup(resume)
 	jobIn(t, east, ns, "waits", []string{"true"})
 	awaitEvent(t, east, ns, "hub main has not responded: check the DistLock controller there")

@@ -25,7 +25,7 @@ func TestHub_TokensIncreaseAfterMove(t *testing.T) {
 	jobIn(t, east, ns, "first", work(dir, "first"))
 	awaitEvent(t, east, ns, "kubectl distlock raise --to 1000000")
 	jobIn(t, west, ns, "second", work(dir, "second"))
-	untilJob(t, west, ns, "second", runs) // the lock is not held up
+	untilJob(t, west, ns, "second", runs) // the lock is not blocked
 	finish(t, dir, "second")
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 0 })
 	fixture.Must(t, all.Hub.Client.Get(t.Context(), client.ObjectKey{Namespace: ns, Name: "ledger"}, l))
@@ -89,7 +89,7 @@ func TestHub_RunOnceWithoutHubController(t *testing.T) {
 	untilJob(t, east, ns, "first", runs)
 	jobIn(t, west, ns, "second", []string{"false"}, v1alpha1.OnceAnnotation, "pay-42")
 	until(t, all.Hub, ns, &v1alpha1.DistLockList{}, func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
-	resume := all.Hub.Controller.Halt()
+	resume := all.Hub.Controller.Suspend()
 	t.Cleanup(resume)
 	finish(t, dir, "first")
 	until(t, all.Hub, east.Name, &v1alpha1.LockClaimList{}, func(c *v1alpha1.LockClaim) bool {

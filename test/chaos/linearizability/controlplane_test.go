@@ -33,7 +33,7 @@ func (s *testbed) startControlPlane(t *testing.T) {
 	s.peers, err = newPeers(t.Context(), members)
 	fixture.Must(t, err)
 	t.Cleanup(s.peers.close)
-	var starting sync.WaitGroup // together, because none is ready alone
+	var starting sync.WaitGroup // concurrently, because none becomes ready alone
 	errs := make([]error, members)
 	s.etcds = make([]*cluster.Component, members)
 	t.Cleanup(s.killEtcdMembers)
@@ -50,14 +50,14 @@ func (s *testbed) startControlPlane(t *testing.T) {
 	fixture.Must(t, errors.Join(errs...))
 	t.Cleanup(func() { fixture.Must(t, s.Stop()) })
 	s.etcds[0] = s.Etcd
-	second, config, err := s.AnotherAPIServer(t.Context(), "kube-apiserver-2", s.peers.members[members-1].clients)
+	second, config, err := s.NewAPIServer(t.Context(), "kube-apiserver-2", s.peers.members[members-1].clients)
 	fixture.Must(t, err)
-	s.second, s.servers = second, []*rest.Config{s.Config(), config}
+	s.secondAPIServer, s.servers = second, []*rest.Config{s.Config(), config}
 	fixture.Must(t, second.Start(t.Context()))
 }
 
 func (s *testbed) killEtcdMembers() {
-	for _, part := range append(s.etcds, s.second) {
+	for _, part := range append(s.etcds, s.secondAPIServer) {
 		if part != nil {
 			part.Kill()
 		}
@@ -68,11 +68,11 @@ func (s *testbed) killEtcdMembers() {
 // traffic.
 func (s *testbed) addProxies() error {
 	for i, server := range s.servers {
-		p, err := faults.NewProxy(server, faults.NewDice(s.seed, uint64(100+i)))
+		p, err := faults.NewProxy(server, faults.NewRand(s.seed, uint64(100+i)))
 		if err != nil {
 			return err
 		}
-		p.Calm(true)
+		p.SetFaultsDisabled(true)
 		s.proxies = append(s.proxies, p)
 		link, err := newLink(p.Address())
 		if err != nil {

@@ -24,11 +24,11 @@ const (
 // and local turns have no queue position.
 func checkOrder(turns []*history.Turn, since int64) (broken []string) {
 	for _, a := range turns {
-		if a.Requested <= since || a.With != "" || a.Local != 0 {
+		if a.Requested <= since || a.AllLocks != "" || a.Local != 0 {
 			continue
 		}
 		for _, b := range turns {
-			if b.Local != 0 || history.Ahead(b.With) > 0 {
+			if b.Local != 0 || history.Ahead(b.AllLocks) > 0 {
 				continue
 			}
 			if a.Lock == b.Lock && a.Granted != 0 && b.Granted != 0 && b.Requested-a.Requested > int64(orderTolerance) && b.Token < a.Token {
@@ -54,11 +54,11 @@ func checkProgress(turns []*history.Turn, since int64) (broken []string) {
 			if other == t || !slices.Contains(locks, other.Lock) || other.Requested > waitedUntil {
 				continue
 			}
-			if history.Ahead(other.With) > 0 { // it may reserve the lock while it waits for another
+			if history.Ahead(other.AllLocks) > 0 { // it may reserve the lock while it waits for another
 				free = max(free, min(max(other.Granted, other.Refused), waitedUntil))
 			}
 			if other.Granted != 0 && other.Granted < waitedUntil {
-				free = max(free, other.Granted, min(other.Over(), waitedUntil))
+				free = max(free, other.Granted, min(other.EarliestEnd(), waitedUntil))
 			}
 		}
 		if waited := time.Duration(waitedUntil - free); waited > maxIdleTime {

@@ -23,31 +23,31 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
-// lanes returns all faults.
-func (s *testbed) lanes() []*lane {
+// faultGroups returns all faults.
+func (s *testbed) faultGroups() []*faultGroup {
 	var controllers []*faults.Program
 	for _, r := range s.replicas {
 		controllers = append(controllers, &r.Program)
 	}
-	first, second := []*cluster.Component{s.APIServer}, []*cluster.Component{s.second}
+	first, second := []*cluster.Component{s.APIServer}, []*cluster.Component{s.secondAPIServer}
 	servers := []fault{
-		killComponents("etcd killed", s.etcds[:1], s.etcds), stallFault("etcd stalled", s.etcds[:1], s.etcds), s.peers.alone("etcd member cut off", members-1),
+		killComponents("etcd killed", s.etcds[:1], s.etcds), stallFault("etcd stalled", s.etcds[:1], s.etcds), s.peers.partitionFault("etcd member cut off", members-1),
 		killComponents("API server killed", first, second), stallFault("API server stalled", first, second),
 		s.upgradeFault("upgrade", controllers),
 	}
 	if s.disk != "" {
-		servers = append(servers, s.full("disk full"))
+		servers = append(servers, s.diskFullFault("disk full"))
 	}
-	return []*lane{
-		{every: 2 * time.Second, faults: []fault{
-			killFault("worker killed", slices.Concat(s.workers, s.commands)), freezeFault("workers frozen", 4*lease, s.workers, 3), s.set("workers' clocks set", s.workers, 3),
+	return []*faultGroup{
+		{meanInterval: 2 * time.Second, faults: []fault{
+			killFault("worker killed", slices.Concat(s.workers, s.commands)), freezeFault("workers frozen", 4*lease, s.workers, 3), s.clockFault("workers' clocks set", s.workers, 3),
 		}},
-		{every: 12 * time.Second, faults: []fault{
+		{meanInterval: 12 * time.Second, faults: []fault{
 			killFault("controller killed", controllers), freezeFault("controller frozen", 20*time.Second, controllers, 1),
-			s.set("controllers' clocks set", controllers, 2), extraLeaderFault("two leaders", s.secondLeader),
+			s.clockFault("controllers' clocks set", controllers, 2), extraLeaderFault("two leaders", s.secondLeader),
 		}},
-		{every: 8 * time.Second, faults: servers},
-		{every: 5 * time.Second, faults: []fault{
+		{meanInterval: 8 * time.Second, faults: servers},
+		{meanInterval: 5 * time.Second, faults: []fault{
 			linkFault("network slow", s.links,
 				`{"type": "latency", "stream": "upstream", "attributes": {"latency": 2000, "jitter": 1500}}`,
 				`{"type": "latency", "stream": "downstream", "attributes": {"latency": 2000, "jitter": 1500}}`),
@@ -57,10 +57,10 @@ func (s *testbed) lanes() []*lane {
 			linkFault("answers lost", s.links, `{"type": "timeout", "stream": "downstream", "attributes": {"timeout": 0}}`),
 			linkFault("connections reset", s.links, `{"type": "reset_peer", "attributes": {"timeout": 100}}`),
 		}},
-		{every: 2 * time.Second, faults: []fault{requestFault("requests fail", s.proxies)}},
-		{every: 4 * time.Second, faults: []fault{adminFault("hold revoked", s.admin.Revoke), adminFault("pod deleted", s.admin.DeletePod)}},
-		{every: 15 * time.Second, faults: []fault{s.deleted("Job deleted")}},
-		{every: 15 * time.Second, faults: []fault{s.silentWatchFault("watches silent")}},
+		{meanInterval: 2 * time.Second, faults: []fault{requestFault("requests fail", s.proxies)}},
+		{meanInterval: 4 * time.Second, faults: []fault{adminFault("hold revoked", s.admin.Revoke), adminFault("pod deleted", s.admin.DeletePod)}},
+		{meanInterval: 15 * time.Second, faults: []fault{s.deleted("Job deleted")}},
+		{meanInterval: 15 * time.Second, faults: []fault{s.silentWatchFault("watches silent")}},
 	}
 }
 
@@ -128,8 +128,8 @@ func freezeFault(class string, longest time.Duration, programs []*faults.Program
 	}}
 }
 
-// set shifts the wall clocks of n programs by increasing hours in either direction, and then restores them.
-func (s *testbed) set(class string, programs []*faults.Program, n int) fault {
+// clockFault shifts the wall clocks of n programs by increasing hours in either direction, and then restores them.
+func (s *testbed) clockFault(class string, programs []*faults.Program, n int) fault {
 	return fault{class, 8 * time.Second, func(ctx context.Context, lasts time.Duration, victim int) error {
 		hours, until := []int{1, -1}[victim/len(programs)%2], time.Now().Add(lasts)
 		var errs []error
@@ -154,7 +154,7 @@ func extraLeaderFault(class string, replica *faults.Replica) fault {
 	return fault{class, 15 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		ctx, cancel := context.WithTimeout(ctx, lasts)
 		defer cancel()
-		return replica.Keep(ctx)
+		return replica.Supervise(ctx)
 	}}
 }
 
@@ -169,16 +169,16 @@ func killComponents(class string, groups ...[]*cluster.Component) fault {
 		errs := make([]error, len(group))
 		var starting sync.WaitGroup // together, because an etcd waits for its peers
 		for i, part := range group {
-			starting.Go(func() { errs[i] = startAgain(ctx, part) })
+			starting.Go(func() { errs[i] = restart(ctx, part) })
 		}
 		starting.Wait()
 		return errors.Join(errs...)
 	}}
 }
 
-// startAgain restarts a control plane component that has exited or is about to. It retries, because a busy machine can
+// restart restarts a control plane component that has exited or is about to. It retries, because a busy machine can
 // time out.
-func startAgain(ctx context.Context, part *cluster.Component) error {
+func restart(ctx context.Context, part *cluster.Component) error {
 	if part.Start(context.WithoutCancel(ctx)) == nil {
 		return nil
 	}
@@ -201,9 +201,9 @@ func stallFault(class string, groups ...[]*cluster.Component) fault {
 	}}
 }
 
-// full fills the disk of the first etcd member, which eventually exits. It then frees the space and restarts the
+// diskFullFault fills the disk of the first etcd member, which eventually exits. It then frees the space and restarts the
 // member.
-func (s *testbed) full(class string) fault {
+func (s *testbed) diskFullFault(class string) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		filler := filepath.Join(s.disk, "filler")
 		file, err := os.Create(filler)
@@ -217,7 +217,7 @@ func (s *testbed) full(class string) fault {
 		if err := errors.Join(file.Close(), os.Remove(filler)); err != nil {
 			return err
 		}
-		return startAgain(ctx, s.Etcd)
+		return restart(ctx, s.Etcd)
 	}}
 }
 
@@ -232,7 +232,7 @@ func (s *testbed) upgradeFault(class string, controllers []*faults.Program) faul
 			return err
 		}
 		for _, c := range controllers {
-			c.End()
+			c.Terminate()
 			faults.Pause(ctx, lasts/2)
 		}
 		return nil
@@ -258,11 +258,11 @@ func linkFault(class string, links []*toxiproxy.Proxy, toxics ...string) fault {
 func requestFault(class string, proxies []*faults.Proxy) fault {
 	return fault{class, 20 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		for _, p := range proxies {
-			p.Calm(false)
+			p.SetFaultsDisabled(false)
 		}
 		faults.Pause(ctx, lasts)
 		for _, p := range proxies {
-			p.Calm(true)
+			p.SetFaultsDisabled(true)
 		}
 		return nil
 	}}

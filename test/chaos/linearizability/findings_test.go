@@ -3,7 +3,7 @@ package linearizability
 import "testing"
 
 // The last line of a failed run names its most serious finding.
-func TestFindings_Verdict(t *testing.T) {
+func TestFindings_MostSeriousIsReported(t *testing.T) {
 	for want, f := range map[string]findings{
 		"": {},
 		"no safety violation, only a missed time bound (2): late": {timing: []string{"late", "later"}},

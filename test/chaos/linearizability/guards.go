@@ -3,9 +3,9 @@ package linearizability
 // guard is one of the product's safety mechanisms, with patches that disable it. The checks must then fail for each of
 // its fault classes, which proves that they can detect a violation.
 type guard struct {
-	name    string
-	classes []string // the classes of faults that it is for
-	off     []patch
+	name             string
+	classes          []string // the classes of faults that it is for
+	disablingPatches []patch
 	// progress is true if disabling the guard only leaves requests unfinished. For other guards, unfinished requests
 	// are ignored, because a busy machine can cause them too.
 	progress bool

@@ -24,7 +24,7 @@ func TestEachGuard_RemovalIsDetected(t *testing.T) {
 		if len(classes) == 0 {
 			continue
 		}
-		on := prepare(t, strings.ReplaceAll(g.name, " ", "-"), g.off)
+		on := prepare(t, strings.ReplaceAll(g.name, " ", "-"), g.disablingPatches)
 		for _, class := range classes {
 			t.Run(class, func(t *testing.T) { runUntilViolation(t, g, class, on) })
 		}
@@ -59,7 +59,7 @@ func TestGuards_CoverEveryFaultClass(t *testing.T) {
 		}
 	}
 	s := &testbed{Env: &env.Env{Cluster: &cluster.Cluster{}}, etcds: make([]*cluster.Component, members), disk: "small"}
-	for _, l := range s.lanes() {
+	for _, l := range s.faultGroups() {
 		for _, f := range l.faults {
 			if !guarded[f.class] {
 				t.Errorf("%q has none", f.class)

@@ -21,7 +21,7 @@ import (
 func checkNoOverlap(turns []*history.Turn, capacity map[string]int) (broken []string) {
 	byLock := map[string][]*history.Turn{}
 	for _, t := range turns {
-		if t.Granted != 0 && t.Over() > t.Granted {
+		if t.Granted != 0 && t.EarliestEnd() > t.Granted {
 			byLock[t.Lock] = append(byLock[t.Lock], t)
 		}
 	}
@@ -29,7 +29,7 @@ func checkNoOverlap(turns []*history.Turn, capacity map[string]int) (broken []st
 		slices.SortFunc(all, func(a, b *history.Turn) int { return cmp.Compare(a.Granted, b.Granted) })
 		var now []*history.Turn
 		for _, t := range all {
-			now = slices.DeleteFunc(now, func(other *history.Turn) bool { return other.Over() <= t.Granted })
+			now = slices.DeleteFunc(now, func(other *history.Turn) bool { return other.EarliestEnd() <= t.Granted })
 			now = append(now, t)
 			permits, alone := 0, false
 			for _, other := range now {
@@ -101,8 +101,8 @@ func checkSlots(turns []*history.Turn, slots map[string][]string) (broken []stri
 	return broken
 }
 
-// once checks that work reported as done was done, and that the lock recorded only one success.
-func once(turns []*history.Turn) (broken []string) {
+// checkRunOnce checks that work reported as done was done, and that the lock recorded only one success.
+func checkRunOnce(turns []*history.Turn) (broken []string) {
 	first, noted := map[string]int64{}, map[string][]string{}
 	for _, t := range turns {
 		if t.Done != 0 && (first[t.Work] == 0 || t.Done < first[t.Work]) {
@@ -125,8 +125,8 @@ func once(turns []*history.Turn) (broken []string) {
 	return broken
 }
 
-// turnsOfJobs converts the run-once results of Jobs to turns. They have no timestamps, so they are placed at the end of
-// time.
+// turnsOfJobs converts the run-once results of Jobs to turns. They have no timestamps, so they are placed after all
+// other turns.
 func turnsOfJobs(versions []invariants.Version) (turns []*history.Turn) {
 	seen := map[types.UID]bool{}
 	for _, v := range versions {

@@ -12,10 +12,10 @@ func TestInvariants_CheckerFindsViolations(t *testing.T) {
 	holding := func(turns ...*history.Turn) []string {
 		return append(checkNoOverlap(turns, capacity), checkNoEarlyEnd(turns)...)
 	}
-	gone := turn("a", 0, 1, 1, 2, 5)
+	gone := newTurn("a", 0, 1, 1, 2, 5)
 	gone.Gone = 6
-	written := turn("a", 0, 4, 1, 2, 5, wrote(3, 4, "", "a1", history.Accepted))
-	refused := turn("a", 0, 4, 1, 2, 5, wrote(3, 4, "", "a1", history.Rejected))
+	written := newTurn("a", 0, 4, 1, 2, 5, newWrite(3, 4, "", "a1", history.Accepted))
+	refused := newTurn("a", 0, 4, 1, 2, 5, newWrite(3, 4, "", "a1", history.Rejected))
 	slots := map[string][]string{"x": {"red", "green", "blue"}}
 	using := func(t *history.Turn, slots ...string) *history.Turn {
 		t.Slots = slots
@@ -30,30 +30,30 @@ func TestInvariants_CheckerFindsViolations(t *testing.T) {
 		broken []string
 		want   int
 	}{
-		{"one after the other", holding(turn("a", 0, 1, 1, 2, 5), turn("b", 0, 2, 3, 6, 8)), 0},
-		{"two alone", holding(turn("a", 0, 1, 1, 2, 5), turn("b", 0, 2, 3, 4, 8)), 1},
-		{"Shared ones together", holding(turn("a", 1, 1, 1, 2, 5), turn("b", 2, 2, 3, 4, 8)), 0},
-		{"Shared ones beyond the capacity", holding(turn("a", 2, 1, 1, 2, 5), turn("b", 2, 2, 3, 4, 8)), 1},
-		{"a hold that is taken away", holding(gone), 1},
+		{"one after the other", holding(newTurn("a", 0, 1, 1, 2, 5), newTurn("b", 0, 2, 3, 6, 8)), 0},
+		{"two Exclusive holds", holding(newTurn("a", 0, 1, 1, 2, 5), newTurn("b", 0, 2, 3, 4, 8)), 1},
+		{"Shared ones together", holding(newTurn("a", 1, 1, 1, 2, 5), newTurn("b", 2, 2, 3, 4, 8)), 0},
+		{"Shared ones beyond the capacity", holding(newTurn("a", 2, 1, 1, 2, 5), newTurn("b", 2, 2, 3, 4, 8)), 1},
+		{"a removed hold", holding(gone), 1},
 		{"a hold that had ended", holding(until(gone, 4)), 0},
 
-		{"two in two slots", checkNoOverlap(withSlots([]*history.Turn{using(turn("a", 1, 1, 1, 2, 5), "red"), using(turn("b", 1, 2, 3, 4, 8), "blue")}), capacity), 0},
-		{"two in one slot", checkNoOverlap(withSlots([]*history.Turn{using(turn("a", 1, 1, 1, 2, 5), "red"), using(turn("b", 1, 2, 3, 4, 8), "red")}), capacity), 1},
-		{"a slot for each permit", checkSlots([]*history.Turn{using(turn("a", 2, 1, 1, 2, 5), "red", "blue")}, slots), 0},
-		{"too few slots", checkSlots([]*history.Turn{using(turn("a", 0, 1, 1, 2, 5), "red", "blue")}, slots), 1},
+		{"two in two slots", checkNoOverlap(withSlots([]*history.Turn{using(newTurn("a", 1, 1, 1, 2, 5), "red"), using(newTurn("b", 1, 2, 3, 4, 8), "blue")}), capacity), 0},
+		{"two in one slot", checkNoOverlap(withSlots([]*history.Turn{using(newTurn("a", 1, 1, 1, 2, 5), "red"), using(newTurn("b", 1, 2, 3, 4, 8), "red")}), capacity), 1},
+		{"a slot for each permit", checkSlots([]*history.Turn{using(newTurn("a", 2, 1, 1, 2, 5), "red", "blue")}, slots), 0},
+		{"too few slots", checkSlots([]*history.Turn{using(newTurn("a", 0, 1, 1, 2, 5), "red", "blue")}, slots), 1},
 
-		{"one with two locks, and one with another", checkNoOverlap(turnsByLock([]*history.Turn{on("x,y", turn("a", 0, 1, 1, 2, 5)), on("z", turn("b", 0, 2, 3, 4, 8))}, nil), capacity), 0},
-		{"one with two locks, and one with one of them", checkNoOverlap(turnsByLock([]*history.Turn{on("x,y", turn("a", 0, 1, 1, 2, 5)), on("y", turn("b", 0, 2, 3, 4, 8))}, nil), capacity), 1},
+		{"one with two locks, and one with another", checkNoOverlap(turnsByLock([]*history.Turn{withLock("x,y", newTurn("a", 0, 1, 1, 2, 5)), withLock("z", newTurn("b", 0, 2, 3, 4, 8))}, nil), capacity), 0},
+		{"one with two locks, and one with one of them", checkNoOverlap(turnsByLock([]*history.Turn{withLock("x,y", newTurn("a", 0, 1, 1, 2, 5)), withLock("y", newTurn("b", 0, 2, 3, 4, 8))}, nil), capacity), 1},
 
-		{"work that is done once", once([]*history.Turn{did("a", 3, 4, 0), did("b", 0, 0, 4)}), 0},
-		{"work that is done again, because nobody could know", once([]*history.Turn{did("a", 3, 0, 0), did("b", 5, 6, 0)}), 0},
-		{"work that is done twice", once([]*history.Turn{did("a", 3, 4, 0), did("b", 5, 6, 0)}), 1},
-		{"work that nobody has done", once([]*history.Turn{did("a", 3, 4, 0), did("b", 0, 0, 2)}), 1},
+		{"work that is done once", checkRunOnce([]*history.Turn{did("a", 3, 4, 0), did("b", 0, 0, 4)}), 0},
+		{"work that is repeated after an unknown outcome", checkRunOnce([]*history.Turn{did("a", 3, 0, 0), did("b", 5, 6, 0)}), 0},
+		{"work that is done twice", checkRunOnce([]*history.Turn{did("a", 3, 4, 0), did("b", 5, 6, 0)}), 1},
+		{"work that was never done", checkRunOnce([]*history.Turn{did("a", 3, 4, 0), did("b", 0, 0, 2)}), 1},
 
 		{"a write that is kept", checkRegister([]*history.Turn{written}, register(entry{4, "a1"})), 0},
 		{"a write that is lost", checkRegister([]*history.Turn{written}, register()), 1},
-		{"a write beside another", checkRegister([]*history.Turn{written}, register(entry{4, "b1"}, entry{4, "a1"})), 1},
-		{"a refused write that is kept", checkRegister([]*history.Turn{refused}, register(entry{4, "a1"})), 1},
+		{"concurrent writes", checkRegister([]*history.Turn{written}, register(entry{4, "b1"}, entry{4, "a1"})), 1},
+		{"a rejected write that is kept", checkRegister([]*history.Turn{refused}, register(entry{4, "a1"})), 1},
 		{"a token that falls", checkRegister(nil, register(entry{4, "a1"}, entry{3, "b1"})), 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {

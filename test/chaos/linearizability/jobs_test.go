@@ -17,9 +17,9 @@ import (
 
 // createJobs creates gated Jobs until ctx ends. Each of their pods is a worker with one
 // turn.
-func (s *testbed) createJobs(ctx context.Context, d *faults.Dice) {
+func (s *testbed) createJobs(ctx context.Context, d *faults.Rand) {
 	for n := 1; faults.Pause(ctx, d.Duration(4*time.Second)); n++ {
-		job := s.job(fmt.Sprint("job", n), asked[d.UpTo(len(asked))], max(0, d.UpTo(4)-2), d)
+		job := s.job(fmt.Sprint("job", n), asked[d.IntN(len(asked))], max(0, d.IntN(4)-2), d)
 		for ctx.Err() == nil && s.Client().Create(ctx, job) != nil { // the API server may be down
 			faults.Pause(ctx, 200*time.Millisecond)
 			job.ResourceVersion = ""
@@ -28,7 +28,7 @@ func (s *testbed) createJobs(ctx context.Context, d *faults.Dice) {
 }
 
 // job returns a random Job, which may have a wait timeout or run-once work.
-func (s *testbed) job(name, lock string, permits int, d *faults.Dice) *batchv1.Job {
+func (s *testbed) job(name, lock string, permits int, d *faults.Rand) *batchv1.Job {
 	annotations := map[string]string{v1alpha1.LockAnnotation: lock, v1alpha1.ModeAnnotation: string(v1alpha1.Exclusive)}
 	work, keep := history.Work(lock), int32(20) // time to see that the Job has finished
 	switch {
@@ -38,7 +38,7 @@ func (s *testbed) job(name, lock string, permits int, d *faults.Dice) *batchv1.J
 	case permits > 0:
 		annotations[v1alpha1.ModeAnnotation], annotations[v1alpha1.PermitsAnnotation] = string(v1alpha1.Shared), strconv.Itoa(permits)
 	}
-	switch d.UpTo(6) {
+	switch d.IntN(6) {
 	case 0:
 		annotations[v1alpha1.WaitTimeoutAnnotation] = "5s"
 	case 1:

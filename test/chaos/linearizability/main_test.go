@@ -28,13 +28,13 @@ func TestMain(m *testing.M) {
 // runWithOwnMounts reruns this program in a mount namespace. Its files are in a directory that this process can
 // remove.
 func runWithOwnMounts(m *testing.M) int {
-	folder, err := temporary.New("distlock-faults-")
+	dir, err := temporary.New("distlock-faults-")
 	if err != nil {
 		panic(err)
 	}
-	defer func() { _ = folder.Remove() }()
+	defer func() { _ = dir.Remove() }()
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
-	cmd.Env = append(os.Environ(), ownMounts+"=yes", "TMPDIR="+folder.Path)
+	cmd.Env = append(os.Environ(), ownMounts+"=yes", "TMPDIR="+dir.Path)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	again, err := process.Start(cmd)

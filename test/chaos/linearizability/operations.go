@@ -25,9 +25,9 @@ func operations(turns []*history.Turn, capacity map[string]int) map[string][]por
 		add := func(object string, operation any, from, to int64) {
 			all[object] = append(all[object], porcupine.Operation{ClientId: processes[t.Process], Input: operation, Call: from, Return: to})
 		}
-		if t.Granted != 0 && t.Over() > t.Granted {
+		if t.Granted != 0 && t.EarliestEnd() > t.Granted {
 			add("lock "+t.Lock, grant{t.Token, t.Permits, capacity[t.Lock], t.Local}, t.Requested, t.Granted)
-			add("lock "+t.Lock, end{t.Permits}, t.Over(), t.Over())
+			add("lock "+t.Lock, end{t.Permits}, t.EarliestEnd(), t.EarliestEnd())
 		}
 		for _, w := range t.Writes {
 			to := w.Returned
@@ -49,7 +49,7 @@ func turnsByLock(turns []*history.Turn, slots map[string][]string) (all []*histo
 		}
 		for i, name := range strings.Split(t.Lock, ",") {
 			at := *t
-			at.Lock, at.With = name, t.Lock
+			at.Lock, at.AllLocks = name, t.Lock
 			at.Slots = slices.DeleteFunc(slices.Clone(t.Slots), func(slot string) bool { return !slices.Contains(slots[name], slot) })
 			if i > 0 {
 				at.Writes = nil // they are with the first

@@ -10,7 +10,7 @@ import (
 // The patches that disable safeguards apply to the current source.
 func TestPatches_ApplyToSource(t *testing.T) {
 	for _, g := range guards {
-		if _, err := overlay(env.Root(t), t.TempDir(), slices.Concat(commonPatches, g.off)); err != nil {
+		if _, err := overlay(env.Root(t), t.TempDir(), slices.Concat(commonPatches, g.disablingPatches)); err != nil {
 			t.Errorf("%s: %v", g.name, err)
 		}
 	}

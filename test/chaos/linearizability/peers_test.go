@@ -29,9 +29,9 @@ type peers struct {
 	members []member
 	proxies []*httptest.Server
 
-	mu    sync.Mutex
-	reach []context.Context // for each member; ends when the member is cut off
-	cut   []context.CancelFunc
+	mu        sync.Mutex
+	reachable []context.Context // for each member; ends when the member is partitioned
+	cut       []context.CancelFunc
 }
 
 // member has the addresses on which an etcd listens.
@@ -42,11 +42,11 @@ func newPeers(ctx context.Context, n int) (*peers, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &peers{reach: make([]context.Context, n), cut: make([]context.CancelFunc, n)}
+	p := &peers{reachable: make([]context.Context, n), cut: make([]context.CancelFunc, n)}
 	for i := range n {
 		address := func(port int) string { return fmt.Sprint("http://127.0.0.1:", port) }
 		p.members = append(p.members, member{address(ports[2*i]), address(ports[2*i+1])})
-		p.reach[i], p.cut[i] = context.WithCancel(context.WithoutCancel(ctx)) //nolint:fatcontext // none is within another
+		p.reachable[i], p.cut[i] = context.WithCancel(context.WithoutCancel(ctx)) //nolint:fatcontext // none is within another
 		target, err := url.Parse(p.members[i].peers)
 		if err != nil {
 			return nil, err
@@ -58,7 +58,7 @@ func newPeers(ctx context.Context, n int) (*peers, error) {
 		}
 		p.proxies = append(p.proxies, httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			from := slices.IndexFunc(p.proxies, func(s *httptest.Server) bool { return strings.Contains(r.Header.Get("X-PeerURLs"), s.URL) })
-			ctx, cancel := p.between(r.Context(), from, i)
+			ctx, cancel := p.linkContext(r.Context(), from, i)
 			defer cancel()
 			forward.ServeHTTP(w, r.WithContext(ctx))
 		})))
@@ -66,14 +66,14 @@ func newPeers(ctx context.Context, n int) (*peers, error) {
 	return p, nil
 }
 
-// between returns a context that also ends when either member is partitioned.
-func (p *peers) between(ctx context.Context, a, b int) (context.Context, context.CancelFunc) {
+// linkContext returns a context that also ends when either member is partitioned.
+func (p *peers) linkContext(ctx context.Context, a, b int) (context.Context, context.CancelFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
-	context.AfterFunc(p.reach[b], cancel)
+	context.AfterFunc(p.reachable[b], cancel)
 	if a >= 0 {
-		context.AfterFunc(p.reach[a], cancel)
+		context.AfterFunc(p.reachable[a], cancel)
 	}
 	return ctx, cancel
 }
@@ -112,14 +112,14 @@ func (p *peers) member(ctx context.Context, i int, dir string) (*cluster.Compone
 		"--data-dir="+filepath.Join(dir, name), "--listen-client-urls="+clients, "--advertise-client-urls="+clients, "--log-level=warn", "--unsafe-no-fsync")...), nil
 }
 
-// alone partitions a member from the other members. Its clients can still reach it.
-func (p *peers) alone(class string, i int) fault {
+// partitionFault partitions a member from the other members. Its clients can still reach it.
+func (p *peers) partitionFault(class string, i int) fault {
 	return fault{class, 10 * time.Second, func(ctx context.Context, lasts time.Duration, _ int) error {
 		p.cut[i]()
 		faults.Pause(ctx, lasts)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.reach[i], p.cut[i] = context.WithCancel(context.WithoutCancel(ctx)) //nolint:fatcontext // none is within another
+		p.reachable[i], p.cut[i] = context.WithCancel(context.WithoutCancel(ctx)) //nolint:fatcontext // none is within another
 		return nil
 	}}
 }

@@ -53,9 +53,8 @@ func recoveries(turns []*history.Turn, all []injected) map[string]time.Duration 
 	return longest
 }
 
-// nextGrant returns the first grant after a time to a request that was already waiting, and since when the lock was
-// unused. It ignores Jobs, whose pods learn of a grant late, and waiting multi-lock requests, which don't block a free
-// lock.
+// nextGrant returns the first grant after a time to a request that was already waiting, and when the lock became free.
+// It ignores Jobs and multi-lock requests.
 func nextGrant(turns []*history.Turn, lock string, after int64) (free, granted int64) {
 	free = after
 	var next *history.Turn
@@ -64,19 +63,19 @@ func nextGrant(turns []*history.Turn, lock string, after int64) (free, granted i
 		switch {
 		case t.Lock != lock || t.Granted == 0:
 		case t.Granted >= after:
-			waited = waited || t.Requested < after && t.With == ""
+			waited = waited || t.Requested < after && t.AllLocks == ""
 			if next == nil || t.Granted < next.Granted {
 				next = t
 			}
 		case t.ReleaseStarted != 0 || t.Job:
-			free = max(free, t.Over())
+			free = max(free, t.EarliestEnd())
 		}
 	}
 	if !waited || next.Job {
 		return 0, 0
 	}
 	for _, t := range turns {
-		if t.Lock == lock && history.Ahead(t.With) > 0 && t.Requested < next.Granted { // it may reserve the lock while it waits for another
+		if t.Lock == lock && history.Ahead(t.AllLocks) > 0 && t.Requested < next.Granted { // it may reserve the lock while it waits for another
 			free = max(free, min(max(t.Granted, t.Refused), next.Granted))
 		}
 	}

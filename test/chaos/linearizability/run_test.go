@@ -74,12 +74,12 @@ type scenario struct {
 }
 
 // lanes returns the lanes with the faults of this scenario.
-func (sc scenario) lanes(s *testbed) (lanes []*lane) {
-	one := &lane{every: 20 * time.Second} // an election takes this long
-	for _, l := range s.lanes() {
+func (sc scenario) lanes(s *testbed) (lanes []*faultGroup) {
+	one := &faultGroup{meanInterval: 20 * time.Second} // an election takes this long
+	for _, l := range s.faultGroups() {
 		if !slices.Contains(sc.classes, "") {
 			l.faults = slices.DeleteFunc(l.faults, func(f fault) bool { return !slices.Contains(sc.classes, f.class) })
-			l.every = min(l.every, lease) // fewer fault classes can be injected more often
+			l.meanInterval = min(l.meanInterval, lease) // fewer fault classes can be injected more often
 		}
 		one.faults = append(one.faults, l.faults...)
 		if len(l.faults) > 0 {
@@ -87,7 +87,7 @@ func (sc scenario) lanes(s *testbed) (lanes []*lane) {
 		}
 	}
 	if sc.alone {
-		return []*lane{one}
+		return []*faultGroup{one}
 	}
 	return lanes
 }
@@ -97,7 +97,7 @@ func run(t *testing.T, sc scenario) findings {
 	t.Helper()
 	s, into := newTestbed(t, sc), &record{}
 	s.keepReplicas(t)
-	fixture.Must(t, s.play(t.Context(), sc, into))
+	fixture.Must(t, s.runScenario(t.Context(), sc, into))
 	var found findings
 	if err := s.awaitCleanup(t.Context(), sc.cleanupTimeout); err != nil {
 		found.progress = []string{err.Error()}
@@ -112,7 +112,7 @@ func (s *testbed) keepReplicas(t *testing.T) {
 	var all sync.WaitGroup
 	for _, r := range s.replicas {
 		all.Go(func() {
-			if err := r.Keep(ctx); err != nil {
+			if err := r.Supervise(ctx); err != nil {
 				t.Error(err)
 			}
 		})
@@ -123,8 +123,8 @@ func (s *testbed) keepReplicas(t *testing.T) {
 	})
 }
 
-// play runs the workers during the faults, and through the fault-free phase that follows.
-func (s *testbed) play(ctx context.Context, sc scenario, into *record) error {
+// runScenario runs the workers during the faults, and through the fault-free phase that follows.
+func (s *testbed) runScenario(ctx context.Context, sc scenario, into *record) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var parts, lanes sync.WaitGroup
 	defer parts.Wait()
@@ -137,18 +137,18 @@ func (s *testbed) play(ctx context.Context, sc scenario, into *record) error {
 		})
 	}
 	for _, w := range slices.Concat(s.workers, s.commands) {
-		begin(&parts, func() error { return w.Keep(ctx) })
+		begin(&parts, func() error { return w.Supervise(ctx) })
 	}
-	parts.Go(func() { s.createJobs(ctx, faults.NewDice(sc.seed, 1001)) })
+	parts.Go(func() { s.createJobs(ctx, faults.NewRand(sc.seed, 1001)) })
 	requestFault, cancel := context.WithTimeout(ctx, sc.length)
 	defer cancel()
 	for i, l := range sc.lanes(s) {
-		begin(&lanes, func() error { return l.run(requestFault, faults.NewDice(sc.seed, uint64(i)), into) })
+		begin(&lanes, func() error { return l.run(requestFault, faults.NewRand(sc.seed, uint64(i)), into) })
 	}
 	<-requestFault.Done()
 	lanes.Wait()
 	for _, p := range s.proxies {
-		p.AwaitLate()
+		p.AwaitDelayedRequests()
 	}
 	s.faultFreeSince = history.Now() + int64(settling)
 	faults.Pause(ctx, min(sc.faultFreeTime, settling))
@@ -207,7 +207,7 @@ func (s *testbed) left(ctx context.Context) (string, error) {
 		left = append(left, "LockClaim "+c.Name)
 	}
 	for _, j := range jobs.Items {
-		if !faults.Ended(&j) {
+		if !faults.JobFinished(&j) {
 			left = append(left, "Job "+j.Name)
 		}
 	}

@@ -28,8 +28,8 @@ var sessionLocks = []string{"long0", "long1", "long2", "long3", "long4", "long5"
 // inSession reports whether a hold is bound to a session.
 func inSession(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "DistLock" }
 
-// bound returns the number of holds that joined a session, and the number of sessions.
-func bound(versions []invariants.Version) (holds, sessions int) {
+// countSessionHolds returns the number of holds that joined a session, and the number of sessions.
+func countSessionHolds(versions []invariants.Version) (holds, sessions int) {
 	owners, refs := map[string]bool{}, map[types.UID]bool{}
 	for _, v := range versions {
 		l, ok := v.Object.(*v1alpha1.DistLock)
@@ -52,7 +52,7 @@ func (s *testbed) silentWatchFault(class string) fault {
 		retry(ctx, func(ctx context.Context) error {
 			return s.inSessions(ctx, func(*v1alpha1.DistLock) error { return nil })
 		})
-		if err := os.WriteFile(s.silence(), nil, 0o600); err != nil {
+		if err := os.WriteFile(s.silenceFile(), nil, 0o600); err != nil {
 			return err
 		}
 		_ = s.inSessions(ctx, func(l *v1alpha1.DistLock) error {
@@ -60,12 +60,12 @@ func (s *testbed) silentWatchFault(class string) fault {
 			return s.Client().Status().Update(ctx, l)
 		})
 		faults.Pause(ctx, lasts)
-		return os.Remove(s.silence())
+		return os.Remove(s.silenceFile())
 	}}
 }
 
-// silence returns the path of a file that blocks these watches while it exists.
-func (s *testbed) silence() string { return filepath.Join(s.Dir(), "silence") }
+// silenceFile returns the path of a file that blocks these watches while it exists.
+func (s *testbed) silenceFile() string { return filepath.Join(s.Dir(), "silence") }
 
 // inSessions calls f with each lock whose hold is bound to a session. It fails if there is none.
 func (s *testbed) inSessions(ctx context.Context, f func(*v1alpha1.DistLock) error) error {

@@ -17,10 +17,10 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/invariants"
 )
 
-// stored returns every version of the namespace's locks, Jobs and pods that was ever
+// readStoredVersions returns every version of the namespace's locks, Jobs and pods that was ever
 // stored. It reads them from etcd, because a restarted API server doesn't know the old
 // ones. Etcd must not have been compacted.
-func stored(ctx context.Context, etcd, namespace string) ([]invariants.Version, error) {
+func readStoredVersions(ctx context.Context, etcd, namespace string) ([]invariants.Version, error) {
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{etcd}, Context: ctx, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ import (
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
-// capacity and slots configure each lock. several lists the multi-lock requests, and asked lists all the workers'
+// capacity and slots configure each lock. The other two variables list the multi-lock requests and all the workers'
 // requests.
 var (
 	capacity = map[string]int{"pool": 3, "pair": 2, "many": 8, "devices": 3, history.RunOnceLock: 0, history.LocalTurnsLock: 0}
@@ -56,23 +56,23 @@ type testbed struct {
 	*env.Env
 	infrastructure
 
-	tree           string // top of the source
-	disk           string // the disk of the first etcd, if it is a small one; else empty
-	namespace      string
-	seed           uint64
-	histories      string
-	peers          *peers
-	etcds          []*cluster.Component // all members
-	second         *cluster.Component   // the API server on the last of them
-	servers        []*rest.Config       // of both API servers
-	proxies        []*faults.Proxy
-	links          []*toxiproxy.Proxy // each has some of the workers
-	replicas       []*faults.Replica
-	secondLeader   *faults.Replica // a controller that leads without asking
-	workers        []*faults.Program
-	commands       []*faults.Program // workers that "kubectl distlock run" runs
-	admin          *faults.Admin
-	faultFreeSince int64 // by history.Now
+	tree            string // top of the source
+	disk            string // the disk of the first etcd, if it is a small one; else empty
+	namespace       string
+	seed            uint64
+	histories       string
+	peers           *peers
+	etcds           []*cluster.Component // all members
+	secondAPIServer *cluster.Component   // the API server on the last of them
+	servers         []*rest.Config       // of both API servers
+	proxies         []*faults.Proxy
+	links           []*toxiproxy.Proxy // each has some of the workers
+	replicas        []*faults.Replica
+	secondLeader    *faults.Replica // a controller that leads without asking
+	workers         []*faults.Program
+	commands        []*faults.Program // workers that "kubectl distlock run" runs
+	admin           *faults.Admin
+	faultFreeSince  int64 // by history.Now
 
 	longestWrite time.Duration // the longest write since then
 }
@@ -111,7 +111,7 @@ func newTestbed(t *testing.T, sc scenario) *testbed {
 	}
 	fixture.Must(t, s.createTables(t.Context()))
 	s.startControlPlane(t)
-	s.admin = &faults.Admin{Client: s.Client(), Namespace: s.namespace, Dice: faults.NewDice(s.seed, 1000)}
+	s.admin = &faults.Admin{Client: s.Client(), Namespace: s.namespace, Rand: faults.NewRand(s.seed, 1000)}
 	fixture.Must(t, s.createObjects(t.Context()))
 	fixture.Must(t, s.addProxies())
 	fixture.Must(t, s.addReplicas(t.Context()))
@@ -211,7 +211,7 @@ func (s *testbed) addWorkers(ctx context.Context) error {
 		two := []string{sessionLocks[i%len(sessionLocks)], sessionLocks[(i+1)%len(sessionLocks)]}
 		command := s.worker(name, strings.Join(slices.Concat(locks, slices.Repeat(two, len(locks)/4)), " "))
 		if i%3 < 2 {
-			command = append(command, "-sessions="+sessions, "-silence="+s.silence())
+			command = append(command, "-sessions="+sessions, "-silence="+s.silenceFile())
 		}
 		if err := add(&s.workers, name, i, command); err != nil {
 			return err

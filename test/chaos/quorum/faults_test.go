@@ -37,10 +37,10 @@ func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 					}
 				}
 			}()
-			counts := injectFaults(t, programs, faults.NewDice(uint64(seed), 1))
+			counts := injectFaults(t, programs, faults.NewRand(uint64(seed), 1))
 			for _, p := range programs {
-				before := p.turns(t)
-				until(t, "held again by each program", func() bool { return p.turns(t) > before })
+				before := p.holdCount(t)
+				until(t, "held again by each program", func() bool { return p.holdCount(t) > before })
 			}
 			records := make([]string, len(programs))
 			for i, p := range programs {
@@ -57,7 +57,7 @@ func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 }
 
 // injectFaults injects random faults, recovers from all of them, and returns a summary.
-func injectFaults(t *testing.T, programs []*program, dice *faults.Dice) string {
+func injectFaults(t *testing.T, programs []*program, dice *faults.Rand) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
 	defer cancel()
@@ -71,8 +71,8 @@ func injectFaults(t *testing.T, programs []*program, dice *faults.Dice) string {
 		})
 	}
 	for faults.Pause(ctx, dice.Duration(time.Second)) {
-		p, i := programs[dice.UpTo(len(programs))], dice.UpTo(len(members))
-		switch dice.UpTo(7) {
+		p, i := programs[dice.IntN(len(programs))], dice.IntN(len(members))
+		switch dice.IntN(7) {
 		case 0, 1:
 			cuts++
 			p.links[i].Cut(true)

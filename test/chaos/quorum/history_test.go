@@ -48,7 +48,7 @@ func TestChecker_FindsViolations(t *testing.T) {
 		records []string
 		wrong   int
 	}{
-		"in turn":           {[]string{"held 5 10 20\nheld 5 10 30\nheld 9 50 60\n", "held 7 30 40\n# \"lost\"\n"}, 0},
+		"sequential":        {[]string{"held 5 10 20\nheld 5 10 30\nheld 9 50 60\n", "held 7 30 40\n# \"lost\"\n"}, 0},
 		"at the same time":  {[]string{"held 5 10 20\nheld 5 10 30\n", "held 7 29 40\n"}, 1},
 		"a lower token":     {[]string{"held 7 10 20\n", "held 5 30 40\n"}, 1},
 		"the same token":    {[]string{"held 7 10 20\n", "held 7 30 40\n"}, 1},

@@ -49,13 +49,13 @@ func TestQuorum_PluginRun(t *testing.T) {
 		}
 		return string(out), cmd.ProcessState.ExitCode()
 	}
-	s.links[0].Cut(true) // it has no current context, and the first cluster is away
+	s.links[0].Cut(true) // it has no current context, and the first cluster is unavailable
 	if out, code := run("--contexts", "east,west,north", "--", "sh", "-c", "echo $DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN; exit 3"); code != 3 || !strings.HasPrefix(out, name+" ") {
 		t.Errorf("ends with %d: %s", code, out)
 	}
 	until(t, "free everywhere", func() bool { return holders(t, name) == 0 })
 	s.links[0].Cut(false)
-	t.Run("ends soon, and says where the lock may still be held", func(t *testing.T) {
+	t.Run("exits promptly, and reports where the lock may still be held", func(t *testing.T) {
 		cmd, says := command("--contexts", "east,west,north", "--", "sh", "-c", "echo runs; read end"), &strings.Builder{}
 		cmd.Stderr = says
 		in, err := cmd.StdinPipe()
@@ -65,21 +65,21 @@ func TestQuorum_PluginRun(t *testing.T) {
 		fixture.Must(t, cmd.Start())
 		_, err = out.Read(make([]byte, len("runs")))
 		fixture.Must(t, err)
-		s.links[0].Slow(time.Hour) // it stands still
-		defer s.links[0].Slow(0)
+		s.links[0].SetLatency(time.Hour) // it stands still
+		defer s.links[0].SetLatency(0)
 		ends := time.Now()
 		_, err = in.Write([]byte("\n"))
 		fixture.Must(t, err)
 		fixture.Must(t, cmd.Wait())
 		if late := time.Since(ends); late > 5*time.Second || !strings.Contains(says.String(), "in east, ") || strings.Contains(says.String(), "in west, ") || strings.Contains(says.String(), "in north, ") {
-			t.Errorf("ends %v late, and says %s", late, says)
+			t.Errorf("exited %v late, and printed %s", late, says)
 		}
 	})
 	h := acquire(t, s.quorum(t), name)
 	for says, args := range map[string][]string{
 		"was not granted within 1s":                    {"--contexts", "east,west,north", "--wait", "1s"},
 		`--contexts: "east,west": must name 3, 5 or 7`: {"--contexts", "east,west"},
-		`--contexts: "": must name 3, 5 or 7`:          {"--contexts", ""}, // and not take the lock in one cluster alone
+		`--contexts: "": must name 3, 5 or 7`:          {"--contexts", ""}, // it must not acquire the lock in only one cluster
 		"--contexts: south:":                           {"--contexts", "east,west,south"},
 		"--context: cannot be combined":                {"--contexts", "east,west,north", "--context", "east"},
 		"--contexts and --no-wait: mutually exclusive": {"--contexts", "east,west,north", "--no-wait"},

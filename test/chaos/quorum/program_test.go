@@ -37,7 +37,7 @@ func runProgram(dir string) error {
 	}
 	work := &worker{resource: filepath.Join(dir, "resource"), log: log}
 	for {
-		if err := q.Do(context.Background(), name, work.do, lock.Lease(lease)); err != nil {
+		if err := q.Do(context.Background(), name, work.runCriticalSection, lock.Lease(lease)); err != nil {
 			_, _ = fmt.Fprintf(log, "# %q\n", err.Error())
 			faults.Pause(context.Background(), 100*time.Millisecond)
 		}
@@ -50,7 +50,7 @@ type worker struct {
 	log      *os.File
 }
 
-func (w *worker) do(ctx context.Context, h *lock.QuorumHold) error {
+func (w *worker) runCriticalSection(ctx context.Context, h *lock.QuorumHold) error {
 	began := time.Now()
 	note := func(until time.Time) error {
 		_, err := fmt.Fprintln(w.log, "held", h.Token(), began.UnixNano(), until.UnixNano())
@@ -64,7 +64,7 @@ func (w *worker) do(ctx context.Context, h *lock.QuorumHold) error {
 		if err := note(h.ValidUntil()); err != nil {
 			return err
 		}
-		accepted, err := writeTo(w.resource, h.Token())
+		accepted, err := fencedWrite(w.resource, h.Token())
 		if err != nil {
 			return err
 		}
@@ -80,8 +80,8 @@ func (w *worker) do(ctx context.Context, h *lock.QuorumHold) error {
 	return nil
 }
 
-// writeTo writes to a resource that refuses a lower token than it has seen.
-func writeTo(resource string, token int64) (accepted bool, err error) {
+// fencedWrite writes to a resource that refuses a lower token than it has seen.
+func fencedWrite(resource string, token int64) (accepted bool, err error) {
 	f, err := os.OpenFile(resource, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return false, err
@@ -141,8 +141,8 @@ func (p *program) records(t *testing.T) string {
 	return string(content)
 }
 
-// turns returns the number of the program's holds.
-func (p *program) turns(t *testing.T) int {
+// holdCount returns the number of the program's holds.
+func (p *program) holdCount(t *testing.T) int {
 	t.Helper()
 	held := map[string]bool{}
 	for line := range strings.Lines(p.records(t)) {

@@ -38,7 +38,7 @@ func TestQuorum_NextHolderHasGreaterToken(t *testing.T) {
 	first := acquire(t, q, name)
 	fixture.Must(t, first.Check(t.Context()))
 	if _, err := other.Acquire(t.Context(), name, lock.Wait(2*time.Second)); !errors.Is(err, lock.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Fatalf("beside a holder: %v", err)
+		t.Fatalf("while the lock is held: %v", err)
 	}
 	next := make(chan error, 1)
 	go func() {
@@ -49,7 +49,7 @@ func TestQuorum_NextHolderHasGreaterToken(t *testing.T) {
 			return nil
 		})
 	}()
-	until(t, "queued", func() bool { return members[0].waits(t, name) })
+	until(t, "queued", func() bool { return members[0].hasWaiter(t, name) })
 	fixture.Must(t, first.Release(t.Context()))
 	fixture.Must(t, first.Release(t.Context()))
 	fixture.Must(t, <-next)
@@ -159,7 +159,7 @@ func TestQuorum_RevokeInOneCluster(t *testing.T) {
 		return members[1].client.Status().Update(t.Context(), l) == nil
 	})
 	if err := h.Check(t.Context()); !errors.Is(err, lock.ErrRevoked) {
-		t.Errorf("says %v", err)
+		t.Errorf("got %v", err)
 	}
 	err := <-revoked
 	if !errors.Is(err, lock.ErrRevoked) {
@@ -180,7 +180,7 @@ func TestQuorum_MinorityHolderDoesNotBlock(t *testing.T) {
 	first := acquire(t, q, name)
 	got := make(chan *lock.QuorumHold)
 	go func() { got <- acquire(t, other, name, lock.Lease(5*time.Second)) }()
-	until(t, "queued", func() bool { return members[0].waits(t, name) })
+	until(t, "queued", func() bool { return members[0].hasWaiter(t, name) })
 	fixture.Must(t, first.Release(t.Context()))
 	fixture.Must(t, (<-got).Release(t.Context()))
 }

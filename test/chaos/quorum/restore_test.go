@@ -66,7 +66,7 @@ func TestQuorum_RestoreWithProcedure(t *testing.T) {
 	here.links[2].Cut(false)
 	until(t, "taken back", func() bool { return len(members[2].read(t, name).Status.Holders) == 1 })
 
-	t.Log("no program reaches the cluster before the longest lease is over, and the lock is raised above the others")
+	t.Log("clients wait for the longest lease, and the token is raised")
 	here.links[1].Cut(true)
 	there.links[1].Cut(true)
 	members[1].restore(t, backup)
@@ -82,7 +82,7 @@ func TestQuorum_RestoreWithProcedure(t *testing.T) {
 	there.links[0].Cut(true)
 	q := there.quorum(t)
 	if _, err := q.Acquire(t.Context(), name, lock.Wait(lease/2)); !errors.Is(err, lock.ErrHeld) {
-		t.Errorf("beside the first holder: %v", err)
+		t.Errorf("while the first holder has the lock: %v", err)
 	}
 	fixture.Must(t, first.Check(t.Context()))
 	fixture.Must(t, first.Release(t.Context()))

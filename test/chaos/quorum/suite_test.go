@@ -111,7 +111,7 @@ func start(ctx context.Context, program string) (*member, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var kept sync.WaitGroup
-	kept.Go(func() { _ = m.controller.Keep(ctx) })
+	kept.Go(func() { _ = m.controller.Supervise(ctx) })
 	m.stop = func() {
 		cancel()
 		kept.Wait()
@@ -201,7 +201,7 @@ func connect(kubeconfigs []string) (q *lock.Quorum, stop func(context.Context) e
 	return q, func(ctx context.Context) error {
 		var errs []error
 		for _, c := range clients {
-			if err := c.Close(ctx); !errors.Is(err, lock.ErrNotHeld) { // the hold in a cluster that was cut off may have ended before
+			if err := c.Close(ctx); !errors.Is(err, lock.ErrNotHeld) { // the hold in a partitioned cluster may have ended earlier
 				errs = append(errs, err)
 			}
 		}
@@ -209,8 +209,8 @@ func connect(kubeconfigs []string) (q *lock.Quorum, stop func(context.Context) e
 	}, err
 }
 
-// waits reports whether a lock has a waiter.
-func (c *member) waits(t *testing.T, name string) bool {
+// hasWaiter reports whether a lock has a waiter.
+func (c *member) hasWaiter(t *testing.T, name string) bool {
 	t.Helper()
 	claims := &v1alpha1.LockClaimList{}
 	fixture.Must(t, c.client.List(t.Context(), claims))

@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	patience = 2 * time.Minute
+	waitTimeout = 2 * time.Minute
 	// lease outlasts a restart on a busy machine, during which the holder can't renew.
 	lease = 120
 	node  = "played"
@@ -55,7 +55,7 @@ func TestOutage_APIServerRestarts(t *testing.T) {
 			for _, lock := range []string{"job", "claim", "program"} {
 				create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lock}})
 			}
-			takeLeased(t, ns, "program")
+			acquireLeased(t, ns, "program")
 			jobOn(t, ns, "a")
 			pod := runningPod(t, ns, "a")
 			claims := []*v1alpha1.LockClaim{claimOn(t, ns, "one", "claim"), claimOn(t, ns, "two", "claim"), claimOn(t, ns, "waiter", "program")}
@@ -108,8 +108,8 @@ func jobOn(t *testing.T, ns, name string) {
 	create(t, fixture.Job(ns, name, "job"))
 }
 
-// takeLeased acquires a leased hold.
-func takeLeased(t *testing.T, ns, name string) {
+// acquireLeased acquires a leased hold.
+func acquireLeased(t *testing.T, ns, name string) {
 	t.Helper()
 	l := untilLock(t, ns, name, func(*v1alpha1.DistLock) bool { return true })
 	s, err := protocol.StateOf(l)
@@ -157,7 +157,7 @@ func setPhase(ctx context.Context, p *corev1.Pod, phase corev1.PodPhase) error {
 func eventually(t *testing.T, condition wait.ConditionWithContextFunc, last func() any) {
 	t.Helper()
 	var failed error
-	err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(ctx context.Context) (ok bool, _ error) {
+	err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(ctx context.Context) (ok bool, _ error) {
 		ok, failed = condition(ctx)
 		return ok && failed == nil, nil
 	})

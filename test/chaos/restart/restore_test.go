@@ -18,18 +18,18 @@ import (
 func TestRestore_RaisedTokensExceedEarlierOnes(t *testing.T) {
 	ns, backup := controlPlane.Namespace(t), filepath.Join(t.TempDir(), "etcd")
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})
-	last := turn(t, ns, "ledger")
+	last := acquireAndRelease(t, ns, "ledger")
 	whileStopped(t, func(data string) { fixture.Must(t, os.CopyFS(backup, os.DirFS(data))) })
 	for _, restore := range []string{"first", "second"} {
 		for range 10 {
-			last = turn(t, ns, "ledger")
+			last = acquireAndRelease(t, ns, "ledger")
 		}
 		whileStopped(t, func(data string) {
 			fixture.Must(t, os.RemoveAll(data))
 			fixture.Must(t, os.CopyFS(data, os.DirFS(backup)))
 		})
 		controlPlane.Shell(t, t.TempDir(), ns, env.Commands(t, "docs/operations/backup.md", "raise"))
-		next := turn(t, ns, "ledger")
+		next := acquireAndRelease(t, ns, "ledger")
 		if next <= last {
 			t.Errorf("after the %s restore token %d was granted, and before it %d", restore, next, last)
 		}
@@ -49,10 +49,10 @@ func whileStopped(t *testing.T, do func(data string)) {
 	fixture.Must(t, controlPlane.ControllerManager.Start(t.Context()))
 }
 
-// turn acquires and releases a lock, and returns the token.
-func turn(t *testing.T, ns, name string) int64 {
+// acquireAndRelease acquires and releases a lock, and returns the token.
+func acquireAndRelease(t *testing.T, ns, name string) int64 {
 	t.Helper()
-	takeLeased(t, ns, name)
+	acquireLeased(t, ns, name)
 	l := untilLock(t, ns, name, func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	s, err := protocol.StateOf(l)
 	fixture.Must(t, err)

@@ -51,7 +51,7 @@ func TestShutdown_BeforeCacheSync(t *testing.T) {
 	controller, err := process.Start(cmd)
 	fixture.Must(t, err)
 	t.Cleanup(controller.Kill)
-	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, patience, true, func(context.Context) (bool, error) {
+	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 		text, err := os.ReadFile(log)
 		return bytes.Contains(text, []byte("forbidden")), err
 	}))

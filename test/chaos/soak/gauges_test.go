@@ -40,7 +40,7 @@ type gauges struct {
 }
 
 type size struct {
-	life                     int // the number of the replica's process
+	incarnation              int // the number of the replica's process
 	leads                    float64
 	goroutines, memory, heap float64
 }
@@ -67,7 +67,7 @@ func (g *gauges) readSize(ctx context.Context, r *faults.Replica) {
 	if err != nil || now[faults.MemoryMetric] == 0 {
 		return // it is just starting
 	}
-	if all := g.sizes[r]; len(all) > 0 && (all[0].life != life || all[0].leads != now[faults.LeadsMetric]) {
+	if all := g.sizes[r]; len(all) > 0 && (all[0].incarnation != life || all[0].leads != now[faults.LeadsMetric]) {
 		g.sizes[r] = nil
 	}
 	g.sizes[r] = append(g.sizes[r], size{life, now[faults.LeadsMetric], now[faults.GoroutinesMetric], now[faults.MemoryMetric], now[faults.HeapMetric]})
@@ -108,7 +108,7 @@ func (g *gauges) holders(ctx context.Context, l *v1alpha1.DistLock) (text string
 
 func describe(j *batchv1.Job) string {
 	return fmt.Sprintf(" (suspended %t, deleted %t, active %d, failed %d, succeeded %d, ended %t, annotations %v)", ptr.Deref(j.Spec.Suspend, false),
-		j.DeletionTimestamp != nil, j.Status.Active, j.Status.Failed, j.Status.Succeeded, faults.Ended(j), j.Annotations)
+		j.DeletionTimestamp != nil, j.Status.Active, j.Status.Failed, j.Status.Succeeded, faults.JobFinished(j), j.Annotations)
 }
 
 // longestStall returns the longest time that a lock with waiters went without a grant.

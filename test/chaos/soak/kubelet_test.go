@@ -25,19 +25,19 @@ const node = "played"
 // A deleted pod takes a random time to terminate and to be removed.
 type kubelet struct {
 	client client.WithWatch
-	dice   *faults.Dice
+	rand   *faults.Rand
 
 	mu      sync.Mutex
 	deleted map[types.UID]chan struct{} // closed when the pod is deleted
 	err     error
 }
 
-func newKubelet(c client.WithWatch, d *faults.Dice) *kubelet {
-	return &kubelet{client: c, dice: d, deleted: map[types.UID]chan struct{}{}}
+func newKubelet(c client.WithWatch, d *faults.Rand) *kubelet {
+	return &kubelet{client: c, rand: d, deleted: map[types.UID]chan struct{}{}}
 }
 
-// play runs the pods of a namespace until ctx ends. There must be none yet.
-func (k *kubelet) play(ctx context.Context, namespace string) error {
+// runPods runs the pods of a namespace until ctx ends. There must be none yet.
+func (k *kubelet) runPods(ctx context.Context, namespace string) error {
 	if err := k.client.Create(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (k *kubelet) observe(ctx context.Context, e watch.Event) {
 
 // run runs one pod from its start to its end.
 func (k *kubelet) run(ctx context.Context, pod *corev1.Pod, deleted <-chan struct{}) error {
-	faults.Pause(ctx, k.dice.Duration(200*time.Millisecond))
+	faults.Pause(ctx, k.rand.Duration(200*time.Millisecond))
 	binding := &corev1.Binding{Target: corev1.ObjectReference{Kind: "Node", Name: node}}
 	if err := k.client.SubResource("binding").Create(ctx, pod.DeepCopy(), binding); err != nil {
 		return err
@@ -105,19 +105,19 @@ func (k *kubelet) run(ctx context.Context, pod *corev1.Pod, deleted <-chan struc
 	if err := k.setPhase(ctx, pod, corev1.PodRunning, corev1.ConditionTrue); err != nil {
 		return err
 	}
-	end := time.NewTimer(k.dice.Duration(2 * time.Second))
+	end := time.NewTimer(k.rand.Duration(2 * time.Second))
 	defer end.Stop()
 	phase := corev1.PodSucceeded
-	if k.dice.OneIn(10) {
+	if k.rand.OneIn(10) {
 		phase = corev1.PodFailed
 	}
 	select {
 	case <-end.C:
 	case <-deleted:
-		if k.dice.OneIn(2) {
+		if k.rand.OneIn(2) {
 			phase = corev1.PodFailed
 		}
-		faults.Pause(ctx, k.dice.Duration(2*time.Second)) // this is how long it takes to end after SIGTERM
+		faults.Pause(ctx, k.rand.Duration(2*time.Second)) // this is how long it takes to end after SIGTERM
 	case <-ctx.Done():
 		return nil
 	}
@@ -126,7 +126,7 @@ func (k *kubelet) run(ctx context.Context, pod *corev1.Pod, deleted <-chan struc
 	}
 	select {
 	case <-deleted: // if a pod is deleted after its end, it needs no kubelet; if before, it does
-		faults.Pause(ctx, k.dice.Duration(time.Second))
+		faults.Pause(ctx, k.rand.Duration(time.Second))
 		return k.client.Delete(ctx, pod.DeepCopy(), client.GracePeriodSeconds(0), client.Preconditions{UID: &pod.UID})
 	case <-ctx.Done():
 	}

@@ -48,20 +48,20 @@ const (
 // soak is one run of the test.
 type soak struct {
 	*env.Env
-	namespace string
-	began     time.Time
-	watcher   *invariants.Watcher
-	kubelet   *kubelet
-	workload  workload
-	admin     *faults.Admin
-	proxies   []*faults.Proxy   // one for the replicas that may lead, and one for the standby
-	replicas  []*faults.Replica // two candidates for leader, and a standby that is never killed
-	gauges    *gauges
-	tally     *tally
-	broken    []string
-	checked   int
-	kills     int
-	freezes   int
+	namespace  string
+	startTime  time.Time
+	watcher    *invariants.Watcher
+	kubelet    *kubelet
+	workload   workload
+	admin      *faults.Admin
+	proxies    []*faults.Proxy   // one for the replicas that may lead, and one for the standby
+	replicas   []*faults.Replica // two candidates for leader, and a standby that is never killed
+	gauges     *gauges
+	tally      *tally
+	violations []string
+	checked    int
+	kills      int
+	freezes    int
 }
 
 // The invariants hold while leaders are killed and requests fail.
@@ -96,8 +96,8 @@ func (s *soak) setUp(ctx context.Context, controller string) error {
 		return err
 	}
 	s.namespace = ns.Name
-	s.kubelet = newKubelet(s.Client(), faults.NewDice(*seed, 1))
-	s.admin = &faults.Admin{Client: s.Client(), Namespace: s.namespace, Dice: faults.NewDice(*seed, 2)}
+	s.kubelet = newKubelet(s.Client(), faults.NewRand(*seed, 1))
+	s.admin = &faults.Admin{Client: s.Client(), Namespace: s.namespace, Rand: faults.NewRand(*seed, 2)}
 	s.workload = workload{client: s.Client(), namespace: s.namespace, locks: *locks, cronJobs: *cronJobs}
 	if err := s.addReplicas(ctx, controller); err != nil {
 		return err
@@ -112,13 +112,13 @@ func (s *soak) addReplicas(ctx context.Context, controller string) error {
 		return err
 	}
 	for i := range 2 {
-		p, err := faults.NewProxy(s.Config(), faults.NewDice(*seed, uint64(3+i)))
+		p, err := faults.NewProxy(s.Config(), faults.NewRand(*seed, uint64(3+i)))
 		if err != nil {
 			return err
 		}
 		s.proxies = append(s.proxies, p)
 	}
-	s.proxies[1].StayStandby()
+	s.proxies[1].BlockLeaderElection()
 	for i, name := range []string{"a", "b", "standby"} {
 		kubeconfig, p := filepath.Join(s.Dir(), "kubeconfig-"+name), s.proxies[i/2]
 		if err := p.Kubeconfig(direct, kubeconfig, p.Address()); err != nil {
@@ -147,19 +147,19 @@ func (s *soak) run(t *testing.T) error {
 	defer cancel(nil)
 	var err error
 	s.watcher, err = invariants.Watch(ctx, s.Client(), s.namespace, func(b string) {
-		s.broken = append(s.broken, b)
-		t.Errorf("%s after %s: %s", time.Now().Format(time.TimeOnly), time.Since(s.began).Round(time.Second), b)
+		s.violations = append(s.violations, b)
+		t.Errorf("%s after %s: %s", time.Now().Format(time.TimeOnly), time.Since(s.startTime).Round(time.Second), b)
 	}, s.tally.count)
 	if err != nil {
 		return err
 	}
-	if err := s.kubelet.play(ctx, s.namespace); err != nil {
+	if err := s.kubelet.runPods(ctx, s.namespace); err != nil {
 		return err
 	}
 	var parts sync.WaitGroup
 	defer parts.Wait()
 	defer cancel(nil)
-	for _, part := range append([]func(context.Context) error{s.gauges.read}, s.keeps()...) {
+	for _, part := range append([]func(context.Context) error{s.gauges.read}, s.supervisors()...) {
 		parts.Go(func() {
 			if err := part(ctx); err != nil {
 				cancel(err)
@@ -169,8 +169,8 @@ func (s *soak) run(t *testing.T) error {
 	if err := s.workload.create(ctx); err != nil {
 		return err
 	}
-	faults.Pause(ctx, time.Until(time.Now().Truncate(time.Minute).Add(time.Minute))) // until the first Jobs come
-	s.began = time.Now()
+	faults.Pause(ctx, time.Until(time.Now().Truncate(time.Minute).Add(time.Minute))) // until the first Jobs are created
+	s.startTime = time.Now()
 	if err := s.injectFaults(ctx, t); err != nil {
 		return err
 	}
@@ -178,10 +178,10 @@ func (s *soak) run(t *testing.T) error {
 	return s.settle(ctx)
 }
 
-func (s *soak) keeps() []func(context.Context) error {
+func (s *soak) supervisors() []func(context.Context) error {
 	var all []func(context.Context) error
 	for _, r := range s.replicas {
-		all = append(all, r.Keep)
+		all = append(all, r.Supervise)
 	}
 	return all
 }
@@ -193,14 +193,14 @@ func (s *soak) injectFaults(ctx context.Context, t *testing.T) error {
 	var parts sync.WaitGroup
 	parts.Go(func() {
 		for ctx.Err() == nil {
-			faults.Pause(ctx, s.admin.Dice.Duration(2*disconnectInterval))
-			s.proxies[s.admin.Dice.UpTo(len(s.proxies))].CutAll()
+			faults.Pause(ctx, s.admin.Rand.Duration(2*disconnectInterval))
+			s.proxies[s.admin.Rand.IntN(len(s.proxies))].CutAll()
 		}
 	})
 	var adminErr error
 	parts.Go(func() {
-		for adminErr == nil && faults.Pause(ctx, s.admin.Dice.Duration(2*time.Second)) {
-			if err := s.admin.Act(ctx); ctx.Err() == nil {
+		for adminErr == nil && faults.Pause(ctx, s.admin.Rand.Duration(2*time.Second)) {
+			if err := s.admin.RandomAction(ctx); ctx.Err() == nil {
 				adminErr = err
 			}
 		}
@@ -213,7 +213,7 @@ func (s *soak) injectFaults(ctx context.Context, t *testing.T) error {
 // killLeaders repeatedly kills the leader, and occasionally freezes the next one for longer than its lease.
 func (s *soak) killLeaders(ctx context.Context, t *testing.T) {
 	for ctx.Err() == nil {
-		faults.Pause(ctx, *killing/2+s.admin.Dice.Duration(*killing)) // so this is not always at the same second as the new Jobs
+		faults.Pause(ctx, *killing/2+s.admin.Rand.Duration(*killing)) // so this is not always at the same second as the new Jobs
 		if r := s.leader(ctx); r != nil {
 			r.Kill()
 			s.kills++
@@ -241,7 +241,7 @@ func (s *soak) progress(t *testing.T) {
 	runs, _ := s.tally.finishedRuns()
 	grants, least := s.tally.granted(*locks)
 	errs, _ := faults.Injected(s.proxies...)
-	t.Logf("%s: %d Jobs ended, %d grants (the least on a lock: %d), %d kills, %d faults", time.Since(s.began).Round(time.Second), runs, grants, least, s.kills, errs)
+	t.Logf("%s: %d Jobs ended, %d grants (the least on a lock: %d), %d kills, %d faults", time.Since(s.startTime).Round(time.Second), runs, grants, least, s.kills, errs)
 }
 
 // settle stops new Jobs. It returns when all Jobs have ended, all locks are free, and all
@@ -252,18 +252,18 @@ func (s *soak) settle(ctx context.Context) error {
 	}
 	var left string
 	err := wait.PollUntilContextTimeout(ctx, time.Second, waitTimeout, true, func(ctx context.Context) (_ bool, err error) {
-		left, err = s.left(ctx)
+		left, err = s.describeUnfinished(ctx)
 		return left == "", err
 	})
 	if err != nil {
-		return fmt.Errorf("no Job comes any more, and still %s: %w", left, errors.Join(err, context.Cause(ctx), s.kubelet.failed()))
+		return fmt.Errorf("no more Jobs are created, but these remain: %s: %w", left, errors.Join(err, context.Cause(ctx), s.kubelet.failed()))
 	}
 	s.checked, err = s.watcher.Finish(ctx)
 	return err
 }
 
-// left describes the Jobs and holds that have not ended.
-func (s *soak) left(ctx context.Context) (string, error) {
+// describeUnfinished describes the Jobs and holds that have not ended.
+func (s *soak) describeUnfinished(ctx context.Context) (string, error) {
 	var all v1alpha1.DistLockList
 	if err := s.Client().List(ctx, &all, client.InNamespace(s.namespace)); err != nil {
 		return "", err
@@ -278,7 +278,7 @@ func (s *soak) left(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for i := range jobs.Items {
-		if !faults.Ended(&jobs.Items[i]) {
+		if !faults.JobFinished(&jobs.Items[i]) {
 			return fmt.Sprintf("Job %s has not ended%s", jobs.Items[i].Name, describe(&jobs.Items[i])), nil
 		}
 	}
@@ -291,7 +291,7 @@ func (s *soak) checkResults(t *testing.T) {
 	grants, least := s.tally.granted(*locks)
 	failures, kinds := faults.Injected(s.proxies...)
 	stalled, stall := s.gauges.longestStall()
-	t.Logf("%d locks, %d CronJobs, seed %d, %s", *locks, *cronJobs, *seed, time.Since(s.began).Round(time.Second))
+	t.Logf("%d locks, %d CronJobs, seed %d, %s", *locks, *cronJobs, *seed, time.Since(s.startTime).Round(time.Second))
 	t.Logf("%d Jobs ended, %d pods, %d grants, on each lock at least %d", runs, pods, grants, least)
 	t.Logf("%d kills of the leader, %d times frozen; the replicas ended %d, %d and %d times", s.kills, s.freezes, s.replicas[0].Ended(), s.replicas[1].Ended(), s.replicas[2].Ended())
 	t.Logf("%d faults: %s", failures, kinds)
@@ -300,7 +300,7 @@ func (s *soak) checkResults(t *testing.T) {
 	for _, note := range s.gauges.notes {
 		t.Log(note)
 	}
-	t.Logf("%d stored versions judged, %d breaks of the law", s.checked, len(s.broken))
+	t.Logf("%d stored versions judged, %d breaks of the law", s.checked, len(s.violations))
 	for _, r := range s.replicas {
 		first, last, lived, grown := s.gauges.growth(r)
 		t.Logf("replica %s, as it has been for the last %s: first %s; last %s", r.Name, lived, first, last)

@@ -41,7 +41,7 @@ func (y *tally) count(v invariants.Version) {
 		}
 		y.holds[o.Name] = holds
 	case *batchv1.Job:
-		if faults.Ended(o) && !y.finished[o.UID] {
+		if faults.JobFinished(o) && !y.finished[o.UID] {
 			y.finished[o.UID] = true
 			y.runs++
 		}

@@ -117,7 +117,7 @@ func TestChart_EachValueTakesEffect(t *testing.T) {
 	changed := rendered(args...)
 	for _, v := range values {
 		if want := regexp.MustCompile(v.want); want.MatchString(plain) || !want.MatchString(changed) {
-			t.Errorf("%s: %s is there by default, or not with the value", v.set, v.want)
+			t.Errorf("%s: %s is present by default, or absent with the value", v.set, v.want)
 		}
 	}
 	if digest := "sha256:" + strings.Repeat("0", 64); !strings.Contains(rendered("--set=image.tag=v1,image.digest="+digest), `distlock@`+digest+`"`) {

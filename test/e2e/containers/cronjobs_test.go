@@ -37,12 +37,12 @@ func TestCronJobs_MutualExclusion(t *testing.T) {
 	s.expectNoOverlap()
 	log, tokens := s.log(), granted()
 	for i, e := range log {
-		job := e.Who[:strings.LastIndex(e.Who, "-")] // the pod's name without its last part
+		job := e.Pod[:strings.LastIndex(e.Pod, "-")] // the pod's name without its last part
 		if e.Token == 0 || tokens[job] != e.Token {
-			t.Errorf("in the environment of %s is the token %d, and the lock granted %s %d", e.Who, e.Token, job, tokens[job])
+			t.Errorf("in the environment of %s is the token %d, and the lock granted %s %d", e.Pod, e.Token, job, tokens[job])
 		}
-		if e.What == guard.Began && i > 0 {
-			t.Logf("%s began %s after %s had ended, with token %d after %d", e.Who, seconds(e.At-log[i-1].At), log[i-1].Who, e.Token, log[i-1].Token)
+		if e.Event == guard.Started && i > 0 {
+			t.Logf("%s began %s after %s had ended, with token %d after %d", e.Pod, formatDuration(e.At-log[i-1].At), log[i-1].Pod, e.Token, log[i-1].Token)
 		}
 	}
 }

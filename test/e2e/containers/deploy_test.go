@@ -24,7 +24,7 @@ func TestDeploy_Upgrade(t *testing.T) {
 	s := fixtureOn(t, testSite.Nodes()[0])
 	s.lock("ledger")
 	s.job("holder", "ledger", []string{"-for=20m"})
-	holder := s.until(1, guard.Began, "holder")
+	holder := s.until(1, guard.Started, "holder")
 	s.job("waiter", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 	before := s.controller()
@@ -85,8 +85,8 @@ func (s *nodeFixture) controller() *appsv1.Deployment {
 // expectOnlyProcess checks that a process is running, and that no other has started.
 func (s *nodeFixture) expectOnlyProcess(began guard.Entry) {
 	s.Helper()
-	if log := s.log(); len(log) != 1 || len(s.processes(began.Who)) != 1 {
-		s.Errorf("%s is not the only process: %s", began.Who, text(log))
+	if log := s.log(); len(log) != 1 || len(s.processes(began.Pod)) != 1 {
+		s.Errorf("%s is not the only process: %s", began.Pod, text(log))
 	}
 }
 

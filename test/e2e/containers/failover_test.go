@@ -42,9 +42,9 @@ func TestFailover_LeaderKilled(t *testing.T) {
 	s.holder("kept", "kept", []string{"-for=10m"}) // its lease is shorter than the election
 	s.holder("handing", "handed", []string{"-for=10m"})
 	s.job("first", "jobs", []string{"-for=10m"}, func(j *batchv1.JobSpec) { j.BackoffLimit = new(int32(0)) })
-	s.until(1, guard.Began, "handing")
-	first := s.until(1, guard.Began, "first")
-	s.until(1, guard.Began, "kept")
+	s.until(1, guard.Started, "handing")
+	first := s.until(1, guard.Started, "first")
+	s.until(1, guard.Started, "kept")
 	s.holder("handed", "handed", []string{"-for=1s"})
 	s.job("second", "jobs", nil)
 	s.untilWaiting("handed", 1)
@@ -52,22 +52,22 @@ func TestFailover_LeaderKilled(t *testing.T) {
 
 	leader := awaitLeader(s, "")
 	pod, _, _ := strings.Cut(leader, "_")
-	pids := processes(t, s.on, "HOSTNAME="+pod)
+	pids := processes(t, s.defaultNode, "HOSTNAME="+pod)
 	if len(pids) != 1 {
 		t.Fatalf("the leader %s has the processes %v", leader, pids)
 	}
-	killed := s.now()
-	_, err := s.on.Shell(t.Context(), "kill -9 "+pids[0])
+	killed := s.logTime()
+	_, err := s.defaultNode.Shell(t.Context(), "kill -9 "+pids[0])
 	fixture.Must(s, err)
 	s.signal("TERM", "handing")
-	s.signal("TERM", first.Who)
+	s.signal("TERM", first.Pod)
 	awaitLeader(s, leader) // this may be another process in the same pod
-	elected := s.now()
-	handed, next := s.until(1, guard.Began, "handed"), s.until(1, guard.Began, "second")
+	elected := s.logTime()
+	handed, next := s.until(1, guard.Started, "handed"), s.until(1, guard.Started, "second")
 	t.Logf("the leader was killed; a program handed its lock on within %s; another one led after %s, and the next Job began after %s",
-		seconds(handed.At-s.until(1, guard.Ended, "handing").At), seconds(elected-killed), seconds(next.At-killed))
+		formatDuration(handed.At-s.until(1, guard.Ended, "handing").At), formatDuration(elected-killed), formatDuration(next.At-killed))
 	if took := elected - killed; took > election {
-		t.Errorf("nobody led for %s", took)
+		t.Errorf("there was no leader for %s", took)
 	}
 	s.expectNoOverlap()
 	s.expectStillHeld("kept")
@@ -84,19 +84,19 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 	s.lock("kept")
 	s.lock("ledger")
 	s.holder("kept", "kept", []string{"-for=10m"})
-	s.until(1, guard.Began, "kept")
+	s.until(1, guard.Started, "kept")
 	for i := range jobs {
 		s.job(fmt.Sprintf("job-%02d", i), "ledger", nil)
 	}
 	for i := range programs {
 		s.holder(fmt.Sprintf("program-%02d", i), "ledger", nil)
 	}
-	s.until(2, guard.Began, "")
-	before := s.now()
+	s.until(2, guard.Started, "")
+	before := s.logTime()
 	fixture.Must(s, c.Patch(t.Context(), deployment(), client.RawPatch(types.StrategicMergePatchType, fmt.Appendf(nil,
 		`{"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": %q}}}}}`, time.Now().Format(time.RFC3339)))))
 	untilRolledOut(s)
-	after := s.now()
+	after := s.logTime()
 	s.until(jobs, guard.Ended, "job-")
 	s.until(programs, guard.Ended, "program-")
 	s.expectNoOverlap()
@@ -109,11 +109,11 @@ func TestFailover_RollingUpdateUnderLoad(t *testing.T) {
 	}
 	var longest time.Duration
 	for i := 1; i < len(log); i++ {
-		if log[i].What == guard.Began {
+		if log[i].Event == guard.Started {
 			longest = max(longest, log[i].At-log[i-1].At)
 		}
 	}
-	t.Logf("the update took %s; nobody held the lock for at most %s", seconds(after-before), seconds(longest))
+	t.Logf("the update took %s; the lock was free for at most %s", formatDuration(after-before), formatDuration(longest))
 }
 
 // expectWithinResourceRequests checks that the replicas stay within their resource requests, and that no probe has
@@ -127,15 +127,15 @@ func (s *nodeFixture) expectWithinResourceRequests() {
 			s.Errorf("%s was restarted %d times", p.Name, n)
 			continue
 		}
-		pid := processes(s.T, s.on, "HOSTNAME="+p.Name)
-		out, err := s.on.Shell(s.Context(), "awk '/^VmHWM:/ {print $2}' /proc/"+strings.Join(pid, " ")+"/status")
+		pid := processes(s.T, s.defaultNode, "HOSTNAME="+p.Name)
+		out, err := s.defaultNode.Shell(s.Context(), "awk '/^VmHWM:/ {print $2}' /proc/"+strings.Join(pid, " ")+"/status")
 		fixture.Must(s, err)
 		most, err := resource.ParseQuantity(strings.TrimSpace(out) + "Ki")
 		fixture.Must(s, err)
 		asked := p.Spec.Containers[0].Resources.Requests.Memory()
 		s.Logf("%s took %d MiB at most", p.Name, most.Value()>>20)
 		if most.Cmp(*asked) > 0 {
-			s.Errorf("%s took %s, and asks for %s", p.Name, most.String(), asked)
+			s.Errorf("%s used %s, and requests %s", p.Name, most.String(), asked)
 		}
 	}
 }
@@ -166,12 +166,12 @@ func untilRolledOut(s *nodeFixture) {
 // expectStillHeld checks that this process has held its lock throughout.
 func (s *nodeFixture) expectStillHeld(name string) {
 	s.Helper()
-	if log := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Who != name }); len(log) != 1 {
-		s.Errorf("%s did not simply go on: %s", name, text(log))
+	if log := slices.DeleteFunc(s.log(), func(e guard.Entry) bool { return e.Pod != name }); len(log) != 1 {
+		s.Errorf("%s was interrupted: %s", name, text(log))
 	}
 	l := &v1alpha1.DistLock{}
 	fixture.Must(s, c.Get(s.Context(), client.ObjectKey{Namespace: s.ns, Name: name}, l))
-	if len(l.Status.Holders) != 1 || l.Status.Holders[0].FencingToken != s.until(1, guard.Began, name).Token {
+	if len(l.Status.Holders) != 1 || l.Status.Holders[0].FencingToken != s.until(1, guard.Started, name).Token {
 		s.Errorf("%s is held by %s", name, text(l.Status.Holders))
 	}
 }

@@ -49,7 +49,7 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 		untilObject(s, p, &corev1.PodList{}, "done", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodSucceeded })
 	}
 	if containerLog := s.containerLog(still); !strings.Contains(containerLog, "lost the lock:") || !strings.Contains(containerLog, "stale fencing token") {
-		t.Errorf("the one that stood still said %q", containerLog)
+		t.Errorf("the frozen seller printed %q", containerLog)
 	}
 
 	db := s.database("coupons.db")
@@ -65,7 +65,7 @@ func TestFence_RejectsFrozenProcess(t *testing.T) {
 // database returns a copy of a database once no process has it open.
 func (s *nodeFixture) database(name string) *sql.DB {
 	s.Helper()
-	text, err := s.on.Shell(s.Context(), "base64 "+filepath.Join(s.dir, name))
+	text, err := s.defaultNode.Shell(s.Context(), "base64 "+filepath.Join(s.dir, name))
 	fixture.Must(s, err)
 	content, err := base64.StdEncoding.DecodeString(strings.ReplaceAll(text, "\n", ""))
 	fixture.Must(s, err)

@@ -29,10 +29,10 @@ const waitTimeout = 5 * time.Minute
 // detected only within a node.
 type nodeFixture struct {
 	*testing.T
-	ns    string
-	dir   string // on the nodes
-	on    node   // the node for pods that name no other
-	nodes []node // the nodes that some pods may use
+	ns          string
+	dir         string // on the nodes
+	defaultNode node   // the node for pods that name no other
+	nodes       []node // the nodes that some pods may use
 }
 
 // newNodeFixture creates a fixture on the first node, which no test disrupts. It marks the test as parallel.
@@ -52,16 +52,16 @@ func fixtureOn(t *testing.T, nodes ...node) *nodeFixture {
 // uncheckedFixture creates a fixture without invariant checks, for a test that removes the policies.
 func uncheckedFixture(t *testing.T, nodes ...node) *nodeFixture {
 	t.Helper()
-	s := &nodeFixture{T: t, on: nodes[0], nodes: nodes}
-	t.Cleanup(s.clear)
+	s := &nodeFixture{T: t, defaultNode: nodes[0], nodes: nodes}
+	t.Cleanup(s.cleanUp)
 	s.ns = namespace(t)
 	s.dir = "/var/tmp/distlock-e2e/" + s.ns
 	return s
 }
 
-// clear waits for the namespace's deletion, and removes the directory. It doesn't wait for processes that ignore
+// cleanUp waits for the namespace's deletion, and removes the directory. It doesn't wait for processes that ignore
 // SIGTERM.
-func (s *nodeFixture) clear() {
+func (s *nodeFixture) cleanUp() {
 	ctx := context.WithoutCancel(s.Context())
 	if s.ns == "" {
 		return
@@ -69,19 +69,19 @@ func (s *nodeFixture) clear() {
 	err := wait.PollUntilContextTimeout(ctx, 500*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
 		err := c.Get(ctx, client.ObjectKey{Name: s.ns}, &corev1.Namespace{})
 		if err == nil {
-			err = s.everywhere(ctx, "kill -9 $(grep -lzx STAGE="+s.ns+" /proc/[0-9]*/environ | cut -d/ -f3) 2>/dev/null || true")
+			err = s.runOnAllNodes(ctx, "kill -9 $(grep -lzx STAGE="+s.ns+" /proc/[0-9]*/environ | cut -d/ -f3) 2>/dev/null || true")
 		}
 		return apierrors.IsNotFound(err), client.IgnoreNotFound(err)
 	})
 	if err != nil {
 		s.Errorf("namespace %s does not go: %v", s.ns, err)
 	}
-	if err := s.everywhere(ctx, "rm -rf "+s.dir); err != nil {
+	if err := s.runOnAllNodes(ctx, "rm -rf "+s.dir); err != nil {
 		s.Error(err)
 	}
 }
 
-func (s *nodeFixture) everywhere(ctx context.Context, script string) error {
+func (s *nodeFixture) runOnAllNodes(ctx context.Context, script string) error {
 	for _, n := range s.nodes {
 		if _, err := n.Shell(ctx, script); err != nil {
 			return err
@@ -101,12 +101,12 @@ func (s *nodeFixture) lock(name string, change ...func(*v1alpha1.DistLockSpec)) 
 	return l
 }
 
-// pod returns a pod that runs one command in the folder.
+// pod returns a pod that runs one command in the directory.
 func (s *nodeFixture) pod(command ...string) corev1.PodSpec {
 	return corev1.PodSpec{
 		RestartPolicy:                 corev1.RestartPolicyNever,
 		TerminationGracePeriodSeconds: new(int64(60)),
-		NodeSelector:                  map[string]string{corev1.LabelHostname: s.on.Name()},
+		NodeSelector:                  map[string]string{corev1.LabelHostname: s.defaultNode.Name()},
 		Tolerations:                   []corev1.Toleration{{Key: secondNodeTaint.Key, Operator: corev1.TolerationOpExists}},
 		Containers: []corev1.Container{{
 			Name: "work", Image: imageWork, Command: command,
@@ -220,5 +220,5 @@ func text(v any) string {
 	return string(out)
 }
 
-// seconds formats a duration for the test log.
-func seconds(d time.Duration) string { return d.Round(10 * time.Millisecond).String() }
+// formatDuration formats a duration for the test log.
+func formatDuration(d time.Duration) string { return d.Round(10 * time.Millisecond).String() }

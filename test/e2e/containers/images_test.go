@@ -32,8 +32,8 @@ type image struct {
 	config   v1.Config
 }
 
-// buildImages writes the archives of the workloads' images into a folder.
-func buildImages(ctx context.Context, folder string) error {
+// buildImages writes the archives of the workloads' images into a directory.
+func buildImages(ctx context.Context, dir string) error {
 	for _, i := range []image{
 		{name: "docker.io/library/busybox:1.37", programs: map[string]string{"bin/sleep": "test/e2e/containers/sleep"}, config: v1.Config{Env: []string{"PATH=/bin"}}},
 		{name: imageWork, programs: map[string]string{
@@ -41,14 +41,14 @@ func buildImages(ctx context.Context, folder string) error {
 		}, config: v1.Config{Env: []string{"PATH=/bin"}}},
 		{name: realnode.SandboxImage, programs: map[string]string{"pause": "test/framework/node/pause"}, config: v1.Config{Entrypoint: []string{"/pause"}}},
 	} {
-		if err := i.build(ctx, folder); err != nil {
+		if err := i.build(ctx, dir); err != nil {
 			return fmt.Errorf("image %s: %w", i.name, err)
 		}
 	}
 	return nil
 }
 
-func (i image) build(ctx context.Context, folder string) error {
+func (i image) build(ctx context.Context, dir string) error {
 	files := map[string][]byte{"etc/passwd": []byte("root:x:0:0::/:/\nnonroot:x:65532:65532::/:/\n")}
 	for path, pkg := range i.programs {
 		program, err := build(ctx, filepath.Join(root, pkg))
@@ -72,7 +72,7 @@ func (i image) build(ctx context.Context, folder string) error {
 	if err != nil {
 		return err
 	}
-	return tarball.WriteToFile(filepath.Join(folder, filepath.Base(tag.RepositoryStr())+".tar"), tag, img)
+	return tarball.WriteToFile(filepath.Join(dir, filepath.Base(tag.RepositoryStr())+".tar"), tag, img)
 }
 
 // build compiles a package of any module in the tree, as the Dockerfile does.

@@ -17,7 +17,7 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 	image := s.controller().Spec.Template.Spec.Containers[0].Image
 	s.lock("ledger")
 	s.job("holder", "ledger", []string{"-for=10m"})
-	s.until(1, guard.Began, "holder")
+	s.until(1, guard.Started, "holder")
 	s.job("waiter", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 
@@ -29,8 +29,8 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 	}
 	shell(t, "cd "+dir+"\n"+env.Commands(t, "docs/getting-started/install.md", "resume"))
 	s.until(1, guard.Ended, "waiter") // they overlap, because the lock is gone
-	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.until(1, guard.Began, "holder").Who)) != 1 {
-		t.Errorf("a Job that ran did not simply go on: %s", text(log))
+	if log := s.log(); count(log, "holder") != 1 || len(s.processes(s.until(1, guard.Started, "holder").Pod)) != 1 {
+		t.Errorf("a running Job was interrupted: %s", text(log))
 	}
 	fixture.Must(s, c.Delete(t.Context(), s.podOf("holder"), client.GracePeriodSeconds(1)))
 	shell(t, "kubectl delete jobs --all -n "+s.ns)
@@ -42,12 +42,12 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 				t.Errorf("make undeploy has left objects of DistLock among:\n%s", left)
 			}
 		}
-		begun := s.now()
+		begun := s.logTime()
 		for part := range strings.FieldsSeq(order) {
 			shell(t, "kubectl kustomize config/"+part+" | sed 's#image: .*#image: "+image+"#' | kubectl apply --server-side -f -")
 		}
 		untilRolledOut(s)
-		t.Logf("%s: ready after %s", order, seconds(s.now()-begun))
+		t.Logf("%s: ready after %s", order, formatDuration(s.logTime()-begun))
 		s.lock("ledger")
 		s.job("after", "ledger", nil)
 		s.until(1+i, guard.Ended, "after")
@@ -57,7 +57,7 @@ func TestReinstall_PartsAppliedInAnyOrder(t *testing.T) {
 
 func (s *nodeFixture) uninstall() {
 	s.Helper()
-	begun := s.now()
+	begun := s.logTime()
 	shell(s.T, env.Commands(s.T, "docs/getting-started/install.md", "uninstall"))
-	s.Logf("removed in %s", seconds(s.now()-begun))
+	s.Logf("removed in %s", formatDuration(s.logTime()-begun))
 }

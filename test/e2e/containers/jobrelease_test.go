@@ -21,23 +21,23 @@ func TestJobRelease_ProcessTrapsSIGTERM(t *testing.T) {
 	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("stubborn", "ledger", []string{"-for=10m", "-linger=20s"})
-	s.until(1, guard.Began, "stubborn")
+	s.until(1, guard.Started, "stubborn")
 	s.job("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
-	revoked := s.now()
+	revoked := s.logTime()
 	s.revoke("ledger")
-	signaled, ended, next := s.until(1, guard.Signaled, "stubborn"), s.until(1, guard.Ended, "stubborn"), s.until(1, guard.Began, "next")
+	signaled, ended, next := s.until(1, guard.Signaled, "stubborn"), s.until(1, guard.Ended, "stubborn"), s.until(1, guard.Started, "next")
 	t.Logf("SIGTERM %s after the revocation; it ended %s later, and the next one began %s after that",
-		seconds(signaled.At-revoked), seconds(ended.At-signaled.At), seconds(next.At-ended.At))
+		formatDuration(signaled.At-revoked), formatDuration(ended.At-signaled.At), formatDuration(next.At-ended.At))
 	if next.At < ended.At || ended.At-signaled.At < 20*time.Second {
 		t.Errorf("the next one did not wait: %s", text(s.log()))
 	}
-	s.until(2, guard.Began, "stubborn") // when it has the lock again, with another token
+	s.until(2, guard.Started, "stubborn") // when it has the lock again, with another token
 	s.expectNoOverlap()
 }
 
-// The lock belongs to the Job, and not to its container. A container that replaces a killed
-// one has the same token, and the next Job waits until this Job is done.
+// The Job keeps the lock when its container is killed. The replacement container has the same token, and the next Job
+// waits until this Job has finished.
 func TestJobRelease_ContainerKilled(t *testing.T) {
 	t.Parallel()
 	for name, killed := range map[string]struct {
@@ -61,22 +61,22 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 				j.Template.Spec.RestartPolicy = killed.policy
 				j.Template.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("64Mi")}
 			})
-			first := s.until(1, guard.Began, "killed")
+			first := s.until(1, guard.Started, "killed")
 			s.job("next", "ledger", nil)
 			if !killed.eats {
-				s.signal("KILL", first.Who)
+				s.signal("KILL", first.Pod)
 			}
-			second, ended, next := s.until(2, guard.Began, "killed"), s.until(1, guard.Ended, "killed"), s.until(1, guard.Began, "next")
+			second, ended, next := s.until(2, guard.Started, "killed"), s.until(1, guard.Ended, "killed"), s.until(1, guard.Started, "next")
 			s.expectNoOverlap()
-			t.Logf("began again after %s; the next one %s after its end", seconds(second.At-first.At), seconds(next.At-ended.At))
-			if inPlace := second.Who == first.Who; inPlace != (killed.policy == corev1.RestartPolicyOnFailure) {
-				t.Errorf("%s and then %s worked, with restartPolicy %s", first.Who, second.Who, killed.policy)
+			t.Logf("began again after %s; the next one %s after its end", formatDuration(second.At-first.At), formatDuration(next.At-ended.At))
+			if inPlace := second.Pod == first.Pod; inPlace != (killed.policy == corev1.RestartPolicyOnFailure) {
+				t.Errorf("%s and then %s worked, with restartPolicy %s", first.Pod, second.Pod, killed.policy)
 			}
 			if second.Token != first.Token || next.Token <= second.Token {
 				t.Errorf("tokens %d, %d, and %d of the next Job", first.Token, second.Token, next.Token)
 			}
-			if why := s.terminationReason(first.Who); why != killed.reason {
-				t.Errorf("the kubelet says %q, want %q", why, killed.reason)
+			if why := s.terminationReason(first.Pod); why != killed.reason {
+				t.Errorf("the kubelet printed %q, want %q", why, killed.reason)
 			}
 		})
 	}
@@ -87,12 +87,12 @@ func TestJobRelease_JobFails(t *testing.T) {
 	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("killed", "ledger", []string{"-for=10m"}, func(j *batchv1.JobSpec) { j.BackoffLimit = new(int32(0)) })
-	first := s.until(1, guard.Began, "killed")
+	first := s.until(1, guard.Started, "killed")
 	s.job("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
-	killed := s.signal("KILL", first.Who)
-	next := s.until(1, guard.Began, "next")
-	t.Logf("the next one began %s after SIGKILL", seconds(next.At-killed))
+	killed := s.signal("KILL", first.Pod)
+	next := s.until(1, guard.Started, "next")
+	t.Logf("the next one began %s after SIGKILL", formatDuration(next.At-killed))
 	s.expectNoOverlap()
 }
 
@@ -101,10 +101,10 @@ func TestPodReplacement_DeletedPodExitsWithZero(t *testing.T) {
 	s := newNodeFixture(t)
 	s.lock("ledger")
 	s.job("drained", "ledger", []string{"-for=10m,1s", "-linger=2s", "-clean"})
-	s.until(1, guard.Began, "drained")
+	s.until(1, guard.Started, "drained")
 	pod := s.podOf("drained")
 	fixture.Must(s, c.Delete(t.Context(), pod))
-	s.until(2, guard.Began, "drained")
+	s.until(2, guard.Started, "drained")
 	s.expectNoOverlap()
 	fixture.Must(s, wait.PollUntilContextTimeout(t.Context(), time.Second, time.Minute, true, func(ctx context.Context) (bool, error) {
 		return apierrors.IsNotFound(c.Get(ctx, client.ObjectKeyFromObject(pod), pod)), nil

@@ -95,12 +95,12 @@ func (n kindNode) Shell(ctx context.Context, script string) (string, error) {
 	return string(out), nil
 }
 
-func (n kindNode) Lose(ctx context.Context) error {
+func (n kindNode) Disconnect(ctx context.Context) error {
 	_, err := n.Shell(ctx, "systemctl stop kubelet containerd")
 	return err
 }
 
-func (n kindNode) Return(ctx context.Context) error {
+func (n kindNode) Reconnect(ctx context.Context) error {
 	_, err := n.Shell(ctx, "systemctl start containerd kubelet")
 	return err
 }

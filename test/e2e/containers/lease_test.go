@@ -36,14 +36,14 @@ func TestLease_EndsWhenPodIsDeleted(t *testing.T) {
 			s.account()
 			s.lock("ledger")
 			deleted := s.holder("deleted", "ledger", flags, func(p *corev1.PodSpec) { p.TerminationGracePeriodSeconds = new(int64(2)) })
-			s.until(1, guard.Began, "deleted")
+			s.until(1, guard.Started, "deleted")
 			s.holder("next", "ledger", nil)
 			s.untilWaiting("ledger", 1)
-			now := s.now()
+			now := s.logTime()
 			fixture.Must(s, c.Delete(t.Context(), deleted))
-			next := s.until(1, guard.Began, "next")
+			next := s.until(1, guard.Started, "next")
 			s.expectNoOverlap()
-			t.Logf("the next one began %s after the deletion", seconds(next.At-now))
+			t.Logf("the next one began %s after the deletion", formatDuration(next.At-now))
 			if took := next.At - now; took > time.Minute {
 				t.Errorf("it began after %s", took)
 			}
@@ -57,13 +57,13 @@ func TestLease_EndsWhenKilledPodTerminates(t *testing.T) {
 	s.account()
 	s.lock("ledger")
 	s.holder("killed", "ledger", []string{longLease, "-for=10m"})
-	first := s.until(1, guard.Began, "killed")
+	first := s.until(1, guard.Started, "killed")
 	s.holder("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 	killed := s.signal("KILL", "killed")
-	next := s.until(1, guard.Began, "next")
+	next := s.until(1, guard.Started, "next")
 	s.expectNoOverlap()
-	t.Logf("the next one began %s after SIGKILL, with token %d after %d", seconds(next.At-killed), next.Token, first.Token)
+	t.Logf("the next one began %s after SIGKILL, with token %d after %d", formatDuration(next.At-killed), next.Token, first.Token)
 	if took := next.At - killed; took > time.Minute || next.Token <= first.Token {
 		t.Errorf("it began after %s, with token %d after %d", took, next.Token, first.Token)
 	}
@@ -77,7 +77,7 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 	isNot := func(s *nodeFixture, first, second guard.Entry, killed time.Duration) {
 		s.Helper()
 		s.expectNoOverlap()
-		s.Logf("a lease of %s: the replacement began to work %s after SIGKILL, with token %d after %d", lease, seconds(second.At-killed), second.Token, first.Token)
+		s.Logf("a lease of %s: the replacement began to work %s after SIGKILL, with token %d after %d", lease, formatDuration(second.At-killed), second.Token, first.Token)
 		// The last renewal was at most a third of the lease earlier.
 		if took := second.At - killed; took < lease*2/3 || took > time.Minute || second.Token <= first.Token {
 			s.Errorf("it began after %s, with token %d after %d", took, second.Token, first.Token)
@@ -88,20 +88,20 @@ func TestOwner_ReplacementPodIsDistinct(t *testing.T) {
 		s.account()
 		s.lock("ledger")
 		s.holder("same", "ledger", flags, func(p *corev1.PodSpec) { p.RestartPolicy = corev1.RestartPolicyAlways })
-		first := s.until(1, guard.Began, "same")
+		first := s.until(1, guard.Started, "same")
 		killed := s.signal("KILL", "same")
-		isNot(s, first, s.until(2, guard.Began, "same"), killed)
+		isNot(s, first, s.until(2, guard.Started, "same"), killed)
 	})
 	t.Run("by a pod under the same name", func(t *testing.T) {
 		s := newNodeFixture(t)
 		s.account()
 		s.lock("ledger")
 		pod := s.holder("same", "ledger", flags)
-		first := s.until(1, guard.Began, "same")
+		first := s.until(1, guard.Started, "same")
 		killed := s.signal("KILL", "same")
 		fixture.Must(s, c.Delete(t.Context(), pod, client.GracePeriodSeconds(0))) // by force, so its end is never reported
 		s.holder("same", "ledger", flags)
-		isNot(s, first, s.until(2, guard.Began, "same"), killed)
+		isNot(s, first, s.until(2, guard.Started, "same"), killed)
 	})
 }
 
@@ -112,12 +112,12 @@ func TestLease_StoppedProcessLosesLock(t *testing.T) {
 	s.account()
 	s.lock("ledger")
 	s.holder("stopped", "ledger", []string{"-for=10m"})
-	first := s.until(1, guard.Began, "stopped")
+	first := s.until(1, guard.Started, "stopped")
 	s.holder("next", "ledger", nil)
 	s.untilWaiting("ledger", 1)
 	stopped := s.signal("STOP", "stopped")
 	next := s.until(1, guard.Overlap, "next")
-	t.Logf("a lease of %s: the next one began %s after SIGSTOP, with token %d after %d", lease, seconds(next.At-stopped), next.Token, first.Token)
+	t.Logf("a lease of %s: the next one began %s after SIGSTOP, with token %d after %d", lease, formatDuration(next.At-stopped), next.Token, first.Token)
 	if took := next.At - stopped; took < lease*2/3 || took > 3*lease || next.Token <= first.Token {
 		t.Errorf("it began after %s, with token %d after %d", took, next.Token, first.Token)
 	}
@@ -126,6 +126,6 @@ func TestLease_StoppedProcessLosesLock(t *testing.T) {
 	ended := untilObject(s, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "stopped"}}, &corev1.PodList{}, "failed",
 		func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
 	if containerLog := ended.Status.ContainerStatuses[0].State.Terminated.Message; !strings.Contains(containerLog, "the hold was lost") {
-		t.Errorf("it said %q", containerLog)
+		t.Errorf("got %q", containerLog)
 	}
 }

@@ -31,6 +31,6 @@ func (s *nodeFixture) awaitLog(p *corev1.Pod, what string) {
 		containerLog = s.containerLog(p)
 		return strings.Contains(containerLog, what)
 	}) {
-		s.Fatalf("%s never said %q, but %q", p.Name, what, containerLog)
+		s.Fatalf("%s never printed %q, but %q", p.Name, what, containerLog)
 	}
 }

@@ -34,11 +34,11 @@ func onSecondNode(t *testing.T) *nodeFixture {
 func (s *nodeFixture) lose() {
 	s.Helper()
 	s.Cleanup(func() {
-		if err := s.on.Return(context.WithoutCancel(s.Context())); err != nil {
+		if err := s.defaultNode.Reconnect(context.WithoutCancel(s.Context())); err != nil {
 			s.Error(err)
 		}
 	})
-	fixture.Must(s, s.on.Lose(s.Context()))
+	fixture.Must(s, s.defaultNode.Disconnect(s.Context()))
 }
 
 // The pods of an unreachable node may still run, so the lock stays held even after they are deleted and have exited.
@@ -55,50 +55,50 @@ func TestLostNode_ReturnsWithItsLocks(t *testing.T) {
 	})
 	s.job("finishes", "finishes", []string{"-for=15s"})
 	for _, name := range []string{"stays", "evicted", "finishes"} {
-		s.until(1, guard.Began, name)
+		s.until(1, guard.Started, name)
 		s.job("next-"+name, name, nil, onHealthyNode)
 	}
 	evicted := s.podOf("evicted")
 
-	lost := s.now()
+	lost := s.logTime()
 	s.lose()
 	s.untilReady(corev1.ConditionUnknown)
-	t.Logf("the node was called lost after %s", seconds(s.now()-lost))
+	t.Logf("the node was called lost after %s", formatDuration(s.logTime()-lost))
 	untilObject(s, evicted, &corev1.PodList{}, "terminating", func(p *corev1.Pod) bool { return p.DeletionTimestamp != nil })
 	s.until(1, guard.Ended, "finishes")
-	t.Log("what an operator sees:\n" + s.view())
+	t.Log("what an operator sees:\n" + s.describeCluster())
 	for _, name := range []string{"stays", "evicted", "finishes"} {
 		if holder := s.holderOf(name); holder != name {
 			t.Errorf("%s is held by %s", name, holder)
 		}
 	}
 
-	fixture.Must(s, s.on.Return(t.Context()))
-	returned := s.now()
-	second, next, finished := s.until(2, guard.Began, "evicted"), s.until(1, guard.Began, "next-evicted"), s.until(1, guard.Began, "next-finishes")
+	fixture.Must(s, s.defaultNode.Reconnect(t.Context()))
+	returned := s.logTime()
+	second, next, finished := s.until(2, guard.Started, "evicted"), s.until(1, guard.Started, "next-evicted"), s.until(1, guard.Started, "next-finishes")
 	s.expectNoOverlap()
 	t.Logf("after its return: the evicted Job began again after %s, the one behind it after %s; the one behind the finished Job after %s",
-		seconds(second.At-returned), seconds(next.At-returned), seconds(finished.At-returned))
+		formatDuration(second.At-returned), formatDuration(next.At-returned), formatDuration(finished.At-returned))
 	if log := s.log(); count(log, "stays") != 1 || s.holderOf("stays") != "stays" {
-		t.Errorf("a Job that was not evicted did not simply go on: %s", text(log))
+		t.Errorf("a Job that was not evicted was interrupted: %s", text(log))
 	}
 }
 
-// Force-deleting a lost node's pods or its Node asserts that nothing runs there. If that is wrong, two processes
-// overlap. Their tokens differ if the hold was revoked first, but not if one pod replaces another of the same Job.
+// If a lost node's pods or its Node are force-deleted while they still run, two processes overlap. They have different
+// tokens if the hold was revoked first, and the same token if one pod replaces another in the same Job.
 func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	s := onSecondNode(t)
 	s.lock("revoked")
 	s.lock("replaced")
 	s.job("revoked", "revoked", []string{"-for=10m"})
-	s.job("replaced", "replaced", []string{"-for=10m"}, onEitherNode(s.on))
-	first, kept := s.until(1, guard.Began, "revoked"), s.until(1, guard.Began, "replaced")
+	s.job("replaced", "replaced", []string{"-for=10m"}, onEitherNode(s.defaultNode))
+	first, kept := s.until(1, guard.Started, "revoked"), s.until(1, guard.Started, "replaced")
 	s.job("next", "revoked", []string{"-for=10m"}, onHealthyNode)
 	s.untilWaiting("revoked", 1)
 
 	s.lose()
-	out := shell(t, "node="+s.on.Name()+"\n"+env.Commands(t, "docs/operations/troubleshooting.md", "lost"))
-	if !strings.Contains(out, first.Who) || !strings.Contains(out, kept.Who) || strings.Contains(out, "next") {
+	out := shell(t, "node="+s.defaultNode.Name()+"\n"+env.Commands(t, "docs/operations/troubleshooting.md", "lost"))
+	if !strings.Contains(out, first.Pod) || !strings.Contains(out, kept.Pod) || strings.Contains(out, "next") {
 		t.Errorf("the pods on the lost node: %s", out)
 	}
 	s.revoke("revoked")
@@ -106,38 +106,38 @@ func TestLostNode_RemovedButStillRunning(t *testing.T) {
 	if holder := s.holderOf("revoked"); holder != "revoked" {
 		t.Errorf("the lock went to %s while the pod was terminating", holder)
 	}
-	forced := s.now()
+	forced := s.logTime()
 	for _, job := range []string{"revoked", "replaced"} {
 		fixture.Must(s, c.Delete(t.Context(), s.podOf(job), client.GracePeriodSeconds(0)))
 	}
 	next := s.until(1, guard.Overlap, "next")
-	t.Logf("pods deleted by force: the next Job began after %s, with token %d after %d", seconds(next.At-forced), next.Token, first.Token)
+	t.Logf("pods deleted by force: the next Job began after %s, with token %d after %d", formatDuration(next.At-forced), next.Token, first.Token)
 	if next.Token <= first.Token {
 		t.Errorf("token %d after %d", next.Token, first.Token)
 	}
-	if left := s.podOf("replaced"); left.Name != kept.Who || left.DeletionTimestamp == nil {
-		t.Errorf("of the Job that was not revoked there is the pod %s, and not %s, terminating", left.Name, kept.Who)
+	if left := s.podOf("replaced"); left.Name != kept.Pod || left.DeletionTimestamp == nil {
+		t.Errorf("of the Job that was not revoked there is the pod %s, and not %s, terminating", left.Name, kept.Pod)
 	}
-	t.Log("what an operator sees:\n" + s.view())
+	t.Log("what an operator sees:\n" + s.describeCluster())
 
-	removed := s.now()
-	fixture.Must(s, c.Delete(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.on.Name()}}))
+	removed := s.logTime()
+	fixture.Must(s, c.Delete(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.defaultNode.Name()}}))
 	replacement := s.until(1, guard.Overlap, "replaced")
-	t.Logf("the node was removed: the replacement in the other Job began after %s, with token %d after %d", seconds(replacement.At-removed), replacement.Token, kept.Token)
+	t.Logf("the node was removed: the replacement in the other Job began after %s, with token %d after %d", formatDuration(replacement.At-removed), replacement.Token, kept.Token)
 	if replacement.Token != kept.Token {
 		t.Errorf("token %d after %d", replacement.Token, kept.Token)
 	}
 
-	returned := s.now()
-	fixture.Must(s, s.on.Return(t.Context()))
-	if !s.eventually(func() bool { return len(s.processes(first.Who))+len(s.processes(kept.Who)) == 0 }) {
-		t.Error("the node came back, and its processes run on")
+	returned := s.logTime()
+	fixture.Must(s, s.defaultNode.Reconnect(t.Context()))
+	if !s.eventually(func() bool { return len(s.processes(first.Pod))+len(s.processes(kept.Pod)) == 0 }) {
+		t.Error("the node has returned, and its processes are still running")
 	}
-	t.Logf("the node came back, and the processes that nobody knew of were gone after %s", seconds(s.now()-returned))
+	t.Logf("the node has returned, and its orphaned processes ended after %s", formatDuration(s.logTime()-returned))
 }
 
-// view returns the cluster state that an operator would see.
-func (s *nodeFixture) view() string {
+// describeCluster returns the cluster state that an operator would see.
+func (s *nodeFixture) describeCluster() string {
 	s.Helper()
 	return shell(s.T, "kubectl get nodes; kubectl -n "+s.ns+" get distlocks,jobs,pods")
 }
@@ -163,7 +163,7 @@ func onEitherNode(first node) func(*batchv1.JobSpec) {
 
 func (s *nodeFixture) untilReady(ready corev1.ConditionStatus) {
 	s.Helper()
-	untilObject(s, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.on.Name()}}, &corev1.NodeList{}, "Ready="+string(ready), func(n *corev1.Node) bool {
+	untilObject(s, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s.defaultNode.Name()}}, &corev1.NodeList{}, "Ready="+string(ready), func(n *corev1.Node) bool {
 		for _, condition := range n.Status.Conditions {
 			if condition.Type == corev1.NodeReady {
 				return condition.Status == ready
@@ -198,7 +198,7 @@ func (s *nodeFixture) holderOf(lock string) string {
 // count returns the number of processes that a pod has started.
 func count(log []guard.Entry, who string) (n int) {
 	for _, e := range log {
-		if is(guard.Began, who)(e) || is(guard.Overlap, who)(e) {
+		if matchEntry(guard.Started, who)(e) || matchEntry(guard.Overlap, who)(e) {
 			n++
 		}
 	}

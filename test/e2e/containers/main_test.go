@@ -36,18 +36,18 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// run runs the tests on kind if Docker is available, and otherwise on nodes in an enclosure.
+// run runs the tests on kind if Docker is available, and otherwise on nodes in an sandbox.
 func run(m *testing.M) (code int, err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if realnode.Enclosed() {
-		return runOn(ctx, m, startEnclosure, realnode.Disk)
+	if realnode.InSandbox() {
+		return runOn(ctx, m, startLocalSite, realnode.Disk)
 	}
-	folder, err := temporary.New("distlock-e2e-")
+	dir, err := temporary.New("distlock-e2e-")
 	if err != nil {
 		return 0, err
 	}
-	defer func() { err = errors.Join(err, folder.Remove()) }()
+	defer func() { err = errors.Join(err, dir.Remove()) }()
 	docker := exec.CommandContext(ctx, "docker", "info").Run()
 	if docker != nil && (runtime.GOOS != "linux" || os.Geteuid() != 0) {
 		return 0, fmt.Errorf("the end-to-end tests need Docker, or root on Debian; docker info: %w", docker)
@@ -56,11 +56,11 @@ func run(m *testing.M) (code int, err error) {
 	if err := errors.Join(err, os.Setenv("KUBEBUILDER_ASSETS", controlPlane)); err != nil {
 		return 0, err
 	}
-	if err := buildImages(ctx, folder.Path); err != nil {
+	if err := buildImages(ctx, dir.Path); err != nil {
 		return 0, err
 	}
 	if docker == nil {
-		return runOn(ctx, m, startKind, folder.Path)
+		return runOn(ctx, m, startKind, dir.Path)
 	}
 	if _, err := assets.EnsureNode(ctx, assets.Options{Log: os.Stderr}); err != nil {
 		return 0, err
@@ -68,24 +68,24 @@ func run(m *testing.M) (code int, err error) {
 	if out, err := exec.CommandContext(ctx, "../../../hack/containers.sh").CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("hack/containers.sh: %w: %s", err, out)
 	}
-	// The enclosure has no network, so download what make deploy needs first.
+	// The sandbox has no network, so download what make deploy needs first.
 	if out, err := exec.CommandContext(ctx, "sh", "-ec", "cd "+root+"; make bin/hack-deploy; go list -deps . ./cmd/kubectl-distlock").CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("preparing make deploy: %w: %s", err, out)
 	}
-	return realnode.Enclose(ctx, folder.Path)
+	return realnode.RunInSandbox(ctx, dir.Path)
 }
 
-// runOn runs the tests on a site. The folder has the images.
-func runOn(ctx context.Context, m *testing.M, start func(context.Context, string) (site, error), folder string) (code int, err error) {
-	if testSite, err = start(ctx, folder); err != nil {
+// runOn runs the tests on a site. The directory has the images.
+func runOn(ctx context.Context, m *testing.M, start func(context.Context, string) (site, error), dir string) (code int, err error) {
+	if testSite, err = start(ctx, dir); err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, testSite.Stop()) }()
-	if err := install(ctx, folder); err != nil {
+	if err := install(ctx, dir); err != nil {
 		return 0, err
 	}
 	if code = m.Run(); code != 0 {
-		logs, _ := runAsAdmin(ctx, folder, "kubectl logs -n distlock-system -l app.kubernetes.io/component=controller-manager --prefix --tail=100")
+		logs, _ := runAsAdmin(ctx, dir, "kubectl logs -n distlock-system -l app.kubernetes.io/component=controller-manager --prefix --tail=100")
 		fmt.Fprintf(os.Stderr, "The managers' logs:\n%s", logs)
 	}
 	return code, nil

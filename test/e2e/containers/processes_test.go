@@ -29,9 +29,9 @@ func (s *nodeFixture) log() []guard.Entry {
 	return slices.Compact(all) // two nodes may be the same machine
 }
 
-// is matches the log entries of pods whose names have the given prefix.
-func is(what, who string) func(guard.Entry) bool {
-	return func(e guard.Entry) bool { return e.What == what && strings.HasPrefix(e.Who, who) }
+// matchEntry matches the log entries of pods whose names have the given prefix.
+func matchEntry(what, who string) func(guard.Entry) bool {
+	return func(e guard.Entry) bool { return e.Event == what && strings.HasPrefix(e.Pod, who) }
 }
 
 // until waits for the nth matching log entry, and returns it.
@@ -41,7 +41,7 @@ func (s *nodeFixture) until(n int, what, who string) guard.Entry {
 	if !s.eventually(func() bool {
 		log, found = s.log(), nil
 		for _, e := range log {
-			if is(what, who)(e) {
+			if matchEntry(what, who)(e) {
 				found = append(found, e)
 			}
 		}
@@ -66,11 +66,11 @@ func (s *nodeFixture) expectNoOverlap() {
 	s.Helper()
 	log, last := s.log(), map[string]int64{}
 	for _, e := range log {
-		if e.What == guard.Overlap {
-			s.Errorf("%s was at work beside another one: %s", e.Who, text(log))
+		if e.Event == guard.Overlap {
+			s.Errorf("%s overlapped another process: %s", e.Pod, text(log))
 		}
 		if e.Token < last[e.Lock] {
-			s.Errorf("%s has a lower token than the one before it: %s", e.Who, text(log))
+			s.Errorf("%s has a lower token than the one before it: %s", e.Pod, text(log))
 		}
 		last[e.Lock] = e.Token
 	}
@@ -79,7 +79,7 @@ func (s *nodeFixture) expectNoOverlap() {
 // processes returns the processes of a pod's containers.
 func (s *nodeFixture) processes(pod string) []string {
 	s.Helper()
-	return processes(s.T, s.on, "STAGE="+s.ns, "HOSTNAME="+pod)
+	return processes(s.T, s.defaultNode, "STAGE="+s.ns, "HOSTNAME="+pod)
 }
 
 // processes returns the processes on a node whose environment has all the given entries, according to /proc.
@@ -102,16 +102,16 @@ func (s *nodeFixture) signal(signal, pod string) time.Duration {
 	if len(pids) == 0 {
 		s.Fatalf("pod %s has no process to send %s to", pod, signal)
 	}
-	now := s.now()
-	_, err := s.on.Shell(s.Context(), "kill -"+signal+" "+strings.Join(pids, " "))
+	now := s.logTime()
+	_, err := s.defaultNode.Shell(s.Context(), "kill -"+signal+" "+strings.Join(pids, " "))
 	fixture.Must(s, err)
 	return now
 }
 
-// now returns the time on the clock of the log, to a hundredth of a second.
-func (s *nodeFixture) now() time.Duration {
+// logTime returns the time on the clock of the log, to a hundredth of a second.
+func (s *nodeFixture) logTime() time.Duration {
 	s.Helper()
-	out, err := s.on.Shell(s.Context(), "cut -d' ' -f1 /proc/uptime")
+	out, err := s.defaultNode.Shell(s.Context(), "cut -d' ' -f1 /proc/uptime")
 	fixture.Must(s, err)
 	now, err := time.ParseDuration(strings.TrimSpace(out) + "s")
 	fixture.Must(s, err)

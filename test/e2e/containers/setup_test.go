@@ -20,8 +20,8 @@ import (
 )
 
 // install loads the images in a directory onto the nodes, and installs DistLock as the README describes.
-func install(ctx context.Context, folder string) error {
-	archives, err := filepath.Glob(filepath.Join(folder, "*.tar"))
+func install(ctx context.Context, dir string) error {
+	archives, err := filepath.Glob(filepath.Join(dir, "*.tar"))
 	if err != nil {
 		return err
 	}
@@ -67,13 +67,13 @@ func followREADME(ctx context.Context) error {
 }
 
 // runAsAdmin runs shell commands as the cluster's administrator, and returns their output.
-func runAsAdmin(ctx context.Context, folder, commands string) (string, error) {
+func runAsAdmin(ctx context.Context, dir, commands string) (string, error) {
 	programs, err := assets.Find(ctx)
 	if err != nil {
 		return "", err
 	}
 	cmd := exec.CommandContext(ctx, "sh", "-euc", commands)
-	cmd.Dir = folder
+	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "PATH="+programs+string(os.PathListSeparator)+os.Getenv("PATH"), "KUBECONFIG="+testSite.Kubeconfig())
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// site is the place where the tests run: real nodes on this machine, or kind.
+// site is the environment that provides the nodes: this machine, or kind.
 type site interface {
 	// Kubeconfig returns the path of the admin's kubeconfig.
 	Kubeconfig() string
@@ -29,9 +29,9 @@ type node interface {
 	// Shell runs a script as root on the node, and returns what it prints. It sees every
 	// process of the node's containers.
 	Shell(ctx context.Context, script string) (string, error)
-	// Lose stops the kubelet and containerd, while containers keep running. Return restarts both.
-	Lose(ctx context.Context) error
-	Return(ctx context.Context) error
+	// Disconnect stops the kubelet and containerd, while containers keep running. Return restarts both.
+	Disconnect(ctx context.Context) error
+	Reconnect(ctx context.Context) error
 }
 
 // secondNodeTaint is the taint of the second node. Only pods that tolerate it run there.

@@ -43,7 +43,7 @@ func wantFailure(t *testing.T, script, message string) string {
 }
 
 // A command that is refused says why, and neither installs nor uninstalls anything.
-func TestDeploy_Refusals_Slow(t *testing.T) {
+func TestDeploy_PreflightFailures_Slow(t *testing.T) {
 	const (
 		deploy = "make deploy ARCH=amd64 IMAGE=127.0.0.1:1/distlock"
 		other  = `kubectl create deployment other --image=example.com/distlock

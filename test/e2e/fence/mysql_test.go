@@ -36,7 +36,7 @@ func TestFence_MariaDB(t *testing.T) {
 				transient: mysqlTransient,
 			}).prepare(t)
 			testGuarantees(t, db)
-			t.Run("the limit is as the page says", func(t *testing.T) { testTruncateEndsGuard(t, db) })
+			t.Run("the documented limitation applies", func(t *testing.T) { testTruncateEndsGuard(t, db) })
 			t.Run("a shell script does the same", func(t *testing.T) {
 				home := t.TempDir() // with the client's options, as a user has them
 				options := "[client]\nuser=root\nsocket=" + socket + "\n[mysql]\ndatabase=" + name + "\n"
@@ -58,7 +58,7 @@ func testTruncateEndsGuard(t *testing.T, d *testDatabase) {
 	}
 	d.expectAccepted(t, resource, 6) // it doesn't have to wait
 	if err := d.write(t.Context(), tx, resource, 5); err != nil || !strings.Contains(page(t), "`TRUNCATE`") {
-		t.Errorf("the page says too much: %v", err)
+		t.Errorf("the documented limitation does not apply: %v", err)
 	}
 }
 

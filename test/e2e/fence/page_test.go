@@ -51,7 +51,7 @@ func documentedScript(t *testing.T, s database.Server, d *testDatabase, name, pr
 	d.exec(t, "INSERT INTO ledger VALUES (1, 0, 7)")
 	d.expectAccepted(t, "ledger", 7)
 	asItIs := strings.Replace(found[1], "total = total + 100", "total = total", 1)
-	folder := filepath.Dir(s.Glob(program))
+	dir := filepath.Dir(s.Glob(program))
 	environment = append(s.Command(t.Context(), program).Env, environment...)
 	for _, row := range []struct {
 		script, token string
@@ -67,7 +67,7 @@ func documentedScript(t *testing.T, s database.Server, d *testDatabase, name, pr
 		{asItIs, "7", false, 200},
 	} {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", row.script)
-		cmd.Env = slices.Concat(environment, []string{"DISTLOCK_FENCING_TOKEN=" + row.token, "PATH=" + folder + ":" + os.Getenv("PATH")})
+		cmd.Env = slices.Concat(environment, []string{"DISTLOCK_FENCING_TOKEN=" + row.token, "PATH=" + dir + ":" + os.Getenv("PATH")})
 		out, err := cmd.CombinedOutput()
 		if (err == nil) != row.writes {
 			t.Errorf("token %q: %v\n%s", row.token, err, out)

@@ -59,9 +59,9 @@ func race(t *testing.T, d *testDatabase, level sql.IsolationLevel) {
 	}
 	all.Wait()
 	written := d.journal(t, resource)
-	t.Logf("%d written, %d refused", len(written), len(refusals))
+	t.Logf("%d written, %d rejected", len(written), len(refusals))
 	if int64(len(written)) != committed.Load() || len(written) == 0 || len(refusals) == 0 {
-		t.Errorf("%d writes are stored and %d refused, %d were committed", len(written), len(refusals), committed.Load())
+		t.Errorf("%d writes are stored and %d rejected, %d were committed", len(written), len(refusals), committed.Load())
 	}
 	if !slices.IsSorted(written) {
 		t.Errorf("written with the tokens %d", written)
@@ -71,7 +71,7 @@ func race(t *testing.T, d *testDatabase, level sql.IsolationLevel) {
 	}
 	for _, r := range refusals {
 		if r.Mark <= r.Token || !slices.Contains(written, r.Mark) {
-			t.Errorf("%v, which nobody was let through with", &r)
+			t.Errorf("%v, which no accepted write had", &r)
 		}
 	}
 }

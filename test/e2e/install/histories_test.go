@@ -33,6 +33,6 @@ func TestHistory_CRDMissing(t *testing.T) {
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "third"}})
 	get(t, ns, "later", running)
 	if n := strings.Count(log(), said); err != nil || n != 1 || controller.Exited() {
-		t.Errorf("it says so %d times:\n%s", n, log())
+		t.Errorf("logged %d times:\n%s", n, log())
 	}
 }

@@ -33,12 +33,12 @@ func TestInstall_OtherNamespace(t *testing.T) {
 
 	awaitPermissions(t, v1alpha1.ControllerNamespace, false)
 	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "installed in another namespace") {
-		t.Errorf("the controller of the old namespace does not say why it has no rights:\n%s", log())
+		t.Errorf("the controller of the old namespace does not explain its missing permissions:\n%s", log())
 	}
 	testEnv.Shell(t, tree, elsewhere, "kubectl create clusterrolebinding second --clusterrole=distlock-manager-role --serviceaccount=distlock-system:distlock-controller-manager")
 	awaitPermissions(t, v1alpha1.ControllerNamespace, true)
 	if _, log := startController(t, v1alpha1.ControllerNamespace); !strings.Contains(log(), "system:serviceaccount:locks:distlock-controller-manager") {
-		t.Errorf("the controller of a second installation does not say who may start Jobs:\n%s", log())
+		t.Errorf("the controller of a second installation does not name the account that may start Jobs:\n%s", log())
 	}
 	ns := testEnv.Namespace(t)
 	create(t, &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "ledger"}})

@@ -21,8 +21,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-// actionStep starts the main or post script of the action, as a child of a process that stands in for the runner's
-// worker. The worker writes the script's exit code to a file, and then stays alive. On SIGUSR2, it cancels the step.
+// actionStep starts the action's main or post script under a process that stands in for the runner's worker. The worker
+// writes the script's exit code to a file and keeps running. SIGUSR2 cancels the step.
 func (r *runner) actionStep(t *testing.T, step string, inputs map[string]string) *process.Process {
 	t.Helper()
 	node, err := exec.LookPath("node")
@@ -42,7 +42,7 @@ func (r *runner) actionStep(t *testing.T, step string, inputs map[string]string)
 		variables = append(variables, "INPUT_"+strings.ToUpper(name)+"="+cmp.Or(inputs[name], input.Default))
 	}
 	if step == "post" {
-		for name, value := range r.published(t, "state") {
+		for name, value := range r.readVariables(t, "state") {
 			variables = append(variables, "STATE_"+name+"="+value)
 		}
 	}
@@ -66,8 +66,8 @@ func (r *runner) expectStep(t *testing.T, step string, code int) {
 	}
 }
 
-// published parses one of the runner's files.
-func (r *runner) published(t *testing.T, file string) map[string]string {
+// readVariables parses one of the runner's files.
+func (r *runner) readVariables(t *testing.T, file string) map[string]string {
 	t.Helper()
 	values := map[string]string{}
 	for _, m := range regexp.MustCompile(`(\w+)<<.+\n(.*)\n.+\n`).FindAllStringSubmatch(r.read(t, file), -1) {
@@ -79,15 +79,15 @@ func (r *runner) published(t *testing.T, file string) map[string]string {
 // The token exceeds the integers that JavaScript can represent.
 func TestGitHub_HoldsUntilPostStep(t *testing.T) {
 	t.Parallel()
-	r, inputs := newRunner(t), map[string]string{"lock": "staging", "reason": hostile}
+	r, inputs := newRunner(t), map[string]string{"lock": "staging", "reason": injectionInput}
 	r.admin(t, "kubectl distlock raise staging --to 1766000000000000000")
 	r.actionStep(t, "main", inputs)
 	r.expectStep(t, "main", 0)
-	token := r.published(t, "output")["token"]
+	token := r.readVariables(t, "output")["token"]
 	if end := r.expectHold(t, token, "anna", "https://github.example.com/acme/shop/actions/runs/7"); time.Until(end) > 100*time.Second {
 		t.Errorf("a killed runner would keep the lock until %v", end)
 	}
-	if got := r.published(t, "env")[v1alpha1.TokenEnv]; got != token {
+	if got := r.readVariables(t, "env")[v1alpha1.TokenEnv]; got != token {
 		t.Errorf("later steps get the token %q", got)
 	}
 	r.actionStep(t, "post", inputs)
@@ -98,9 +98,9 @@ func TestGitHub_HoldsUntilPostStep(t *testing.T) {
 func TestGitHub_KilledRunner(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
-	worker := r.actionStep(t, "main", map[string]string{"lock": "staging", "reason": hostile, "ttl": shortTTL})
+	worker := r.actionStep(t, "main", map[string]string{"lock": "staging", "reason": injectionInput, "ttl": shortTTL})
 	r.expectStep(t, "main", 0)
-	r.untilExtended(t, r.expectHold(t, r.published(t, "output")["token"], "anna", "https://github.example.com/acme/shop/actions/runs/7"))
+	r.untilExtended(t, r.expectHold(t, r.readVariables(t, "output")["token"], "anna", "https://github.example.com/acme/shop/actions/runs/7"))
 	worker.Kill() // the background process has its own group, and survives
 	r.untilFree(t)
 }

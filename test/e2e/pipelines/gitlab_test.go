@@ -23,7 +23,7 @@ func (r *runner) gitlabJob(t *testing.T, name, ttl string, more ...string) *proc
 	}
 	fixture.Must(t, yaml.Unmarshal(readManifest(t, "gitlab/distlock.yml"), &jobs))
 	report, _ := os.ReadFile(filepath.Join(r.dir, "distlock.env"))
-	variables := append(strings.Fields(string(report)), "DISTLOCK_LOCK=staging", "DISTLOCK_REASON="+hostile, "DISTLOCK_TTL="+ttl,
+	variables := append(strings.Fields(string(report)), "DISTLOCK_LOCK=staging", "DISTLOCK_REASON="+injectionInput, "DISTLOCK_TTL="+ttl,
 		"GITLAB_CI=true", "GITLAB_USER_LOGIN=anna", "CI_PIPELINE_URL="+gitlabPipeline)
 	return r.start(t, variables, "sh", "-ec", strings.Join(slices.Concat(jobs[name].BeforeScript, jobs[name].Script, more), "\n"))
 }

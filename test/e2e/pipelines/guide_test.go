@@ -8,20 +8,20 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-const guide = "docs/tasks/environments.md"
+const guidePage = "docs/tasks/environments.md"
 
 // A person, a pipeline and a run of the CronJob hold the lock one after the other.
 func TestGuide_SharedEnvironment(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
-	if out := r.admin(t, env.Commands(t, guide, "reserve")); !strings.Contains(out, `reason "load test"`) {
+	if out := r.admin(t, env.Commands(t, guidePage, "reserve")); !strings.Contains(out, `reason "load test"`) {
 		t.Errorf("the list shows no reason:\n%s", out)
 	}
 	pipeline := r.gitlabJob(t, "distlock-acquire", "")
 	r.untilWaiting(t, 1)
 	r.admin(t, "kubectl create job reset-now --from=cronjob/reset")
 	r.untilWaiting(t, 2)
-	r.admin(t, env.Commands(t, guide, "finish"))
+	r.admin(t, env.Commands(t, guidePage, "finish"))
 	expectExit(t, pipeline, 0)
 	if suspended := r.admin(t, "kubectl get job reset-now -o jsonpath={.spec.suspend}"); suspended != "true" {
 		t.Errorf("the Job has spec.suspend %s while the pipeline holds the lock", suspended)
@@ -33,7 +33,7 @@ func TestGuide_SharedEnvironment(t *testing.T) {
 func TestGuide_TwoLocks(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
-	if out := r.admin(t, env.Commands(t, guide, "two-locks")+"kubectl distlock timeline staging-db"); !strings.Contains(out, "Job/migrate") {
+	if out := r.admin(t, env.Commands(t, guidePage, "two-locks")+"kubectl distlock timeline staging-db"); !strings.Contains(out, "Job/migrate") {
 		t.Errorf("the Job did not hold its lock:\n%s", out)
 	}
 }
@@ -42,7 +42,7 @@ func TestGuide_TwoLocks(t *testing.T) {
 func TestGuide_KilledWaiter(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
-	r.admin(t, env.Commands(t, guide, "reserve"))
+	r.admin(t, env.Commands(t, guidePage, "reserve"))
 	alive := r.start(t, nil, env.BuildPlugin(t), "acquire", "staging", "--claim", "alive")
 	r.untilWaiting(t, 1)
 	killed := r.start(t, nil, env.BuildPlugin(t), "acquire", "staging", "--claim", "killed")

@@ -23,8 +23,8 @@ const (
 	waitTimeout = 2 * time.Minute
 	// shortTTL replaces the default time after which a killed runner's hold ends.
 	shortTTL = "12s"
-	// hostile is an input that would run commands if it were evaluated as shell text.
-	hostile = `--help "; $(touch injected) ` + "`touch injected`"
+	// injectionInput is an input that would run commands if it were evaluated as shell text.
+	injectionInput = `--help "; $(touch injected) ` + "`touch injected`"
 )
 
 var testEnv *env.Env
@@ -62,7 +62,7 @@ func (r *runner) admin(t *testing.T, script string) string {
 func (r *runner) adminUntil(t *testing.T, script, want string) {
 	t.Helper()
 	var out string
-	if !(fixture.Poller{Interval: 500 * time.Millisecond, Timeout: waitTimeout}).Reaches(t, func() bool {
+	if !(fixture.Poller{Interval: 500 * time.Millisecond, Timeout: waitTimeout}).Eventually(t, func() bool {
 		out = r.admin(t, script+" || true")
 		return strings.Contains(out, want)
 	}) {
@@ -125,7 +125,7 @@ func (r *runner) expectHold(t *testing.T, token, declaredUser, link string) time
 		return len(s.Attributions) == 1 && s.Attributions[0].EndTime != nil
 	})
 	got := s.Attributions[0].Attribution
-	want := v1alpha1.Attribution{User: "system:serviceaccount:" + r.namespace + ":pipeline", DeclaredUser: declaredUser, Reason: hostile, Link: link, EndTime: got.EndTime}
+	want := v1alpha1.Attribution{User: "system:serviceaccount:" + r.namespace + ":pipeline", DeclaredUser: declaredUser, Reason: injectionInput, Link: link, EndTime: got.EndTime}
 	if got != want || token != fmt.Sprint(s.Holders[0].FencingToken) {
 		t.Fatalf("the pipeline has the token %q, and the lock %+v", token, s)
 	}

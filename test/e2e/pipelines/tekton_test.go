@@ -53,7 +53,7 @@ func (r *runner) tektonTask(t *testing.T, name string, params map[string]string)
 }
 
 func tektonParams(duration string) map[string]string {
-	return map[string]string{"lock": "staging", "claim": "tekton-7", "reason": hostile, "dashboard": "https://tekton.example.com", "for": duration}
+	return map[string]string{"lock": "staging", "claim": "tekton-7", "reason": injectionInput, "dashboard": "https://tekton.example.com", "for": duration}
 }
 
 func TestTekton_HoldsUntilFinally(t *testing.T) {

@@ -63,8 +63,8 @@ func TestControllerRole_LeastPrivilege(t *testing.T) {
 		kubectl wait --for=jsonpath='{.spec.jobTemplate.spec.template.metadata.annotations}' cronjob/cron --timeout=1m
 		kubectl wait --for=jsonpath='{.metadata.labels.distlock\.dev/gated}'=true job/early --timeout=1m`)
 
-	t.Log("Jobs wait, hold, end, are revoked and deleted; one names a lock that is not there, and one a lock that is made for it")
-	run("kubectl delete job early --wait=false\n" + apply(keyed, job("keyed", "orders.4711", "true"),
+	t.Log("Jobs wait, hold, end, and are revoked and deleted, including on a missing lock and a new key")
+	run("kubectl delete job early --wait=false\n" + apply(perKeyLock, job("keyed", "orders.4711", "true"),
 		job("done", "ledger", "true"), job("deleted", "ledger", "sleep 1000"), job("lost", "missing", "true")) + `
 		kubectl wait --for=condition=Complete job/done --timeout=1m
 		kubectl wait --for=jsonpath='{.status.active}'=1 job/deleted --timeout=1m
@@ -106,10 +106,10 @@ END
 
 	granted := permissions(t, e)
 	used := until(t, log, func(used map[string]bool) bool {
-		return !slices.ContainsFunc(granted, func(r string) bool { return !needed(used, r) })
+		return !slices.ContainsFunc(granted, func(r string) bool { return !wasUsed(used, r) })
 	})
 	for _, r := range granted {
-		if !needed(used, r) {
+		if !wasUsed(used, r) {
 			t.Errorf("never used: %s", r)
 		}
 	}
@@ -127,9 +127,9 @@ func until(t *testing.T, log string, wanted func(used map[string]bool) bool) (us
 }
 
 const (
-	lock    = `{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: ledger}}`
-	keyed   = `{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: orders}, spec: {perKey: true}}`
-	cronJob = `{apiVersion: batch/v1, kind: CronJob, metadata: {name: cron, annotations: {distlock.dev/lock: ledger}},
+	lock       = `{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: ledger}}`
+	perKeyLock = `{apiVersion: distlock.dev/v1alpha1, kind: DistLock, metadata: {name: orders}, spec: {perKey: true}}`
+	cronJob    = `{apiVersion: batch/v1, kind: CronJob, metadata: {name: cron, annotations: {distlock.dev/lock: ledger}},
 		spec: {schedule: "0 0 31 2 *", jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: example.com/work}]}}}}}}`
 )
 
@@ -173,7 +173,7 @@ func scrape(t *testing.T, e *env.Env, ns, address string) {
 	fixture.Must(t, err)
 	fixture.Must(t, resp.Body.Close())
 	if resp.StatusCode != http.StatusForbidden {
-		t.Errorf("somebody who may not read metrics gets %s", resp.Status)
+		t.Errorf("an unauthorized client got %s", resp.Status)
 	}
 }
 
@@ -242,7 +242,7 @@ func usedPermissions(t *testing.T, log string) map[string]bool {
 			continue // this line is not complete yet
 		}
 		if e.Annotations["authorization.k8s.io/decision"] != "allow" {
-			t.Fatalf("refused: %s %s: %s", e.Verb, e.RequestURI, e.Annotations["authorization.k8s.io/reason"])
+			t.Fatalf("rejected: %s %s: %s", e.Verb, e.RequestURI, e.Annotations["authorization.k8s.io/reason"])
 		}
 		resource := e.ObjectRef.Resource
 		if e.ObjectRef.Subresource != "" {
@@ -255,8 +255,8 @@ func usedPermissions(t *testing.T, log string) map[string]bool {
 	return used
 }
 
-// needed reports whether a permission was used. A watch also needs list on API servers that can't stream initial
-// objects. Deleting a lock takes an idle hour, and is covered by TestPerKey_IdleLockIsDeleted in controllers.
-func needed(used map[string]bool, right string) bool {
-	return used[right] || used[strings.Replace(right, ": list ", ": watch ", 1)] || right == "distlock-manager-role: delete distlock.dev/distlocks"
+// wasUsed reports whether a permission was used. list counts as used with watch, because older API servers need it.
+// Deleting a lock takes an hour, and is covered by TestPerKey_IdleLockIsDeleted instead.
+func wasUsed(used map[string]bool, permission string) bool {
+	return used[permission] || used[strings.Replace(permission, ": list ", ": watch ", 1)] || permission == "distlock-manager-role: delete distlock.dev/distlocks"
 }

@@ -16,10 +16,10 @@ import (
 
 // A release's manifests reference the image of its version.
 func TestRelease_ManifestsReferenceVersionedImage(t *testing.T) {
-	folder := t.TempDir()
-	run(t, env.Root(t), nil, "hack/install-yaml.sh "+folder+" v1.2.3")
+	dir := t.TempDir()
+	run(t, env.Root(t), nil, "hack/install-yaml.sh "+dir+" v1.2.3")
 	for _, file := range []string{"install.yaml", "install-older.yaml"} {
-		images := regexp.MustCompile(`(?m)^\s*(?:- )?image: (.*)$`).FindAllStringSubmatch(read(t, folder, file), -1)
+		images := regexp.MustCompile(`(?m)^\s*(?:- )?image: (.*)$`).FindAllStringSubmatch(read(t, dir, file), -1)
 		if len(images) != 1 || images[0][1] != "ghcr.io/distlock-dev/distlock:v1.2.3" {
 			t.Errorf("%s: images %q", file, images)
 		}
@@ -76,14 +76,14 @@ func TestRelease_ImageHasAllSources(t *testing.T) {
 	}
 	needed := run(t, root, nil, `go list -deps -f '{{with .Module}}{{if .Main}}{{$.ImportPath}}{{end}}{{end}}' . ./cmd/kubectl-distlock`)
 	for pkg := range strings.FieldsSeq(needed) {
-		folder, below := strings.CutPrefix(pkg, "github.com/distlock-dev/distlock/")
-		if below && !slices.ContainsFunc(copied, func(c string) bool { return strings.HasPrefix(folder+"/", c+"/") }) {
-			t.Errorf("the Dockerfile does not copy %s", folder)
+		dir, below := strings.CutPrefix(pkg, "github.com/distlock-dev/distlock/")
+		if below && !slices.ContainsFunc(copied, func(c string) bool { return strings.HasPrefix(dir+"/", c+"/") }) {
+			t.Errorf("the Dockerfile does not copy %s", dir)
 		}
 	}
 }
 
-// run runs a script in a folder, with additional variables, and returns what it prints.
+// run runs a script in a directory, with additional variables, and returns what it prints.
 func run(t *testing.T, dir string, variables []string, script string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sh", "-euc", script)
@@ -96,16 +96,16 @@ func run(t *testing.T, dir string, variables []string, script string) string {
 	return string(out)
 }
 
-func read(t *testing.T, folder, name string) string {
+func read(t *testing.T, dir, name string) string {
 	t.Helper()
-	content, err := os.ReadFile(filepath.Join(folder, name))
+	content, err := os.ReadFile(filepath.Join(dir, name))
 	fixture.Must(t, err)
 	return string(content)
 }
 
-func write(t *testing.T, folder, name, content string) {
+func write(t *testing.T, dir, name, content string) {
 	t.Helper()
-	path := filepath.Join(folder, name)
+	path := filepath.Join(dir, name)
 	fixture.Must(t, os.MkdirAll(filepath.Dir(path), 0o755))
 	fixture.Must(t, os.WriteFile(path, []byte(content), 0o644))
 }

@@ -22,7 +22,7 @@ func TestInstall_FromRepositoryURL(t *testing.T) {
 		got := user.run(t, "image=example.com/distlock tag=dev\n"+strings.ReplaceAll(commands, "kubectl apply --server-side -k", "kubectl kustomize"))
 		want := user.run(t, "kubectl kustomize "+env.Root(t)+"/config/default")
 		if want = strings.ReplaceAll(want, "ghcr.io/distlock-dev/distlock:latest", "example.com/distlock:dev"); got != want {
-			t.Errorf("%d bytes from the URL, and %d from the folder", len(got), len(want))
+			t.Errorf("%d bytes from the URL, and %d from the directory", len(got), len(want))
 		}
 	})
 

@@ -88,8 +88,8 @@ func TestCronJobs_UpgradeAndRollback(t *testing.T) {
 	checkRuns("after the rollback")
 }
 
-// checksItsToken returns a Job that fails without a token.
-func (s *releasedCluster) checksItsToken(t *testing.T, name string) *batchv1.Job {
+// tokenCheckingJob returns a Job that fails without a token.
+func (s *releasedCluster) tokenCheckingJob(t *testing.T, name string) *batchv1.Job {
 	t.Helper()
 	job := s.job(name)
 	job.Spec.BackoffLimit = new(int32(0))
@@ -102,22 +102,22 @@ func (s *releasedCluster) checksItsToken(t *testing.T, name string) *batchv1.Job
 func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 	s := newReleasedCluster(t, thirdRelease)
 	s.Create(&v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Name: "jobs"}, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(2))}})
-	stored := s.checksItsToken(t, "stored")
+	stored := s.tokenCheckingJob(t, "stored")
 	fixture.Must(t, s.Install(t.Context(), env.Root(t)))
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	stored.ResourceVersion, stored.Spec.Template.Spec.Containers[0].Env = "", []corev1.EnvVar{{Name: "A", Value: "a"}}
 	fixture.Must(t, s.admin.Update(t.Context(), stored)) // an operator writes its containers back
-	skewed := s.checksItsToken(t, "skewed")
+	skewed := s.tokenCheckingJob(t, "skewed")
 	stop := s.startController(t, "old", s.manager)
 	for _, job := range []*batchv1.Job{stored, skewed} {
-		s.until(t, job, func() bool { return faults.Ended(job) })
+		s.until(t, job, func() bool { return faults.JobFinished(job) })
 		if job.Status.Succeeded != 1 {
 			t.Errorf("%s had no token: %+v", job.Name, job.Status)
 		}
 	}
 	stop()
 
-	s.checksItsToken(t, "rolled-back")
+	s.tokenCheckingJob(t, "rolled-back")
 	fixture.Must(t, s.Install(t.Context(), s.tree))
 	pruned := &admissionregistrationv1.MutatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: "distlock-gate-pods"}}
 	fixture.Must(t, s.admin.Delete(t.Context(), pruned)) // as helm rollback does
@@ -128,6 +128,6 @@ func TestJobs_NoPodStartsWithoutItsToken(t *testing.T) {
 		err := s.admin.List(ctx, &events, client.InNamespace(s.namespace), client.MatchingFields{"reason": "FailedCreate", "involvedObject.name": "rolled-back"})
 		return len(events.Items) > 0 && strings.Contains(events.Items[0].Message, "After a rollback of DistLock, recreate the Job"), err
 	}))
-	fresh := s.checksItsToken(t, "fresh")
+	fresh := s.tokenCheckingJob(t, "fresh")
 	s.until(t, fresh, func() bool { return fresh.Status.Succeeded == 1 })
 }

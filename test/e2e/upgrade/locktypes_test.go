@@ -178,7 +178,7 @@ func (s *releasedCluster) handOver(t *testing.T, phase string, holders, waiters 
 	s.finish(t, phase)
 	for _, j := range holders {
 		token := tokenOf(j)
-		s.until(t, j, func() bool { return faults.Ended(j) })
+		s.until(t, j, func() bool { return faults.JobFinished(j) })
 		if j.Status.Succeeded != 1 || tokenOf(j) != token {
 			t.Errorf("%s started with token %d, and ended with %d and %+v", j.Name, token, tokenOf(j), j.Status)
 		}

@@ -29,19 +29,19 @@ type release struct {
 }
 
 // checkOut copies a commit into a directory, and builds it.
-func checkOut(ctx context.Context, commit, folder string) (*release, error) {
+func checkOut(ctx context.Context, commit, dir string) (*release, error) {
 	root, err := assets.Root()
 	if err != nil {
 		return nil, err
 	}
-	r := &release{tree: filepath.Join(folder, "tree"), manager: filepath.Join(folder, "manager"), plugin: filepath.Join(folder, "kubectl-distlock")}
+	r := &release{tree: filepath.Join(dir, "tree"), manager: filepath.Join(dir, "manager"), plugin: filepath.Join(dir, "kubectl-distlock")}
 	if err := run(ctx, root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
 		return nil, errNoHistory
 	}
-	archive := filepath.Join(folder, "tree.tar")
+	archive := filepath.Join(dir, "tree.tar")
 	return r, errors.Join(
 		run(ctx, root, "git", "archive", "--prefix=tree/", "--output="+archive, commit),
-		run(ctx, folder, "tar", "-xf", archive),
+		run(ctx, dir, "tar", "-xf", archive),
 		run(ctx, r.tree, "go", "build", "-ldflags=-s -w", "-o", r.manager, "."),
 		run(ctx, r.tree, "go", "build", "-ldflags=-s -w", "-o", r.plugin, "./cmd/kubectl-distlock"),
 	)

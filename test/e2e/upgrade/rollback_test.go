@@ -50,7 +50,7 @@ func TestRollback_EveryFeature(t *testing.T) {
 		t.Fatalf("the check reports %v:\n%s", err, out)
 	}
 	s.finish(t, "blocker")
-	s.until(t, blocker, func() bool { return faults.Ended(blocker) })
+	s.until(t, blocker, func() bool { return faults.JobFinished(blocker) })
 	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 3600 })
 	mustRun(t, shell, env.Commands(t, "docs/operations/upgrade.md", "rollback-check"))
 	before := s.stored(t)

@@ -34,7 +34,7 @@ func TestUpgrade_SupersedeWithOlderReplica(t *testing.T) {
 	// A replica that is still starting orders the Jobs of one second by their last update.
 	s.until(t, old, func() bool { return len(old.Status.Conditions) > 0 })
 	newest := create("newest", annotations{v1alpha1.SupersedeAnnotation: "deploy"})
-	s.until(t, old, func() bool { return faults.Ended(old) })
+	s.until(t, old, func() bool { return faults.JobFinished(old) })
 	stopNew()
 	s.handOver(t, "holder", map[string]*batchv1.Job{"site": holder}, map[string]*batchv1.Job{"site": newest})
 	s.handOver(t, "newest", map[string]*batchv1.Job{"site": newest}, map[string]*batchv1.Job{"site": backup})

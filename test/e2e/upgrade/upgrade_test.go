@@ -45,11 +45,11 @@ var releases = func() map[string]func() (*release, error) {
 
 func buildOnce(commit string) func() (*release, error) {
 	return sync.OnceValues(func() (*release, error) {
-		folder, err := temporary.New("distlock-upgrade-" + commit) // removed when the process ends
+		dir, err := temporary.New("distlock-upgrade-" + commit) // removed when the process ends
 		if err != nil {
 			return nil, err
 		}
-		return checkOut(context.Background(), commit, folder.Path)
+		return checkOut(context.Background(), commit, dir.Path)
 	})
 }
 
@@ -228,7 +228,7 @@ func (s *releasedCluster) startController(t *testing.T, name, program string, fl
 	r.Args = append(r.Args, flags...)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error, 1)
-	go func() { ended <- r.Keep(ctx) }()
+	go func() { ended <- r.Supervise(ctx) }()
 	t.Cleanup(func() {
 		if text, err := os.ReadFile(log); t.Failed() {
 			t.Logf("the log of the %s controller (error %v):\n%s", name, err, text)

@@ -57,16 +57,16 @@ func New(t *testing.T, program string) Server {
 // source tree.
 func (s *Server) chownToNobody(t *testing.T) {
 	t.Helper()
-	folder, err := temporary.New("database-") // only root can enter t.TempDir
+	directory, err := temporary.New("database-") // only root can enter t.TempDir
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := folder.Remove(); err != nil {
+		if err := directory.Remove(); err != nil {
 			t.Error(err)
 		}
 	})
-	dir := folder.Path
+	dir := directory.Path
 	s.Dir = filepath.Join(dir, "server")
 	if err := os.Mkdir(s.Dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -139,16 +139,16 @@ func (s *Server) Start(t *testing.T, db *sql.DB, program string, args ...string)
 	}
 	t.Cleanup(func() {
 		if !daemon.Stop(startTimeout) {
-			t.Errorf("%s did not end when asked to", program)
+			t.Errorf("%s did not stop after SIGTERM", program)
 		}
 		if said, err := os.ReadFile(log.Name()); t.Failed() {
-			t.Logf("what %s said (error %v):\n%s", program, err, said)
+			t.Logf("output of %s (error %v):\n%s", program, err, said)
 		}
 	})
 	err = wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, startTimeout, true, func(ctx context.Context) (bool, error) {
 		return daemon.Exited() || db.PingContext(ctx) == nil, nil
 	})
 	if err != nil || daemon.Exited() {
-		t.Fatalf("%s did not come up: %v", program, err)
+		t.Fatalf("%s did not start: %v", program, err)
 	}
 }

@@ -26,7 +26,7 @@ func hierarchies() []string {
 	return roots
 }
 
-// createCgroup creates a cgroup, such as enclosure/node, for a kubelet to manage.
+// createCgroup creates a cgroup, such as sandbox/node, for a kubelet to manage.
 func createCgroup(name string) error {
 	for _, root := range hierarchies() {
 		dir := root
@@ -50,7 +50,7 @@ func delegate(dir string) {
 	}
 }
 
-// killTimeout is how long the kernel may take to end the processes of an enclosure.
+// killTimeout is how long the kernel may take to end the processes of a sandbox.
 const killTimeout = time.Minute
 
 // removeCgroup removes a cgroup, with those in it, when its processes have ended.
@@ -82,7 +82,7 @@ func removeEmptyCgroup(name string) error {
 	return errors.Join(errs...)
 }
 
-// removeAbandonedCgroups removes the cgroups of enclosures whose directory no longer exists. Their names start with
+// removeAbandonedCgroups removes the cgroups of sandboxes whose directory no longer exists. Their names start with
 // distlock-.
 func removeAbandonedCgroups(ctx context.Context) {
 	for _, root := range hierarchies() {

@@ -11,7 +11,7 @@ oomScoreAdj: 0
 resolvConf: ""
 clusterDNS: [10.96.0.10] # where nobody is, nor asked; without one each pod gets a warning
 makeIPTablesUtilChains: false
-# Only the enclosure can reach it, so everybody may use logs and exec.
+# Only the sandbox can reach it, so everybody may use logs and exec.
 address: {{.Address}}
 healthzBindAddress: {{.Address}}
 authentication: {anonymous: {enabled: true}, webhook: {enabled: false}}

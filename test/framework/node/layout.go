@@ -20,7 +20,7 @@ import (
 //go:embed containerd.toml kubelet.yaml network.json
 var templates embed.FS
 
-// layout holds the paths and addresses of one node in the enclosure.
+// layout holds the paths and addresses of one node in the sandbox.
 type layout struct {
 	Name   string
 	Taints []corev1.Taint
@@ -35,11 +35,11 @@ type layout struct {
 	Plugins, Sandbox string
 }
 
-// newLayout creates folders, configuration, cgroup and bridge.
+// newLayout creates directories, configuration, cgroup and bridge.
 func newLayout(ctx context.Context, number int, taints []corev1.Taint) (*layout, error) {
 	name := fmt.Sprintf("node-%d", number)
 	p := &layout{
-		Name: name, Taints: taints, Run: "/run/" + name, Disk: Disk + "/" + name, Cgroup: os.Getenv(enclosureEnv) + "/" + name,
+		Name: name, Taints: taints, Run: "/run/" + name, Disk: Disk + "/" + name, Cgroup: os.Getenv(sandboxEnv) + "/" + name,
 		Address: fmt.Sprintf("10.244.%d.1", number), Subnet: fmt.Sprintf("10.244.%d.0/24", number),
 		Sandbox: SandboxImage,
 	}

@@ -2,7 +2,7 @@
 // a kubelet, a containerd and real containers. It needs Linux and root, but no container
 // engine.
 //
-// A node modifies its host, so it must be started in an enclosure (see Enclose).
+// A node modifies its host, so it must be started in a sandbox (see RunInSandbox).
 package node
 
 import (
@@ -40,7 +40,7 @@ type Node struct {
 }
 
 // Start creates the nth node of a cluster with the given taints, and waits until it is Ready. programs is the
-// directory of the kubelet (assets.EnsureNode). The node ends with its enclosure.
+// directory of the kubelet (assets.EnsureNode). The node ends with its sandbox.
 func Start(ctx context.Context, c *cluster.Cluster, programs string, n int, taints ...corev1.Taint) (*Node, error) {
 	layout, err := newLayout(ctx, n, taints)
 	if err != nil {
@@ -50,7 +50,7 @@ func Start(ctx context.Context, c *cluster.Cluster, programs string, n int, tain
 	if err := node.prepare(c, programs); err != nil {
 		return nil, fmt.Errorf("making %s: %w", node.Name(), err)
 	}
-	if err := node.Return(ctx); err != nil {
+	if err := node.Reconnect(ctx); err != nil {
 		return nil, err
 	}
 	return node, nil
@@ -80,7 +80,7 @@ func (n *Node) prepare(c *cluster.Cluster, programs string) (err error) {
 func (n *Node) Name() string { return n.layout.Name }
 
 // Shell runs a script as root, and returns what it prints. It sees every process of the
-// enclosure.
+// sandbox.
 func (n *Node) Shell(ctx context.Context, script string) (string, error) {
 	cmd := exec.CommandContext(ctx, "sh", "-euc", script)
 	var stderr bytes.Buffer
@@ -92,17 +92,17 @@ func (n *Node) Shell(ctx context.Context, script string) (string, error) {
 	return string(out), nil
 }
 
-// Lose kills the kubelet and containerd. Containers keep running.
-func (n *Node) Lose(context.Context) error {
+// Disconnect kills the kubelet and containerd. Containers keep running.
+func (n *Node) Disconnect(context.Context) error {
 	n.kubelet.Kill()
 	n.containerd.Kill()
 	n.lost = true
 	return nil
 }
 
-// Return restarts what Lose has killed, and waits until the node is Ready. Without a preceding Lose it does nothing,
+// Reconnect restarts what Lose has killed, and waits until the node is Ready. Without a preceding Lose it does nothing,
 // because a new kubelet would not report for minutes.
-func (n *Node) Return(ctx context.Context) error {
+func (n *Node) Reconnect(ctx context.Context) error {
 	if !n.lost {
 		return nil
 	}

@@ -54,18 +54,18 @@ func write(ctx context.Context, l *v1alpha1.DistLock, st v1alpha1.DistLockStatus
 		*l = *next
 		return nil, nil
 	}
-	return broken(err)
+	return violatedRules(err)
 }
 
-// broken returns the rules that a rejection names, by their messages.
-func broken(err error) ([]string, error) {
+// violatedRules returns the rules that a rejection names, by their messages.
+func violatedRules(err error) ([]string, error) {
 	var refused apierrors.APIStatus
 	if !errors.As(err, &refused) || !apierrors.IsInvalid(err) || refused.Status().Details == nil {
 		return nil, err
 	}
 	var rules []string
 	for _, c := range refused.Status().Details.Causes {
-		if !strings.Contains(c.Message, "some validation rules were not checked") { // this comes together with a bound
+		if !strings.Contains(c.Message, "some validation rules were not checked") { // this accompanies a violated bound
 			message := strings.TrimPrefix(c.Message, "Invalid value: ")
 			rules = append(rules, strings.TrimPrefix(message, `"object": `)) // older API servers add the type
 		}

@@ -40,27 +40,27 @@ func TestTransitions_RandomWrites(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			next := operate(t, state)
+			next := randomTransition(t, state)
 			other := *next.Status.DeepCopy()
 			what := corrupt(t, &other, state.Status)
 			spoilt++
-			if agree(ctx, t, what, l, other) != nil {
+			if checkAgreement(ctx, t, what, l, other) != nil {
 				refused++
 			}
 			if rules, err := write(ctx, l, next.Status); err != nil || rules != nil {
-				t.Fatalf("a legal write is refused: %v %q", err, rules)
+				t.Fatalf("a legal write is rejected: %v %q", err, rules)
 			}
 			accepted++
 		}
 	})
-	t.Logf("%d writes of the protocol were accepted; of %d others both laws refused %d", accepted, spoilt, refused)
+	t.Logf("%d writes of the protocol were accepted; of %d others, both validators rejected %d", accepted, spoilt, refused)
 	if refused == 0 || refused == spoilt {
 		t.Error("the spoilt writes test nothing")
 	}
 }
 
-// agree checks a write as a dry run against both the schema and protocol.Validate, which must agree.
-func agree(ctx context.Context, t *rapid.T, what string, l *v1alpha1.DistLock, st v1alpha1.DistLockStatus) error {
+// checkAgreement checks a write as a dry run against both the schema and protocol.Validate, which must agree.
+func checkAgreement(ctx context.Context, t *rapid.T, what string, l *v1alpha1.DistLock, st v1alpha1.DistLockStatus) error {
 	dry := l.DeepCopy()
 	rules, err := write(ctx, dry, st, client.DryRunAll)
 	if err != nil {
@@ -98,9 +98,9 @@ func drawWaiter(t *rapid.T) v1alpha1.Waiter {
 	return w
 }
 
-// operate returns the state after one transition of the protocol. If that fails, the state
+// randomTransition returns the state after one transition of the protocol. If that fails, the state
 // stays the same.
-func operate(t *rapid.T, s protocol.State) (next protocol.State) {
+func randomTransition(t *rapid.T, s protocol.State) (next protocol.State) {
 	now := noon.Add(time.Duration(rapid.IntRange(0, 1000).Draw(t, "now")) * time.Millisecond)
 	if len(s.Status.Holders) == 0 || rapid.IntRange(0, 2).Draw(t, "decide or not") == 0 {
 		next, _ = protocol.Decide(s, drawObserved(t, s), now)
@@ -174,10 +174,10 @@ func corrupt(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLockSt
 		h.Owner += "'"
 		return "a hold of another owner"
 	case 8:
-		st.Holders = append(st.Holders, x(h.Owner+"'", h.FencingToken))
+		st.Holders = append(st.Holders, exclusiveHold(h.Owner+"'", h.FencingToken))
 		return "an Exclusive hold more with the same token"
 	}
-	st.Holders = append(st.Holders, s(h.Owner+"'", h.FencingToken))
+	st.Holders = append(st.Holders, sharedHold(h.Owner+"'", h.FencingToken))
 	return "a Shared hold more with the same token"
 }
 
@@ -185,7 +185,7 @@ func corruptLock(t *rapid.T, st *v1alpha1.DistLockStatus, before v1alpha1.DistLo
 	grant := func(token int64) {
 		st.FencingToken = max(st.FencingToken, token)
 		if token > 0 {
-			st.Holders = append(st.Holders, s("new", token))
+			st.Holders = append(st.Holders, sharedHold("new", token))
 		}
 	}
 	switch rapid.IntRange(0, 8).Draw(t, "spoil") {

@@ -133,7 +133,7 @@ func TestSchema_ClaimSpecImmutable(t *testing.T) {
 func heldLock(t *testing.T) *v1alpha1.DistLock {
 	l, err := newLock(t.Context(), v1alpha1.DistLockSpec{})
 	fixture.Must(t, err)
-	if rules, err := write(t.Context(), l, status(7, x("a", 7))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, status(7, exclusiveHold("a", 7))); err != nil || rules != nil {
 		t.Fatal(err, rules)
 	}
 	return l
@@ -148,12 +148,12 @@ func TestSchema_HeldStatusCannotBeRemoved(t *testing.T) {
 		`[{"op":"remove","path":"/status/fencingToken"}]`,
 	} {
 		err := admin.Status().Patch(t.Context(), l.DeepCopy(), client.RawPatch(types.JSONPatchType, []byte(patch)))
-		if rules, other := broken(err); other != nil || len(rules) != 1 || rules[0] != protocol.ErrTokenDecreased.Error() {
+		if rules, other := violatedRules(err); other != nil || len(rules) != 1 || rules[0] != protocol.ErrTokenDecreased.Error() {
 			t.Errorf("%s breaks %q, error %v", patch, rules, other)
 		}
 	}
 	bare := &v1alpha1.DistLock{ObjectMeta: l.ObjectMeta, Spec: l.Spec}
-	if rules, err := broken(admin.Status().Update(t.Context(), bare)); err != nil || len(rules) != 1 || rules[0] != protocol.ErrTokenDecreased.Error() {
+	if rules, err := violatedRules(admin.Status().Update(t.Context(), bare)); err != nil || len(rules) != 1 || rules[0] != protocol.ErrTokenDecreased.Error() {
 		t.Errorf("an update without a status breaks %q, error %v", rules, err)
 	}
 }
@@ -162,7 +162,7 @@ func TestSchema_HeldStatusCannotBeRemoved(t *testing.T) {
 func TestSchema_SpecWriteKeepsHolders(t *testing.T) {
 	l := heldLock(t)
 	bare := &v1alpha1.DistLock{ObjectMeta: l.ObjectMeta, Spec: v1alpha1.DistLockSpec{Capacity: new(int32(4)), LeaseDurationSeconds: 30}}
-	bare.Status = status(99, x("thief", 99))
+	bare.Status = status(99, exclusiveHold("thief", 99))
 	fixture.Must(t, admin.Update(t.Context(), bare))
 	var got v1alpha1.DistLock
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), &got))
@@ -173,7 +173,7 @@ func TestSchema_SpecWriteKeepsHolders(t *testing.T) {
 
 // A lock is created without any hold.
 func TestSchema_CreatedWithoutHolds(t *testing.T) {
-	l := &v1alpha1.DistLock{Status: status(99, x("thief", 99))}
+	l := &v1alpha1.DistLock{Status: status(99, exclusiveHold("thief", 99))}
 	l.Namespace, l.Name = "default", fmt.Sprintf("thief-%d", locks.Add(1))
 	fixture.Must(t, admin.Create(t.Context(), l))
 	if l.Status.FencingToken != 0 || len(l.Status.Holders) != 0 {
@@ -193,15 +193,15 @@ func TestSchema_StatusBounds(t *testing.T) {
 		status v1alpha1.DistLockStatus
 		want   string
 	}{
-		"an owner that holds twice":  {status(8, s("a", 8), s("a", 8)), "status.holders[1]: Duplicate value"},
+		"an owner that holds twice":  {status(8, sharedHold("a", 8), sharedHold("a", 8)), "status.holders[1]: Duplicate value"},
 		"33 waiters":                 {with(func(st *v1alpha1.DistLockStatus) { st.Queue = make([]v1alpha1.Waiter, 33) }), "status.queue: Too many: 33: must have at most 32 items"},
 		"a waiter without an owner":  {with(func(st *v1alpha1.DistLockStatus) { st.Queue = []v1alpha1.Waiter{{Mode: v1alpha1.Shared, Permits: 1}} }), "status.queue[0].owner: Invalid value"},
-		"a hold without a token":     {status(8, x("a", 0)), "status.holders[0].fencingToken: Invalid value: 0"},
+		"a hold without a token":     {status(8, exclusiveHold("a", 0)), "status.holders[0].fencingToken: Invalid value: 0"},
 		"a hold without a mode":      {with(func(st *v1alpha1.DistLockStatus) { st.Holders[0].Mode = "" }), "status.holders[0].mode: Unsupported value"},
-		"a hold of no permits":       {status(8, s("a", 8, permits(0))), "status.holders[0].permits: Invalid value: 0"},
-		"a hold of negative permits": {status(8, s("a", 8), s("b", 8, permits(-1))), "status.holders[1].permits: Invalid value: -1"},
+		"a hold of no permits":       {status(8, sharedHold("a", 8, permits(0))), "status.holders[0].permits: Invalid value: 0"},
+		"a hold of negative permits": {status(8, sharedHold("a", 8), sharedHold("b", 8, permits(-1))), "status.holders[1].permits: Invalid value: -1"},
 		"a lease of 2 s":             {with(func(st *v1alpha1.DistLockStatus) { st.Holders[0].LeaseDurationSeconds = new(int32(2)) }), "status.holders[0].leaseDurationSeconds: Invalid value: 2"},
-		"an owner of 321 characters": {status(8, x(strings.Repeat("x", 321), 8)), "status.holders[0].owner: Too long"},
+		"an owner of 321 characters": {status(8, exclusiveHold(strings.Repeat("x", 321), 8)), "status.holders[0].owner: Too long"},
 		"closed for more than a day": {with(func(st *v1alpha1.DistLockStatus) { st.ClosedSeconds = 86401 }), "status.closedSeconds: Invalid value: 86401"},
 		"fewer than none wait":       {with(func(st *v1alpha1.DistLockStatus) { st.Waiting = -1 }), "status.waiting: Invalid value: -1"},
 	} {

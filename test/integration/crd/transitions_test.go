@@ -34,8 +34,8 @@ func TestTransitions_Protocol(t *testing.T) {
 				}
 				stored = st
 			}
-			if c.later != nil {
-				spec = specOf(*c.later, c.remember, c.slots...)
+			if c.changedCapacity != nil {
+				spec = specOf(*c.changedCapacity, c.remember, c.slots...)
 			}
 			if err := protocol.Validate(spec, stored, c.write); !errors.Is(err, c.want) {
 				t.Errorf("%v, want %v", err, c.want)
@@ -55,8 +55,8 @@ func TestTransitions_APIServer(t *testing.T) {
 					t.Fatalf("the history is not legal: %v %q", err, rules)
 				}
 			}
-			if c.later != nil {
-				l.Spec.Capacity = c.later
+			if c.changedCapacity != nil {
+				l.Spec.Capacity = c.changedCapacity
 				fixture.Must(t, admin.Update(t.Context(), l))
 			}
 			var want []string
@@ -87,7 +87,7 @@ var validationRules = []error{
 }
 
 // The schema has no rules other than the invariants.
-func TestTransitions_SchemaHasNoOtherRules(t *testing.T) {
+func TestSchema_HasOnlyProtocolRules(t *testing.T) {
 	raw, err := os.ReadFile("../../../config/crd/bases/distlock.dev_distlocks.yaml")
 	fixture.Must(t, err)
 	var crd apiextensionsv1.CustomResourceDefinition
@@ -128,11 +128,11 @@ func rulesOf(schema apiextensionsv1.JSONSchemaProps) (messages []string) {
 func TestTransitions_SlotsCannotBeToggledWhileHeld(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
 	fixture.Must(t, err)
-	if rules, err := write(t.Context(), l, withRules(status(7, s("a", 7)))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(7, sharedHold("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	l.Spec.Slots = []string{"red", "blue"}
-	if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Contains(rules, protocol.ErrOldWriter.Error()) {
+	if rules, err := violatedRules(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Contains(rules, protocol.ErrOldWriter.Error()) {
 		t.Errorf("while it is held: error %v, it breaks %q", err, rules)
 	}
 }
@@ -141,11 +141,11 @@ func TestTransitions_SlotsCannotBeToggledWhileHeld(t *testing.T) {
 func TestTransitions_RememberCannotBeToggledWhileHeld(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 3))
 	fixture.Must(t, err)
-	if rules, err := write(t.Context(), l, withRules(status(7, x("a", 7)))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(7, exclusiveHold("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	l.Spec.Remember = 0
-	if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{protocol.ErrOldWriter.Error()}) {
+	if rules, err := violatedRules(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{protocol.ErrOldWriter.Error()}) {
 		t.Errorf("while it is held: error %v, it breaks %q", err, rules)
 	}
 	l.Spec.Remember = 3
@@ -162,21 +162,21 @@ func TestTransitions_RememberCannotBeToggledWhileHeld(t *testing.T) {
 func TestTransitions_RenewalCostWith256Holds_Slow(t *testing.T) {
 	l, err := newLock(t.Context(), v1alpha1.DistLockSpec{})
 	fixture.Must(t, err)
-	reversed := many(0, 256, 7, renewed(2))
+	reversed := sharedHolds(0, 256, 7, renewed(2))
 	slices.Reverse(reversed)
 	for i, c := range []struct {
 		write v1alpha1.DistLockStatus
 		want  error
 	}{
-		{status(7, many(0, 256, 7)...), nil},
-		{status(7, many(0, 256, 7, renewed(1))...), nil},
+		{status(7, sharedHolds(0, 256, 7)...), nil},
+		{status(7, sharedHolds(0, 256, 7, renewed(1))...), nil},
 		{status(7, reversed...), nil},
-		{status(7, append(many(0, 255, 7), s(fmt.Sprintf("%0320d", 999), 7))...), protocol.ErrStaleToken},
-		{status(7, many(0, 256, 7, permits(2))...), protocol.ErrHoldChanged},
-		{status(7, many(0, 256, 7, revoked)...), nil},
-		{status(7, many(0, 256, 7, revoked, renewed(1))...), protocol.ErrRevokedRenewed},
-		{status(8, many(1, 257, 8)...), nil},
-		{status(9, append(many(1, 256, 8), x("a", 9))...), protocol.ErrNotExclusive},
+		{status(7, append(sharedHolds(0, 255, 7), sharedHold(fmt.Sprintf("%0320d", 999), 7))...), protocol.ErrStaleToken},
+		{status(7, sharedHolds(0, 256, 7, permits(2))...), protocol.ErrHoldChanged},
+		{status(7, sharedHolds(0, 256, 7, revoked)...), nil},
+		{status(7, sharedHolds(0, 256, 7, revoked, renewed(1))...), protocol.ErrRevokedRenewed},
+		{status(8, sharedHolds(1, 257, 8)...), nil},
+		{status(9, append(sharedHolds(1, 256, 8), exclusiveHold("a", 9))...), protocol.ErrNotExclusive},
 	} {
 		rules, err := write(t.Context(), l, c.write)
 		fixture.Must(t, err)
@@ -191,12 +191,12 @@ func TestTransitions_RenewalCostWith256Holds_Slow(t *testing.T) {
 func TestTransitions_HubCannotChangeWhileHeld(t *testing.T) {
 	l, err := newLock(t.Context(), specOf(0, 0))
 	fixture.Must(t, err)
-	if rules, err := write(t.Context(), l, withRules(status(7, x("a", 7)))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(7, exclusiveHold("a", 7)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	const rule = "spec.hub can be set, changed or removed only while the lock is free"
 	l.Spec.Hub = &v1alpha1.Hub{Name: "main"}
-	if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{rule}) {
+	if rules, err := violatedRules(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{rule}) {
 		t.Errorf("moved to a hub while it is held: error %v, it breaks %q", err, rules)
 	}
 	l.Spec.Hub = nil
@@ -207,15 +207,15 @@ func TestTransitions_HubCannotChangeWhileHeld(t *testing.T) {
 	if err := admin.Update(t.Context(), l); err != nil {
 		t.Errorf("moved while it is free: %v", err)
 	}
-	if rules, err := write(t.Context(), l, withRules(status(8, x("a", 8)))); err != nil || rules != nil {
+	if rules, err := write(t.Context(), l, withRules(status(8, exclusiveHold("a", 8)))); err != nil || rules != nil {
 		t.Fatalf("%v %q", err, rules)
 	}
 	for what, hub := range map[string]v1alpha1.Hub{
-		"moved to another hub":            {Name: "other"},
-		"with another time to be cut off": {Name: "main", LostAfterSeconds: new(int32(300))}, // its claim at the hub goes by the old one
+		"moved to another hub":          {Name: "other"},
+		"with another lostAfterSeconds": {Name: "main", LostAfterSeconds: new(int32(300))}, // its claim at the hub goes by the old one
 	} {
 		l.Spec.Hub = &hub
-		if rules, err := broken(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{rule}) {
+		if rules, err := violatedRules(admin.Update(t.Context(), l.DeepCopy())); err != nil || !slices.Equal(rules, []string{rule}) {
 			t.Errorf("%s while it is held: error %v, it breaks %q", what, err, rules)
 		}
 	}

@@ -43,8 +43,8 @@ kubectl patch distlock ledger --subresource=status --type=merge -p '{"status": {
 			t.Errorf("%s: status %s, before %s", command, after, before)
 		}
 	}
-	if out := refused(t, ns, manifest+"kubectl replace --force -f lock.yaml"); !strings.Contains(out, "status.holders: held by me") {
-		t.Errorf("says %q", out)
+	if out := runFailingScript(t, ns, manifest+"kubectl replace --force -f lock.yaml"); !strings.Contains(out, "status.holders: held by me") {
+		t.Errorf("got %q", out)
 	}
 }
 
@@ -57,8 +57,8 @@ func TestGitOps_WaitingJobCannotBeResumed(t *testing.T) {
 		`kubectl patch job waiter --type=merge -p '{"spec": {"suspend": false}}'`,
 		`KUBE_EDITOR='sed -i "s/suspend: true/suspend: false/"' kubectl edit job waiter`,
 	} {
-		if out := refused(t, ns, command); !strings.Contains(out, says) {
-			t.Errorf("%s: says %q", command, out)
+		if out := runFailingScript(t, ns, command); !strings.Contains(out, says) {
+			t.Errorf("%s: printed %q", command, out)
 		}
 	}
 }

@@ -43,8 +43,8 @@ func shell(t *testing.T, ns, script string) string {
 	return testEnv.Shell(t, t.TempDir(), ns, script)
 }
 
-// refused runs a script that must fail, and returns what it prints.
-func refused(t *testing.T, ns, script string) string {
+// runFailingScript runs a script that must fail, and returns what it prints.
+func runFailingScript(t *testing.T, ns, script string) string {
 	t.Helper()
 	out, err := testEnv.TryShell(t.Context(), t, t.TempDir(), ns, script)
 	if err == nil {

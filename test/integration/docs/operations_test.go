@@ -29,24 +29,24 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	shell(t, ns, "kubectl create rolebinding ed --clusterrole=edit --user=ed; kubectl create rolebinding vi --clusterrole=view --user=vi")
 	until(t, ns, "kubectl auth can-i patch distlocks --subresource=status --as=ed", "yes")
 	revoke := env.Commands(t, "docs/operations/troubleshooting.md", "revoke")
-	if out := refused(t, ns, as("vi", revoke)); !strings.Contains(out, "Forbidden") {
-		t.Errorf("says %q", out)
+	if out := runFailingScript(t, ns, impersonate("vi", revoke)); !strings.Contains(out, "Forbidden") {
+		t.Errorf("got %q", out)
 	}
-	shell(t, ns, as("ed", revoke))
+	shell(t, ns, impersonate("ed", revoke))
 
 	t.Log("the lock waits for the pod, which ignores SIGTERM")
 	until(t, ns, `kubectl get job stuck -o jsonpath='{.spec.suspend}'; kubectl get pods -o jsonpath=' {.items[*].metadata.deletionGracePeriodSeconds}'`, "true 3600")
 	if got := strings.TrimSpace(shell(t, ns, holder)); got != "stuck" {
-		t.Errorf("the lock was given to %s beside a pod that runs", got)
+		t.Errorf("the lock was granted to %s while a pod was running", got)
 	}
 	shell(t, ns, env.Commands(t, "docs/operations/troubleshooting.md", "force"))
 	until(t, ns, holder, "next")
 	until(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.queue[*].ref.name}'`, "stuck")
-	if out := refused(t, ns, strings.Replace(revoke, "token=$(", "token=1 # $(", 1)); !strings.Contains(out, "request is invalid") {
-		t.Errorf("a revocation of another hold says %q", out)
+	if out := runFailingScript(t, ns, strings.Replace(revoke, "token=$(", "token=1 # $(", 1)); !strings.Contains(out, "request is invalid") {
+		t.Errorf("a revocation of another hold printed %q", out)
 	}
 
-	t.Log("a copy without the annotation runs beside it")
+	t.Log("a copy without the annotation runs concurrently")
 	apply(t, ns, cronJob)
 	shell(t, ns, env.Commands(t, "docs/operations/troubleshooting.md", "without-lock"))
 	until(t, ns, `kubectl get job without-lock -o jsonpath='{.status.ready} {.metadata.labels.distlock\.dev/gated}'`, "1")
@@ -54,7 +54,7 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 		t.Errorf("the lock went to %s", got)
 	}
 
-	t.Log("a run by hand is gated as the CronJob's are")
+	t.Log("a manual run is gated like a scheduled one")
 	shell(t, ns, "kubectl create job --from=cronjob/invoices by-hand")
 	until(t, ns, `kubectl get job by-hand -o jsonpath='{.spec.suspend} {.metadata.annotations.distlock\.dev/lock}'`, "true ledger")
 }
@@ -93,9 +93,9 @@ func TestOperations_RaiseAllTokens(t *testing.T) {
 			}
 		}
 	}
-	lower := refused(t, ns, `kubectl patch distlock ledger --subresource=status --type=merge -p '{"status": {"fencingToken": 5}}'`)
+	lower := runFailingScript(t, ns, `kubectl patch distlock ledger --subresource=status --type=merge -p '{"status": {"fencingToken": 5}}'`)
 	if !strings.Contains(lower, "status.fencingToken must not decrease") {
-		t.Errorf("says %q", lower)
+		t.Errorf("got %q", lower)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestOperations_RaiseLargeTokens(t *testing.T) {
 	}
 }
 
-// as makes a script's kubectl commands impersonate another user.
-func as(user, script string) string {
+// impersonate makes a script's kubectl commands impersonate another user.
+func impersonate(user, script string) string {
 	return strings.ReplaceAll(script, "kubectl ", "kubectl --as="+user+" ")
 }

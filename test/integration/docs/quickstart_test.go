@@ -115,7 +115,7 @@ func wantSamples(t *testing.T, ns, page string) {
 		var got string
 		err := wait.PollUntilContextTimeout(t.Context(), 300*time.Millisecond, waitTimeout, true, func(context.Context) (bool, error) {
 			got = strings.NewReplacer(ns, "default", yearly, nightly).Replace(shell(t, ns, withPlugin(t, s.command))) //nolint:contextcheck // it uses the test's context
-			return stable(got) == stable(s.output), nil
+			return normalizeOutput(got) == normalizeOutput(s.output), nil
 		})
 		if err != nil {
 			t.Fatalf("%s prints\n%s\nbut the page shows\n%s", s.command, got, s.output)
@@ -139,8 +139,8 @@ var varying = []struct {
 	{regexp.MustCompile(`(?m)^Job/backup-1 TIME DURATION TIME`), "Job/backup-1 TIME"}, // a slow grant appears as a wait
 }
 
-// stable returns output without its generated names, times, tokens and column widths.
-func stable(output string) string {
+// normalizeOutput returns output without its generated names, times, tokens and column widths.
+func normalizeOutput(output string) string {
 	for _, v := range varying {
 		output = v.pattern.ReplaceAllString(output, v.with)
 	}

@@ -17,7 +17,7 @@ import (
 // access is a request to the API server, and whether it is allowed.
 type access struct {
 	verb, resource, subresource, name string
-	selecting                         string // the object's name, if metadata.name selects it
+	selectedName                      string // the object's name, if metadata.name selects it
 	allowed                           bool
 }
 
@@ -83,10 +83,10 @@ func TestRBAC_ExampleRoleCoversOneLock(t *testing.T) {
 	for _, want := range []access{
 		{verb: "get", resource: "distlocks", name: "reports", allowed: true},
 		{verb: "get", resource: "distlocks", name: "ledger"},
-		{verb: "list", resource: "distlocks", selecting: "reports", allowed: true},
-		{verb: "watch", resource: "distlocks", selecting: "reports", allowed: true},
+		{verb: "list", resource: "distlocks", selectedName: "reports", allowed: true},
+		{verb: "watch", resource: "distlocks", selectedName: "reports", allowed: true},
 		{verb: "list", resource: "distlocks"},
-		{verb: "watch", resource: "distlocks", selecting: "ledger"},
+		{verb: "watch", resource: "distlocks", selectedName: "ledger"},
 		{verb: "get", resource: "distlocks", subresource: "status", name: "reports", allowed: true},
 		{verb: "update", resource: "distlocks", subresource: "status", name: "reports", allowed: true},
 		{verb: "patch", resource: "distlocks", subresource: "status", name: "reports", allowed: true},
@@ -94,19 +94,19 @@ func TestRBAC_ExampleRoleCoversOneLock(t *testing.T) {
 		{verb: "update", resource: "distlocks", name: "reports"},
 		{verb: "delete", resource: "distlocks", name: "reports"},
 		{verb: "create", resource: "lockclaims", allowed: true},
-		{verb: "watch", resource: "lockclaims", selecting: "mine", allowed: true},
+		{verb: "watch", resource: "lockclaims", selectedName: "mine", allowed: true},
 		{verb: "delete", resource: "lockclaims", name: "mine", allowed: true},
-		{verb: "list", resource: "lockclaims", selecting: "mine", allowed: true}, // by kubectl wait
+		{verb: "list", resource: "lockclaims", selectedName: "mine", allowed: true}, // by kubectl wait
 		{verb: "update", resource: "lockclaims", name: "mine"},
 	} {
 		wantAccess(t, ns, who, want)
 	}
 	question := strings.ReplaceAll(env.Commands(t, "docs/operations/rbac.md", "can"), "serviceaccount:default:", "serviceaccount:"+ns+":")
 	if out := shell(t, ns, question); out != "yes\n" {
-		t.Errorf("kubectl auth can-i says %q", out)
+		t.Errorf("kubectl auth can-i printed %q", out)
 	}
-	if out := refused(t, ns, strings.ReplaceAll(question, "distlocks/reports", "distlocks/ledger")); !strings.HasPrefix(out, "no") {
-		t.Errorf("of another lock, kubectl auth can-i says %q", out)
+	if out := runFailingScript(t, ns, strings.ReplaceAll(question, "distlocks/reports", "distlocks/ledger")); !strings.HasPrefix(out, "no") {
+		t.Errorf("of another lock, kubectl auth can-i printed %q", out)
 	}
 }
 
@@ -117,8 +117,8 @@ func TestRBAC_ExampleRoleListsByName(t *testing.T) {
 	testEnv.Shell(t, env.Root(t), ns, "kubectl apply -f config/samples/one-lock.yaml")
 	as := " --as=system:serviceaccount:" + ns + ":report-service"
 	until(t, ns, "kubectl get distlocks --field-selector=metadata.name=reports -o name"+as, "distlock.distlock.dev/reports")
-	if out := refused(t, ns, "kubectl get distlocks"+as); !strings.Contains(out, "cannot list") {
-		t.Errorf("says %q", out)
+	if out := runFailingScript(t, ns, "kubectl get distlocks"+as); !strings.Contains(out, "cannot list") {
+		t.Errorf("got %q", out)
 	}
 }
 
@@ -134,10 +134,10 @@ func wantAccess(t *testing.T, ns, user string, want access) {
 	review.Spec.ResourceAttributes = &authorizationv1.ResourceAttributes{
 		Namespace: ns, Verb: want.verb, Group: "distlock.dev", Resource: want.resource, Subresource: want.subresource, Name: want.name,
 	}
-	if want.selecting != "" {
-		review.Spec.ResourceAttributes.Name = want.selecting // as the API server does
+	if want.selectedName != "" {
+		review.Spec.ResourceAttributes.Name = want.selectedName // as the API server does
 		review.Spec.ResourceAttributes.FieldSelector = &authorizationv1.FieldSelectorAttributes{
-			RawSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, want.selecting).String(),
+			RawSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, want.selectedName).String(),
 		}
 	}
 	err := wait.PollUntilContextTimeout(t.Context(), 20*time.Millisecond, waitTimeout, true, func(ctx context.Context) (bool, error) {
@@ -146,6 +146,6 @@ func wantAccess(t *testing.T, ns, user string, want access) {
 		return err == nil && asked.Status.Allowed == want.allowed, err
 	})
 	if err != nil {
-		t.Errorf("%s: %+v: the answer is never so: %v", user, want, err)
+		t.Errorf("%s: %+v: the access review never matched: %v", user, want, err)
 	}
 }

@@ -35,7 +35,7 @@ func TestClaim_DocumentedScript(t *testing.T) {
 }
 
 // kubectl 1.32 treats a manifest that begins with a brace as JSON.
-func TestPages_NoManifestStartsWithBrace(t *testing.T) {
+func TestDocs_ManifestsAreNotParsedAsJSON(t *testing.T) {
 	for _, page := range append(pages(t), path(t, "charts/distlock/templates/NOTES.txt")) {
 		if m := regexp.MustCompile("EOF'?\n *\\{[a-z].*").FindString(read(t, page)); m != "" {
 			t.Errorf("%s: %s", page, m)

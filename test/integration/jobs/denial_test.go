@@ -21,7 +21,7 @@ import (
 )
 
 // A denial without a status code, as Kyverno sends it, reaches the controller as HTTP 400.
-func TestJobUpdateRefused_WebhookWithoutAStatusCode(t *testing.T) {
+func TestJobStart_WebhookDeniesWithoutStatusCode(t *testing.T) {
 	const reason = "the label team is required"
 	ns := withLedger(t)
 	server := httptest.NewTLSServer(&admission.Webhook{Handler: admission.HandlerFunc(func(context.Context, admission.Request) admission.Response {

@@ -76,7 +76,7 @@ func withAnnotation(annotations map[string]string, key string, add bool) map[str
 }
 
 // manifest returns the object as the author of one twin writes it.
-func (p *twins) manifest(s side) client.Object {
+func (p *jobPair) manifest(s variant) client.Object {
 	t := p.template.DeepCopy()
 	if p.kind == "Job" {
 		t.Name, t.Namespace, t.Annotations = "work", s.namespace, withAnnotation(t.Annotations, s.annotation, true)

@@ -21,7 +21,7 @@ import (
 )
 
 // apply performs an operation on one twin, and returns the response.
-func (p *twins) apply(operation string, s side, seed uint64) string {
+func (p *jobPair) apply(operation string, s variant, seed uint64) string {
 	switch operation {
 	case "read-modify-write":
 		return reasonOf(retry.RetryOnConflict(retry.DefaultBackoff, func() error { return p.readModifyWrite(s) }))
@@ -51,7 +51,7 @@ func reasonOf(err error) string {
 }
 
 // kubectl returns the output of a command, or the fields that its error names.
-func (p *twins) kubectl(s side, args ...string) string {
+func (p *jobPair) kubectl(s variant, args ...string) string {
 	out, err := testEnv.Kubectl(p.Context(), append(args, "--namespace", s.namespace)...)
 	if err != nil {
 		return fmt.Sprint("error ", regexp.MustCompile(`(spec\.selector|spec\.template): (Required|Invalid)|conflicts? with "[^"]*"|denied request`).FindString(err.Error()))
@@ -60,7 +60,7 @@ func (p *twins) kubectl(s side, args ...string) string {
 }
 
 // readModifyWrite assigns the manifest's fields to the stored object, as an operator does.
-func (p *twins) readModifyWrite(s side) error {
+func (p *jobPair) readModifyWrite(s variant) error {
 	desired := p.manifest(s)
 	stored := desired.DeepCopyObject().(client.Object)
 	if err := admin.Get(p.Context(), client.ObjectKeyFromObject(desired), stored); err != nil {
@@ -83,7 +83,7 @@ func (p *twins) readModifyWrite(s side) error {
 }
 
 // trigger starts a run, which must be gated exactly if the stored CronJob has the annotation.
-func (p *twins) trigger(s side) string {
+func (p *jobPair) trigger(s variant) string {
 	response, cron, job := p.kubectl(s, "create", "job", "work", "--from=cronjob/work"), &batchv1.CronJob{}, &batchv1.Job{}
 	key := client.ObjectKey{Namespace: s.namespace, Name: "work"}
 	fixture.Must(p.T, admin.Get(p.Context(), key, cron))
@@ -96,7 +96,7 @@ func (p *twins) trigger(s side) string {
 }
 
 // interrupt removes one running pod, and waits until it is gone.
-func (p *twins) interrupt(s side, evict bool) (err error) {
+func (p *jobPair) interrupt(s variant, evict bool) (err error) {
 	pods := p.runningPods(s)
 	if len(pods) == 0 {
 		return nil

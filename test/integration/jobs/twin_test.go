@@ -28,18 +28,18 @@ var (
 	firstTwinSeed = flag.Uint64("twin.first-seed", 0, "seed of the first pair")
 )
 
-// side is one of the twins.
-type side struct{ namespace, annotation string }
+// variant is one of the twins.
+type variant struct{ namespace, annotation string }
 
-// twins is the same Job or CronJob twice: with an uncontended lock, and without.
-type twins struct {
+// jobPair is the same Job or CronJob twice: with an uncontended lock, and without.
+type jobPair struct {
 	*testing.T
 	placement
 	random        *rand.Rand
 	allowed       allowlist
 	kind, dir     string
 	template      batchv1.JobTemplateSpec
-	locked, plain side
+	locked, plain variant
 }
 
 // TestGate_BehavesLikeJobWithoutLock applies the same random operations to both twins. They may differ only as documented.
@@ -50,9 +50,9 @@ func TestGate_BehavesLikeJobWithoutLock(t *testing.T) {
 	for seed := *firstTwinSeed; seed < *firstTwinSeed+*twinSeeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			p := &twins{
+			p := &jobPair{
 				T: t, random: rand.New(rand.NewPCG(seed, 0)), allowed: allowed, kind: []string{"Job", "CronJob"}[seed%2], dir: t.TempDir(),
-				locked: side{testEnv.Namespace(t), v1alpha1.LockAnnotation}, plain: side{testEnv.Namespace(t), inertAnnotation},
+				locked: variant{testEnv.Namespace(t), v1alpha1.LockAnnotation}, plain: variant{testEnv.Namespace(t), inertAnnotation},
 			}
 			p.template, p.metadata = randomTemplate(p.random, filepath.Join(p.dir, "end")), true
 			fixture.Must(t, admin.Create(t.Context(), &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{Namespace: p.locked.namespace, Name: "ledger"}}))
@@ -61,30 +61,30 @@ func TestGate_BehavesLikeJobWithoutLock(t *testing.T) {
 	}
 }
 
-func (p *twins) run() {
+func (p *jobPair) run() {
 	writes := []string{"apply", "apply --server-side", "replace", "read-modify-write"}
-	p.do(oneOf(p.random, "create", "apply", "apply --server-side"))
+	p.applyToBoth(oneOf(p.random, "create", "apply", "apply --server-side"))
 	if p.kind == "CronJob" {
 		for range 6 {
 			p.placement = oneOf(p.random, placement{true, false}, placement{false, true}, placement{true, true}, placement{})
-			p.do(oneOf(p.random, writes...))
+			p.applyToBoth(oneOf(p.random, writes...))
 		}
-		p.do("label")
-		p.do("trigger")
+		p.applyToBoth("label")
+		p.applyToBoth("trigger")
 	} else {
 		for range 5 {
-			p.do(oneOf(p.random, append(writes, "label", "scale")...))
+			p.applyToBoth(oneOf(p.random, append(writes, "label", "scale")...))
 		}
-		p.do(oneOf(p.random, "evict", "delete a pod", "label"))
+		p.applyToBoth(oneOf(p.random, "evict", "delete a pod", "label"))
 	}
 	fixture.Must(p.T, os.WriteFile(filepath.Join(p.dir, "end"), nil, 0o600))
 	p.compare("the work has ended", func(j *batchv1.Job, running int) bool { return settled(j) && running == 0 })
-	p.do(oneOf(p.random, writes...))
-	p.do("delete")
+	p.applyToBoth(oneOf(p.random, writes...))
+	p.applyToBoth("delete")
 }
 
-// do applies an operation to both twins, and compares the responses and the results.
-func (p *twins) do(operation string) {
+// applyToBoth applies an operation to both twins, and compares the responses and the results.
+func (p *jobPair) applyToBoth(operation string) {
 	seed := p.random.Uint64()
 	locked, plain := p.apply(operation, p.locked, seed), p.apply(operation, p.plain, seed)
 	p.Logf("%s %+v: %s", operation, p.placement, plain)
@@ -104,7 +104,7 @@ func (p *twins) do(operation string) {
 }
 
 // compare waits until the twin without a lock has settled, and the other twin equals it.
-func (p *twins) compare(after string, atRest func(job *batchv1.Job, running int) bool) {
+func (p *jobPair) compare(after string, atRest func(job *batchv1.Job, running int) bool) {
 	var differences []string
 	equalAtRest := func() bool {
 		plain, ready := p.observe(p.plain, atRest)
@@ -121,7 +121,7 @@ func (p *twins) compare(after string, atRest func(job *batchv1.Job, running int)
 }
 
 // observe returns the fields of a twin's objects, and what a label selector finds.
-func (p *twins) observe(s side, atRest func(*batchv1.Job, int) bool) (lines []string, ready bool) {
+func (p *jobPair) observe(s variant, atRest func(*batchv1.Job, int) bool) (lines []string, ready bool) {
 	var crons batchv1.CronJobList
 	var jobs, selected batchv1.JobList
 	fixture.Must(p.T, admin.List(p.Context(), &crons, client.InNamespace(s.namespace)))
@@ -144,7 +144,7 @@ func (p *twins) observe(s side, atRest func(*batchv1.Job, int) bool) (lines []st
 	return lines, len(jobs.Items) == 0 && len(running) == 0 || len(jobs.Items) > 0 && atRest(&jobs.Items[0], len(running))
 }
 
-func (p *twins) runningPods(s side) []corev1.Pod {
+func (p *jobPair) runningPods(s variant) []corev1.Pod {
 	return slices.DeleteFunc(podsIn(p.T, s.namespace), func(pod corev1.Pod) bool {
 		return pod.Status.Phase != corev1.PodRunning || pod.DeletionTimestamp != nil
 	})

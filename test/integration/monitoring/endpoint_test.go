@@ -61,7 +61,7 @@ func TestMetrics_ServedToAuthorizedClients(t *testing.T) {
 			t.Errorf("%s gets %d, want %d", name, code, c.want)
 		}
 		if code != http.StatusOK && strings.Contains(string(body), "distlock_") {
-			t.Errorf("%s is refused, and gets metrics", name)
+			t.Errorf("%s is unauthorized, but got metrics", name)
 		}
 	}
 

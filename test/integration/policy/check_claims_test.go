@@ -60,7 +60,7 @@ func TestGuardHolds_RejectsChangingOthersAttributions(t *testing.T) {
 	a, b := newCaller(t, namespace, "a", "distlock-holder-role"), newCaller(t, namespace, "b", "distlock-holder-role")
 	l := stored(t, namespace, v1alpha1.DistLockSpec{}, []v1alpha1.Waiter{a.request(v1alpha1.Shared), b.request(v1alpha1.Shared)}, nil)
 	describe := func(owner string, as v1alpha1.Attribution) error {
-		return try(t, a, l, by(t, func(s protocol.State) (protocol.State, error) {
+		return try(t, a, l, writeOf(t, func(s protocol.State) (protocol.State, error) {
 			return s.Attribute(map[string]v1alpha1.Attribution{owner: as}), nil
 		}))
 	}

@@ -58,7 +58,7 @@ func prefixed(short annotations) annotations {
 	return all
 }
 
-// Each layout is written over each other one. The runs must follow the last manifest alone.
+// The runs follow the latest manifest, whichever layout it replaces.
 func TestGateCronJobs_RunsFollowTheManifest(t *testing.T) {
 	layouts := []struct{ own, jobs, want annotations }{
 		{},
@@ -249,7 +249,7 @@ func TestGuardCronJobs_StatusWrite(t *testing.T) {
 }
 
 // Kustomize or another policy can give a run a lock before the gate sees it.
-func TestGateJobs_RunThatAlreadyNamesALock(t *testing.T) {
+func TestGateJobs_CronJobRunWithInjectedLock(t *testing.T) {
 	cron := newCronJob(newNamespace(t))
 	cron.Annotations = prefixed(annotations{"lock": "a", "once": "bill"})
 	fixture.Must(t, author.Create(t.Context(), cron))

@@ -52,10 +52,10 @@ func TestGateJobs_Annotated(t *testing.T) {
 		{"with another lock on its pods", []edit{annotatePods("distlock.dev/lock", "other")}},
 		{"suspended by its author", []edit{spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(true) })}},
 		{"started by its author", []edit{spec(func(s *batchv1.JobSpec) { s.Suspend = ptr.To(false) })}},
-		{"with replacements beside terminating pods", []edit{spec(func(s *batchv1.JobSpec) {
+		{"with replacements during termination", []edit{spec(func(s *batchv1.JobSpec) {
 			s.PodReplacementPolicy = ptr.To(batchv1.TerminatingOrFailed)
 		})}},
-		{"labelled otherwise by hand", []edit{label("distlock.dev/gated", "false"), labelPods("distlock.dev/gated", "false")}},
+		{"with a manually changed label", []edit{label("distlock.dev/gated", "false"), labelPods("distlock.dev/gated", "false")}},
 	} {
 		t.Run(r.name, func(t *testing.T) {
 			job := newJob("default", append(r.edits, locked)...)
@@ -141,9 +141,9 @@ func TestGateJobs_KueueLabelsMoveToThePods(t *testing.T) {
 	const queue, priority = "kueue.x-k8s.io/queue-name", "kueue.x-k8s.io/priority-class"
 	noLabels := func(j *batchv1.JobTemplateSpec) { j.Labels = nil }
 	for name, edits := range map[string][]edit{
-		"on the Job":                   {label(queue, "q"), label(priority, "high")},
-		"on the pods of a bare Job":    {noLabels, labelPods(queue, "q"), labelPods(priority, "high")},
-		"beside Kueue's default queue": {label(queue, "default"), labelPods(queue, "q"), label(priority, "high")},
+		"on the Job":                 {label(queue, "q"), label(priority, "high")},
+		"on the pods of a bare Job":  {noLabels, labelPods(queue, "q"), labelPods(priority, "high")},
+		"with Kueue's default queue": {label(queue, "default"), labelPods(queue, "q"), label(priority, "high")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job := waitingJob(t, newNamespace(t), edits...)
@@ -180,5 +180,5 @@ func TestKeepJobs_RestoresEachKey(t *testing.T) {
 		t.Errorf("got\n%+v\nwant\n%+v", exported(desired), exported(job))
 	}
 	desired.ResourceVersion, desired.Annotations = "", nil
-	expect(t, author.Update(t.Context(), desired), "metadata.annotations[distlock.dev/lock]: "+fixed)
+	expect(t, author.Update(t.Context(), desired), "metadata.annotations[distlock.dev/lock]: "+immutableMessage)
 }

@@ -83,7 +83,7 @@ func createContinuously(ctx context.Context, t *testing.T) (n int) {
 	for ; ctx.Err() == nil; n++ {
 		job := newJob("default", locked)
 		if err := author.Create(ctx, job, client.DryRunAll); err != nil && ctx.Err() == nil {
-			t.Errorf("refused: %v", err)
+			t.Errorf("rejected: %v", err)
 			return n
 		} else if missing := gateMissing(job); err == nil && missing != nil {
 			t.Errorf("admitted without %v", missing)

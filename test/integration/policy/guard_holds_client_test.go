@@ -171,7 +171,7 @@ func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 		}
 		return errors.New("no claim yet")
 	}))
-	by(t, release(other, l))(l)
+	writeOf(t, release(other, l))(l)
 	fixture.Must(t, other.Status().Update(t.Context(), l))
 	<-refused
 	startController(t, ns)
@@ -181,11 +181,11 @@ func TestGuardHolds_UnqueuedClientWaitsForController_Slow(t *testing.T) {
 // A user with the oversee verb can revoke a hold.
 func TestGuardHolds_OverseerRevokes_Slow(t *testing.T) {
 	ns := guardedNamespace(t)
-	p, overseer := newCaller(t, ns, "me", holder).program(t), newCaller(t, ns, "", holder, overseeing)
+	p, overseer := newCaller(t, ns, "me", holder).program(t), newCaller(t, ns, "", holder, overseerRole)
 	l := stored(t, ns, v1alpha1.DistLockSpec{LeaseDurationSeconds: 6}, nil, nil)
 	h, err := p.Acquire(t.Context(), l.Name)
 	fixture.Must(t, err)
-	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error { // a renewal may come in between
+	fixture.Must(t, eventually(t.Context(), func(ctx context.Context) error { // a renewal may intervene
 		if err := overseer.Get(ctx, client.ObjectKeyFromObject(l), l); err != nil {
 			return err
 		}

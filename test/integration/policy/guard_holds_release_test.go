@@ -18,7 +18,7 @@ func TestGuardHolds_RunOnceKeepsScheduledRecords(t *testing.T) {
 		lock.Status.Done = append(lock.Status.Done, fmt.Sprintf("%0100d", i), fmt.Sprintf("%0100d@60", i))
 	}
 	fixture.Must(t, admin.Status().Update(t.Context(), lock))
-	finish := by(t, func(s protocol.State) (protocol.State, error) { return release(me, lock)(s.Remember("w")) })
+	finish := writeOf(t, func(s protocol.State) (protocol.State, error) { return release(me, lock)(s.Remember("w")) })
 	expect(t, try(t, me, lock, finish), "")
 	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) {
 		finish(l)
@@ -35,10 +35,10 @@ func TestGuardHolds_HandoverAfterCapacityRemoved(t *testing.T) {
 	mark := func(l *v1alpha1.DistLock) { l.Status.QueuedWithCapacity = true }
 	handOver := func(l *v1alpha1.DistLock) {
 		mark(l)
-		by(t, release(me, l))(l)
+		writeOf(t, release(me, l))(l)
 	}
 	expect(t, try(t, me, lock, mark), "status.queuedWithCapacity")
-	expect(t, try(t, me, lock, handOver), takeRule)
+	expect(t, try(t, me, lock, handOver), grantRule)
 	mark(lock)
 	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 	expect(t, try(t, me, lock, handOver), "")
@@ -53,5 +53,5 @@ func TestGuardHolds_PinnedRequests(t *testing.T) {
 	fixture.Must(t, admin.Status().Update(t.Context(), lock))
 	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Pinned[0].Once = "schema-43" }), "status.pinned")
 	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) { l.Status.Pinned = nil }), "")
-	expect(t, try(t, me, lock, by(t, release(me, lock))), "")
+	expect(t, try(t, me, lock, writeOf(t, release(me, lock))), "")
 }

@@ -83,8 +83,8 @@ func installRoles(t *testing.T) {
 
 // Roles of callers.
 const (
-	holder     = "distlock-holder-role"
-	overseeing = "distlock-overseer-role"
+	holder       = "distlock-holder-role"
+	overseerRole = "distlock-overseer-role"
 )
 
 func (c *caller) ref() *v1alpha1.ObjectRef {
@@ -136,8 +136,8 @@ func try(t *testing.T, c client.Client, lock *v1alpha1.DistLock, f write) error 
 	return c.Status().Update(t.Context(), lock, client.DryRunAll)
 }
 
-// by returns the write that a protocol transition makes.
-func by(t *testing.T, f func(protocol.State) (protocol.State, error)) write {
+// writeOf returns the write that a protocol transition makes.
+func writeOf(t *testing.T, f func(protocol.State) (protocol.State, error)) write {
 	t.Helper()
 	return func(l *v1alpha1.DistLock) {
 		s, err := protocol.StateOf(l)
@@ -149,17 +149,17 @@ func by(t *testing.T, f func(protocol.State) (protocol.State, error)) write {
 }
 
 const (
-	holdersRule = "status.holders: in this namespace, only the holder's pod can release"
-	takeRule    = "status.holders: in this namespace, a pod can grant a lock only to itself"
-	orderRule   = "status.holders: earlier waiters in status.queue must be granted first"
-	queueRule   = "status.queue: other waiters can be removed only"
-	tokenRule   = "status.fencingToken: must be the next token"
-	closeRule   = "status.closedSeconds: a cooldown can start only"
-	closedRule  = "status.holders: the lock is in cooldown"
-	doneRule    = "status.done: work can be recorded only"
-	slotsRule   = "status.slots: other holders' slots must not change"
-	clientRule  = "status.lastClient: must be"
-	refRule     = "status.holders: the ref of a hold is immutable"
+	holdersRule       = "status.holders: in this namespace, only the holder's pod can release"
+	grantRule         = "status.holders: in this namespace, a pod can grant a lock only to itself"
+	orderRule         = "status.holders: earlier waiters in status.queue must be granted first"
+	queueRule         = "status.queue: other waiters can be removed only"
+	tokenRule         = "status.fencingToken: must be the next token"
+	startCooldownRule = "status.closedSeconds: a cooldown can start only"
+	inCooldownRule    = "status.holders: the lock is in cooldown"
+	doneRule          = "status.done: work can be recorded only"
+	slotsRule         = "status.slots: other holders' slots must not change"
+	clientRule        = "status.lastClient: must be"
+	refRule           = "status.holders: the ref of a hold is immutable"
 )
 
 func release(c *caller, l *v1alpha1.DistLock) func(protocol.State) (protocol.State, error) {
@@ -172,7 +172,7 @@ func release(c *caller, l *v1alpha1.DistLock) func(protocol.State) (protocol.Sta
 func TestGuardHolds_OnlyHolderEndsHold(t *testing.T) {
 	ns := guardedNamespace(t)
 	me, other, third := newCaller(t, ns, "me", holder), newCaller(t, ns, "other", holder), newCaller(t, ns, "third", holder)
-	overseer := newCaller(t, ns, "overseer", holder, overseeing)
+	overseer := newCaller(t, ns, "overseer", holder, overseerRole)
 	shared, exclusive := v1alpha1.Shared, v1alpha1.Exclusive
 	spec := v1alpha1.DistLockSpec{Capacity: new(int32(3)), MinHoldSeconds: 5, LockDelaySeconds: 3, Remember: 2}
 	// Both callers hold the lock. A third caller and the first one are waiting for Exclusive holds.
@@ -200,74 +200,74 @@ func TestGuardHolds_OnlyHolderEndsHold(t *testing.T) {
 	}{
 		{"ends another's hold", theirs, func(l *v1alpha1.DistLock) { l.Status.Holders = nil }, holdersRule},
 		{"ends one of two", held, func(l *v1alpha1.DistLock) { l.Status.Holders = l.Status.Holders[1:] }, holdersRule},
-		{"renews another's hold", theirs, by(t, func(s protocol.State) (protocol.State, error) {
+		{"renews another's hold", theirs, writeOf(t, func(s protocol.State) (protocol.State, error) {
 			return s.Renew(other.owner(), theirs.Status.FencingToken, time.Now().Add(time.Hour))
 		}), holdersRule},
-		{"revokes another's hold", held, by(t, func(s protocol.State) (protocol.State, error) { return s.Revoke(other.owner(), time.Now()) }), holdersRule},
-		{"takes another's hold over", theirs, by(t, func(s protocol.State) (protocol.State, error) {
+		{"revokes another's hold", held, writeOf(t, func(s protocol.State) (protocol.State, error) { return s.Revoke(other.owner(), time.Now()) }), holdersRule},
+		{"takes another's hold over", theirs, writeOf(t, func(s protocol.State) (protocol.State, error) {
 			s.Status.Holders = nil
 			return s.Grant(me.request(exclusive), time.Now())
 		}), holdersRule},
-		{"makes another's hold its own", theirs, func(l *v1alpha1.DistLock) { l.Status.Holders[0].Ref = me.ref() }, holdersRule},
-		{"makes its hold another's", held, func(l *v1alpha1.DistLock) { l.Status.Holders[1].Ref = other.ref() }, refRule},
-		{"takes a lock for somebody who does not wait", free, by(t, grant(other.request(exclusive))), takeRule},
-		{"takes a lock under the name of a claim", free, by(t, grant(v1alpha1.Waiter{Owner: "claim/x", Mode: exclusive, Permits: 1, Ref: me.ref()})), takeRule},
+		{"takes over another's hold", theirs, func(l *v1alpha1.DistLock) { l.Status.Holders[0].Ref = me.ref() }, holdersRule},
+		{"transfers its hold to another owner", held, func(l *v1alpha1.DistLock) { l.Status.Holders[1].Ref = other.ref() }, refRule},
+		{"grants the lock to an owner that is not waiting", free, writeOf(t, grant(other.request(exclusive))), grantRule},
+		{"takes a lock under the name of a claim", free, writeOf(t, grant(v1alpha1.Waiter{Owner: "claim/x", Mode: exclusive, Permits: 1, Ref: me.ref()})), grantRule},
 		{"grants a waiter a revoked hold", mine, func(l *v1alpha1.DistLock) {
-			by(t, release(me, l))(l)
+			writeOf(t, release(me, l))(l)
 			l.Status.Holders[0].RevokeTime = new(metav1.NowMicro())
-		}, takeRule},
+		}, grantRule},
 		{"grants a waiter another lease", mine, func(l *v1alpha1.DistLock) {
-			by(t, release(me, l))(l)
+			writeOf(t, release(me, l))(l)
 			l.Status.Holders[0].LeaseDurationSeconds = new(int32(3600))
-		}, takeRule},
-		{"goes before those who wait", mine, func(l *v1alpha1.DistLock) {
+		}, grantRule},
+		{"overtakes the waiters", mine, func(l *v1alpha1.DistLock) {
 			queue := l.Status.Queue
 			l.Status.Holders, l.Status.Queue = nil, nil
-			by(t, grant(v1alpha1.Waiter{Owner: me.owner() + "2", Mode: exclusive, Permits: 1, Ref: me.ref()}))(l)
+			writeOf(t, grant(v1alpha1.Waiter{Owner: me.owner() + "2", Mode: exclusive, Permits: 1, Ref: me.ref()}))(l)
 			l.Status.Queue = queue
 		}, orderRule},
 		{"lets the second go before the first", mine, func(l *v1alpha1.DistLock) {
 			l.Status.Holders = nil
-			by(t, grant(l.Status.Queue[1]))(l)
+			writeOf(t, grant(l.Status.Queue[1]))(l)
 		}, orderRule},
-		{"takes another off the queue", held, by(t, func(s protocol.State) (protocol.State, error) { return s.Leave(third.claim("a", shared).Owner), nil }), queueRule},
+		{"takes another off the queue", held, writeOf(t, func(s protocol.State) (protocol.State, error) { return s.Leave(third.claim("a", shared).Owner), nil }), queueRule},
 		{"changes the order of the queue", held, func(l *v1alpha1.DistLock) { slices.Reverse(l.Status.Queue) }, queueRule},
 		{"joins the queue by itself", held, func(l *v1alpha1.DistLock) { l.Status.Queue = append(l.Status.Queue, me.claim("d", shared)) }, queueRule},
 		{"uses up the tokens", held, func(l *v1alpha1.DistLock) { l.Status.FencingToken = v1alpha1.MaxToken }, tokenRule},
-		{"closes the lock of another", theirs, func(l *v1alpha1.DistLock) { l.Status.ClosedSeconds = 5 }, closeRule},
+		{"closes the lock of another", theirs, func(l *v1alpha1.DistLock) { l.Status.ClosedSeconds = 5 }, startCooldownRule},
 		{"closes the lock for too long", held, func(l *v1alpha1.DistLock) {
-			by(t, release(me, l))(l)
+			writeOf(t, release(me, l))(l)
 			l.Status.ClosedSeconds = 6
-		}, closeRule},
-		{"opens a closed lock", closed, func(l *v1alpha1.DistLock) { l.Status.ClosedSeconds = 0 }, closeRule},
+		}, startCooldownRule},
+		{"opens a closed lock", closed, func(l *v1alpha1.DistLock) { l.Status.ClosedSeconds = 0 }, startCooldownRule},
 		{"takes a closed lock", closed, func(l *v1alpha1.DistLock) {
 			l.Status.ClosedSeconds = 0
-			by(t, grant(me.request(shared)))(l)
+			writeOf(t, grant(me.request(shared)))(l)
 			l.Status.ClosedSeconds = 5
-		}, closedRule},
-		{"marks work as done while it goes on", held, func(l *v1alpha1.DistLock) { l.Status.Done = []string{"w"} }, doneRule},
+		}, inCooldownRule},
+		{"marks work as done without releasing", held, func(l *v1alpha1.DistLock) { l.Status.Done = []string{"w"} }, doneRule},
 		{"marks more than its own work as done", mine, func(l *v1alpha1.DistLock) {
-			by(t, release(me, l))(l)
+			writeOf(t, release(me, l))(l)
 			l.Status.Done = []string{"w", "v"}
 		}, doneRule},
-		{"names another's client", free, by(t, grant(v1alpha1.Waiter{
+		{"names another's client", free, writeOf(t, grant(v1alpha1.Waiter{
 			Owner: me.owner(), Mode: exclusive, Permits: 1, Ref: me.ref(), Client: third.claim("a", shared).Client,
 		})), clientRule},
 
-		{"renews its own", held, by(t, func(s protocol.State) (protocol.State, error) {
+		{"renews its own", held, writeOf(t, func(s protocol.State) (protocol.State, error) {
 			return s.Renew(me.owner(), held.Status.FencingToken, time.Now().Add(time.Hour))
 		}), ""},
-		{"revokes its own", held, by(t, func(s protocol.State) (protocol.State, error) { return s.Revoke(me.owner(), time.Now()) }), ""},
-		{"releases early, and closes the lock", held, by(t, release(me, held)), ""},
-		{"releases, and hands over to the queue", mine, by(t, release(me, mine)), ""},
-		{"says with the release that its work is done", mine, by(t, func(s protocol.State) (protocol.State, error) {
+		{"revokes its own", held, writeOf(t, func(s protocol.State) (protocol.State, error) { return s.Revoke(me.owner(), time.Now()) }), ""},
+		{"releases early, and closes the lock", held, writeOf(t, release(me, held)), ""},
+		{"releases, and hands over to the queue", mine, writeOf(t, release(me, mine)), ""},
+		{"marks its work as done in the release", mine, writeOf(t, func(s protocol.State) (protocol.State, error) {
 			s, err := release(me, mine)(s)
 			return s.Remember("w"), err
 		}), ""},
-		{"leaves the queue", held, by(t, func(s protocol.State) (protocol.State, error) { return s.Leave(me.claim("b", shared).Owner), nil }), ""},
-		{"takes a free lock", free, by(t, grant(me.request(exclusive))), ""},
-		{"takes a free lock as from another namespace", free, by(t, grant(v1alpha1.Waiter{Owner: me.owner(), Mode: exclusive, Permits: 1})), ""},
-		{"passes over a waiter for too many permits", many, by(t, release(me, many)), ""},
+		{"leaves the queue", held, writeOf(t, func(s protocol.State) (protocol.State, error) { return s.Leave(me.claim("b", shared).Owner), nil }), ""},
+		{"takes a free lock", free, writeOf(t, grant(me.request(exclusive))), ""},
+		{"takes a free lock as from another namespace", free, writeOf(t, grant(v1alpha1.Waiter{Owner: me.owner(), Mode: exclusive, Permits: 1})), ""},
+		{"passes over a waiter for too many permits", many, writeOf(t, release(me, many)), ""},
 	} {
 		t.Run(r.name, func(t *testing.T) {
 			expect(t, try(t, me, r.lock, r.do), r.want)
@@ -287,11 +287,11 @@ func TestGuardHolds_RejectsChangingOthersSlots(t *testing.T) {
 	another := me.request(v1alpha1.Shared)
 	another.Owner += "2"
 	expect(t, try(t, me, lock, func(l *v1alpha1.DistLock) {
-		by(t, func(s protocol.State) (protocol.State, error) { return s.Grant(another, time.Now()) })(l)
+		writeOf(t, func(s protocol.State) (protocol.State, error) { return s.Grant(another, time.Now()) })(l)
 		l.Status.Slots[2].Name = "d"
 	}), slotsRule)
-	expect(t, try(t, me, lock, by(t, func(s protocol.State) (protocol.State, error) { return s.Grant(another, time.Now()) })), "")
-	expect(t, try(t, me, lock, by(t, release(me, lock))), "")
+	expect(t, try(t, me, lock, writeOf(t, func(s protocol.State) (protocol.State, error) { return s.Grant(another, time.Now()) })), "")
+	expect(t, try(t, me, lock, writeOf(t, release(me, lock))), "")
 }
 
 // Nothing is rejected in a namespace without hold ownership.
@@ -330,7 +330,7 @@ func TestGuardClaims_PodManagesOnlyOwnClaims(t *testing.T) {
 	expect(t, person.Create(t.Context(), newClaim(ns, "any", nil)), "")
 	expect(t, me.Delete(t.Context(), newClaim(ns, "any", nil)), nameRule)
 	expect(t, person.Delete(t.Context(), newClaim(ns, "b-"+uid, nil)), "")
-	expect(t, newCaller(t, ns, "overseer", holder, overseeing).Create(t.Context(), newClaim(ns, "other", new(int32(15)))), "")
+	expect(t, newCaller(t, ns, "overseer", holder, overseerRole).Create(t.Context(), newClaim(ns, "other", new(int32(15)))), "")
 }
 
 // Outside a pod, no caller owns a hold.
@@ -340,7 +340,7 @@ func TestGuardHolds_CallerOutsidePodMustUseClaim(t *testing.T) {
 	lock := stored(t, ns, v1alpha1.DistLockSpec{}, nil, nil)
 	for _, ref := range []*v1alpha1.ObjectRef{nil, {APIVersion: "v1", Kind: "Pod", Name: "any"}} {
 		r := v1alpha1.Waiter{Owner: "client/ada//1", Mode: v1alpha1.Exclusive, Permits: 1, LeaseDurationSeconds: new(int32(15)), Ref: ref}
-		expect(t, try(t, person, lock, by(t, func(s protocol.State) (protocol.State, error) { return s.Grant(r, time.Now()) })), takeRule)
+		expect(t, try(t, person, lock, writeOf(t, func(s protocol.State) (protocol.State, error) { return s.Grant(r, time.Now()) })), grantRule)
 	}
 }
 
@@ -364,10 +364,10 @@ func TestGuardHolds_MaximumHolders(t *testing.T) {
 			}
 			lock := stored(t, ns, v1alpha1.DistLockSpec{Slots: names, Remember: 100}, holders[:v1alpha1.MaxHolders], queue)
 			for what, do := range map[string]write{
-				"renews": by(t, func(s protocol.State) (protocol.State, error) {
+				"renews": writeOf(t, func(s protocol.State) (protocol.State, error) {
 					return s.Renew(me.owner(), lock.Status.FencingToken, time.Now())
 				}),
-				"hands over": by(t, release(me, lock)),
+				"hands over": writeOf(t, release(me, lock)),
 			} {
 				if err := try(t, me, lock, do); err != nil {
 					t.Errorf("%s: %v", what, err)

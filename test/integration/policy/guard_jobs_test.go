@@ -24,7 +24,7 @@ type change struct {
 	name   string
 	status bool
 	patch  string
-	want   string // the refusal; empty if it is admitted
+	want   string // the rejection; empty if it is admitted
 }
 
 func (c change) try(t *testing.T, as client.Client, o client.Object) {
@@ -42,7 +42,7 @@ func (c change) try(t *testing.T, as client.Client, o client.Object) {
 }
 
 const (
-	fixed            = "cannot be changed while the Job is waiting or running"
+	immutableMessage = "cannot be changed while the Job is waiting or running"
 	onlyAtCreation   = "a Job can request a lock only on creation"
 	suspendIsManaged = "spec.suspend: is managed by DistLock"
 	replacement      = "spec.podReplacementPolicy: must remain Failed"
@@ -50,17 +50,17 @@ const (
 
 // guarded lists the changes that are rejected for both a waiting and a running Job.
 var guarded = []change{
-	{"its lock is taken off", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
-	{"its lock is taken off through its status", true, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
-	{"its lock is changed", false, `{"metadata": {"annotations": {"distlock.dev/lock": "other"}}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
-	{"a mode is added", false, `{"metadata": {"annotations": {"distlock.dev/mode": "Shared"}}}`, "metadata.annotations[distlock.dev/mode]: " + fixed},
-	{"permits are added through its status", true, `{"metadata": {"annotations": {"distlock.dev/permits": "2"}}}`, "metadata.annotations[distlock.dev/permits]: " + fixed},
-	{"it is given another place in the queue", false, `{"metadata": {"annotations": {"distlock.dev/queued-at": "2000-01-01T00:00:00.000000Z"}}}`, "metadata.annotations[distlock.dev/queued-at]: " + fixed},
-	{"an unknown annotation is added", false, `{"metadata": {"annotations": {"distlock.dev/unknown": ""}}}`, "metadata.annotations[distlock.dev/unknown]: " + fixed},
-	{"its label is taken off", false, `{"metadata": {"labels": {"distlock.dev/gated": null}}}`, "metadata.labels[distlock.dev/gated]: " + fixed},
-	{"its label is changed", false, `{"metadata": {"labels": {"distlock.dev/gated": "false"}}}`, "metadata.labels[distlock.dev/gated]: " + fixed},
-	{"its label is taken off through its status", true, `{"metadata": {"labels": {"distlock.dev/gated": null}}}`, "metadata.labels[distlock.dev/gated]: " + fixed},
-	{"annotation and label are taken off at once", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}, "labels": {"distlock.dev/gated": null}}}`, "metadata.annotations[distlock.dev/lock], metadata.labels[distlock.dev/gated]: " + fixed},
+	{"its lock is taken off", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, "metadata.annotations[distlock.dev/lock]: " + immutableMessage},
+	{"its lock is taken off through its status", true, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, "metadata.annotations[distlock.dev/lock]: " + immutableMessage},
+	{"its lock is changed", false, `{"metadata": {"annotations": {"distlock.dev/lock": "other"}}}`, "metadata.annotations[distlock.dev/lock]: " + immutableMessage},
+	{"a mode is added", false, `{"metadata": {"annotations": {"distlock.dev/mode": "Shared"}}}`, "metadata.annotations[distlock.dev/mode]: " + immutableMessage},
+	{"permits are added through its status", true, `{"metadata": {"annotations": {"distlock.dev/permits": "2"}}}`, "metadata.annotations[distlock.dev/permits]: " + immutableMessage},
+	{"its queue position is changed", false, `{"metadata": {"annotations": {"distlock.dev/queued-at": "2000-01-01T00:00:00.000000Z"}}}`, "metadata.annotations[distlock.dev/queued-at]: " + immutableMessage},
+	{"an unknown annotation is added", false, `{"metadata": {"annotations": {"distlock.dev/unknown": ""}}}`, "metadata.annotations[distlock.dev/unknown]: " + immutableMessage},
+	{"its label is taken off", false, `{"metadata": {"labels": {"distlock.dev/gated": null}}}`, "metadata.labels[distlock.dev/gated]: " + immutableMessage},
+	{"its label is changed", false, `{"metadata": {"labels": {"distlock.dev/gated": "false"}}}`, "metadata.labels[distlock.dev/gated]: " + immutableMessage},
+	{"its label is taken off through its status", true, `{"metadata": {"labels": {"distlock.dev/gated": null}}}`, "metadata.labels[distlock.dev/gated]: " + immutableMessage},
+	{"annotation and label are removed together", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}, "labels": {"distlock.dev/gated": null}}}`, "metadata.annotations[distlock.dev/lock], metadata.labels[distlock.dev/gated]: " + immutableMessage},
 	{"replacements are to overlap", false, `{"spec": {"podReplacementPolicy": "TerminatingOrFailed"}}`, replacement},
 	{"the policy for replacements is taken out", false, `{"spec": {"podReplacementPolicy": null}}`, replacement},
 	{"it is given to Kueue", false, `{"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "q"}}}`, "metadata.labels: a Job with distlock.dev/lock cannot be handed to Kueue"},
@@ -84,12 +84,12 @@ func TestGuardJobs_Waiting(t *testing.T) {
 	for _, c := range []change{
 		{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsManaged},
 		{"it is started by taking suspend out", false, `{"spec": {"suspend": null}}`, suspendIsManaged},
-		{"its lock is taken off and it is started at once", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}, "spec": {"suspend": false}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
-		{"it is called finished and its lock taken off in one write", true, `{"metadata": {"annotations": {"distlock.dev/lock": null}}, "status": {"conditions": [{"type": "Complete", "status": "True"}, {"type": "SuccessCriteriaMet", "status": "True"}], "startTime": "2026-01-01T00:00:00Z", "completionTime": "2026-01-01T00:00:00Z", "active": 0, "ready": 0}}`, "metadata.annotations[distlock.dev/lock]: " + fixed},
-		{"its pods are given a token", false, `{"spec": {"template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "7"}}}}}`, "spec.template.metadata.annotations[distlock.dev/fencing-token]: " + fixed},
-		{"its pods are given another lock", false, `{"spec": {"template": {"metadata": {"annotations": {"distlock.dev/lock": "other"}}}}}`, "spec.template.metadata.annotations[distlock.dev/lock]: " + fixed},
-		{"its pods' label is taken off", false, `{"spec": {"template": {"metadata": {"labels": {"distlock.dev/gated": null}}}}}`, "spec.template.metadata.labels[distlock.dev/gated]: " + fixed},
-		{"its pods' annotations are taken off", false, `{"spec": {"template": {"metadata": {"annotations": null}}}}`, "spec.template.metadata.annotations[distlock.dev/lock]: " + fixed},
+		{"its lock is removed and it is resumed together", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}, "spec": {"suspend": false}}`, "metadata.annotations[distlock.dev/lock]: " + immutableMessage},
+		{"it is called finished and its lock taken off in one write", true, `{"metadata": {"annotations": {"distlock.dev/lock": null}}, "status": {"conditions": [{"type": "Complete", "status": "True"}, {"type": "SuccessCriteriaMet", "status": "True"}], "startTime": "2026-01-01T00:00:00Z", "completionTime": "2026-01-01T00:00:00Z", "active": 0, "ready": 0}}`, "metadata.annotations[distlock.dev/lock]: " + immutableMessage},
+		{"its pods are given a token", false, `{"spec": {"template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "7"}}}}}`, "spec.template.metadata.annotations[distlock.dev/fencing-token]: " + immutableMessage},
+		{"its pods are given another lock", false, `{"spec": {"template": {"metadata": {"annotations": {"distlock.dev/lock": "other"}}}}}`, "spec.template.metadata.annotations[distlock.dev/lock]: " + immutableMessage},
+		{"its pods' label is taken off", false, `{"spec": {"template": {"metadata": {"labels": {"distlock.dev/gated": null}}}}}`, "spec.template.metadata.labels[distlock.dev/gated]: " + immutableMessage},
+		{"its pods' annotations are taken off", false, `{"spec": {"template": {"metadata": {"annotations": null}}}}`, "spec.template.metadata.annotations[distlock.dev/lock]: " + immutableMessage},
 		{"its pods' old controller-uid is taken off", false, `{"spec": {"template": {"metadata": {"labels": {"controller-uid": null}}}}}`, "spec.template.metadata.labels[controller-uid]"},
 		{"its pods' old controller-uid is changed", false, `{"spec": {"template": {"metadata": {"labels": {"controller-uid": "x"}}}}}`, "spec.template.metadata.labels[controller-uid]"},
 
@@ -124,8 +124,8 @@ func TestGuardJobs_Running(t *testing.T) {
 func TestGuardJobs_RejectsResumeInTwoSteps(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	for _, step := range []struct{ patch, want string }{
-		{`{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, fixed},
-		{`{"metadata": {"labels": {"distlock.dev/gated": null}}}`, fixed},
+		{`{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, immutableMessage},
+		{`{"metadata": {"labels": {"distlock.dev/gated": null}}}`, immutableMessage},
 		{`{"spec": {"suspend": false}}`, suspendIsManaged},
 	} {
 		expect(t, author.Patch(t.Context(), job.DeepCopy(), client.RawPatch(types.MergePatchType, []byte(step.patch)), asKubectlPatch), step.want)
@@ -165,10 +165,10 @@ func TestGuardJobs_BeforeAdoption(t *testing.T) {
 	annotation := client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"annotations": {"distlock.dev/lock": "nightly"}}}`))
 	fixture.Must(t, author.Status().Patch(t.Context(), job, annotation)) // no policy sees this write
 	for _, c := range []change{
-		{"its lock is taken off", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, fixed},
+		{"its lock is taken off", false, `{"metadata": {"annotations": {"distlock.dev/lock": null}}}`, immutableMessage},
 		{"it is started", false, `{"spec": {"suspend": false}}`, suspendIsManaged},
 		{"replacements are to overlap", false, `{"spec": {"podReplacementPolicy": "Failed"}}`, replacement},
-		{"the label is added", false, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]: " + fixed},
+		{"the label is added", false, `{"metadata": {"labels": {"distlock.dev/gated": "true"}}}`, "metadata.labels[distlock.dev/gated]: " + immutableMessage},
 	} {
 		c.try(t, author, job)
 	}
@@ -225,7 +225,7 @@ func TestGuardJobs_FinishedJobExempt(t *testing.T) {
 }
 
 // A condition counts only if its status is True.
-func TestGuardJobs_FalseCompleteConditionIsNotFinished(t *testing.T) {
+func TestGuardJobs_IgnoresFalseCompleteCondition(t *testing.T) {
 	job := waitingJob(t, newNamespace(t))
 	messages := `{"status": {"conditions": [{"type": "Complete", "status": "False"}, {"type": "Failed", "status": "Unknown"}]}}`
 	fixture.Must(t, author.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(messages))))
@@ -276,7 +276,7 @@ func finishedJob(t *testing.T, namespace string, end batchv1.JobConditionType, e
 	t.Helper()
 	job := waitingJob(t, namespace, edits...)
 	resume(t, job)
-	awaitJob(t, job, "is "+string(end), func() bool { return isTrue(job, end) })
+	awaitJob(t, job, "is "+string(end), func() bool { return hasTrueCondition(job, end) })
 	return job
 }
 

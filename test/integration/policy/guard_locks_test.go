@@ -28,7 +28,7 @@ func TestGuardLocks_HeldLock(t *testing.T) {
 	expect(t, author.Delete(t.Context(), lock, client.GracePeriodSeconds(0), client.PropagationPolicy(metav1.DeletePropagationBackground)), heldBy)
 	expect(t, author.Delete(t.Context(), lock, client.PropagationPolicy(metav1.DeletePropagationForeground)), heldBy)
 	expect(t, author.DeleteAllOf(t.Context(), &v1alpha1.DistLock{}, client.InNamespace(namespace)), heldBy)
-	if err := controller.Delete(t.Context(), lock); !apierrors.IsForbidden(err) { // distlock-guard-keys refuses it, too
+	if err := controller.Delete(t.Context(), lock); !apierrors.IsForbidden(err) { // distlock-guard-keys rejects it, too
 		t.Errorf("the controller deletes it: %v", err)
 	}
 

@@ -22,8 +22,8 @@ func TestGuardPods_RejectsChangesToLockMetadata(t *testing.T) {
 		{"its label is taken off", false, `{"metadata": {"labels": {"distlock.dev/gated": null}}}`, "metadata.labels[distlock.dev/gated]" + known},
 		{"its label is taken off through its status", true, `{"metadata": {"labels": {"distlock.dev/gated": null}}}`, "metadata.labels[distlock.dev/gated]" + known},
 		// The order of the removed labels does not matter.
-		{"label and controller-uid are taken off at once", false, `{"metadata": {"labels": {"distlock.dev/gated": null, "batch.kubernetes.io/controller-uid": null}}}`, "metadata.labels[distlock.dev/gated]"},
-		{"controller-uid and label are taken off at once", false, `{"metadata": {"labels": {"distlock.dev/gated": null, "batch.kubernetes.io/controller-uid": null}}}`, "metadata.labels[batch.kubernetes.io/controller-uid]"},
+		{"label and controller-uid are removed together", false, `{"metadata": {"labels": {"distlock.dev/gated": null, "batch.kubernetes.io/controller-uid": null}}}`, "metadata.labels[distlock.dev/gated]"},
+		{"controller-uid and label are removed together", false, `{"metadata": {"labels": {"distlock.dev/gated": null, "batch.kubernetes.io/controller-uid": null}}}`, "metadata.labels[batch.kubernetes.io/controller-uid]"},
 		{"its token is changed", false, `{"metadata": {"annotations": {"distlock.dev/fencing-token": "8"}}}`, "metadata.annotations[distlock.dev/fencing-token]" + known},
 		{"its token is changed through its status", true, `{"metadata": {"annotations": {"distlock.dev/fencing-token": "8"}}}`, "metadata.annotations[distlock.dev/fencing-token]" + known},
 		{"its token is taken off", false, `{"metadata": {"annotations": {"distlock.dev/fencing-token": null}}}`, "metadata.annotations[distlock.dev/fencing-token]" + known},

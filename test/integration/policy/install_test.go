@@ -28,8 +28,8 @@ import (
 var byWebhook bool
 
 const (
-	policyFolder = "../../../config/policy"
-	crdFolder    = "../../../config/crd/bases"
+	policyDir = "../../../config/policy"
+	crdDir    = "../../../config/crd/bases"
 )
 
 // install applies the manifests in the worst order: reversed, each binding before its policy, any webhook first and
@@ -55,7 +55,7 @@ func install(ctx context.Context) error {
 		return err
 	}
 	slices.Reverse(files)
-	crds, err := filepath.Glob(filepath.Join(crdFolder, "*.yaml"))
+	crds, err := filepath.Glob(filepath.Join(crdDir, "*.yaml"))
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func install(ctx context.Context) error {
 
 // policyFiles returns the files that config/policy/kustomization.yaml names.
 func policyFiles() ([]string, error) {
-	raw, err := os.ReadFile(filepath.Join(policyFolder, "kustomization.yaml"))
+	raw, err := os.ReadFile(filepath.Join(policyDir, "kustomization.yaml"))
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func policyFiles() ([]string, error) {
 	}
 	files := kustomization.Resources
 	for i, f := range files {
-		files[i] = filepath.Join(policyFolder, f)
+		files[i] = filepath.Join(policyDir, f)
 	}
 	return files, nil
 }
@@ -118,7 +118,7 @@ func manifests(file string) ([]*unstructured.Unstructured, error) {
 func TestInstall_KustomizationListsEveryFile(t *testing.T) {
 	listed, err := policyFiles()
 	fixture.Must(t, err)
-	found, err := filepath.Glob(filepath.Join(policyFolder, "*.yaml"))
+	found, err := filepath.Glob(filepath.Join(policyDir, "*.yaml"))
 	fixture.Must(t, err)
 	for _, f := range found {
 		if filepath.Base(f) != "kustomization.yaml" && !slices.Contains(listed, f) {

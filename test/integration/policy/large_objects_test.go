@@ -19,8 +19,8 @@ func manyAnnotations(n int) edit {
 	}
 }
 
-// Searching a large map takes quadratic time. The test shows that no policy searches one, by checking that a misplaced
-// key goes unnoticed.
+// No policy searches a large map, which would take quadratic time. The test verifies this with a misplaced key, which
+// must not cause a warning.
 func TestLargeObjects_UnrelatedMapsAreNotSearched(t *testing.T) {
 	stray := annotate(v1alpha1.ModeAnnotation, "Shared")
 	for n, want := range map[int]string{200: "name the lock in metadata.annotations", 30_000: ""} {

@@ -24,12 +24,12 @@ func TestGatedJob_CompletesWithToken(t *testing.T) {
 	job := newJob(newNamespace(t), locked, command("sh", "-c", `echo "$DISTLOCK_NAME $DISTLOCK_FENCING_TOKEN $MINE"`),
 		variables(corev1.EnvVar{Name: "MINE", Value: "$(DISTLOCK_FENCING_TOKEN)"}))
 	fixture.Must(t, author.Create(t.Context(), job))
-	awaitJob(t, job, "is suspended", func() bool { return isTrue(job, batchv1.JobSuspended) })
+	awaitJob(t, job, "is suspended", func() bool { return hasTrueCondition(job, batchv1.JobSuspended) })
 	if pods := podsOf(t, job); len(pods) != 0 {
 		t.Fatalf("%d pods before the grant", len(pods))
 	}
 	resume(t, job)
-	awaitJob(t, job, "is complete", func() bool { return isTrue(job, batchv1.JobComplete) })
+	awaitJob(t, job, "is complete", func() bool { return hasTrueCondition(job, batchv1.JobComplete) })
 
 	pod := podsOf(t, job)[0]
 	if pod.Annotations["distlock.dev/fencing-token"] != "7" || pod.Annotations["distlock.dev/lock"] != name || pod.Labels["distlock.dev/gated"] != "true" {
@@ -37,7 +37,7 @@ func TestGatedJob_CompletesWithToken(t *testing.T) {
 	}
 	messages, err := os.ReadFile(controlPlane.Pods.LogFile(&pod, container))
 	if err != nil || string(messages) != name+" 7 7\n" {
-		t.Errorf("the pod said %q, %v", messages, err)
+		t.Errorf("the pod printed %q, %v", messages, err)
 	}
 }
 
@@ -45,7 +45,7 @@ func TestGatedJob_CompletesWithToken(t *testing.T) {
 func TestGatedJob_SuspendedByController(t *testing.T) {
 	job := runningJob(t, newNamespace(t))
 	patchAs(t, controller, job, `{"spec": {"suspend": true}, "metadata": {"annotations": {"distlock.dev/queued-at": "2026-01-01T00:00:00.000000Z"}}}`)
-	awaitJob(t, job, "is suspended", func() bool { return isTrue(job, batchv1.JobSuspended) && job.Status.Active == 0 })
+	awaitJob(t, job, "is suspended", func() bool { return hasTrueCondition(job, batchv1.JobSuspended) && job.Status.Active == 0 })
 	// Resume the Job with a new token. Before Kubernetes 1.36, that requires removing its start time.
 	fixture.Must(t, controller.Status().Patch(t.Context(), job, client.RawPatch(types.MergePatchType, []byte(`{"status": {"startTime": null}}`))))
 	patchAs(t, controller, job, `{"spec": {"suspend": false, "template": {"metadata": {"annotations": {"distlock.dev/fencing-token": "8"}}}}}`)
@@ -79,7 +79,7 @@ func command(words ...string) edit {
 	return func(t *batchv1.JobTemplateSpec) { t.Spec.Template.Spec.Containers[0].Command = words }
 }
 
-func isTrue(job *batchv1.Job, condition batchv1.JobConditionType) bool {
+func hasTrueCondition(job *batchv1.Job, condition batchv1.JobConditionType) bool {
 	for _, c := range job.Status.Conditions {
 		if c.Type == condition {
 			return c.Status == corev1.ConditionTrue

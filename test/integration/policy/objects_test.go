@@ -83,10 +83,10 @@ func expect(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
-		t.Errorf("refused: %v", err)
+		t.Errorf("rejected: %v", err)
 	case want != "" && err == nil:
-		t.Errorf("admitted, want a refusal with %q", want)
+		t.Errorf("admitted, want a rejection with %q", want)
 	case want != "" && !strings.Contains(err.Error(), want):
-		t.Errorf("refused with\n  %v\nwant\n  %s", err, want)
+		t.Errorf("rejected with\n  %v\nwant\n  %s", err, want)
 	}
 }

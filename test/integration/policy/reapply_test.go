@@ -53,14 +53,14 @@ func TestReapply_EveryMethodAndPhase_Slow(t *testing.T) {
 				a := newApplier(t, fmt.Sprintf(file, ""))
 				a.kubectl(t, first...)
 				job := a.job(t)
-				awaitJob(t, job, "waits", func() bool { return isTrue(job, batchv1.JobSuspended) })
+				awaitJob(t, job, "waits", func() bool { return hasTrueCondition(job, batchv1.JobSuspended) })
 				a.expectIdempotentApply(t, "waits", true)
 				resume(t, job)
 				awaitJob(t, job, "has a pod that is ready", func() bool { return ptr.Deref(job.Status.Ready, 0) == 1 })
 				a.expectIdempotentApply(t, "runs", false)
 				patchAs(t, controller, job, `{"spec": {"suspend": true}, "metadata": {"annotations": {"distlock.dev/queued-at": "2026-01-01T00:00:00.000000Z"}}}`)
 				awaitJob(t, job, "is suspended, without a pod", func() bool {
-					return isTrue(job, batchv1.JobSuspended) && ptr.Deref(job.Status.Ready, 0)+ptr.Deref(job.Status.Terminating, 0) == 0
+					return hasTrueCondition(job, batchv1.JobSuspended) && ptr.Deref(job.Status.Ready, 0)+ptr.Deref(job.Status.Terminating, 0) == 0
 				})
 				a.expectIdempotentApply(t, "was revoked", true)
 			})
@@ -78,7 +78,7 @@ func TestReapply_FinishedJob(t *testing.T) {
 			a.kubectl(t, "apply")
 			job := a.job(t)
 			resume(t, job)
-			awaitJob(t, job, "is complete", func() bool { return isTrue(job, batchv1.JobComplete) })
+			awaitJob(t, job, "is complete", func() bool { return hasTrueCondition(job, batchv1.JobComplete) })
 			a.expectIdempotentApply(t, "has ended", false)
 		})
 	}
@@ -91,9 +91,9 @@ type applier struct {
 
 func newApplier(t *testing.T, manifest string) applier {
 	t.Helper()
-	folder, err := assets.Find(t.Context())
+	dir, err := assets.Find(t.Context())
 	fixture.Must(t, err)
-	a := applier{namespace: newNamespace(t), file: filepath.Join(t.TempDir(), "job.yaml"), binary: filepath.Join(folder, "kubectl")}
+	a := applier{namespace: newNamespace(t), file: filepath.Join(t.TempDir(), "job.yaml"), binary: filepath.Join(dir, "kubectl")}
 	fixture.Must(t, os.WriteFile(a.file, []byte(manifest), 0o600))
 	return a
 }
@@ -142,26 +142,26 @@ func (a applier) expectIdempotentApply(t *testing.T, phase string, suspended boo
 // A client without a field manager.
 func TestWarnJobs_ResumeAttempt(t *testing.T) {
 	messages := &warnings{}
-	somebody, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, messages)
+	author, err := clientWith(rest.ImpersonationConfig{UserName: authorUser}, messages)
 	fixture.Must(t, err)
 	job := waitingJob(t, newNamespace(t))
 	start := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"suspend": false}}`))
-	fixture.Must(t, somebody.Patch(t.Context(), job, start))
+	fixture.Must(t, author.Patch(t.Context(), job, start))
 	if !*job.Spec.Suspend || !strings.Contains(strings.Join(messages.all(), ""), "is waiting for DistLock nightly") {
-		t.Errorf("suspend is %v, and it was said: %q", *job.Spec.Suspend, messages.all())
+		t.Errorf("suspend is %v, with warnings %q", *job.Spec.Suspend, messages.all())
 	}
 	fixture.Must(t, retry.RetryOnConflict(retry.DefaultBackoff, func() error { // the Job controller writes, too
 		if err := admin.Get(t.Context(), client.ObjectKeyFromObject(job), job); err != nil {
 			return err
 		}
 		job.Spec.Suspend = ptr.To(false)
-		return somebody.Update(t.Context(), job)
+		return author.Update(t.Context(), job)
 	}))
 	if !*job.Spec.Suspend {
 		t.Error("an update has started it")
 	}
-	if err := somebody.Patch(t.Context(), job, start, asKubectlPatch); err == nil {
-		t.Error("started by hand")
+	if err := author.Patch(t.Context(), job, start, asKubectlPatch); err == nil {
+		t.Error("resumed manually")
 	} else {
 		expect(t, err, suspendIsManaged)
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 // A careless tenant creates bursts, large objects and manually written statuses, and the controller restarts halfway.
-// The other tenant's Jobs must run one at a time. A handover may let only a few of the careless tenant's grants pass.
+// The other tenant's Jobs must still run one at a time, without long delays.
 func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
 	const jobs, maxPassed, maxMemory = 4, 50, 150 << 20
 	useOwnCluster(t)
@@ -52,7 +52,7 @@ func TestCarelessTenant_OthersAreUnaffected_Slow(t *testing.T) {
 			})
 		}()
 		other.finish(job.Name)
-		other.await(job, "is complete", func() bool { return faults.Ended(job) })
+		other.await(job, "is complete", func() bool { return faults.JobFinished(job) })
 		other.await(ledger, "has passed on", func() bool { return len(ledger.Status.Holders) == 0 || ledger.Status.Holders[0].Ref.UID != job.UID })
 		fixture.Must(t, <-burst)
 		if job.Status.Succeeded != 1 || job.Status.Failed != 0 || job.Annotations[v1alpha1.RevokedTokenAnnotation] != "" {

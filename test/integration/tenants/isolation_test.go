@@ -39,7 +39,7 @@ func TestMalformedStatus_AlreadyStored_Slow(t *testing.T) {
 	careless.create(bad)
 	write := func() error { return careless.writeStatus(bad, "%s", hold("me", "2026-01-02T03:04:05Z", "")) }
 	if err := write(); !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "status.holders[0].renewTime") {
-		t.Fatalf("the current schema answers %v", err)
+		t.Fatalf("the current schema returned %v", err)
 	}
 	_, err := testEnv.Kubectl(t.Context(), "patch", "crd", "distlocks.distlock.dev", "--type=json", "-p",
 		`[{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/holders/items/properties/renewTime/pattern"}]`)
@@ -104,7 +104,7 @@ func version(t *testing.T, o client.Object) int {
 }
 
 // Progress is measured in resourceVersions, so the result does not depend on the machine's speed.
-func TestBurst_NamespacesTakeTurns_Slow(t *testing.T) {
+func TestBurst_NamespacesServedRoundRobin_Slow(t *testing.T) {
 	const burst, limit = 1000, 50
 	useOwnCluster(t)
 	careless, other := newTenant(t), newTenant(t)
@@ -129,7 +129,7 @@ func TestBurst_NamespacesTakeTurns_Slow(t *testing.T) {
 			passed++
 		}
 	}
-	t.Logf("%d claims passed, %d came later", passed, later)
+	t.Logf("%d claims were granted first, and %d later", passed, later)
 	if passed >= limit || later < burst/2 {
 		t.Errorf("the request waited behind %d claims, and passed %d", passed, later)
 	}

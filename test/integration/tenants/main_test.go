@@ -65,7 +65,7 @@ func startController(t *testing.T, flags ...string) (r *faults.Replica, stop fun
 	r.Args = append(r.Args, append(flags, "--webhook-bind-address=0", "--leader-elect=false")...)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error, 1)
-	go func() { ended <- r.Keep(ctx) }()
+	go func() { ended <- r.Supervise(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		panics, err := r.Panics()

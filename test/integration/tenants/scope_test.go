@@ -87,7 +87,7 @@ func testOutside(t *testing.T, r *faults.Replica, inside *tenant) {
 	awaitCached(r, u, "ledger", false)
 	u.refresh(claim)
 	if len(claim.Status.Conditions) > 0 {
-		t.Errorf("the controller has answered the claim: %+v", claim.Status)
+		t.Errorf("the controller has responded to the claim: %+v", claim.Status)
 	}
 	if report := runDoctor(t, u.namespace); !strings.Contains(report, "is not served for LockClaim/claim, because namespace "+u.namespace+" is outside the scope") || strings.Contains(report, "Modified") {
 		t.Errorf("doctor reports:\n%s", report)
@@ -111,7 +111,7 @@ func testLeaveAndEnter(t *testing.T, r *faults.Replica, inside *tenant) {
 		t.Error("a waiting Job can be resumed")
 	}
 	u.finish("holder")
-	u.await(holder, "has succeeded", func() bool { return faults.Ended(holder) && holder.Status.Succeeded == 1 })
+	u.await(holder, "has succeeded", func() bool { return faults.JobFinished(holder) && holder.Status.Succeeded == 1 })
 	inside.roundTrip()
 	u.refresh(l)
 	if l.Status.Holders[0].Ref.UID != holder.UID {

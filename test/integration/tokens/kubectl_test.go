@@ -10,7 +10,7 @@ import (
 
 // kubectl prints tokens without rounding.
 func TestLargeToken_PrintedByKubectl(t *testing.T) {
-	ns := ledgerIn(t)
+	ns := newLedgerNamespace(t)
 	h, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	for _, flags := range []string{

@@ -43,11 +43,11 @@ func TestMain(m *testing.M) {
 			return err
 		}
 		return e.AwaitPolicies(ctx)
-	}, env.Pods, env.Nanoseconds))
+	}, env.Pods, env.WithNanosecondRevisions))
 }
 
-// ledgerIn creates a namespace with a lock, in which package invariants checks every stored version.
-func ledgerIn(t *testing.T) (ns string) {
+// newLedgerNamespace creates a namespace with a lock, in which package invariants checks every stored version.
+func newLedgerNamespace(t *testing.T) (ns string) {
 	t.Helper()
 	ns = testEnv.Namespace(t)
 	invariants.Enforce(t, admin, ns)
@@ -117,9 +117,9 @@ func jobOn(t *testing.T, ns, name string, command ...string) {
 	}))
 }
 
-// wantRising checks that each token is greater than the one before, and that all are
+// expectIncreasing checks that each token is greater than the one before, and that all are
 // resourceVersions of this cluster.
-func wantRising(t *testing.T, tokens ...int64) {
+func expectIncreasing(t *testing.T, tokens ...int64) {
 	t.Helper()
 	last := int64(cluster.Nanoseconds)
 	for _, token := range tokens {

@@ -29,7 +29,7 @@ import (
 // A lock passes from an application to a Job, a claim and an application again.
 func TestLargeToken_HandoverBetweenHolderKinds(t *testing.T) {
 	testEnv.RunController(t)
-	ns := ledgerIn(t)
+	ns := newLedgerNamespace(t)
 	first, err := newProgram(t, ns).Acquire(t.Context(), "ledger")
 	fixture.Must(t, err)
 	jobOn(t, ns, "job", "sh", "-c", `echo "$DISTLOCK_FENCING_TOKEN"`)
@@ -52,7 +52,7 @@ func TestLargeToken_HandoverBetweenHolderKinds(t *testing.T) {
 	fixture.Must(t, first.Release(t.Context()))
 	granted := untilGranted(t, ns, claim.Name)
 	fixture.Must(t, admin.Delete(t.Context(), claim))
-	wantRising(t, first.Token(), tokenInJob(t, ns), granted.Status.FencingToken, <-last)
+	expectIncreasing(t, first.Token(), tokenInJob(t, ns), granted.Status.FencingToken, <-last)
 }
 
 // tokenInJob returns the token that the container of the only Job found in its environment.
@@ -72,7 +72,7 @@ func tokenInJob(t *testing.T, ns string) int64 {
 
 // Tokens keep increasing when the lock is deleted and recreated.
 func TestLargeToken_IncreasesAfterRecreation(t *testing.T) {
-	ns := ledgerIn(t)
+	ns := newLedgerNamespace(t)
 	program := newProgram(t, ns)
 	var tokens []int64
 	for range 3 {
@@ -85,12 +85,12 @@ func TestLargeToken_IncreasesAfterRecreation(t *testing.T) {
 		fixture.Must(t, admin.Delete(t.Context(), ledger(ns)))
 		fixture.Must(t, admin.Create(t.Context(), ledger(ns)))
 	}
-	wantRising(t, tokens...)
+	expectIncreasing(t, tokens...)
 }
 
 // Two consecutive tokens of this size are equal as float64.
 func TestLargeToken_FenceRejectsPredecessor(t *testing.T) {
-	ns := ledgerIn(t)
+	ns := newLedgerNamespace(t)
 	clientset, err := kubernetes.NewForConfig(testEnv.Config())
 	fixture.Must(t, err)
 	reports := clientset.CoreV1().ConfigMaps(ns)
@@ -119,7 +119,7 @@ func TestLargeToken_FenceRejectsPredecessor(t *testing.T) {
 // An old version can't handle tokens above 2^53, so it releases the lock without granting it.
 func TestLargeToken_OlderClientReleases(t *testing.T) {
 	testEnv.RunController(t)
-	ns := ledgerIn(t)
+	ns := newLedgerNamespace(t)
 	l := ledger(ns)
 	fixture.Must(t, admin.Get(t.Context(), client.ObjectKeyFromObject(l), l))
 	s, err := protocol.StateOf(l)
@@ -133,7 +133,7 @@ func TestLargeToken_OlderClientReleases(t *testing.T) {
 	token := l.Status.Holders[0].FencingToken
 	l.Status.Holders = nil
 	fixture.Must(t, admin.Status().Update(t.Context(), l))
-	wantRising(t, token, untilGranted(t, ns, "next").Status.FencingToken)
+	expectIncreasing(t, token, untilGranted(t, ns, "next").Status.FencingToken)
 }
 
 // This happens after a downgrade, or before the CRDs are upgraded.
@@ -152,7 +152,7 @@ func TestLargeToken_OlderCRDs_Slow(t *testing.T) {
 	t.Cleanup(func() { greatestToken(t, before) })
 	err = tryUntil(t, other, func(err error) bool { return err != nil })
 	if !strings.Contains(err.Error(), "apply config/crd") {
-		t.Errorf("a grant is refused with: %v", err)
+		t.Errorf("a grant is rejected with: %v", err)
 	}
 	held := until(t, ns, &v1alpha1.DistLockList{}, "held", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	until(t, ns, &v1alpha1.DistLockList{}, "renewed", func(l *v1alpha1.DistLock) bool {

@@ -19,14 +19,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// An unconfirmed claim is deleted unless it is renewed, so a killed waiter neither stays in the queue nor keeps a grant
-// that it never saw. A claim becomes unconfirmed only through an update, which proves that it can be confirmed again.
+// The controller deletes an unconfirmed claim that is not renewed. This removes a killed waiter from the queue, and
+// releases a grant that it never saw. The claim is marked with an update, not at creation, which verifies that the
+// caller has permission to confirm it later.
 
 // firstRenewalDelay lets a request for a free lock finish without any update.
 const firstRenewalDelay = 500 * time.Millisecond
 
-// KeepWaiting marks a waiting claim as unconfirmed, and renews it until ctx ends. Its result reports whether renewals
-// have failed for so long that the controller may have deleted the claim.
+// KeepWaiting marks a waiting claim as unconfirmed, and renews it until ctx ends. The result reports whether the claim
+// may have expired because renewals failed.
 func KeepWaiting(ctx context.Context, c *cli.Cluster, claim *v1alpha1.LockClaim) (lapsed func() bool) {
 	var renewed atomic.Int64 // by the wall clock, which also advances while the machine is asleep
 	go func() {

@@ -121,8 +121,8 @@ func WithPauseReason(ctx context.Context, c *cli.Cluster, s WaitStatus, name str
 	return s
 }
 
-// MatchesHolder reports whether an argument names a holder: by its owner, as list prints it, or as -o
-// name prints its object.
+// MatchesHolder reports whether an argument names a holder. It accepts the owner, the name that list prints, and
+// KIND/NAME.
 func MatchesHolder(u *diagnosis.Usage, given string, h v1alpha1.Hold) bool {
 	resource, name, _ := strings.Cut(given, "/")
 	kind, _, _ := strings.Cut(resource, ".")

@@ -69,8 +69,8 @@ func FindClaim(ctx context.Context, c *cli.Cluster, args []string) (*v1alpha1.Lo
 	return found, nil
 }
 
-// claimInEnv returns the claim in $DISTLOCK_CLAIM if the environment says that it is for a lock, and otherwise nil.
-// It fails with ErrNoClaim if that claim is gone, so that the caller never selects a successor's claim instead.
+// claimInEnv returns the claim in $DISTLOCK_CLAIM if it is a claim on the given lock, and otherwise nil. If that claim
+// is gone, it returns ErrNoClaim, so that the caller never selects a later holder's claim.
 func claimInEnv(ctx context.Context, c *cli.Cluster, lock string) (*v1alpha1.LockClaim, error) {
 	handle := os.Getenv(enclosing.ClaimEnv)
 	if strings.Count(handle, "/") != 2 || !strings.HasPrefix(handle, c.Namespace+"/") || !sameLocks(os.Getenv(v1alpha1.LockNameEnv), lock) {

@@ -90,7 +90,7 @@ func (w *Progress) run() {
 	second := time.NewTicker(time.Second) // refresh the elapsed time and the terminal width
 	defer second.Stop()
 	var now WaitStatus
-	var log Pace
+	var log ProgressLimiter
 	for {
 		select {
 		case <-w.ctx.Done():
@@ -99,13 +99,13 @@ func (w *Progress) run() {
 			w.Messages.Show("")
 			stopped.Suspend()
 		case next := <-w.statuses:
-			first := now.What == ""
+			first := now.Target == ""
 			if now = next; !first { // it may last for a moment only
 				continue
 			}
 		case <-second.C:
 		}
-		if now.What == "" {
+		if now.Target == "" {
 			continue
 		}
 		text := printable.Line(now.String())
@@ -117,8 +117,8 @@ func (w *Progress) run() {
 	}
 }
 
-// Pace limits the rate of progress lines in a log.
-type Pace struct {
+// ProgressLimiter limits the rate of progress lines in a log.
+type ProgressLimiter struct {
 	Last  string        // the status that was printed last
 	seen  string        // the status of the previous call
 	pause time.Duration // the delay after the last line
@@ -127,7 +127,7 @@ type Pace struct {
 
 // IsDue reports whether to print a status: the first one immediately, and later ones once they have been unchanged for
 // a second. Call it once a second.
-func (p *Pace) IsDue(status string, now time.Time) bool {
+func (p *ProgressLimiter) IsDue(status string, now time.Time) bool {
 	stable := p.Last == "" || p.seen == status
 	if p.seen = status; !stable || status == p.Last || now.Before(p.next) {
 		return false

@@ -15,7 +15,7 @@ import (
 
 // WaitStatus describes a waiter's progress.
 type WaitStatus struct {
-	What              string    // is waited for
+	Target            string    // is waited for
 	position, waiting int       // one-based queue position and number of waiters; 0 if unknown
 	holder            string    // such as Job/nightly +2; empty if the lock is free
 	since             time.Time // when the first holder was granted the lock
@@ -24,7 +24,7 @@ type WaitStatus struct {
 }
 
 // changeKey returns a text that changes whenever the status is worth reporting.
-func (s WaitStatus) changeKey() string { return fmt.Sprint(s.What, s.position, s.holder, s.Note) }
+func (s WaitStatus) changeKey() string { return fmt.Sprint(s.Target, s.position, s.holder, s.Note) }
 
 // String puts the position first, because a narrow terminal truncates the line.
 func (s WaitStatus) String() string {
@@ -41,12 +41,12 @@ func (s WaitStatus) String() string {
 	if s.Note != "" {
 		facts = append(facts, s.Note)
 	}
-	return "waiting for " + s.What + ": " + strings.Join(facts, ", ")
+	return "waiting for " + s.Target + ": " + strings.Join(facts, ", ")
 }
 
 // WaitStatusOf returns the status of a request of package lock.
 func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
-	s := WaitStatus{What: name, position: w.Place, waiting: w.Waiting, holder: w.HeldBy, since: w.Since, attribution: attribution.Suffix(w.Attribution)}
+	s := WaitStatus{Target: name, position: w.Place, waiting: w.Waiting, holder: w.HeldBy, since: w.Since, attribution: attribution.Suffix(w.Attribution)}
 	switch {
 	case w.Holders == 0:
 		s.Note = "in cooldown, or not yet granted to the next waiter"
@@ -56,12 +56,12 @@ func WaitStatusOf(name string, w lock.Waiting) WaitStatus {
 	return s
 }
 
-// waitStatusFor returns an owner's status for the first of its locks that is not free. A lock that has not been
-// observed is nil. It reports false if the status is not known yet.
+// waitStatusFor returns an owner's wait status for the first lock that is not free. Locks that have not been observed
+// yet are nil. It reports false if the status is unknown.
 func waitStatusFor(asked string, locks []*v1alpha1.DistLock, owner string) (s WaitStatus, known bool) {
-	s.What = asked
+	s.Target = asked
 	if i := slices.IndexFunc(locks, isUnavailable); len(locks) > 1 && i >= 0 {
-		s.What, locks = locks[i].Name+", one of "+asked, locks[i:i+1]
+		s.Target, locks = locks[i].Name+", one of "+asked, locks[i:i+1]
 	}
 	switch l := locks[0]; {
 	case slices.Contains(locks, nil):

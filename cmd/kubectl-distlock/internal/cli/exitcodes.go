@@ -15,7 +15,7 @@ const (
 	ExitNoLock   = 66  // there is no such DistLock
 	ExitHeld     = 75  // EX_TEMPFAIL: the lock is unavailable, with --no-wait
 	ExitLost     = 79  // the hold was lost or revoked
-	ExitTimedOut = 124 // --wait is over, as with timeout(1)
+	ExitTimedOut = 124 // --wait has elapsed, as with timeout(1)
 
 	// These exit codes apply only to run. They match those of timeout(1) and env(1).
 	ExitRunFailed = 125 // run itself failed, and the command did not run

@@ -35,8 +35,8 @@ func CancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 	return ctx, stop
 }
 
-// Interruptible cancels a context on the first terminating signal from caught, with that signal's exit code as the
-// cause. stop ends the reading from caught.
+// Interruptible returns a context that the first terminating signal cancels, with the signal's exit code as the cause.
+// Call stop to stop receiving signals from the channel.
 func Interruptible(ctx context.Context, caught <-chan os.Signal) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var taking sync.WaitGroup

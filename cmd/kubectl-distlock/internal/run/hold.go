@@ -115,9 +115,9 @@ func (o *runOptions) acquireOne(ctx context.Context, c *cli.Cluster, locks *lock
 	defer w.Stop()
 	switch {
 	case notCreated:
-		w.Report(acquisition.WaitStatus{What: name, Note: "the controller has not created the lock yet"})
+		w.Report(acquisition.WaitStatus{Target: name, Note: "the controller has not created the lock yet"})
 	case outage:
-		w.Report(acquisition.WaitStatus{What: name, Note: err.Error()})
+		w.Report(acquisition.WaitStatus{Target: name, Note: err.Error()})
 	}
 	report := lock.OnWait(func(now lock.Waiting) {
 		w.Report(acquisition.WithPauseReason(ctx, c, acquisition.WaitStatusOf(name, now), name))

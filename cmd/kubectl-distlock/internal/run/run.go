@@ -123,7 +123,7 @@ found, %d lock held (--no-wait or nested), %d timed out (--wait), %d hold lost o
 the command started, %d command not executable, %d command not found.`, cli.ExitSignal, cli.ExitUsage, cli.ExitNoLock, cli.ExitHeld, cli.ExitTimedOut, cli.ExitLost, cli.ExitRunFailed, cli.ExitCannotRun, cli.ExitNotFound)
 }
 
-// withRunCode gives an error without an exit code the code for a failure of run itself.
+// withRunCode sets ExitRunFailed on an error that has no exit code.
 func withRunCode(err error) error {
 	if _, hasCode := errors.AsType[cli.ExitError](err); err == nil || hasCode {
 		return err
@@ -216,8 +216,8 @@ type runHold interface {
 	Release(ctx context.Context) error
 }
 
-// runAndRelease runs the command and releases the lock. It calls complete instead of h.Release if the
-// command succeeded before it was told to stop.
+// runAndRelease runs the command and releases the lock. If the command succeeded without being interrupted, it calls
+// complete instead of h.Release.
 func (o *runOptions) runAndRelease(ctx context.Context, s *supervisor.Supervisor, cmd supervisor.Command, h runHold, complete func(context.Context) error) error {
 	result, failure := s.Run(h, cmd) //nolint:contextcheck // only the hold stops the command
 	release, unrecorded := complete, error(nil)

@@ -13,33 +13,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What is the type of an event.
-type What string
+// Type is the type of an event.
+type EventType string
 
 // A turn is requested, and granted or denied. The holder then checks its hold, writes, and releases the lock.
 const (
-	Requests  What = "asks"     // sets Lock, Permits, Job, Local and Work
-	Granted   What = "granted"  // with Token and Slots
-	Refused   What = "refused"  // Why
-	Confirmed What = "sure"     // Until
-	Writes    What = "writes"   // Value to Register
-	Written   What = "written"  // sets Before, or Why on failure
-	Releases  What = "releases" // sets Work if it has succeeded
-	Released  What = "released" // or else Why
+	Requested        EventType = "asks"     // sets Lock, Permits, Job, Local and Work
+	Granted          EventType = "granted"  // with Token and Slots
+	Refused          EventType = "refused"  // Why
+	Confirmed        EventType = "sure"     // Until
+	WriteStarted     EventType = "writes"   // Value to Register
+	Written          EventType = "written"  // sets Before, or Why on failure
+	ReleaseRequested EventType = "releases" // sets Work if it has succeeded
+	Released         EventType = "released" // or else Why
 )
 
 // These errors are definite. After any other error, the operation may have taken effect, or may still do so.
 const (
-	Stale = "the token is stale"    // Written
-	Taken = "there is no such hold" // Released
-	Known = "the work is done"      // Refused
+	StaleToken  = "the token is stale"    // Written
+	NoSuchHold  = "there is no such hold" // Released
+	AlreadyDone = "the work is done"      // Refused
 )
 
 // Event is one line of a history file. The last calls of a killed process have no result.
 type Event struct {
 	// At is the time, from Now: before a call, or after its return.
-	At   int64 `json:"at"`
-	What What  `json:"what"`
+	At   int64     `json:"at"`
+	Type EventType `json:"what"`
 	// Turn is the one-based number of the turn within its process.
 	Turn int `json:"turn"`
 
@@ -62,7 +62,7 @@ type Event struct {
 	Register string `json:"register,omitempty"`
 	Value    string `json:"value,omitempty"`
 	Before   string `json:"before,omitempty"`
-	Why      string `json:"why,omitempty"`
+	Reason   string `json:"why,omitempty"`
 }
 
 // Now returns the machine's monotonic time in nanoseconds, which all processes share.
@@ -93,9 +93,9 @@ func NewRecorder(dir, name string) (*Recorder, error) {
 	}
 }
 
-// Note writes an event, with the current time by default. It panics on a write error, because an incomplete history
+// Record writes an event, with the current time by default. It panics on a write error, because an incomplete history
 // proves nothing.
-func (r *Recorder) Note(e Event) {
+func (r *Recorder) Record(e Event) {
 	if e.At == 0 {
 		e.At = Now()
 	}

@@ -12,14 +12,14 @@ import (
 // Turn is one request for a lock, and its outcome. Times come from Now, and are 0 for an event that is absent or
 // unknown.
 type Turn struct {
-	Process string
-	Lock    string
-	With    string // all requested locks, if there are several
-	Local   int    // the process whose local turns share one hold, or 0
-	Permits int    // 0 for an Exclusive turn
-	Job     bool   // it belongs to a gated Job, whose pod learns of the grant when it runs
-	Slots   []string
-	Work    string // its run-once work
+	Process  string
+	Lock     string
+	AllLocks string // all requested locks, if there are several
+	Local    int    // the process whose local turns share one hold, or 0
+	Permits  int    // 0 for an Exclusive turn
+	Job      bool   // it belongs to a gated Job, whose pod learns of the grant when it runs
+	Slots    []string
+	Work     string // its run-once work
 
 	Requested, Granted int64 // before the call, and after its return
 	Refused            int64 // after the return of a call that was not granted the lock
@@ -52,9 +52,9 @@ const (
 	Rejected
 )
 
-// Over returns the earliest time at which the lock may be granted again: the start of the release, or the loss of the
+// EarliestEnd returns the earliest time at which the lock may be granted again: the start of the release, or the loss of the
 // hold. It can precede Granted if the response was late.
-func (t *Turn) Over() int64 {
+func (t *Turn) EarliestEnd() int64 {
 	if t.ReleaseStarted != 0 {
 		return min(t.ReleaseStarted, t.Until)
 	}
@@ -100,22 +100,22 @@ func readFile(path string) ([]*Turn, error) {
 		if torn = json.Unmarshal(lines.Bytes(), &e); torn != nil {
 			continue
 		}
-		if e.What == Requests {
+		if e.Type == Requested {
 			turns = append(turns, &Turn{Process: process, Lock: e.Lock, Permits: e.Permits, Local: e.Local, Job: e.Job, Work: e.Work, Requested: e.At})
 		}
 		if e.Turn != len(turns) {
 			return nil, fmt.Errorf("turn %d after %d: %s", e.Turn, len(turns), lines.Bytes())
 		}
-		turns[e.Turn-1].take(e)
+		turns[e.Turn-1].apply(e)
 	}
 	return turns, lines.Err()
 }
 
-func (t *Turn) take(e Event) {
-	switch e.What {
-	case Requests:
+func (t *Turn) apply(e Event) {
+	switch e.Type {
+	case Requested:
 	case Refused:
-		if t.Refused = e.At; e.Why == Known {
+		if t.Refused = e.At; e.Reason == AlreadyDone {
 			t.Known = e.At
 		}
 	case Granted:
@@ -123,19 +123,19 @@ func (t *Turn) take(e Event) {
 		t.Slots = strings.FieldsFunc(e.Slots, func(r rune) bool { return r == ',' })
 	case Confirmed:
 		t.Until = max(t.Until, e.Until)
-	case Writes:
+	case WriteStarted:
 		t.Writes = append(t.Writes, Write{Called: e.At, Register: e.Register, Value: e.Value})
 	case Written:
 		t.Writes[len(t.Writes)-1].take(e)
-	case Releases:
+	case ReleaseRequested:
 		if t.ReleaseStarted = e.At; e.Work != "" {
 			t.Done = e.At
 		}
 	case Released:
 		switch {
-		case e.Why == Taken:
+		case e.Reason == NoSuchHold:
 			t.Gone = e.At
-		case e.Why == "" && t.Done != 0 && !t.Job: // a Job's success comes from its status
+		case e.Reason == "" && t.Done != 0 && !t.Job: // a Job's success comes from its status
 			t.Noted = e.At
 		}
 	}
@@ -143,10 +143,10 @@ func (t *Turn) take(e Event) {
 
 func (w *Write) take(e Event) {
 	w.Returned, w.Before = e.At, e.Before
-	switch e.Why {
+	switch e.Reason {
 	case "":
 		w.Outcome = Accepted
-	case Stale:
+	case StaleToken:
 		w.Outcome = Rejected
 	default:
 		w.Returned = 0

@@ -10,33 +10,33 @@ import (
 )
 
 // A process's log is parsed into its waits and holds.
-func TestTurns_ParsedFromLog(t *testing.T) {
+func TestHistory_ParsedFromLog(t *testing.T) {
 	dir := t.TempDir()
 	r, err := NewRecorder(dir, "a")
 	fixture.Must(t, err)
 	for _, e := range []Event{
-		{At: 1, Turn: 1, What: Requests, Lock: "x", Permits: 2},
-		{At: 2, Turn: 1, What: Refused, Why: "held"},
-		{At: 3, Turn: 2, What: Requests, Lock: "y"},
-		{At: 4, Turn: 2, What: Granted, Token: 7, Slots: "red,blue"},
-		{At: 5, Turn: 2, What: Confirmed, Until: 9},
-		{At: 5, Turn: 2, What: Confirmed, Until: 8},
-		{At: 6, Turn: 2, What: Writes, Register: "y-red", Value: "1"},
-		{At: 7, Turn: 2, What: Written, Before: "0"},
-		{At: 8, Turn: 2, What: Writes, Value: "2"},
-		{At: 9, Turn: 2, What: Written, Why: Stale},
-		{At: 10, Turn: 2, What: Writes, Value: "3"},
-		{At: 11, Turn: 2, What: Written, Why: "the connection was cut"},
-		{At: 12, Turn: 2, What: Releases},
-		{At: 13, Turn: 2, What: Released, Why: Taken},
-		{At: 14, Turn: 3, What: Requests, Lock: "z", Work: "w"},
-		{At: 15, Turn: 3, What: Granted, Token: 8},
-		{At: 16, Turn: 3, What: Releases, Work: "w"},
-		{At: 17, Turn: 3, What: Released},
-		{At: 18, Turn: 4, What: Requests, Lock: "z", Work: "w"},
-		{At: 19, Turn: 4, What: Refused, Why: Known},
+		{At: 1, Turn: 1, Type: Requested, Lock: "x", Permits: 2},
+		{At: 2, Turn: 1, Type: Refused, Reason: "held"},
+		{At: 3, Turn: 2, Type: Requested, Lock: "y"},
+		{At: 4, Turn: 2, Type: Granted, Token: 7, Slots: "red,blue"},
+		{At: 5, Turn: 2, Type: Confirmed, Until: 9},
+		{At: 5, Turn: 2, Type: Confirmed, Until: 8},
+		{At: 6, Turn: 2, Type: WriteStarted, Register: "y-red", Value: "1"},
+		{At: 7, Turn: 2, Type: Written, Before: "0"},
+		{At: 8, Turn: 2, Type: WriteStarted, Value: "2"},
+		{At: 9, Turn: 2, Type: Written, Reason: StaleToken},
+		{At: 10, Turn: 2, Type: WriteStarted, Value: "3"},
+		{At: 11, Turn: 2, Type: Written, Reason: "the connection was cut"},
+		{At: 12, Turn: 2, Type: ReleaseRequested},
+		{At: 13, Turn: 2, Type: Released, Reason: NoSuchHold},
+		{At: 14, Turn: 3, Type: Requested, Lock: "z", Work: "w"},
+		{At: 15, Turn: 3, Type: Granted, Token: 8},
+		{At: 16, Turn: 3, Type: ReleaseRequested, Work: "w"},
+		{At: 17, Turn: 3, Type: Released},
+		{At: 18, Turn: 4, Type: Requested, Lock: "z", Work: "w"},
+		{At: 19, Turn: 4, Type: Refused, Reason: AlreadyDone},
 	} {
-		r.Note(e)
+		r.Record(e)
 	}
 	got, err := Read(dir)
 	fixture.Must(t, err)
@@ -56,7 +56,7 @@ func TestTurns_ParsedFromLog(t *testing.T) {
 }
 
 // Only the last line of a process's log can be truncated.
-func TestTurns_OnlyLastLineMayBeTruncated(t *testing.T) {
+func TestHistory_OnlyLastLineMayBeTruncated(t *testing.T) {
 	for text, fine := range map[string]bool{
 		"{\"turn\":1,\"what\":\"asks\"}\n{\"turn":                                      true,
 		"{\"turn\":1,\"what\":\"asks\"}\n{\"turn\n{\"turn\":1,\"what\":\"refused\"}\n": false,
@@ -70,7 +70,7 @@ func TestTurns_OnlyLastLineMayBeTruncated(t *testing.T) {
 }
 
 // A restarted worker counts as another process.
-func TestTurns_RestartedWorkerIsNewProcess(t *testing.T) {
+func TestHistory_RestartedWorkerIsNewProcess(t *testing.T) {
 	dir := t.TempDir()
 	for life := 1; life < 4; life++ {
 		if r, err := NewRecorder(dir, "a"); err != nil || r.Incarnation != life {

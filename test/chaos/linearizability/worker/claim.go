@@ -47,8 +47,8 @@ func (w *clientAPIs) claimAs(ctx context.Context, r request, spec v1alpha1.LockC
 	}
 	bounded, cancel := context.WithTimeout(ctx, acquireTimeout)
 	defer cancel()
-	w.mine.Store(c.Name, nil)
-	h := bound{w, c}
+	w.activeClaims.Store(c.Name, nil)
+	h := boundHold{w, c}
 	err := w.objects.Create(bounded, c)
 	if err == nil {
 		err = h.granted(bounded)
@@ -67,7 +67,7 @@ func (w *clientAPIs) sweep(ctx context.Context) {
 		return // the next call will do it
 	}
 	for i := range there.Items {
-		if _, mine := w.mine.Load(there.Items[i].Name); !mine {
+		if _, mine := w.activeClaims.Load(there.Items[i].Name); !mine {
 			_ = w.objects.Delete(ctx, &there.Items[i])
 		}
 	}
@@ -83,13 +83,13 @@ func retryUntilSuccess(ctx context.Context, what func() error) error {
 	}
 }
 
-// bound is the hold of a LockClaim. It lasts until the claim is deleted.
-type bound struct {
+// boundHold is the hold of a LockClaim. It lasts until the claim is deleted.
+type boundHold struct {
 	*clientAPIs
 	claimed *v1alpha1.LockClaim
 }
 
-func (b bound) granted(ctx context.Context) error {
+func (b boundHold) granted(ctx context.Context) error {
 	for faults.Pause(ctx, 10*time.Millisecond) {
 		w, err := b.objects.Watch(ctx, &v1alpha1.LockClaimList{}, client.InNamespace(b.namespace), client.MatchingFields{"metadata.name": b.claimed.Name})
 		if err != nil {
@@ -115,17 +115,17 @@ func (b bound) granted(ctx context.Context) error {
 	return errors.Join(errors.New("not granted in time"), ctx.Err())
 }
 
-func (b bound) token() int64 { return b.claimed.Status.FencingToken }
+func (b boundHold) token() int64 { return b.claimed.Status.FencingToken }
 
-func (b bound) slots() string { return b.claimed.Status.Slot }
+func (b boundHold) slots() string { return b.claimed.Status.Slot }
 
-func (b bound) validUntil() (until int64, ok bool) { return history.Now(), true }
+func (b boundHold) validUntil() (until int64, ok bool) { return history.Now(), true }
 
-func (b bound) release(ctx context.Context, _ bool) string {
+func (b boundHold) release(ctx context.Context, _ bool) string {
 	ctx = context.WithoutCancel(ctx)
 	if err := retryUntilSuccess(ctx, func() error { return b.objects.Delete(ctx, b.claimed) }); err != nil {
 		return err.Error()
 	}
-	b.mine.Delete(b.claimed.Name)
+	b.activeClaims.Delete(b.claimed.Name)
 	return ""
 }

@@ -25,11 +25,11 @@ const (
 
 // clientAPIs holds the client APIs through which a process acquires locks.
 type clientAPIs struct {
-	client    *lock.Client
-	objects   client.WithWatch
-	namespace string
-	name      string   // the worker's name
-	mine      sync.Map // names of the claims that are in use
+	client       *lock.Client
+	objects      client.WithWatch
+	namespace    string
+	name         string   // the worker's name
+	activeClaims sync.Map // names of the claims that are in use
 }
 
 func newClientAPIs(o options) (*clientAPIs, error) {
@@ -42,7 +42,7 @@ func newClientAPIs(o options) (*clientAPIs, error) {
 		return nil, err
 	}
 	// Wrap only now, because a claim without a lease needs its watch to see the grant.
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return silence{next, o.silence} })
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return watchBlocker{next, o.silence} })
 	if w.client, err = lock.NewClient(config, lock.Namespace(o.namespace), lock.Sessions(o.sessions)); err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func (w *clientAPIs) try(ctx context.Context, r request) (hold, error) {
 	return leased{h}, err
 }
 
-// all uses AcquireAll of package lock.
-func (w *clientAPIs) all(ctx context.Context, r request) (hold, error) {
+// acquireAll uses AcquireAll of package lock.
+func (w *clientAPIs) acquireAll(ctx context.Context, r request) (hold, error) {
 	options := []lock.Option{lock.Exclusive(), lock.Lease(lease), lock.Wait(acquireTimeout / 3)}
 	if r.permits > 0 {
 		options[0] = lock.Shared()
@@ -110,7 +110,7 @@ func (l leased) release(ctx context.Context, done bool) string {
 	}
 	switch err := release(ctx); {
 	case errors.Is(err, lock.ErrNotHeld) && !errors.Is(err, lock.ErrLost): // a hold that was lost locally can still be stored
-		return history.Taken
+		return history.NoSuchHold
 	case err != nil:
 		return err.Error()
 	}

@@ -28,12 +28,12 @@ func (w *worker) runAsJob(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	if w.dice.OneIn(2) { // it ignores SIGTERM
+	if w.rand.OneIn(2) { // it ignores SIGTERM
 		ctx, w.slow = context.WithoutCancel(ctx), true
 	}
 	w.turn++
-	w.note(history.Event{What: history.Requests, At: o.asked, Lock: o.locks, Permits: o.permits, Job: true, Work: o.work})
-	if !w.use(ctx, running(token), request{lock: o.locks, permits: o.permits, work: o.work}) {
+	w.record(history.Event{Type: history.Requested, At: o.requestedAt, Lock: o.locks, Permits: o.permits, Job: true, Work: o.work})
+	if !w.runCriticalSection(ctx, running(token), request{lock: o.locks, permits: o.permits, work: o.work}) {
 		return errors.New("the work was not done to the end")
 	}
 	return nil

@@ -19,14 +19,14 @@ import (
 const (
 	// concurrentTurns is the number of concurrent turns per worker, which share a lock.Client.
 	concurrentTurns = 5
-	// closeTime is how long the worker has to shut down.
-	closeTime = 8 * time.Second
+	// shutdownTimeout is how long the worker has to shut down.
+	shutdownTimeout = 8 * time.Second
 )
 
 type options struct {
 	name, namespace, locks, histories, registers string
 	seed                                         uint64
-	asked                                        int64
+	requestedAt                                  int64
 	permits                                      int
 	work, plugin                                 string
 	sessions, silence                            string
@@ -40,7 +40,7 @@ func main() {
 	flag.StringVar(&o.histories, "history", "", "folder of the histories")
 	flag.StringVar(&o.registers, "registers", "", "data source of the PostgreSQL with the registers")
 	flag.Uint64Var(&o.seed, "seed", 1, "of chance")
-	flag.Int64Var(&o.asked, "asked", 0, "for the pod of a gated Job: the instant before the Job was created")
+	flag.Int64Var(&o.requestedAt, "asked", 0, "for the pod of a gated Job: the instant before the Job was created")
 	flag.IntVar(&o.permits, "permits", 0, "for the pod of a gated Job: what it asked for; 0: Exclusive")
 	flag.StringVar(&o.work, "work", "", "for the pod of a gated Job: what it does only once")
 	flag.StringVar(&o.plugin, "plugin", "", "path of kubectl-distlock, which is to run this program again, for one turn")
@@ -63,7 +63,7 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	if o.asked != 0 {
+	if o.requestedAt != 0 {
 		w, err := newWorker(o, o.name, registers)
 		if err != nil {
 			return err
@@ -83,7 +83,7 @@ func run(o options) error {
 		}
 		turns.Go(func() {
 			for ctx.Err() == nil {
-				w.take(ctx, clientAPIs, locks[w.dice.UpTo(len(locks))])
+				w.runTurn(ctx, clientAPIs, locks[w.rand.IntN(len(locks))])
 			}
 		})
 	}
@@ -91,7 +91,7 @@ func run(o options) error {
 		clientAPIs.sweep(ctx)
 	}
 	turns.Wait()
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	clientAPIs.sweep(closing)
 	return clientAPIs.client.Close(closing)

@@ -10,15 +10,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
-// silence blocks watch events while a file exists. Other requests succeed, so a program can renew its holds without
+// watchBlocker blocks watch events while a file exists. Other requests succeed, so a program can renew its holds without
 // seeing changes to them.
-type silence struct {
+type watchBlocker struct {
 	next http.RoundTripper
 	file string
 }
 
 // RoundTrip implements http.RoundTripper.
-func (s silence) RoundTrip(r *http.Request) (*http.Response, error) {
+func (s watchBlocker) RoundTrip(r *http.Request) (*http.Response, error) {
 	answer, err := s.next.RoundTrip(r)
 	if err == nil && r.URL.Query().Get("watch") != "" {
 		answer.Body = silentBody{answer.Body, r.Context(), s.file}

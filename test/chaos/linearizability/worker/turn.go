@@ -46,7 +46,7 @@ type worker struct {
 	id        string
 	recorder  *history.Recorder
 	registers *registers
-	dice      *faults.Dice
+	rand      *faults.Rand
 	turn      int
 	slow      bool // all its turns are long
 }
@@ -59,26 +59,26 @@ func newWorker(o options, name string, registers *registers) (*worker, error) {
 	id := fmt.Sprintf("%s-%d", name, recorder.Incarnation)
 	stream := fnv.New64()
 	_, _ = stream.Write([]byte(id))
-	return &worker{id: id, recorder: recorder, registers: registers, dice: faults.NewDice(o.seed, stream.Sum64())}, nil
+	return &worker{id: id, recorder: recorder, registers: registers, rand: faults.NewRand(o.seed, stream.Sum64())}, nil
 }
 
-func (w *worker) note(e history.Event) {
+func (w *worker) record(e history.Event) {
 	e.Turn = w.turn
-	w.recorder.Note(e)
+	w.recorder.Record(e)
 }
 
-// take takes one turn with a random client API.
-func (w *worker) take(ctx context.Context, clientAPIs *clientAPIs, lock string) {
+// runTurn takes one turn with a random client API.
+func (w *worker) runTurn(ctx context.Context, clientAPIs *clientAPIs, lock string) {
 	w.turn++
-	r := request{lock: lock, permits: max(0, w.dice.UpTo(5)-2), work: history.Work(lock)} // mostly Exclusive
+	r := request{lock: lock, permits: max(0, w.rand.IntN(5)-2), work: history.Work(lock)} // mostly Exclusive
 	acquire := clientAPIs.wait
-	switch n := w.dice.UpTo(16); {
+	switch n := w.rand.IntN(16); {
 	case n == 4:
 		acquire = clientAPIs.claim
 	case n == 5:
 		acquire = clientAPIs.claimIfFree
 	case history.IsMultiLock(lock):
-		acquire = clientAPIs.all
+		acquire = clientAPIs.acquireAll
 	case n < 4:
 		acquire = clientAPIs.try
 	case lock == history.LocalTurnsLock:
@@ -93,30 +93,30 @@ func (w *worker) take(ctx context.Context, clientAPIs *clientAPIs, lock string) 
 	if r.work != "" {
 		r.permits, acquire = 0, clientAPIs.wait
 	}
-	w.note(history.Event{What: history.Requests, Lock: lock, Permits: r.permits, Local: r.local, Work: r.work})
+	w.record(history.Event{Type: history.Requested, Lock: lock, Permits: r.permits, Local: r.local, Work: r.work})
 	h, err := acquire(ctx, r)
 	if err != nil {
 		why := err.Error()
 		if errors.Is(err, product.ErrAlreadyDone) {
-			why = history.Known
+			why = history.AlreadyDone
 		}
-		w.note(history.Event{What: history.Refused, Why: why})
-		faults.Pause(ctx, w.dice.Duration(200*time.Millisecond))
+		w.record(history.Event{Type: history.Refused, Reason: why})
+		faults.Pause(ctx, w.rand.Duration(200*time.Millisecond))
 		return
 	}
-	w.use(ctx, h, r)
+	w.runCriticalSection(ctx, h, r)
 }
 
-// use runs a granted turn, and reports whether its work completed.
-func (w *worker) use(ctx context.Context, h hold, r request) (done bool) {
-	w.note(history.Event{What: history.Granted, Token: h.token(), Slots: h.slots()})
+// runCriticalSection runs a granted turn, and reports whether its work completed.
+func (w *worker) runCriticalSection(ctx context.Context, h hold, r request) (done bool) {
+	w.record(history.Event{Type: history.Granted, Token: h.token(), Slots: h.slots()})
 	done = w.work(ctx, h, r)
-	ending := history.Event{What: history.Releases}
+	ending := history.Event{Type: history.ReleaseRequested}
 	if done {
 		ending.Work = r.work
 	}
-	w.note(ending)
-	w.note(history.Event{What: history.Released, Why: h.release(ctx, ending.Work != "")})
+	w.record(ending)
+	w.record(history.Event{Type: history.Released, Reason: h.release(ctx, ending.Work != "")})
 	return done
 }
 
@@ -135,35 +135,35 @@ func (r request) registers(h hold) (all []string) {
 // work writes to the register a few times, usually after checking its hold. It can write without the lock if it skips
 // the check, or is frozen after it.
 func (w *worker) work(ctx context.Context, h hold, r request) (done bool) {
-	registers, careless, pause, steps := r.registers(h), w.dice.OneIn(3), shortPause, shortTurn
+	registers, careless, pause, steps := r.registers(h), w.rand.OneIn(3), shortPause, shortTurn
 	if history.HasLongHolds(r.lock) {
 		pause, steps = longPause, 2*longTurn
-	} else if w.slow || w.dice.OneIn(5) {
+	} else if w.slow || w.rand.OneIn(5) {
 		pause, steps = longPause, longTurn
 	}
-	for step := range 1 + w.dice.UpTo(steps) {
+	for step := range 1 + w.rand.IntN(steps) {
 		until, validUntil := h.validUntil()
 		if validUntil {
-			w.note(history.Event{What: history.Confirmed, Until: until})
+			w.record(history.Event{Type: history.Confirmed, Until: until})
 		} else if !careless {
 			return false
 		}
 		if len(registers) > 0 {
 			w.write(ctx, registers[step%len(registers)], h.token(), fmt.Sprintf("%s/%d/%d", w.id, w.turn, step))
 		}
-		faults.Pause(ctx, w.dice.Duration(pause))
+		faults.Pause(ctx, w.rand.Duration(pause))
 	}
 	return true
 }
 
 func (w *worker) write(ctx context.Context, register string, token int64, value string) {
-	w.note(history.Event{What: history.Writes, Register: register, Value: value})
+	w.record(history.Event{Type: history.WriteStarted, Register: register, Value: value})
 	before, err := w.registers.write(context.WithoutCancel(ctx), register, token, value)
 	why := ""
 	if errors.Is(err, fence.ErrStaleToken) {
-		why = history.Stale
+		why = history.StaleToken
 	} else if err != nil {
 		why = err.Error()
 	}
-	w.note(history.Event{What: history.Written, Before: before, Why: why})
+	w.record(history.Event{Type: history.Written, Before: before, Reason: why})
 }

@@ -18,7 +18,7 @@ import (
 
 // The events of a process.
 const (
-	Began    = "began"    // it started without an overlap
+	Started  = "began"    // it started without an overlap
 	Overlap  = "overlap"  // it started while another was working
 	Signaled = "signaled" // it received SIGTERM
 	Ended    = "ended"    // it exited; a killed process writes nothing
@@ -32,20 +32,20 @@ const bootTime = 7
 
 // Entry is one line of the log.
 type Entry struct {
-	What string
+	Event string
 	// At is the machine's uptime, which all its containers share.
 	At    time.Duration
 	Lock  string
 	Token int64
-	// Who is the name of the pod.
-	Who string
+	// Pod is the name of the pod.
+	Pod string
 }
 
 // Guard represents a working process. The kernel releases its file lock when it exits or is killed.
 type Guard struct {
-	dir   string
-	alone *os.File
-	entry Entry
+	dir      string
+	lockFile *os.File
+	entry    Entry
 }
 
 // Enter starts work under a lock, in a directory that all its processes share. An overlap is recorded but not
@@ -55,26 +55,26 @@ func Enter(dir, lock, who string, token int64) (*Guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Guard{dir: dir, alone: alone, entry: Entry{Lock: lock, Who: who, Token: token}}
-	what := Began
+	g := &Guard{dir: dir, lockFile: alone, entry: Entry{Lock: lock, Pod: who, Token: token}}
+	what := Started
 	err = syscall.Flock(int(alone.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		what, err = Overlap, nil
 	}
-	if err = errors.Join(err, g.Note(what)); err != nil {
+	if err = errors.Join(err, g.Record(what)); err != nil {
 		return nil, errors.Join(err, alone.Close())
 	}
 	return g, nil
 }
 
-// Note appends a line to the log. It is safe across processes.
-func (g *Guard) Note(what string) error {
+// Record appends a line to the log. It is safe across processes.
+func (g *Guard) Record(what string) error {
 	var now unix.Timespec
 	if err := unix.ClockGettime(bootTime, &now); err != nil {
 		return err
 	}
 	e := g.entry
-	e.What, e.At = what, time.Duration(now.Nano())
+	e.Event, e.At = what, time.Duration(now.Nano())
 	line, err := json.Marshal(e)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (g *Guard) Note(what string) error {
 
 // Leave ends the work.
 func (g *Guard) Leave() error {
-	return errors.Join(g.Note(Ended), g.alone.Close())
+	return errors.Join(g.Record(Ended), g.lockFile.Close())
 }
 
 // Runs returns the number of processes that have started under this lock and token.
@@ -104,7 +104,7 @@ func Runs(dir, lock string, token int64) (n int, err error) {
 	defer func() { _ = log.Close() }()
 	entries, err := Read(log)
 	for _, e := range entries {
-		if e.Lock == lock && e.Token == token && (e.What == Began || e.What == Overlap) {
+		if e.Lock == lock && e.Token == token && (e.Event == Started || e.Event == Overlap) {
 			n++
 		}
 	}

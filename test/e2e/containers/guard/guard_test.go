@@ -23,10 +23,10 @@ func TestGuard_RecordsOverlap(t *testing.T) {
 	fixture.Must(t, second.Leave())
 	third, err := Enter(dir, "ledger", "third", 8)
 	fixture.Must(t, err)
-	fixture.Must(t, third.alone.Close()) // as the kernel does for a killed process
+	fixture.Must(t, third.lockFile.Close()) // as the kernel does for a killed process
 	fourth, err := Enter(dir, "ledger", "fourth", 9)
 	fixture.Must(t, err)
-	fixture.Must(t, fourth.Note(Signaled))
+	fixture.Must(t, fourth.Record(Signaled))
 
 	log, err := os.Open(filepath.Join(dir, LogFile))
 	fixture.Must(t, err)
@@ -35,7 +35,7 @@ func TestGuard_RecordsOverlap(t *testing.T) {
 	fixture.Must(t, err)
 	var got []string
 	for i, e := range entries {
-		got = append(got, e.Who+" "+e.What)
+		got = append(got, e.Pod+" "+e.Event)
 		if i > 0 && e.At < entries[i-1].At {
 			t.Errorf("%+v before %+v", entries[i-1], e)
 		}

@@ -36,9 +36,9 @@ func (s *workload) work(ctx context.Context, lock string, token int64) error {
 		exhaustMemory()
 	}
 	select {
-	case <-time.After(s.runTimes.of(run)):
+	case <-time.After(s.runTimes.forRun(run)):
 	case <-ctx.Done():
-		err = g.Note(guard.Signaled)
+		err = g.Record(guard.Signaled)
 		<-time.After(s.linger)
 	}
 	return errors.Join(err, g.Leave())
@@ -70,7 +70,7 @@ func (d *durations) add(list string) error {
 	return nil
 }
 
-func (d durations) of(run int) time.Duration {
+func (d durations) forRun(run int) time.Duration {
 	if len(d) == 0 {
 		return time.Second
 	}

@@ -11,8 +11,8 @@ import (
 // The same seed repeats the same faults.
 func TestSeed_RepeatsFaults(t *testing.T) {
 	steps := func(seed uint64) (all []step) {
-		l := lane{every: 5 * time.Second, faults: []fault{{longest: time.Second}, {longest: time.Minute}, {longest: time.Hour}}}
-		d := faults.NewDice(seed, 1)
+		l := faultGroup{meanInterval: 5 * time.Second, faults: []fault{{longest: time.Second}, {longest: time.Minute}, {longest: time.Hour}}}
+		d := faults.NewRand(seed, 1)
 		for range 100 {
 			all = append(all, l.next(d))
 		}

@@ -20,8 +20,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/temporary"
 )
 
-// enclosing is the variable that makes this program start an enclosure, for the test that kills it.
-const enclosing = "DISTLOCK_TEST_ENCLOSING"
+// startSandboxEnv is the variable that makes this program start a sandbox, for the test that kills it.
+const startSandboxEnv = "DISTLOCK_TEST_START_SANDBOX"
 
 // orphan is the command line of an orphaned process, and litter is the file that it writes.
 const (
@@ -31,12 +31,12 @@ const (
 
 func TestMain(m *testing.M) {
 	switch {
-	case Enclosed():
+	case InSandbox():
 		os.Exit(modifyHost())
-	case os.Getenv(enclosing) != "":
-		folder, err := temporary.New("distlock-test-")
+	case os.Getenv(startSandboxEnv) != "":
+		dir, err := temporary.New("distlock-test-")
 		if err == nil {
-			_, err = Enclose(context.Background(), folder.Path)
+			_, err = RunInSandbox(context.Background(), dir.Path)
 		}
 		fmt.Println(err)
 		os.Exit(1)
@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 
 // modifyHost modifies the host as a node does. It exits with code 3, unless it is killed.
 func modifyHost() int {
-	own := os.Getenv(enclosureEnv)
+	own := os.Getenv(sandboxEnv)
 	for _, err := range []error{
 		os.WriteFile(leftoverFile, nil, 0o600),
 		os.WriteFile("/proc/sys/kernel/panic", []byte("77"), 0),
@@ -59,42 +59,42 @@ func modifyHost() int {
 			return 1
 		}
 	}
-	if os.Getenv(enclosing) != "" {
+	if os.Getenv(startSandboxEnv) != "" {
 		fmt.Println(own)
 		select {}
 	}
 	return 3
 }
 
-// An enclosure leaves nothing behind.
-func TestEnclosure_CleansUp(t *testing.T) {
+// A sandbox leaves nothing behind.
+func TestSandbox_CleansUp(t *testing.T) {
 	needRoot(t)
-	folder, err := temporary.New("distlock-test-")
+	dir, err := temporary.New("distlock-test-")
 	fixture.Must(t, err)
-	code, err := Enclose(t.Context(), folder.Path)
-	err = errors.Join(err, folder.Remove())
+	code, err := RunInSandbox(t.Context(), dir.Path)
+	err = errors.Join(err, dir.Remove())
 	if code != 3 || err != nil {
 		t.Errorf("exit code %d and error %v, want 3 and none", code, err)
 	}
-	if left := left(filepath.Base(folder.Path)); left != nil {
+	if left := leftovers(filepath.Base(dir.Path)); left != nil {
 		t.Errorf("left behind: %q", left)
 	}
 }
 
-// An abandoned enclosure leaves nothing behind.
-func TestEnclosure_CleansUpWhenAbandoned(t *testing.T) {
+// An abandoned sandbox leaves nothing behind.
+func TestSandbox_CleansUpWhenAbandoned(t *testing.T) {
 	needRoot(t)
-	t.Setenv(enclosing, "1") // with this, it would never end
-	folder, err := temporary.New("distlock-test-")
+	t.Setenv(startSandboxEnv, "1") // with this, it would never end
+	dir, err := temporary.New("distlock-test-")
 	fixture.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() {
-		_, err := Enclose(ctx, folder.Path)
+		_, err := RunInSandbox(ctx, dir.Path)
 		ended <- err
 	}()
 	busy := func(context.Context) (bool, error) {
-		processes, err := filepath.Glob(cgroups + "/*/" + filepath.Base(folder.Path) + "/node/pod/cgroup.procs")
+		processes, err := filepath.Glob(cgroups + "/*/" + filepath.Base(dir.Path) + "/node/pod/cgroup.procs")
 		for _, path := range processes {
 			if content, _ := os.ReadFile(path); len(content) > 0 {
 				return true, nil
@@ -104,40 +104,40 @@ func TestEnclosure_CleansUpWhenAbandoned(t *testing.T) {
 	}
 	fixture.Must(t, wait.PollUntilContextTimeout(t.Context(), time.Millisecond, time.Minute, true, busy))
 	cancel()
-	if err := errors.Join(<-ended, folder.Remove()); err != nil {
+	if err := errors.Join(<-ended, dir.Remove()); err != nil {
 		t.Error(err)
 	}
-	if left := left(filepath.Base(folder.Path)); left != nil {
+	if left := leftovers(filepath.Base(dir.Path)); left != nil {
 		t.Errorf("left behind: %q", left)
 	}
 }
 
-// The next enclosure removes what a killed one left behind.
-func TestEnclosure_CleansUpKilledPredecessor(t *testing.T) {
+// The next sandbox removes what a killed one left behind.
+func TestSandbox_CleansUpKilledPredecessor(t *testing.T) {
 	needRoot(t)
 	killed := exec.CommandContext(t.Context(), os.Args[0])
-	killed.Env = append(os.Environ(), enclosing+"=1")
+	killed.Env = append(os.Environ(), startSandboxEnv+"=1")
 	out, err := killed.StdoutPipe()
 	fixture.Must(t, err)
 	fixture.Must(t, killed.Start())
 	line, err := bufio.NewReader(out).ReadString('\n')
 	name := strings.TrimSpace(line)
 	if err != nil || !strings.HasPrefix(name, "distlock-test-") {
-		t.Fatalf("it said %q: %v", line, err)
+		t.Fatalf("got %q: %v", line, err)
 	}
 	fixture.Must(t, killed.Process.Kill())
 	_ = killed.Wait()
-	TestEnclosure_CleansUp(t)
+	TestSandbox_CleansUp(t)
 	err = wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
-		return len(left(name)) == 0, nil // the kernel takes some time
+		return len(leftovers(name)) == 0, nil // the kernel takes some time
 	})
 	if err != nil {
-		t.Errorf("left behind: %q", left(name))
+		t.Errorf("left behind: %q", leftovers(name))
 	}
 }
 
-// left returns what an enclosure has left behind.
-func left(name string) []string {
+// leftovers returns what a sandbox has left behind.
+func leftovers(name string) []string {
 	var found []string
 	for _, pattern := range []string{leftoverFile, filepath.Join(os.TempDir(), name), cgroups + "/" + name, cgroups + "/*/" + name, "/sys/class/net/mess"} {
 		paths, _ := filepath.Glob(pattern)

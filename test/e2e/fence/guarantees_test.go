@@ -19,16 +19,16 @@ var promises = []struct {
 	name string
 	test func(*testing.T, *testDatabase)
 }{
-	{"a lower token is refused, an equal or a greater one passes", testLowerToken},
-	{"a refusal names resource, token and mark", testRejectionDetails},
-	{"a refused transaction cannot be committed", testCommitAfterRejection},
+	{"a lower token is rejected, and an equal or greater one is accepted", testLowerToken},
+	{"a rejection names resource, token and mark", testRejectionDetails},
+	{"a rejected transaction cannot be committed", testCommitAfterRejection},
 	{"a transaction that is rolled back leaves the mark where it was", testRollback},
-	{"what is no token, or no name, is refused", testInvalidInput},
+	{"an invalid token or name is rejected", testInvalidInput},
 	{"each name has a mark of its own", testSeparateMarks},
-	{"a holder paused in its transaction is refused when its successor has written", testPausedHolder},
+	{"a paused holder is rejected after its successor has written", testPausedHolder},
 	{"the successor waits for a transaction that was let through", testSuccessorWaits},
 	{"different resources do not wait for each other", testIndependentResources},
-	{"many may create the table at once", testConcurrentSetup},
+	{"concurrent setup", testConcurrentSetup},
 	{"in any order of commits the tokens of the writes only rise", testMonotonicTokens},
 }
 

@@ -29,13 +29,13 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 	fixture.Must(t, err)
 	registers, err := s.checkRegister(t)
 	fixture.Must(t, err)
-	versions, err := stored(t.Context(), s.EtcdURL(), s.namespace)
+	versions, err := readStoredVersions(t.Context(), s.EtcdURL(), s.namespace)
 	fixture.Must(t, err)
 	each := turnsByLock(turns, slots)
 	checked, unordered, undecided := s.order(t, withSlots(each))
 	found.incomplete = undecided
 	found.safety = slices.Concat(unordered, checkNoOverlap(withSlots(each), capacity), checkSlots(each, slots), checkNoEarlyEnd(turns), checkRegister(turns, registers),
-		once(append(turnsOfJobs(versions), turns...)), invariants.Check(versions))
+		checkRunOnce(append(turnsOfJobs(versions), turns...)), invariants.Check(versions))
 	classes, processes := map[string]int{}, map[string]bool{}
 	for _, i := range injected {
 		classes[i.class]++
@@ -58,21 +58,21 @@ func (s *testbed) checkHistory(t *testing.T, injected []injected, found findings
 		works[class] = took.Round(10 * time.Millisecond)
 	}
 	if s.longestWrite > maxWriteLatency {
-		t.Logf("NOT judged: who had to wait how long, and in which order: a single write took %s, more than %s, so the machine is too busy", s.longestWrite, maxWriteLatency)
+		t.Logf("NOT checked: waiting times and order. A single write took %s, more than %s, so the machine is too busy", s.longestWrite, maxWriteLatency)
 	} else {
 		found.timing = slices.Concat(checkRecoveryTimes(works), checkOrder(each, s.faultFreeSince), checkProgress(turns, s.faultFreeSince))
 	}
-	inSessions, opened := bound(versions)
+	inSessions, opened := countSessionHolds(versions)
 	t.Logf("%d holds were bound to %d sessions", inSessions, opened)
 	if inSessions == 0 {
 		found.incomplete = append(found.incomplete, noSessions)
 	}
 	requests, kinds := faults.Injected(s.proxies...)
-	t.Logf("%d processes had %d turns of %d that they asked for, %d of them with several locks, and %d local ones; %d versions were stored",
+	t.Logf("%d processes were granted %d of %d requests, including %d multi-lock and %d local turns; %d versions were stored",
 		len(processes), granted, len(turns), several, local, len(versions))
 	t.Logf("%d requests failed: %s; by the administrator: %s", requests, kinds, s.admin)
-	t.Logf("how long a lock was free after a fault that somebody waited for, at most, where nothing else failed: %v", works)
-	t.Logf("when nothing failed any more, a single write took %s at most", s.longestWrite)
+	t.Logf("longest time that a lock with waiters stayed free after each fault class: %v", works)
+	t.Logf("in the fault-free phase, a single write took at most %s", s.longestWrite)
 	t.Logf("seed %d: %d operations, %d violations, %d faults: %v", s.seed, checked, len(found.all()), len(injected), classes)
 	return found
 }

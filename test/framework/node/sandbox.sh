@@ -1,5 +1,5 @@
 # Is started in namespaces of its own, makes them look like another machine, and runs "$@" there. When that ends, files in /run
-# and /var are gone. Large files go to /run/disk, which is the folder $0.
+# and /var are gone. Large files go to /run/disk, which is the directory $0.
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir /run/disk /run/var /run/var-work
 mount --bind "$0" /run/disk

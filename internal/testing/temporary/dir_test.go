@@ -11,7 +11,7 @@ import (
 )
 
 // Only the directories of killed owners are swept.
-func TestFolder_RemovedOnlyIfOwnerDied(t *testing.T) {
+func TestDir_RemovedOnlyIfOwnerDied(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	owned, err := New("ours-")
 	fixture.Must(t, err)
@@ -37,11 +37,11 @@ func TestFolder_RemovedOnlyIfOwnerDied(t *testing.T) {
 }
 
 // A directory stays locked after its last reference is dropped.
-func TestFolder_SurvivesGarbageCollection(t *testing.T) {
+func TestDir_SurvivesGarbageCollection(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	folder, err := New("kept-")
+	dir, err := New("kept-")
 	fixture.Must(t, err)
-	lock := weak.Make(folder.lock)
+	lock := weak.Make(dir.lock)
 	runtime.GC()
 	if lock.Value() == nil {
 		t.Error("the lock file was collected, so another process can sweep the directory")

@@ -13,24 +13,24 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-//go:embed enclosure.sh
-var enclosure string
+//go:embed sandbox.sh
+var sandboxScript string
 
-// Disk is a disk-backed directory in the enclosure.
+// Disk is a disk-backed directory in the sandbox.
 const Disk = "/run/disk"
 
-// enclosureEnv is the environment variable with the enclosure's name.
-const enclosureEnv = "DISTLOCK_ENCLOSURE"
+// sandboxEnv is the environment variable with the sandbox's name.
+const sandboxEnv = "DISTLOCK_SANDBOX"
 
-// Enclosed reports whether this program runs in an enclosure.
-func Enclosed() bool { return os.Getenv(enclosureEnv) != "" }
+// InSandbox reports whether this program runs in a sandbox.
+func InSandbox() bool { return os.Getenv(sandboxEnv) != "" }
 
-// Enclose reruns this program in an enclosure: new PID, mount and network namespaces that end when either program
-// exits or is killed. A temporary directory serves as its disk and names its cgroups. Enclose also removes orphaned
+// RunInSandbox reruns this program in a sandbox: new PID, mount and network namespaces that end when either program
+// exits or is killed. A temporary directory serves as its disk and names its cgroups. It also removes orphaned
 // cgroups. It requires root on Linux.
 //
 // It returns the program's exit code. When ctx ends, the program is killed.
-func Enclose(ctx context.Context, folder string) (exitCode int, err error) {
+func RunInSandbox(ctx context.Context, dir string) (exitCode int, err error) {
 	removeAbandonedCgroups(ctx)
 	path, err := programs()
 	if err != nil {
@@ -38,15 +38,15 @@ func Enclose(ctx context.Context, folder string) (exitCode int, err error) {
 	}
 	//nolint:noctx // package process ends it
 	cmd := exec.Command("unshare", append([]string{"--mount", "--pid", "--net", "--ipc", "--uts", "--mount-proc", "--kill-child",
-		"sh", "-euc", enclosure, folder}, os.Args...)...)
+		"sh", "-euc", sandboxScript, dir}, os.Args...)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.Env = append(os.Environ(), enclosureEnv+"="+filepath.Base(folder), "PATH="+path+":"+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), sandboxEnv+"="+filepath.Base(dir), "PATH="+path+":"+os.Getenv("PATH"))
 	child, err := process.Start(cmd)
 	if err != nil {
-		return 0, fmt.Errorf("starting an enclosure: %w", err)
+		return 0, fmt.Errorf("starting a sandbox: %w", err)
 	}
 	defer context.AfterFunc(ctx, child.Kill)()
-	return child.ExitCode(), removeCgroup(context.WithoutCancel(ctx), filepath.Base(folder))
+	return child.ExitCode(), removeCgroup(context.WithoutCancel(ctx), filepath.Base(dir))
 }
 
 // programs returns the directories that hack/containers.sh has unpacked, as a PATH.

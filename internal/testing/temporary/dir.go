@@ -13,9 +13,9 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/caretaker"
 )
 
-// Folder is a temporary directory that is removed when its owner exits. If the caretaker was killed too, the next call
+// Dir is a temporary directory that is removed when its owner exits. If the caretaker was killed too, the next call
 // of New removes it.
-type Folder struct {
+type Dir struct {
 	// Path is absolute.
 	Path string
 	lock *os.File
@@ -29,13 +29,13 @@ const pendingPrefix = "new-"
 
 // New creates a directory with a name prefix, and removes orphaned ones. Other users can open files in it but not list
 // it, because databases run as the user nobody.
-func New(prefix string) (*Folder, error) {
+func New(prefix string) (*Dir, error) {
 	removeOrphans(prefix)
 	dir, err := os.MkdirTemp("", pendingPrefix+prefix)
 	if err != nil {
-		return nil, fmt.Errorf("making a temporary folder: %w", err)
+		return nil, fmt.Errorf("creating a temporary directory: %w", err)
 	}
-	lock, err := lockFolder(dir)
+	lock, err := lockDir(dir)
 	if err := errors.Join(err, os.Chmod(dir, 0o711)); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
@@ -47,11 +47,11 @@ func New(prefix string) (*Folder, error) {
 		return nil, errors.Join(err, lock.Close(), os.RemoveAll(path))
 	}
 	locks.Store(path, lock)
-	return &Folder{Path: path, lock: lock}, nil
+	return &Dir{Path: path, lock: lock}, nil
 }
 
 // Remove removes the directory. It is idempotent, and accepts a nil receiver.
-func (f *Folder) Remove() error {
+func (f *Dir) Remove() error {
 	if f == nil {
 		return nil
 	}
@@ -63,17 +63,17 @@ func (f *Folder) Remove() error {
 // removeOrphans removes orphaned directories. It ignores errors, because the directory belongs to another user or is retried
 // later.
 func removeOrphans(prefix string) {
-	folders, _ := filepath.Glob(filepath.Join(os.TempDir(), prefix+"*"))
-	for _, dir := range folders {
-		if lock, err := lockFolder(dir); err == nil {
+	dirs, _ := filepath.Glob(filepath.Join(os.TempDir(), prefix+"*"))
+	for _, dir := range dirs {
+		if lock, err := lockDir(dir); err == nil {
 			_ = os.RemoveAll(dir)
 			_ = lock.Close()
 		}
 	}
 }
 
-// lockFolder locks a directory until the file is closed or this process exits.
-func lockFolder(dir string) (*os.File, error) {
+// lockDir locks a directory until the file is closed or this process exits.
+func lockDir(dir string) (*os.File, error) {
 	file, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err

@@ -19,11 +19,11 @@ type fault struct {
 	inject func(ctx context.Context, lasts time.Duration, victim int) error
 }
 
-// lane injects mutually exclusive faults sequentially, each once per cycle.
-type lane struct {
-	every  time.Duration // the mean interval between faults
-	faults []fault
-	left   []int // the remaining faults of this cycle
+// faultGroup injects mutually exclusive faults sequentially, each once per cycle.
+type faultGroup struct {
+	meanInterval time.Duration // the mean interval between faults
+	faults       []fault
+	remaining    []int // the remaining faults of this cycle
 }
 
 // step is the next fault of a lane.
@@ -34,15 +34,15 @@ type step struct {
 }
 
 // next returns the next step. The same seed gives the same steps.
-func (l *lane) next(d *faults.Dice) step {
-	if len(l.left) == 0 {
+func (l *faultGroup) next(d *faults.Rand) step {
+	if len(l.remaining) == 0 {
 		for i := range l.faults {
-			l.left = append(l.left, i)
+			l.remaining = append(l.remaining, i)
 		}
 	}
-	i := d.UpTo(len(l.left))
-	s := step{after: l.every/2 + d.Duration(l.every), fault: l.left[i], victim: d.UpTo(1 << 20)}
-	l.left = slices.Delete(l.left, i, i+1)
+	i := d.IntN(len(l.remaining))
+	s := step{after: l.meanInterval/2 + d.Duration(l.meanInterval), fault: l.remaining[i], victim: d.IntN(1 << 20)}
+	l.remaining = slices.Delete(l.remaining, i, i+1)
 	s.lasts = d.Duration(l.faults[s.fault].longest)
 	return s
 }
@@ -60,7 +60,7 @@ type record struct {
 }
 
 // run injects faults until ctx ends. When it returns, all faults are over.
-func (l *lane) run(ctx context.Context, d *faults.Dice, into *record) error {
+func (l *faultGroup) run(ctx context.Context, d *faults.Rand, into *record) error {
 	for {
 		s := l.next(d)
 		if !faults.Pause(ctx, s.after) {

@@ -17,26 +17,26 @@ import (
 	realnode "github.com/distlock-dev/distlock/test/framework/node"
 )
 
-// enclosure is a site with real nodes, which end with this process.
-type enclosure struct {
+// sandbox runs real nodes on this machine. They end with this process.
+type localSite struct {
 	*cluster.Cluster
 	nodes    []*realnode.Node
 	registry *httptest.Server
 }
 
-func startEnclosure(ctx context.Context, folder string) (site, error) {
+func startLocalSite(ctx context.Context, dir string) (site, error) {
 	programs, err := assets.EnsureNode(ctx, assets.Options{Log: os.Stderr})
 	if err != nil {
 		return nil, err
 	}
-	control, err := cluster.Start(ctx, cluster.Options{Dir: filepath.Join(folder, "cluster"), Scheduler: programs, Log: os.Stderr})
+	control, err := cluster.Start(ctx, cluster.Options{Dir: filepath.Join(dir, "cluster"), Scheduler: programs, Log: os.Stderr})
 	if err != nil {
 		return nil, err
 	}
 	if err := realnode.ServeAPI(ctx, control); err != nil {
 		return nil, err
 	}
-	e := &enclosure{Cluster: control, registry: httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
+	e := &localSite{Cluster: control, registry: httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))}
 	for number, taints := range [][]corev1.Taint{nil, {secondNodeTaint}} {
 		n, err := realnode.Start(ctx, control, programs, number+1, taints...)
 		if err != nil {
@@ -47,7 +47,7 @@ func startEnclosure(ctx context.Context, folder string) (site, error) {
 	return e, nil
 }
 
-func (e *enclosure) Load(ctx context.Context, archive string) error {
+func (e *localSite) Load(ctx context.Context, archive string) error {
 	for _, n := range e.nodes {
 		if err := n.Load(ctx, archive); err != nil {
 			return err
@@ -56,12 +56,12 @@ func (e *enclosure) Load(ctx context.Context, archive string) error {
 	return nil
 }
 
-func (e *enclosure) DeployVariables() string {
+func (e *localSite) DeployVariables() string {
 	return "MAKEFLAGS=IMAGE=" + e.registry.Listener.Addr().String() + "/distlock"
 }
 
 // LoaderVariables labels the nodes as minikube does, and provides a stand-in for it that imports the archive with ctr.
-func (e *enclosure) LoaderVariables(ctx context.Context) (string, error) {
+func (e *localSite) LoaderVariables(ctx context.Context) (string, error) {
 	script := "#!/bin/sh -e\ntest \"$1 $2 $3 $4\" = 'image load --profile e2e'\n"
 	for _, n := range e.nodes {
 		script += fmt.Sprintf("ctr --address /run/%s/containerd.sock --namespace k8s.io images import \"$5\"\n", n.Name())
@@ -72,7 +72,7 @@ func (e *enclosure) LoaderVariables(ctx context.Context) (string, error) {
 	return "MAKEFLAGS= PATH=" + e.Dir() + ":$PATH", os.WriteFile(filepath.Join(e.Dir(), "minikube"), []byte(script), 0o700)
 }
 
-// Stop does nothing: everything ends quickly with the enclosure.
-func (e *enclosure) Stop() error { return nil }
+// Stop does nothing: everything ends quickly with the sandbox.
+func (e *localSite) Stop() error { return nil }
 
-func (e *enclosure) Nodes() []node { return []node{e.nodes[0], e.nodes[1]} }
+func (e *localSite) Nodes() []node { return []node{e.nodes[0], e.nodes[1]} }
