@@ -69,12 +69,12 @@ func TestRegistry_TagsByContent(t *testing.T) {
 	must(t, err)
 	must(t, to.check(nil))
 	push := func(manager string) string {
-		tag, err := to.publish(t.Context(), "", []v1.Image{imageOf(t, "amd64", manager+" amd64"), imageOf(t, "arm64", manager+" arm64")})
+		tag, err := to.publish(t.Context(), "", "v1.2.0+build/7", []v1.Image{imageOf(t, "amd64", manager+" amd64"), imageOf(t, "arm64", manager+" arm64")})
 		must(t, err)
 		return tag.TagStr()
 	}
 	first, again, changed := push("old"), push("old"), push("new")
-	if first != again || first == changed {
+	if first != again || first == changed || !strings.HasPrefix(first, "v1.2.0_build_7-sha-") {
 		t.Errorf("the tags are %s, %s for the same content, and %s for other content", first, again, changed)
 	}
 	for tag, want := range map[string]string{first: "old arm64", changed: "new arm64", "dev": "new arm64"} {

@@ -63,7 +63,7 @@ func install(ctx context.Context, c *cluster, o options) (err error) {
 			return err
 		}
 	}
-	image, err := to.publish(ctx, dir, images)
+	image, err := to.publish(ctx, dir, o.version, images)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -26,7 +27,7 @@ type publisher interface {
 	// check fails early if publish could not succeed for these architectures.
 	check(archs []string) error
 	// publish takes one image per architecture, and returns their name. It may write files to dir.
-	publish(ctx context.Context, dir string, images []v1.Image) (name.Tag, error)
+	publish(ctx context.Context, dir, version string, images []v1.Image) (name.Tag, error)
 }
 
 // publisherFor returns the registry in IMAGE if that is set, and otherwise the local cluster's loader.
@@ -41,13 +42,17 @@ func publisherFor(image string, c *cluster) (publisher, error) {
 		"name a repository that its nodes can pull from, as in `make deploy IMAGE=registry.example.com/distlock`", c.context)
 }
 
-// contentTag returns a tag that changes with the content, so that applying it causes a rollout only after a change.
-func contentTag(repository name.Repository, content interface{ Digest() (v1.Hash, error) }) (name.Tag, error) {
+// notInTag matches the characters that an image tag can't contain.
+var notInTag = regexp.MustCompile(`^[.-]|[^\w.-]`)
+
+// contentTag returns a tag that changes with the content, so that applying it causes a rollout only after a change. It
+// starts with the version, which doctor compares with the plugin's.
+func contentTag(repository name.Repository, version string, content interface{ Digest() (v1.Hash, error) }) (name.Tag, error) {
 	digest, err := content.Digest()
 	if err != nil {
 		return name.Tag{}, err
 	}
-	return repository.Tag("sha-" + digest.Hex[:12]), nil
+	return repository.Tag(fmt.Sprintf("%.100s-sha-%.12s", notInTag.ReplaceAllString(version, "_"), digest.Hex)), nil
 }
 
 func (l loader) check(archs []string) error {
@@ -60,8 +65,8 @@ func (l loader) check(archs []string) error {
 	return nil
 }
 
-func (l loader) publish(ctx context.Context, dir string, images []v1.Image) (name.Tag, error) {
-	tag, err := contentTag(name.MustParseReference(defaultRepository).Context(), images[0])
+func (l loader) publish(ctx context.Context, dir, version string, images []v1.Image) (name.Tag, error) {
+	tag, err := contentTag(name.MustParseReference(defaultRepository).Context(), version, images[0])
 	if err != nil {
 		return tag, err
 	}
@@ -95,7 +100,7 @@ func (r registry) check([]string) error {
 	return nil
 }
 
-func (r registry) publish(ctx context.Context, _ string, images []v1.Image) (name.Tag, error) {
+func (r registry) publish(ctx context.Context, _, version string, images []v1.Image) (name.Tag, error) {
 	index := mutate.IndexMediaType(empty.Index, types.DockerManifestList)
 	for _, image := range images {
 		config, err := image.ConfigFile()
@@ -104,7 +109,7 @@ func (r registry) publish(ctx context.Context, _ string, images []v1.Image) (nam
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: config.Platform()}})
 	}
-	tag, err := contentTag(r.Context(), index)
+	tag, err := contentTag(r.Context(), version, index)
 	if err != nil {
 		return tag, err
 	}

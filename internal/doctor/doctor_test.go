@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +73,18 @@ func (p brokenCluster) shows(texts ...string) {
 		return !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(report, s) }), nil
 	}); err != nil {
 		p.Fatalf("want %q in:\n%s", texts, report)
+	}
+}
+
+// A plugin and a controller from the same source build match, although that build has no semantic version.
+func TestVersions_SourceBuild(t *testing.T) {
+	for tag, want := range map[string]bool{"1a2b3c4-sha-0123456789ab": true, "1a2b3c4": true, "1a2b3c4-dirty-sha-0123456789ab": false, "v1.2.0": false} {
+		d, c := &doctor{deployment: &appsv1.Deployment{}}, &Check{}
+		d.Version, d.deployment.Spec.Template.Spec.Containers = "1a2b3c4", []corev1.Container{{Image: "example.com:5000/distlock:" + tag}}
+		d.checkVersions(t.Context(), c)
+		if got := reflect.ValueOf(*c).IsZero(); got != want {
+			t.Errorf("tag %s: the check is %+v, want a match: %t", tag, c, want)
+		}
 	}
 }
 

@@ -147,9 +147,11 @@ func (d *doctor) checkVersions(_ context.Context, c *Check) {
 		c.warnf("RolloutIncomplete", "Wait for the rollout before you use new features.", "%d of %d controller replicas are up to date", s.UpdatedReplicas, s.Replicas)
 	}
 	image, _, _ := strings.Cut(d.deployment.Spec.Template.Spec.Containers[0].Image, "@")
-	installed, imageErr := version.ParseSemantic(image[strings.LastIndexByte(image, ':')+1:])
+	tag, _, _ := strings.Cut(image[strings.LastIndexByte(image, ':')+1:], "-sha-") // make deploy appends a digest
+	installed, imageErr := version.ParseSemantic(tag)
 	plugin, pluginErr := version.ParseSemantic(d.Version)
 	switch {
+	case tag == d.Version:
 	case imageErr != nil || pluginErr != nil:
 		c.skipf("image %s and plugin version %s can't be compared", image, d.Version)
 	case installed.Major() != plugin.Major() || installed.Minor() != plugin.Minor():

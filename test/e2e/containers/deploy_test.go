@@ -37,9 +37,11 @@ func TestDeploy_Upgrade(t *testing.T) {
 	variables, err := testSite.LoaderVariables(t.Context())
 	fixture.Must(s, err)
 	shell(t, "echo '"+retiredPolicy+"' | kubectl create -f -")
-	t.Log(shell(t, variables+" make deploy VERSION=upgraded"))
+	if out := shell(t, variables+" make deploy VERSION=upgraded"); !strings.Contains(out, "Incomplete checks: 0.") {
+		t.Errorf("doctor did not complete every check:\n%s", out)
+	}
 	now := s.controller()
-	if image := now.Spec.Template.Spec.Containers[0].Image; !strings.HasPrefix(image, "ghcr.io/distlock-dev/distlock:sha-") ||
+	if image := now.Spec.Template.Spec.Containers[0].Image; !strings.HasPrefix(image, "ghcr.io/distlock-dev/distlock:upgraded-sha-") ||
 		image == before.Spec.Template.Spec.Containers[0].Image || now.Status.UpdatedReplicas != 2 || now.Status.AvailableReplicas != 2 {
 		t.Errorf("the controller has the image %s and the status %s", image, text(now.Status))
 	}
