@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/acquisition"
@@ -63,6 +65,40 @@ func TestExtend_Rejections(t *testing.T) {
 	distlock(t, ns, "acquire", "ledger", "--for", "1h").expectSuccess(t)
 	distlock(t, ns, "revoke", "ledger").expectSuccess(t)
 	distlock(t, ns, "extend", "ledger", "--for", "1h").expectExit(t, cli.ExitLost, "was revoked")
+}
+
+// A member cannot confirm a hold at its hub, so extend warns that its check was only local.
+func TestExtend_WarnsAboutHubLock(t *testing.T) {
+	t.Parallel()
+	const ns = "member"
+	l := &v1alpha1.DistLock{ObjectMeta: metaName(ns, "ledger"), Spec: v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "main"}}}
+	claim := &v1alpha1.LockClaim{ObjectMeta: metaName(ns, "mine"), Spec: v1alpha1.LockClaimSpec{LockName: "ledger"}}
+	claim.UID, claim.Status.FencingToken = "mine", 7
+	held, err := protocol.State{Version: 7}.Grant(protocol.ClaimWaiter(l.Spec, claim), time.Now())
+	fixture.Must(t, err)
+	l.Status = held.Status
+	var stderr strings.Builder
+	p := cli.New(genericiooptions.IOStreams{ErrOut: &stderr}, "")
+	c := &cli.Cluster{Plugin: p, WithWatch: fake.NewClientBuilder().WithScheme(cli.Scheme).WithObjects(l).Build(), Namespace: ns}
+	fixture.Must(t, (&extendOptions{duration: time.Hour}).checkStillHeld(t.Context(), c, claim))
+	if !strings.Contains(stderr.String(), "not at its hub") {
+		t.Errorf("got %q, want a warning about the hub", stderr.String())
+	}
+}
+
+// If the caller has both a lost claim and a current one, the lock's name selects the current one.
+func TestRelease_ByLockNamePrefersHeldClaim(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	acquire(t, ns, "ledger", "lost")
+	l := untilLock(t, ns, "ledger", "held", heldBy("lost"))
+	l.Status.Holders = nil
+	fixture.Must(t, admin.Status().Update(t.Context(), l))
+	untilClaim(t, ns, "lost", v1alpha1.ReasonLost)
+	acquire(t, ns, "ledger", "current")
+	distlock(t, ns, "release", "ledger").expectSuccess(t)
+	untilLock(t, ns, "ledger", "free", isFree)
+	claimNamed(t, ns, "lost")
 }
 
 // Releasing by lock name selects only the caller's hold, even if others use the same credentials.
