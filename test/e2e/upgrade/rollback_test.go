@@ -52,14 +52,14 @@ func TestRollback_EveryFeature(t *testing.T) {
 	s.finish(t, "blocker")
 	s.until(t, blocker, func() bool { return faults.JobFinished(blocker) })
 	s.AwaitLock("jobs", "as expected", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 3600 })
-	mustRun(t, shell, env.Commands(t, "docs/operations/upgrade.md", "rollback-check"))
+	runScript(t, shell, env.Commands(t, "docs/operations/upgrade.md", "rollback-check"))
 	before := s.stored(t)
 
 	stop()
 	fixture.Must(t, s.Install(t.Context(), s.tree))
 	defer s.startController(t, "old", s.manager, hubs)()
 	s.until(t, crons["split"], func() bool { return len(crons["split"].Spec.JobTemplate.Annotations) == 2 })
-	mustRun(t, shell, env.Commands(t, "docs/operations/upgrade.md", "prune"))
+	runScript(t, shell, env.Commands(t, "docs/operations/upgrade.md", "prune"))
 	fixture.Must(t, s.AwaitPolicies(t.Context()))
 	if left := s.policies(t); left != shipped {
 		t.Errorf("installed policies:\n%s\nwant:\n%s", left, shipped)
@@ -83,7 +83,7 @@ func TestRollback_EveryFeature(t *testing.T) {
 // useNewFeatures pauses a lock, and creates CronJobs in the current layout.
 func (s *releasedCluster) useNewFeatures(t *testing.T, shell func(string) (string, error)) map[string]*batchv1.CronJob {
 	t.Helper()
-	mustRun(t, shell, "kubectl distlock pause paused --reason=rollback -n "+s.namespace)
+	runScript(t, shell, "kubectl distlock pause paused --reason=rollback -n "+s.namespace)
 	s.AwaitLock("paused", "as expected", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 1 })
 	crons := map[string]*batchv1.CronJob{}
 	for name, l := range layouts {
@@ -116,7 +116,7 @@ func (s *releasedCluster) documentedShell(t *testing.T) func(script string) (str
 	}
 }
 
-func mustRun(t *testing.T, shell func(string) (string, error), script string) {
+func runScript(t *testing.T, shell func(string) (string, error), script string) {
 	t.Helper()
 	if out, err := shell(script); err != nil {
 		t.Fatalf("%s\n%v\n%s", script, err, out)

@@ -15,7 +15,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -123,13 +122,8 @@ func newClaim(name, lock string) *v1alpha1.LockClaim {
 
 // newJob returns a Job that runs until finish is called with its name.
 func (u *tenant) newJob(name, lock string) *batchv1.Job {
-	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: name}}
-	job.Spec.Template.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: new(int64(1)), Containers: []corev1.Container{{
-		Name: "main", Image: "example.com/work", Command: []string{"sh", "-c", fmt.Sprintf("until [ -e '%s/%s' ]; do sleep 0.1; done", u.dir, name)},
-	}}}
-	if lock != "" {
-		job.Annotations = map[string]string{v1alpha1.LockAnnotation: lock}
-	}
+	job := fixture.Job("", name, lock, "sh", "-c", fmt.Sprintf("until [ -e '%s/%s' ]; do sleep 0.1; done", u.dir, name))
+	job.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(1))
 	return job
 }
 
