@@ -50,5 +50,5 @@ func awaitRecorded(t *testing.T, ns, note string) {
 			return
 		}
 	}
-	t.Errorf("no event printed %q", note)
+	t.Errorf("no event contains %q", note)
 }

@@ -39,7 +39,7 @@ func TestOptions_Invalid(t *testing.T) {
 			led := p.Lead(t.Context(), "ledger", func(context.Context, *lock.Hold) error { return nil }, c.options...)
 			for _, err := range []error{acquired, tried, done, led} {
 				if !errors.Is(err, lock.ErrInvalid) || !strings.Contains(err.Error(), c.says) {
-					t.Errorf("%s: got %v, want an ErrInvalid that printed %q", name, err, c.says)
+					t.Errorf("%s: got %v, want an ErrInvalid that contains %q", name, err, c.says)
 				}
 			}
 		}

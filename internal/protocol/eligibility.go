@@ -14,7 +14,7 @@ var (
 )
 
 // CheckEligible returns why a request can never be granted under the lock's current spec, or nil. namespace is the
-// lock's namespace. It is checked first, so that the error reveals nothing to a disallowed namespace.
+// lock's namespace. The error does not reveal spec.remember to a disallowed namespace.
 func (s State) CheckEligible(r Request, namespace string) error {
 	switch {
 	case r.Invalid != nil || s.Missing:

@@ -62,8 +62,8 @@ const (
 	EndsWithCountedPods
 )
 
-// EvaluateJobHold returns the facts about a Job's hold. The caller must perform the returned pod check, and store the
-// result in Ended. allowed reports whether the lock accepts the Job's request.
+// EvaluateJobHold returns the facts about a Job's hold. Unless it returns NoPodCheck, the caller must perform the check
+// and store the result in Ended. allowed reports whether the lock accepts the Job's request.
 func (s State) EvaluateJobHold(h v1alpha1.Hold, j JobState, allowed bool) (HoldFacts, PodCheck) {
 	holder, resumed := unstartedHolder{Work: j.Once, MultiLock: IsMultiLock(j.Lock), Allowed: allowed, Withdrawn: j.WasRequeuedAfter(h)}, j.WasResumedFor(h)
 	facts := HoldFacts{Idle: (holder.MultiLock && j.Suspended || j.Decided) && !resumed, Done: j.SucceededWork()}

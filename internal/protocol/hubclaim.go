@@ -16,8 +16,8 @@ import (
 // BacksHold reports whether a hub claim, which may be nil, justifies a local hold with this token. revoked is the
 // requester's revoked token.
 //
-// A greater token at the hub belongs to a later grant, and does not count. A lower token is accepted, because earlier
-// versions stored local tokens above the hub's.
+// A greater token at the hub belongs to a later grant, so another cluster may have held the lock in between. A lower
+// token is accepted, because earlier versions stored local tokens above the hub's.
 func BacksHold(c *v1alpha1.LockClaim, token, revoked int64) bool {
 	return HoldsAtHub(c) && !IsWithdrawnAtHub(c, revoked) && c.Status.FencingToken <= token
 }
@@ -91,6 +91,7 @@ func HasEndedAtHub(c *v1alpha1.LockClaim) bool {
 }
 
 // AwaitsRecordAtHub reports whether a granted claim is marked as done, and the hub has not yet recorded its work.
+// A lagging replica can also mark a duplicate claim as done, which has no token and is never recorded.
 func AwaitsRecordAtHub(c *v1alpha1.LockClaim) bool {
 	return ClaimIsDone(c) && c.Status.FencingToken != 0 && !hasReason(c, v1alpha1.ReasonLost)
 }

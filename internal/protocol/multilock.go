@@ -49,14 +49,15 @@ func GreatestToken(locks []State, owner string) (token int64) {
 }
 
 // GrantAll decides a multi-lock request. If the request holds or can acquire every lock, it returns states in which the
-// request holds them all with one token, greater than all their earlier tokens. ask returns the request for a lock with
-// the given spec.
+// request holds them all with one token, greater than all their earlier tokens. requestAt returns the request for a lock
+// with the given spec.
 //
 // Store the states in order. After a conflict, read all locks and decide again. If a lock is unavailable, GrantAll
 // returns the reason, and the request must RollBack its holds.
 //
 // Two controllers can run this concurrently for one request. A hold whose token is high enough for all locks is never
-// regranted, so the slower controller can't change a token that is in use.
+// regranted, so the slower controller can't change a token that is in use. A token that is high enough for the
+// newest version of a lock is also high enough for the stale version that the slower controller has read.
 //
 // revoked is the request's revoked token. Holds up to that token are granted again, so that a delayed release
 // conflicts.

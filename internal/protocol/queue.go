@@ -10,8 +10,8 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// MinStoredQueue returns the length below which the controller refills the stored queue. Refilling after every handover
-// would double the number of writes.
+// MinStoredQueue returns the length below which the controller refills the stored queue. Clients need that queue for
+// handovers during a controller outage, but refilling it after each one would double the number of writes.
 func MinStoredQueue() int { return Limits.StoredQueue / 2 }
 
 // Request is a waiter with the inputs for its queue position.

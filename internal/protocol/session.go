@@ -35,7 +35,8 @@ func SessionRef(l *v1alpha1.DistLock) v1alpha1.ObjectRef {
 func InSession(h v1alpha1.Hold) bool { return h.Ref != nil && h.Ref.Kind == "DistLock" }
 
 // sessionHasEnded reports whether a hold ends because of its session. A revoked hold ends after one session lease,
-// within which its holder must have seen the revocation. left is the time until then, or zero.
+// because a holder counts a heartbeat only after it has seen all earlier revocations. left is the time until then, or
+// zero.
 func sessionHasEnded(h v1alpha1.Hold, f HoldFacts) (over bool, left time.Duration) {
 	if h.RevokeTime == nil || f.SessionLease == 0 {
 		return f.SessionEnded, 0

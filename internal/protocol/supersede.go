@@ -42,7 +42,7 @@ func (m GroupMember) created() int64 { return m.GetCreationTimestamp().Unix() }
 
 // sequence returns a Job's stored sequence number, or the number to store. A Job that started, ended or inherited a
 // position without a number had no tie at the time, so it is the first of its second.
-// A position from a revocation is not inherited.
+// A revoked Job's new position does not count, because a revocation does not wait for the number.
 func (m GroupMember) sequence() (n int64, stored bool) {
 	if m.Request.Sequence != nil {
 		return *m.Request.Sequence, true

@@ -11,7 +11,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
-// SameAnnotations reports whether two versions of a Job have the same DistLock annotations.
+// SameAnnotations reports whether two versions of a Job have the same values for the annotations that the controller
+// reads.
 func SameAnnotations(a, b *batchv1.Job) bool {
 	return !slices.ContainsFunc(jobAnnotations, func(key string) bool { return a.Annotations[key] != b.Annotations[key] })
 }

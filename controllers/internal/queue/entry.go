@@ -101,7 +101,7 @@ func (e Entry) needsCheck() bool {
 }
 
 // currentFinding returns the entry's Finding, unless the Job has been suspended since. A suspended Job requests the
-// lock again, so its pods must be rechecked.
+// lock again, so its pods must be rechecked. The result is the same whichever of the two is observed first.
 func (e Entry) currentFinding() Finding {
 	if e.Kind == Job && e.requestsLock() && e.Phase != Running {
 		switch e.Finding {

@@ -127,8 +127,8 @@ func jobGiveUpMessage(d *decision, job *batchv1.Job, req protocol.Request, reaso
 	return fmt.Sprintf("waited %s for DistLock %s: %s", job.Annotations[v1alpha1.WaitTimeoutAnnotation], request.LockOf(job), report.WhyNotGranted(d.view(), req))
 }
 
-// endWaiting ends a Job that has no pods. It deletes a scheduled run, as if the CronJob had skipped it. Otherwise it
-// marks the Job as failed, or as complete if its work is already done.
+// endWaiting ends a Job that has no pods, as failed or, if its work is already done, as complete. A scheduled run is
+// deleted instead, unless it has timed out, it has a hold, or its deletion is rejected.
 func (w *jobWriter) endWaiting(ctx context.Context, d *decision, job *batchv1.Job, reason, message string) error {
 	_, holds := d.State.Hold(objects.JobOwner(job)) // only the Job proves that the hold was never used
 	if reason != v1alpha1.ReasonWaitTimeout && isUnstartedScheduledRun(job) && !holds {

@@ -51,7 +51,7 @@ func (h *hubSnapshot) needsAttention(lock types.NamespacedName, r protocol.Reque
 	return isUnanswered(h.Claims[r.Ref.UID], now) || h.Err != nil && !errors.Is(h.Err, hub.ErrConnecting) || h.Rejects(lock, r, now)
 }
 
-// Rejects reports whether the hub is available, but has neither granted nor queued a request.
+// Rejects reports whether the hub has rejected a request, or the lock is backing off after a hub error.
 func (h *hubSnapshot) Rejects(lock types.NamespacedName, r protocol.Request, now time.Time) bool {
 	reason := reasonOf(h.Claims[r.Ref.UID])
 	return h.Available() && (h.BackoffReason(lock, now) != nil || reason != "" && reason != v1alpha1.ReasonWaiting && reason != v1alpha1.ReasonGranted)

@@ -21,16 +21,10 @@ func (l *loader) isFromLostMember(ctx context.Context, c *v1alpha1.LockClaim) bo
 	if !protocol.IsFromMember(c) || !protocol.Allows(l.Lock.Spec, l.Key.Namespace, c.Namespace) {
 		return false
 	}
-	status, checked := l.learned.members[c.Namespace]
-	if !checked {
-		status.lost, status.validFor = l.tracker.MemberStatus(c.Namespace)
-	}
-	if status.validFor <= 0 {
+	status := memberStatus{namespace: c.Namespace}
+	if status.lost, status.validFor = l.tracker.MemberStatus(c.Namespace); status.validFor <= 0 {
 		status = l.checkMember(ctx, c.Namespace)
-		if l.learned.members == nil {
-			l.learned.members = map[string]memberStatus{}
-		}
-		l.learned.members[c.Namespace] = status
+		l.learned.members = append(l.learned.members, status)
 	}
 	l.recheckAfter(status.validFor)
 	return status.lost
@@ -38,16 +32,17 @@ func (l *loader) isFromLostMember(ctx context.Context, c *v1alpha1.LockClaim) bo
 
 // memberStatus is the result of checking a member's Lease, and how long the result can be reused.
 type memberStatus struct {
-	lost     bool
-	validFor time.Duration
+	namespace string
+	lost      bool
+	validFor  time.Duration
 }
 
 func (l *loader) checkMember(ctx context.Context, namespace string) memberStatus {
 	left, known := l.memberLeaseLeft(ctx, namespace)
 	if left <= 0 {
-		return memberStatus{lost: known, validFor: PollInterval}
+		return memberStatus{namespace: namespace, lost: known, validFor: PollInterval}
 	}
-	return memberStatus{validFor: min(left, time.Minute)}
+	return memberStatus{namespace: namespace, validFor: min(left, time.Minute)}
 }
 
 // memberLeaseLeft returns the time until a member's Lease expires, by this cluster's clock.
@@ -81,5 +76,6 @@ func (l *loader) findUnusedGrants(ctx context.Context) {
 		if c := l.Claims[h.Ref.UID]; c != nil && protocol.IsUnusedGrant(c) && l.isFromLostMember(ctx, c) {
 			l.ClaimsExpired = append(l.ClaimsExpired, expiredClaim{c, "was granted but never used, and " + protocol.MemberLost})
 		}
+		l.flush()
 	}
 }

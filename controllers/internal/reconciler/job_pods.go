@@ -159,7 +159,8 @@ func listPods(ctx context.Context, live client.Reader, namespace string, job typ
 }
 
 // deletedJobHasAllPods reports whether a deleted Job already has its maximum number of concurrent pods, according to a
-// live list. If so, no pod creation can be in flight.
+// live list. If so, no pod creation can be in flight: the Job controller replaces a pod only after it has ended, and
+// has seen the deletion by then.
 func (l *loader) deletedJobHasAllPods(ctx context.Context, job types.UID) (bool, error) {
 	most := l.tracker.Job(job).MaxPods
 	if most == 0 {

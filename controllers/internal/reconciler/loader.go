@@ -18,8 +18,8 @@ import (
 	"github.com/distlock-dev/distlock/internal/serverclock"
 )
 
-// loader builds the snapshot of one reconcile. Its dependencies are read-only. It collects findings that later
-// reconciles need, and the caller records them.
+// loader builds the snapshot of one reconcile. Its clients, index and tracker are read-only, so its queries only collect
+// findings, which flush passes on.
 //
 // An object that is not in the cache counts as deleted only after a live read.
 type loader struct {
@@ -30,11 +30,19 @@ type loader struct {
 	scope       Scope
 	hubs        *hub.Hubs
 	podEnded    func(lock types.NamespacedName, h v1alpha1.Hold) bool
+	onFindings  func(lock types.NamespacedName, f findings)
 
 	snapshot
 	requestSet
 	learned findings
 	lagging bool // the cache is too slow to reflect this process's own writes
+}
+
+// flush passes on the findings. Call it before reading the next object: a finding that is recorded late can undo a
+// watch event, or miss an entry that the event has removed.
+func (l *loader) flush() {
+	l.onFindings(l.Key, l.learned)
+	l.learned = findings{}
 }
 
 // lockSource reads the lock that a snapshot starts from.
@@ -71,6 +79,7 @@ func (l *loader) loadLock(ctx context.Context, source lockSource) error {
 		return fmt.Errorf("reading DistLock %s: %w", l.Key, err)
 	}
 	l.Lock, l.learned.lock = lock, lock
+	l.flush()
 	if l.State, err = protocol.StateOf(lock); err != nil {
 		return err
 	}
@@ -96,6 +105,7 @@ func (l *loader) loadHolds(ctx context.Context) error {
 				facts, err = l.loadSessionHold(ctx, h)
 			}
 		}
+		l.flush()
 		if err != nil {
 			return err
 		}
@@ -106,7 +116,7 @@ func (l *loader) loadHolds(ctx context.Context) error {
 	return nil
 }
 
-// loadWaiters loads the requests, the pause, and the claims that have expired.
+// loadWaiters loads the requests, the pause, the claims that have expired, and the multi-lock requests that can advance.
 func (l *loader) loadWaiters(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{l.loadRequests, l.loadPause, l.findEndedReservations} {
 		if err := step(ctx); err != nil {
@@ -116,8 +126,9 @@ func (l *loader) loadWaiters(ctx context.Context) error {
 	// A lock's status can name any Job. Ignore those that do not request the lock.
 	maps.DeleteFunc(l.Jobs, func(_ types.UID, job *batchv1.Job) bool { return !requestsLock(job, l.Key) })
 	l.findExpiredClaims()
+	l.flush()
 	l.findUnusedGrants(ctx)
-	return nil
+	return l.loadMultiLocks(ctx)
 }
 
 // sinceEnded returns how long ago a Job or a claim's hold was first observed to have ended. The first call returns zero

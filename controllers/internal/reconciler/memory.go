@@ -67,7 +67,7 @@ type trackerReader interface {
 type findings struct {
 	lock         *v1alpha1.DistLock
 	renewable    []*v1alpha1.LockClaim
-	members      map[string]memberStatus // by namespace
+	members      []memberStatus
 	entries      []entryFinding
 	ended        []ending
 	existingJobs []types.UID
@@ -100,8 +100,8 @@ func (m *Memory) record(lock types.NamespacedName, f findings) {
 	for _, c := range f.renewable {
 		m.Tracker.ObserveRenewal(c)
 	}
-	for namespace, status := range f.members {
-		m.Tracker.SetMemberStatus(namespace, status.lost, status.validFor)
+	for _, status := range f.members {
+		m.Tracker.SetMemberStatus(status.namespace, status.lost, status.validFor)
 	}
 	for _, e := range f.entries {
 		m.Index.SetFinding(lock, e.uid, e.finding)

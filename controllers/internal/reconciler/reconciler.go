@@ -1,9 +1,8 @@
 // Package reconciler reconciles one lock at a time: it reads a snapshot, lets package protocol decide, stores the
 // decision, applies it to Jobs and claims, and reports it.
 //
-// Each subject has a file with its reads and its writes. The reads are methods of loader, which has no means to change
-// the cluster or the replica's Memory. The writes are methods of the subject's writer, such as jobWriter. The package
-// needs no manager, so the simulator can run it too.
+// Each subject has a file with its reads and its writes. The reads are methods of loader, and the writes are methods of
+// the subject's writer, such as jobWriter. The package needs no manager, so the simulator can run it too.
 package reconciler
 
 import (
@@ -86,7 +85,7 @@ func New(o Options) *Reconciler {
 		newLoader: func(key types.NamespacedName) *loader {
 			return &loader{
 				cache: c.Client, live: c.Live, server: o.Server, index: m.Index, tracker: m.Tracker, scope: o.Scope,
-				hubs: o.Hubs, podEnded: o.Pods.hasEnded, snapshot: newSnapshot(key), requestSet: newRequestSet(),
+				hubs: o.Hubs, podEnded: o.Pods.hasEnded, onFindings: m.record, snapshot: newSnapshot(key), requestSet: newRequestSet(),
 			}
 		},
 		hubWorkers: newHubWorkers(), jobs: jobs, claims: claims, requests: requests, reporter: reporter,
@@ -150,24 +149,21 @@ func (r *Reconciler) reconcile(ctx context.Context, key types.NamespacedName) (t
 	return protocol.Soonest(d.Effects.RequeueAfter, d.RecheckAfter, afterMove, afterApply, untilIdle), err
 }
 
-// read loads a snapshot in stages. It records what each stage has learned before the next one starts, even after an
-// error. Hub claims are renewed before the waiters are read, so that a failing read can't make the hub expire a holder.
-func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source lockSource) (snapshot, error) {
+// read loads a snapshot. It renews the holders' hub claims before it reads the waiters, so that a failing read can't
+// make the hub expire a holder.
+func (r *Reconciler) read(ctx context.Context, key types.NamespacedName, source lockSource) (s snapshot, err error) {
 	l := r.newLoader(key)
-	loadLock := func(ctx context.Context) error { return l.loadLock(ctx, source) }
-	renewHolds := func(ctx context.Context) (err error) {
-		l.snapshot, err = r.hubs.renewHolds(ctx, l.snapshot)
-		return err
+	if err := l.loadLock(ctx, source); err != nil || l.Lock == nil {
+		return l.snapshot, err
 	}
-	for _, stage := range []func(context.Context) error{loadLock, l.loadHolds, renewHolds, l.loadWaiters, l.loadMultiLocks} {
-		l.learned = findings{}
-		err := stage(ctx)
-		r.memory.record(key, l.learned)
-		if err != nil || l.Lock == nil {
-			return l.snapshot, err
-		}
+	if err := l.loadHolds(ctx); err != nil {
+		return s, err
 	}
-	return l.snapshot, nil
+	if l.snapshot, err = r.hubs.renewHolds(ctx, l.snapshot); err != nil {
+		return s, err
+	}
+	err = l.loadWaiters(ctx)
+	return l.snapshot, err
 }
 
 // decide reads a snapshot, decides, and stores the decision.

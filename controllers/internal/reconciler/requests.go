@@ -152,6 +152,7 @@ func (l *loader) loadRequest(ctx context.Context, entry queue.Entry) (*protocol.
 	if req, done := l.requests[entry.UID]; done {
 		return req, nil
 	}
+	defer l.flush()
 	l.recordNamespace(entry.Ref())
 	var req *protocol.Request
 	var err error

@@ -31,7 +31,8 @@ type ending struct {
 }
 
 // SawAllPods reports whether this process has observed every pod that a hold's Job can have. For a Job that ran without
-// being resumed for this hold, it is sufficient that the Job has started.
+// being resumed for this hold, it is sufficient that the Job has started. Most such Jobs had an earlier hold, which a
+// new replica has not seen.
 func (t *Tracker) SawAllPods(namespace string, h v1alpha1.Hold) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -76,7 +76,7 @@ func TestJobRelease_ContainerKilled(t *testing.T) {
 				t.Errorf("tokens %d, %d, and %d of the next Job", first.Token, second.Token, next.Token)
 			}
 			if why := s.terminationReason(first.Pod); why != killed.reason {
-				t.Errorf("the kubelet printed %q, want %q", why, killed.reason)
+				t.Errorf("the kubelet reported %q, want %q", why, killed.reason)
 			}
 		})
 	}

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Type is the type of an event.
+// EventType is the type of an event.
 type EventType string
 
 // A turn is requested, and granted or denied. The holder then checks its hold, writes, and releases the lock.
