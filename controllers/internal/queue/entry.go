@@ -58,7 +58,7 @@ const (
 	Stopping
 	// Running is a Job that is not suspended.
 	Running
-	// Deleting is a Job that is being deleted, and may still get pods.
+	// Deleting is a Job that is being deleted, and may still have or get pods.
 	Deleting
 	// Granted is a claim whose status says that it holds the lock.
 	Granted
@@ -91,7 +91,7 @@ func (e Entry) MayCreatePods() bool {
 
 // MayHavePods reports whether a deleted Job may still have pods.
 func (e Entry) MayHavePods() bool {
-	return e.Finding != Finished && (e.MayCreatePods() || e.Finding == PodsWithoutLock)
+	return e.Finding != Finished && (e.MayCreatePods() || e.Phase == Draining || e.Finding == PodsWithoutLock)
 }
 
 // needsCheck reports whether every decision must read the entry's object. That applies if it may have pods, appears to
