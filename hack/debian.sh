@@ -5,10 +5,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-folder=$1 file=$2
+dir=$1 file=$2
 shift 2
 
-there() { compgen -G "$file" >/dev/null || compgen -G "$folder$file" >/dev/null; }
+there() { compgen -G "$file" >/dev/null || compgen -G "$dir$file" >/dev/null; }
 
 download() {
   apt-get -qq -y -o APT::Sandbox::User=root -o Debug::NoLocking=1 -o Dir::Cache::archives="$archives" \
@@ -27,9 +27,9 @@ if ! download "$@"; then # the lists of packages are missing, or too old
   apt-get -qq update
   download "$@"
 fi
-mkdir -p "$folder"
+mkdir -p "$dir"
 for package in "$archives"/*.deb; do
   # LLVM only compiles queries, which the tests switch off. It is larger than everything else together.
-  [[ $package == */libllvm* ]] || dpkg-deb --extract "$package" "$folder"
+  [[ $package == */libllvm* ]] || dpkg-deb --extract "$package" "$dir"
 done
 there || { echo "debian: no $file in $*" >&2; exit 1; }

@@ -4,16 +4,16 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-folder=${1:-dist} version=${2:-latest}
+dir=${1:-dist} version=${2:-latest}
 assets=$(go run ./hack/assets)
-mkdir -p "$folder"
-trap 'rm -f "$folder"/*.tmp' EXIT
-write() { # FILE FOLDER VERSIONS
+mkdir -p "$dir"
+trap 'rm -f "$dir"/*.tmp' EXIT
+write() { # FILE DIRECTORY VERSIONS
   {
     echo "# DistLock, for Kubernetes $3: kubectl apply --server-side -f $1. Generated from $2 by make install-yaml."
     "$assets/kubectl" kustomize "$2" | sed "s|\(image: ghcr.io/distlock-dev/distlock\):latest$|\1:$version|"
-  } >"$folder/$1.tmp"
-  mv "$folder/$1.tmp" "$folder/$1"
+  } >"$dir/$1.tmp"
+  mv "$dir/$1.tmp" "$dir/$1"
 }
 write install.yaml config/default "1.36 and newer"
 write install-older.yaml config/older "1.32 to 1.35"

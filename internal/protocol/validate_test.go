@@ -39,7 +39,7 @@ func TestValidate_AgreesWithModel(t *testing.T) {
 				forbidden++
 			}
 			if err := protocol.Validate(spec, before, after); (err == nil) != (verdict == nil) {
-				t.Fatalf("Validate: %v; judge: %v\nbefore %s, token %d\nafter  %s, token %d", err, verdict, show(before), before.FencingToken, show(after), after.FencingToken)
+				t.Fatalf("Validate: %v; model: %v\nbefore %s, token %d\nafter  %s, token %d", err, verdict, show(before), before.FencingToken, show(after), after.FencingToken)
 			}
 		}
 	})

@@ -21,7 +21,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 2 {
-		return fmt.Errorf("want FOLDER NUMBER, not %q", args)
+		return fmt.Errorf("want DIRECTORY NUMBER, not %q", args)
 	}
 	number, err := strconv.ParseInt(args[1], 10, 64)
 	if err != nil || number < 1 {

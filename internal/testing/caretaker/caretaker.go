@@ -22,7 +22,7 @@ const markerEnv = "DISTLOCK_CARETAKERS"
 
 // start starts this process's caretaker. It returns a pipe for the names of the directories to remove.
 var start = sync.OnceValues(func() (*os.File, error) {
-	input, folders, err := os.Pipe()
+	input, dirs, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ var start = sync.OnceValues(func() (*os.File, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("starting a caretaker: %w", err)
 	}
-	return folders, os.Setenv(markerEnv, os.Getenv(markerEnv)+mark)
+	return dirs, os.Setenv(markerEnv, os.Getenv(markerEnv)+mark)
 })
 
 // Watch makes the caretaker kill all later descendants of this process when it exits. Add Mark to a command that does

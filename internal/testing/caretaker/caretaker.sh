@@ -3,8 +3,8 @@
 # is a directory to remove. $1 marks everything that the process has started.
 mark=$1
 shift
-while IFS= read -r folder; do
-  set -- "$@" "$folder"
+while IFS= read -r dir; do
+  set -- "$@" "$dir"
 done
 for _ in 1 2 3 4 5 6 7 8 9 10; do # a killed process may have started another one right before
   left=$(grep -ls -- "$mark" /proc/[0-9]*/environ)

@@ -72,11 +72,11 @@ var BuiltController = sync.OnceValues(func() (string, error) {
 	if program := os.Getenv(ControllerProgram); program != "" {
 		return program, nil
 	}
-	folder, err := temporary.New("distlock-controller-") // removed when the process exits
+	temp, err := temporary.New("distlock-controller-") // removed when the process exits
 	if err != nil {
 		return "", err
 	}
-	return faults.BuildController(context.Background(), folder.Path, "-ldflags=-s -w")
+	return faults.BuildController(context.Background(), temp.Path, "-ldflags=-s -w")
 })
 
 // Root returns the root of the source tree.

@@ -27,11 +27,11 @@ var builtPlugin = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	folder, err := temporary.New("distlock-plugin-") // removed when the process ends
+	temp, err := temporary.New("distlock-plugin-") // removed when the process ends
 	if err != nil {
 		return "", err
 	}
-	plugin := filepath.Join(folder.Path, "kubectl-distlock")
+	plugin := filepath.Join(temp.Path, "kubectl-distlock")
 	build := exec.CommandContext(context.Background(), "go", "build", "-C", root, "-ldflags=-s -w", "-o", plugin, "./cmd/kubectl-distlock")
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building the plugin: %w\n%s", err, out)

@@ -89,8 +89,8 @@ func newChecker() *checker {
 	}
 }
 
-func (w *checker) reportViolation(law, format string, args ...any) {
-	w.violations = append(w.violations, fmt.Sprintf("%s at %d: %s", law, w.currentVersion, fmt.Sprintf(format, args...)))
+func (w *checker) reportViolation(rule, format string, args ...any) {
+	w.violations = append(w.violations, fmt.Sprintf("%s at %d: %s", rule, w.currentVersion, fmt.Sprintf(format, args...)))
 }
 
 // store adds the next version.

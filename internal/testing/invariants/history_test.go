@@ -79,7 +79,7 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 	gone.Deleted = true
 	for name, c := range map[string]struct {
 		versions []Version
-		law      string // the broken rule; "": none
+		rule     string // the broken rule; "": none
 	}{
 		"one Job after the other": {[]Version{
 			jobAt(1, "a", 0), jobAt(2, "b", 1), lockAt(10, 5, holdBy("a", 5, exclusive)), podAt(11, "a", corev1.PodRunning),
@@ -112,8 +112,8 @@ func TestChecker_FindsEachViolation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			broken := Check(c.versions)
-			if c.law == "" && len(broken) > 0 || c.law != "" && (len(broken) == 0 || !strings.HasPrefix(broken[0], c.law+" ")) {
-				t.Errorf("got %q, want a break of %q", broken, c.law)
+			if c.rule == "" && len(broken) > 0 || c.rule != "" && (len(broken) == 0 || !strings.HasPrefix(broken[0], c.rule+" ")) {
+				t.Errorf("got %q, want a violation of %q", broken, c.rule)
 			}
 		})
 	}

@@ -45,7 +45,7 @@ func TestChecker_LockTypeViolations(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		versions []Version
-		law      string // the broken rule; "": none
+		rule     string // the broken rule; "": none
 	}{
 		"a pod in its slot":         {[]Version{withSlot(held(), "red"), withSlot(podAt(11, "a", corev1.PodRunning), "red")}, ""},
 		"a pod in another's slot":   {[]Version{withSlot(held(), "red"), withSlot(podAt(11, "a", corev1.PodRunning), "blue")}, "exclusion"},
@@ -66,8 +66,8 @@ func TestChecker_LockTypeViolations(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			broken := Check(c.versions)
-			if c.law == "" && len(broken) > 0 || c.law != "" && (len(broken) == 0 || !strings.HasPrefix(broken[0], c.law+" ")) {
-				t.Errorf("got %q, want a break of %q", broken, c.law)
+			if c.rule == "" && len(broken) > 0 || c.rule != "" && (len(broken) == 0 || !strings.HasPrefix(broken[0], c.rule+" ")) {
+				t.Errorf("got %q, want a violation of %q", broken, c.rule)
 			}
 		})
 	}

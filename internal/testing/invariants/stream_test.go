@@ -23,7 +23,7 @@ func TestStream_OrdersVersionsAcrossWatches(t *testing.T) {
 	s.add(lockAt(14, 5))
 	s.add(jobAt(1, "a", 0))
 	if got := s.finish(); got != 5 || len(broken) != 0 {
-		t.Errorf("judged %d versions, want 5, and found %q", got, broken)
+		t.Errorf("checked %d versions, want 5, and found %q", got, broken)
 	}
 	if !slices.IsSorted(shown) || len(shown) != 5 {
 		t.Errorf("shown %v", shown)

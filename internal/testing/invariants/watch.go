@@ -50,11 +50,11 @@ func enforce(t *testing.T, c client.WithWatch, namespace string, mayEnd func(err
 	t.Cleanup(func() {
 		checkedCount, err := w.Finish(context.WithoutCancel(t.Context()))
 		if mayEnd(err) {
-			t.Logf("invariants: not judged to the end: %v", err)
+			t.Logf("invariants: the check is incomplete: %v", err)
 		} else if err != nil {
-			t.Errorf("invariants: not judged to the end: %v", err)
+			t.Errorf("invariants: the check is incomplete: %v", err)
 		}
-		t.Logf("invariants: %d stored versions judged", checkedCount)
+		t.Logf("invariants: %d stored versions checked", checkedCount)
 	})
 }
 

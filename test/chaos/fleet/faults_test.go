@@ -100,28 +100,28 @@ func createWork(t *testing.T, c *fleet.Cluster, ns, name, dir string) {
 }
 
 // injectFaults injects random faults, and returns a summary of them.
-func injectFaults(t *testing.T, ns string, dice *faults.Rand) string {
+func injectFaults(t *testing.T, ns string, random *faults.Rand) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
 	defer cancel()
 	cuts, kills, revocations := 0, 0, 0
 	var healing sync.WaitGroup
-	for faults.Pause(ctx, dice.Duration(time.Second)) {
-		switch dice.IntN(4) {
+	for faults.Pause(ctx, random.Duration(time.Second)) {
+		switch random.IntN(4) {
 		case 0, 1:
-			m := all.Members[dice.IntN(len(all.Members))]
+			m := all.Members[random.IntN(len(all.Members))]
 			m.Link.Cut(true)
 			cuts++
-			lasts := dice.Duration(4 * time.Second)
+			lasts := random.Duration(4 * time.Second)
 			healing.Go(func() {
 				faults.Pause(t.Context(), lasts)
 				m.Link.Cut(false)
 			})
 		case 2:
-			clusters()[dice.IntN(3)].Controller.Kill()
+			clusters()[random.IntN(3)].Controller.Kill()
 			kills++
 		case 3:
-			if revoke(ctx, clusters()[dice.IntN(3)], ns) {
+			if revoke(ctx, clusters()[random.IntN(3)], ns) {
 				revocations++
 			}
 		}

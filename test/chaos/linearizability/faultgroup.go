@@ -26,7 +26,7 @@ type faultGroup struct {
 	remaining    []int // the remaining faults of this cycle
 }
 
-// step is the next fault of a lane.
+// step is the next fault of a group.
 type step struct {
 	after, lasts time.Duration
 	fault        int

@@ -30,7 +30,7 @@ var (
 	quiet   = flag.Duration("faults.calm", faultFreeTime, "how long the processes go on when nothing fails any more")
 	only    = flag.String("faults.only", "", "classes of faults, with commas between them; by default all")
 	alone   = flag.Bool("faults.alone", false, "one fault at a time, and a pause after it, so that it is seen how long each is felt")
-	built   = flag.String("faults.built", "", "folder for the programs, so that the next run need not build them; by default a temporary one")
+	built   = flag.String("faults.built", "", "directory for the programs, so that the next run need not build them; by default a temporary one")
 	workers = flag.Int("faults.workers", 12, "number of processes that share the locks")
 )
 
@@ -73,8 +73,8 @@ type scenario struct {
 	alone          bool          // one fault at a time
 }
 
-// lanes returns the lanes with the faults of this scenario.
-func (sc scenario) lanes(s *testbed) (lanes []*faultGroup) {
+// faultGroups returns the groups with the faults of this scenario.
+func (sc scenario) faultGroups(s *testbed) (groups []*faultGroup) {
 	one := &faultGroup{meanInterval: 20 * time.Second} // an election takes this long
 	for _, l := range s.faultGroups() {
 		if !slices.Contains(sc.classes, "") {
@@ -83,13 +83,13 @@ func (sc scenario) lanes(s *testbed) (lanes []*faultGroup) {
 		}
 		one.faults = append(one.faults, l.faults...)
 		if len(l.faults) > 0 {
-			lanes = append(lanes, l)
+			groups = append(groups, l)
 		}
 	}
 	if sc.alone {
 		return []*faultGroup{one}
 	}
-	return lanes
+	return groups
 }
 
 // run runs a scenario, and returns its findings.
@@ -126,7 +126,7 @@ func (s *testbed) keepReplicas(t *testing.T) {
 // runScenario runs the workers during the faults, and through the fault-free phase that follows.
 func (s *testbed) runScenario(ctx context.Context, sc scenario, into *record) error {
 	ctx, stop := context.WithCancelCause(ctx)
-	var parts, lanes sync.WaitGroup
+	var parts, groups sync.WaitGroup
 	defer parts.Wait()
 	defer stop(nil)
 	begin := func(group *sync.WaitGroup, part func() error) {
@@ -142,11 +142,11 @@ func (s *testbed) runScenario(ctx context.Context, sc scenario, into *record) er
 	parts.Go(func() { s.createJobs(ctx, faults.NewRand(sc.seed, 1001)) })
 	requestFault, cancel := context.WithTimeout(ctx, sc.length)
 	defer cancel()
-	for i, l := range sc.lanes(s) {
-		begin(&lanes, func() error { return l.run(requestFault, faults.NewRand(sc.seed, uint64(i)), into) })
+	for i, l := range sc.faultGroups(s) {
+		begin(&groups, func() error { return l.run(requestFault, faults.NewRand(sc.seed, uint64(i)), into) })
 	}
 	<-requestFault.Done()
-	lanes.Wait()
+	groups.Wait()
 	for _, p := range s.proxies {
 		p.AwaitDelayedRequests()
 	}

@@ -57,22 +57,22 @@ func TestQuorum_NoOverlapUnderRandomFaults(t *testing.T) {
 }
 
 // injectFaults injects random faults, recovers from all of them, and returns a summary.
-func injectFaults(t *testing.T, programs []*program, dice *faults.Rand) string {
+func injectFaults(t *testing.T, programs []*program, random *faults.Rand) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *trouble)
 	defer cancel()
 	var cuts, cutOff, freezes, kills, restarts, silences int
 	var healing sync.WaitGroup
 	later := func(heal func()) {
-		lasts := dice.Duration(2 * lease)
+		lasts := random.Duration(2 * lease)
 		healing.Go(func() {
 			faults.Pause(t.Context(), lasts)
 			heal()
 		})
 	}
-	for faults.Pause(ctx, dice.Duration(time.Second)) {
-		p, i := programs[dice.IntN(len(programs))], dice.IntN(len(members))
-		switch dice.IntN(7) {
+	for faults.Pause(ctx, random.Duration(time.Second)) {
+		p, i := programs[random.IntN(len(programs))], random.IntN(len(members))
+		switch random.IntN(7) {
 		case 0, 1:
 			cuts++
 			p.links[i].Cut(true)
@@ -99,7 +99,7 @@ func injectFaults(t *testing.T, programs []*program, dice *faults.Rand) string {
 		case 6:
 			silences++
 			fixture.Must(t, members[i].APIServer.Pause()) // it accepts connections but does not respond
-			faults.Pause(ctx, dice.Duration(2*lease))
+			faults.Pause(ctx, random.Duration(2*lease))
 			fixture.Must(t, members[i].APIServer.Resume())
 		}
 	}

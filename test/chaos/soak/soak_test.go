@@ -35,7 +35,7 @@ var (
 	locks    = flag.Int("soak.locks", 10, "number of locks")
 	cronJobs = flag.Int("soak.cronjobs", 100, "number of CronJobs, each due every minute")
 	seed     = flag.Uint64("soak.seed", 1, "seed of chance")
-	dir      = flag.String("soak.dir", "", "folder for data and logs, which are kept; by default a temporary one")
+	dir      = flag.String("soak.dir", "", "directory for data and logs, which are kept; by default a temporary one")
 )
 
 const (
@@ -300,7 +300,7 @@ func (s *soak) checkResults(t *testing.T) {
 	for _, note := range s.gauges.notes {
 		t.Log(note)
 	}
-	t.Logf("%d stored versions judged, %d breaks of the law", s.checked, len(s.violations))
+	t.Logf("%d stored versions checked, %d violations", s.checked, len(s.violations))
 	for _, r := range s.replicas {
 		first, last, lived, grown := s.gauges.growth(r)
 		t.Logf("replica %s, as it has been for the last %s: first %s; last %s", r.Name, lived, first, last)

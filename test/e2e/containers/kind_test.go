@@ -15,20 +15,20 @@ const kindVersion = "v0.33.0"
 
 // kind is a site whose nodes are Docker containers.
 type kind struct {
-	folder string
+	dir string
 }
 
 // kindCluster is the name of the cluster. There is only one at a time on a machine.
 const kindCluster = "distlock-e2e"
 
-func startKind(ctx context.Context, folder string) (site, error) {
-	k := &kind{folder: folder}
+func startKind(ctx context.Context, dir string) (site, error) {
+	k := &kind{dir: dir}
 	download := exec.CommandContext(ctx, "go", "install", "sigs.k8s.io/kind@"+kindVersion)
-	download.Env = append(os.Environ(), "GOBIN="+folder)
+	download.Env = append(os.Environ(), "GOBIN="+dir)
 	if out, err := download.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("installing kind: %w: %s", err, out)
 	}
-	config := filepath.Join(folder, "kind.yaml")
+	config := filepath.Join(dir, "kind.yaml")
 	err := os.WriteFile(config, fmt.Appendf(nil, `
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
@@ -54,13 +54,13 @@ nodes:
 	return k, nil
 }
 
-func (k *kind) Kubeconfig() string { return filepath.Join(k.folder, "kubeconfig") }
+func (k *kind) Kubeconfig() string { return filepath.Join(k.dir, "kubeconfig") }
 
 func (k *kind) Load(ctx context.Context, archive string) error {
 	return k.run(ctx, "load", "image-archive", archive)
 }
 
-func (k *kind) DeployVariables() string { return "MAKEFLAGS= PATH='" + k.folder + "':$PATH" }
+func (k *kind) DeployVariables() string { return "MAKEFLAGS= PATH='" + k.dir + "':$PATH" }
 
 func (k *kind) LoaderVariables(context.Context) (string, error) { return k.DeployVariables(), nil }
 
@@ -71,7 +71,7 @@ func (k *kind) Nodes() []node {
 func (k *kind) Stop() error { return k.run(context.Background(), "delete", "cluster") }
 
 func (k *kind) run(ctx context.Context, args ...string) error {
-	cmd := exec.CommandContext(ctx, filepath.Join(k.folder, "kind"), args...)
+	cmd := exec.CommandContext(ctx, filepath.Join(k.dir, "kind"), args...)
 	cmd.Env = append(os.Environ(), "KIND_CLUSTER_NAME="+kindCluster, "KUBECONFIG="+k.Kubeconfig())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("kind %s: %w: %s", args, err, out)

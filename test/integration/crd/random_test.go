@@ -66,11 +66,11 @@ func checkAgreement(ctx context.Context, t *rapid.T, what string, l *v1alpha1.Di
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
-	law := protocol.Validate(l.Spec, l.Status, st)
-	if (law == nil) != (rules == nil) || law != nil && !slices.Contains(rules, law.Error()) {
-		t.Fatalf("%s: the protocol says %v, the API server %q\nbefore %+v\nafter  %+v", what, law, rules, l.Status, st)
+	violation := protocol.Validate(l.Spec, l.Status, st)
+	if (violation == nil) != (rules == nil) || violation != nil && !slices.Contains(rules, violation.Error()) {
+		t.Fatalf("%s: the protocol says %v, the API server %q\nbefore %+v\nafter  %+v", what, violation, rules, l.Status, st)
 	}
-	return law
+	return violation
 }
 
 func drawSpec(t *rapid.T) v1alpha1.DistLockSpec {

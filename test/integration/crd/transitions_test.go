@@ -72,9 +72,9 @@ func TestTransitions_APIServer(t *testing.T) {
 
 // The table has a violation of every rule.
 func TestTransitions_TableCoversEveryRule(t *testing.T) {
-	for _, law := range validationRules {
-		if !slices.ContainsFunc(table, func(c transition) bool { return errors.Is(c.want, law) }) {
-			t.Errorf("no transition breaks: %v", law)
+	for _, violation := range validationRules {
+		if !slices.ContainsFunc(table, func(c transition) bool { return errors.Is(c.want, violation) }) {
+			t.Errorf("no transition breaks: %v", violation)
 		}
 	}
 }
@@ -94,9 +94,9 @@ func TestSchema_HasOnlyProtocolRules(t *testing.T) {
 	fixture.Must(t, yaml.UnmarshalStrict(raw, &crd))
 	got := rulesOf(*crd.Spec.Versions[0].Schema.OpenAPIV3Schema)
 	var want []string
-	for _, law := range validationRules {
-		if bounds[law] == "" {
-			want = append(want, law.Error())
+	for _, violation := range validationRules {
+		if bounds[violation] == "" {
+			want = append(want, violation.Error())
 		}
 	}
 	want = append(want, // no status breaks these
@@ -106,7 +106,7 @@ func TestSchema_HasOnlyProtocolRules(t *testing.T) {
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
-		t.Errorf("the schema's rules are\n%q, the law's\n%q", got, want)
+		t.Errorf("the schema's rules are\n%q, the protocol's\n%q", got, want)
 	}
 }
 

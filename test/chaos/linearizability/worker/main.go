@@ -37,7 +37,7 @@ func main() {
 	flag.StringVar(&o.name, "name", "", "of this worker")
 	flag.StringVar(&o.namespace, "namespace", "", "in which the locks are")
 	flag.StringVar(&o.locks, "locks", "", "what to ask for, with spaces between: locks, or several with commas between them")
-	flag.StringVar(&o.histories, "history", "", "folder of the histories")
+	flag.StringVar(&o.histories, "history", "", "directory of the histories")
 	flag.StringVar(&o.registers, "registers", "", "data source of the PostgreSQL with the registers")
 	flag.Uint64Var(&o.seed, "seed", 1, "of chance")
 	flag.Int64Var(&o.requestedAt, "asked", 0, "for the pod of a gated Job: the instant before the Job was created")

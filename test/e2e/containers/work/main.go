@@ -32,7 +32,7 @@ func main() {
 		clean = flags.Bool("clean", false, "use the normal exit code after SIGTERM")
 		exit  = flags.Int("exit", 0, "exit code")
 	)
-	flags.StringVar(&s.dir, "dir", "/guard", "folder of the node")
+	flags.StringVar(&s.dir, "dir", "/guard", "directory of the node")
 	flags.Func("for", "how long the work takes: the first run with a token, the second, …; 1s unless given", s.runTimes.add)
 	flags.DurationVar(&s.linger, "linger", 0, "how long it goes on after SIGTERM, or after its hold was lost")
 	flags.BoolVar(&s.exhaustMemory, "eat", false, "the first run with a token eats memory until it is killed")
