@@ -116,9 +116,9 @@ func (t Timeline) describe(e Entry) string {
 	case e.State == Holding:
 		return s + fmt.Sprintf(" has held the lock since %s, for %s", at(e.HeldSince), held) + e.lateRelease()
 	case e.State == Unknown && e.Until.IsZero():
-		return s + fmt.Sprintf(" held the lock from %s; its end was not recorded", at(e.HeldSince))
+		return s + fmt.Sprintf(" held the lock from %s; its end has not been recorded", at(e.HeldSince))
 	case e.State == Unknown:
-		return s + fmt.Sprintf(" held the lock from %s, at most until %s; its end was not recorded", at(e.HeldSince), at(e.Until))
+		return s + fmt.Sprintf(" held the lock from %s, at most until %s; its end has not been recorded", at(e.HeldSince), at(e.Until))
 	}
 	return s + fmt.Sprintf(" held the lock from %s to %s, for %s (%s)", at(e.HeldSince), at(e.Until), held, strings.ToLower(string(e.State))) + e.lateRelease()
 }

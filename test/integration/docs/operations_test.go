@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
@@ -39,7 +40,7 @@ func TestOperations_ReleaseStuckLock(t *testing.T) {
 	if got := strings.TrimSpace(shell(t, ns, holder)); got != "stuck" {
 		t.Errorf("the lock was granted to %s while a pod was running", got)
 	}
-	shell(t, ns, env.Commands(t, "docs/operations/troubleshooting.md", "force"))
+	shell(t, ns, "node="+cluster.NodeName+"\n"+env.Commands(t, "docs/operations/troubleshooting.md", "force"))
 	until(t, ns, holder, "next")
 	until(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.queue[*].ref.name}'`, "stuck")
 	if out := runFailingScript(t, ns, strings.Replace(revoke, "token=$(", "token=1 # $(", 1)); !strings.Contains(out, "request is invalid") {
