@@ -50,7 +50,7 @@ func TestClock_WallJumpKeepsMonotonicTime(t *testing.T) {
 var jumps = map[string]int64{"an hour ahead": 3600, "an hour back": -3600}
 
 // A jump of the controller's wall clock does not change when a lease expires.
-func TestClock_ControllerJumps_Slow(t *testing.T) {
+func TestLease_IgnoresControllerClockJump_Slow(t *testing.T) {
 	t.Parallel()
 	for name, hour := range jumps {
 		t.Run(name, func(t *testing.T) {
@@ -79,7 +79,7 @@ func TestClock_ControllerJumps_Slow(t *testing.T) {
 }
 
 // A jump of the holder's wall clock does not change when its lease expires.
-func TestClock_HolderJumps_Slow(t *testing.T) {
+func TestLease_IgnoresHolderClockJump_Slow(t *testing.T) {
 	t.Parallel()
 	for name, hour := range jumps {
 		t.Run(name, func(t *testing.T) {

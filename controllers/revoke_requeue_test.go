@@ -12,7 +12,7 @@ import (
 )
 
 // A revocation with an old timestamp still sends the Job to the end of the queue.
-func TestRevoke_OldTimestampStillRequeuesAtEnd(t *testing.T) {
+func TestRevoke_BackdatedRevocationRequeuesLast(t *testing.T) {
 	t.Parallel()
 	ns := newServedLock(t, "nightly")
 	a, pod, b := twoJobs(t, ns)

@@ -26,7 +26,7 @@ func TestTwoLeaders_ExpireSameHold(t *testing.T) {
 	leaders := []*instance{startController(t, ns, withClock(clk)), startController(t, ns, withClock(clk))}
 	holder := newHolder(t, ns, "service", 3)
 	next := untilClaim(t, claimOn(t, ns, "next", "service", nil), v1alpha1.ReasonWaiting)
-	codes := sendConcurrently(t, leaders, writes(http.MethodPut, "/distlocks/service/status"), clk.unfreeze)
+	codes := raceWrites(t, leaders, writes(http.MethodPut, "/distlocks/service/status"), clk.unfreeze)
 	if !slices.Equal(codes, []int{http.StatusOK, http.StatusConflict}) {
 		t.Errorf("the expiries got status %v", codes)
 	}
@@ -44,7 +44,7 @@ func TestTwoLeaders_ResumeSameJob(t *testing.T) {
 	leaders := []*instance{startController(t, ns), startController(t, ns)}
 	lockIn(t, ns, "nightly", v1alpha1.DistLockSpec{})
 	var a *batchv1.Job
-	codes := sendConcurrently(t, leaders, writes(http.MethodPatch, "/jobs/a"), func() { a = jobOn(t, ns, "a", "nightly") })
+	codes := raceWrites(t, leaders, writes(http.MethodPatch, "/jobs/a"), func() { a = jobOn(t, ns, "a", "nightly") })
 	if !slices.Equal(codes, []int{http.StatusOK, http.StatusUnprocessableEntity}) {
 		t.Errorf("the resumes got status %v", codes)
 	}
@@ -55,9 +55,9 @@ func TestTwoLeaders_ResumeSameJob(t *testing.T) {
 	}
 }
 
-// sendConcurrently blocks the same write of all instances until begin is called, and returns the sorted status codes of
+// raceWrites blocks the same write of all instances until begin is called, and returns the sorted status codes of
 // the responses.
-func sendConcurrently(t *testing.T, all []*instance, match func(*http.Request) bool, begin func()) []int {
+func raceWrites(t *testing.T, all []*instance, match func(*http.Request) bool, begin func()) []int {
 	t.Helper()
 	var reached []<-chan struct{}
 	var unblock []func()

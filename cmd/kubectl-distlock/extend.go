@@ -128,7 +128,8 @@ func warnIfRevokedEarlier(c *cli.Cluster, l *v1alpha1.DistLock, held time.Durati
 	}
 }
 
-// extend returns the extended claim. Its write and the controller's deletion are both conditional, so only one succeeds.
+// extend updates a claim's end time, and returns the claim. The update conflicts with the controller's deletion of an
+// expired claim, so only one of them succeeds.
 func (o *extendOptions) extend(ctx context.Context, c *cli.Cluster, server *serverclock.Clock, claim *v1alpha1.LockClaim) (*v1alpha1.LockClaim, error) {
 	next := &v1alpha1.LockClaim{}
 	return next, retry.RetryOnConflict(retry.DefaultBackoff, func() error {

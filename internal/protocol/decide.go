@@ -124,7 +124,7 @@ func Decide(s State, o Observed, now time.Time) (State, Effects) {
 	e.Supersessions, e.AwaitingPredecessor, e.Revoked = groups.plans, groups.awaiting, append(e.Revoked, groups.revoked...)
 	q := grantInOrder(groups.state, next.deferDuplicates(ordered, o.Holds), now)
 	e.Granted, e.Waiting, e.OverCapacity, e.GaveUp, e.BlockedBy = q.granted, q.waiting, q.overCapacity, q.gaveUp, q.blockedBy
-	e.MultiLockReady, e.MultiLockBlocked, e.Ineligible, e.Deferred = q.free, q.multiLock, q.ineligible, q.deferred
+	e.MultiLockReady, e.MultiLockBlocked, e.Ineligible, e.Deferred = q.multiLockReady, q.multiLock, q.ineligible, q.deferred
 	for _, h := range e.Granted {
 		_, due := evaluateHold(s.Spec, h, HoldFacts{})
 		e.RequeueAfter = Soonest(e.RequeueAfter, due)

@@ -23,7 +23,7 @@ func NameOf(owner string, ref *v1alpha1.ObjectRef) string {
 }
 
 // MatchesName reports whether given is a display name, with or without its namespace. Earlier versions
-// displayed and recorded none.
+// omitted the namespace.
 func MatchesName(given, name string) bool {
 	parts := strings.Split(name, "/")
 	return given == name || len(parts) == 3 && given == parts[0]+"/"+parts[2]

@@ -9,17 +9,17 @@ import (
 )
 
 type grantResult struct {
-	state        State
-	hubToken     int64 // the only token that this write can grant on a hub lock
-	granted      []v1alpha1.Hold
-	waiting      []Request
-	overCapacity []Request
-	gaveUp       []Request
-	free         []Request
-	multiLock    []Request
-	ineligible   []Request
-	deferred     []Request
-	blockedBy    error // why the first of waiting isn't granted the lock
+	state          State
+	hubToken       int64 // the only token that this write can grant on a hub lock
+	granted        []v1alpha1.Hold
+	waiting        []Request
+	overCapacity   []Request
+	gaveUp         []Request
+	multiLockReady []Request
+	multiLock      []Request
+	ineligible     []Request
+	deferred       []Request
+	blockedBy      error // why the first of waiting isn't granted the lock
 }
 
 // grantInOrder grants the lock to the first requests while there is room. A request that doesn't
@@ -77,7 +77,7 @@ func (g grantResult) splitMultiLock() grantResult {
 	for _, r := range all {
 		switch {
 		case len(g.waiting) == 0 && g.state.checkRoom(r.Waiter) == nil:
-			g.free = append(g.free, r)
+			g.multiLockReady = append(g.multiLockReady, r)
 		case r.TimedOut:
 			g.gaveUp = append(g.gaveUp, r)
 		default:

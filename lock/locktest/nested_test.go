@@ -36,7 +36,7 @@ func TestNested_FailsOrReenters(t *testing.T) {
 }
 
 // A nested request waits if it can be granted.
-func TestNested_WaitsIfGrantable(t *testing.T) {
+func TestNested_WaitsUnlessBlockedByOwnHold(t *testing.T) {
 	simulate(t, "semaphore", func(t *testing.T, s *locktest.Server) {
 		s.Apply("a", v1alpha1.DistLockSpec{Capacity: new(int32(2))})
 		c, ctx, other := s.Client(), s.Hold("a").Context(), s.Hold("a")

@@ -21,7 +21,7 @@ type Requester interface {
 	AwaitsStart() bool
 }
 
-// NewRequester returns an empty Job or claim, and the object to read it into.
+// NewRequester returns an empty Requester of the given kind, and its underlying object to pass to Get.
 func NewRequester(kind queue.Kind) (Requester, client.Object) {
 	if kind == queue.Job {
 		job := &batchv1.Job{}

@@ -117,8 +117,8 @@ func findFaults(ctx context.Context, cluster client.Reader, shipped []client.Obj
 }
 
 // typeWarnings returns the errors that kube-controller-manager found in a validating
-// policy. A mutating policy has no status, but the API server stores none that doesn't
-// compile.
+// policy. Mutating policies
+// have no status, because the API server rejects those that do not compile.
 func typeWarnings(o client.Object) []admissionregistrationv1.ExpressionWarning {
 	p, ok := o.(*admissionregistrationv1.ValidatingAdmissionPolicy)
 	if !ok || p.Status.TypeChecking == nil || p.Status.ObservedGeneration != p.Generation {

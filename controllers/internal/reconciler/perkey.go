@@ -108,7 +108,7 @@ func (w *keyWriter) create(ctx context.Context, lock *v1alpha1.DistLock) (*v1alp
 func (w *keyWriter) handleRejection(ctx context.Context, s snapshot, rejection keyRejectedError) (snapshot, error) {
 	s.Remedy = "The controller can't create it: " + rejection.Error()
 	if rejection.atLimit {
-		if err := w.rejectClients(ctx, s); err != nil {
+		if err := w.rejectLeasedClaims(ctx, s); err != nil {
 			return s, err
 		}
 	}
@@ -120,9 +120,9 @@ func (w *keyWriter) handleRejection(ctx context.Context, s snapshot, rejection k
 	return s, err
 }
 
-// rejectClients reports the key limit to leased claims, so that applications fail quickly. Jobs and
+// rejectLeasedClaims reports the key limit to leased claims, so that applications fail quickly. Jobs and
 // other claims wait for the lock.
-func (w *keyWriter) rejectClients(ctx context.Context, s snapshot) error {
+func (w *keyWriter) rejectLeasedClaims(ctx context.Context, s snapshot) error {
 	for _, claim := range queue.ByUID(s.Claims) {
 		next := claim.DeepCopy()
 		rejected := metav1.Condition{

@@ -29,9 +29,9 @@ import (
 
 // Fault rates, as one in N requests or watches.
 const (
-	oneRequestIn = 25
-	oneWatchIn   = 2
-	maxLag       = 5 * time.Second
+	requestsPerFault = 25
+	watchesPerFault  = 2
+	maxLag           = 5 * time.Second
 )
 
 // Proxy forwards requests to the API server, and injects server and network faults.
@@ -112,7 +112,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case p.leasesBlocked.Load() && r.Method != http.MethodGet && strings.Contains(r.URL.Path, "/leases"):
 		writeError(w, apierrors.NewConflict(schema.GroupResource{Resource: "leases"}, "leader", fmt.Errorf("this replica stays a standby")))
-	case isWatch(r) || p.faultsDisabled.Load() || !p.rand.OneIn(oneRequestIn):
+	case isWatch(r) || p.faultsDisabled.Load() || !p.rand.OneIn(requestsPerFault):
 		p.forward.ServeHTTP(w, r)
 	default:
 		p.fail(w, r)
@@ -176,7 +176,7 @@ func (p *Proxy) deferredSend(r *http.Request) func(after time.Duration) error {
 
 // disruptWatch cuts or delays a watch.
 func (p *Proxy) disruptWatch(r *http.Response) error {
-	if !isWatch(r.Request) || p.faultsDisabled.Load() || !p.rand.OneIn(oneWatchIn) {
+	if !isWatch(r.Request) || p.faultsDisabled.Load() || !p.rand.OneIn(watchesPerFault) {
 		return nil
 	}
 	if p.rand.OneIn(2) {

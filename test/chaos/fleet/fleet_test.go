@@ -88,7 +88,7 @@ func TestHub_MutualExclusion(t *testing.T) {
 	awaitCleanup(t, ns)
 }
 
-// The Job controller marks a Job as complete after a delay, during which it could be started again.
+// Consecutive short Jobs run under a hub lock, and the controller never tries to restart one that is finishing.
 func TestHub_PromptHandover(t *testing.T) {
 	t.Parallel()
 	ns := shared(t, v1alpha1.DistLockSpec{}, v1alpha1.DistLockSpec{})

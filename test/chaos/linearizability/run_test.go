@@ -177,7 +177,7 @@ func (s *testbed) awaitCleanup(ctx context.Context, cleanupTimeout time.Duration
 	err := wait.PollUntilContextTimeout(ctx, time.Second, cleanupTimeout, true, func(ctx context.Context) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
-		now, err := s.left(ctx)
+		now, err := s.describeLeftovers(ctx)
 		if last = err; err == nil {
 			left = now
 		}
@@ -189,7 +189,7 @@ func (s *testbed) awaitCleanup(ctx context.Context, cleanupTimeout time.Duration
 	return nil
 }
 
-func (s *testbed) left(ctx context.Context) (string, error) {
+func (s *testbed) describeLeftovers(ctx context.Context) (string, error) {
 	var claims v1alpha1.LockClaimList
 	var locks v1alpha1.DistLockList
 	var jobs batchv1.JobList

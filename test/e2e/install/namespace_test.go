@@ -78,7 +78,7 @@ func startController(t *testing.T, namespace string) (controller *process.Proces
 	return controller, log
 }
 
-// A controller whose kubeconfig is missing names the file.
+// If the kubeconfig is missing, the controller's error includes its path.
 func TestController_MissingKubeconfig(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	cmd := exec.CommandContext(t.Context(), env.BuildController(t))
